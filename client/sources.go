@@ -91,7 +91,7 @@ func (c *Client) cacheDir() string { return filepath.Join(c.dir, "cache") }
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
 	s.StagingDir, s.User = c.dir, o.user
 	if c.cfg.Shell != nil {
-		s.TaskEnv, s.FollowLinks = c.cfg.Shell.Env, true
+		s.TaskEnv, s.FollowLinks, s.FollowDirLinks = c.cfg.Shell.Env, true, c.cfg.Shell.FollowDirLinks
 	}
 	for _, r := range o.roots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Except: o.except})

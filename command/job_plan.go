@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -91,7 +92,11 @@ func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Jo
 	}
 	p := &plan.Planner{UI: e.ui, Conn: e.conn}
 	if local {
-		return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error {
+		var opts localagent.Options
+		if jobspec.IsShell(&job.Task) { // most likely for `agent run FILE`
+			opts.Shell = localagent.PipelineShell(0)
+		}
+		return e.withAgent(ctx, job, opts, func(a *localagent.Agent) error {
 			p.Client = a.Client
 			if err := upload.ResolveLocal(ctx, p.Client, job); err != nil {
 				return err

@@ -43,6 +43,7 @@ func Write(ctx context.Context, w io.Writer, req *checkout.Request, chunks [][]b
 	if err != nil {
 		return err
 	}
+	m.InheritsEnv = sources.TaskEnv != nil && workspace == nil
 	dir, err := os.MkdirTemp(tmp, "checkout-")
 	if err != nil {
 		return err

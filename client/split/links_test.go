@@ -38,7 +38,7 @@ var linkSplits = []struct {
 	{bash: "*/x", split: &sheaf.Split{Glob: "*/x", BatchSize: 2}},
 	{bash: "*/x", split: &sheaf.Split{Glob: "*/x", Records: "lines", BatchSize: 1}},
 	{bash: "*/*/x", split: &sheaf.Split{Glob: "*/*/x", Match: "files", BatchSize: 1}},
-	{bash: "{,*/,*/*/,*/*/*/,*/*/*/*/}x", split: &sheaf.Split{Glob: "**/x", BatchSize: 1}},
+	{bash: "{,*/,*/*/,*/*/*/,*/*/*/*/,*/*/*/*/*/}x", split: &sheaf.Split{Glob: "**/x", BatchSize: 1}},
 	{bash: "s/*/", split: &sheaf.Split{BasePath: "/in/s", Glob: "*/", BatchSize: 1}},
 	{bash: "link/*", split: &sheaf.Split{BasePath: "/in/link", Glob: "*", BatchSize: 1, AllowEmpty: true}},
 	{bash: "*/", split: &sheaf.Split{BatchSize: 1, Combine: &sheaf.Combine{Kind: "cross", Of: []sheaf.Combine{
@@ -49,11 +49,11 @@ var linkSplits = []struct {
 // gone counts with the files that it had.
 func TestLinksAreFollowedOrNamed(t *testing.T) {
 	for _, link := range []string{"link", "s/link", "s/d/link"} {
-		for _, target := range []string{"in/t/x", "in/t", "in", "store/x", "store", "store/gone", "in/t/gone", "self", "."} {
+		for _, target := range []string{"in/t/x", "in/t", "in", "store/x", "store", "store/deep", "store/gone", "in/t/gone", "self", "."} {
 			t.Run(link+" to "+target, func(t *testing.T) {
 				t.Parallel()
 				dir, gone := t.TempDir(), filepath.Base(target) == "gone"
-				for _, name := range []string{"in/x", "in/s/x", "in/s/d/x", "in/t/x", "in/t/gone/x", "store/x", "store/gone/x", "other/y"} {
+				for name := range strings.FieldsSeq("in/x in/s/x in/s/d/x in/t/x in/t/gone/x store/x store/gone/x other/y far/x") {
 					name = filepath.Join(dir, name)
 					if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte("1\n"), 0o644)); err != nil {
 						t.Fatal(err)
@@ -63,7 +63,8 @@ func TestLinksAreFollowedOrNamed(t *testing.T) {
 				if target == "self" {
 					to = "link"
 				}
-				if err := os.Symlink(to, filepath.Join(dir, "in", link)); err != nil {
+				if err := errors.Join(os.Symlink(to, filepath.Join(dir, "in", link)), os.Mkdir(dir+"/store/deep", 0o755),
+					os.Symlink("../x", dir+"/store/deep/x"), os.Symlink(dir+"/far", dir+"/store/deep/far")); err != nil {
 					t.Fatal(err)
 				}
 				wants := bashFiles(t, dir+"/in")
@@ -79,16 +80,41 @@ func TestLinksAreFollowedOrNamed(t *testing.T) {
 					if c.broadcast || c.split != nil && c.split.Combine != nil {
 						job.Inputs = append(job.Inputs, sheaf.Input{Name: "other", Source: dir + "/other", Mount: "/other"})
 					}
-					for mode, sources := range []source.Config{{}, {FollowLinks: true}} {
+					for mode, sources := range []source.Config{{}, {FollowLinks: true}, {FollowLinks: true, FollowDirLinks: true}} {
 						sources.Files = []source.Root{{Path: dir}}
 						got, message := stagedFiles(t, job, sources)
-						if !slices.Equal(got, want) && !strings.Contains(message, strconv.Quote("/in/"+link)) {
+						named := strings.Contains(message, strconv.Quote("/in/"+link))
+						mustFollow := sources.FollowDirLinks && strings.HasPrefix(target, "store") && !gone
+						if !slices.Equal(got, want) && (!named || mustFollow) {
 							t.Errorf("split %d (%s), mode %d: got %q and the message %q, want %q", i, c.bash, mode, got, message, want)
 						}
 					}
 				}
 			})
 		}
+	}
+}
+
+// TestCyclesBehindLinks: a link that leads back to a directory above it is named, and everything else is staged once.
+func TestCyclesBehindLinks(t *testing.T) {
+	dir := t.TempDir()
+	err := errors.Join(os.Mkdir(dir+"/in", 0o755), os.Mkdir(dir+"/a", 0o755), os.Mkdir(dir+"/b", 0o755),
+		os.WriteFile(dir+"/b/x", nil, 0o644))
+	for link, target := range map[string]string{"in/a": "../a", "a/b": "../b", "b/a": "../a", "b/in": "../in", "b/root": "/"} {
+		err = errors.Join(err, os.Symlink(target, filepath.Join(dir, link)))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := &sheaf.Job{Split: &sheaf.Split{Glob: "*/", BatchSize: 1}, Inputs: []sheaf.Input{{Name: "in", Source: dir + "/in", Mount: "/in"}}}
+	sources := source.Config{Files: []source.Root{{Path: "/"}}, FollowLinks: true, FollowDirLinks: true}
+	got, message := stagedFiles(t, job, sources)
+	if want := `"/in/a/b/a", "/in/a/b/in", "/in/a/b/root"`; !slices.Equal(got, []string{"a/b/x"}) || !strings.Contains(message, want) {
+		t.Errorf("got %q and the message %q, want a/b/x and %s", got, message, want)
+	}
+	sources.Files[0].Path = dir + "/in"
+	if got, _ = stagedFiles(t, job, sources); got != nil {
+		t.Errorf("got %q from outside the roots, want nothing", got)
 	}
 }
 
@@ -117,7 +143,7 @@ func bashFiles(t *testing.T, dir string) (all [][]string) {
 
 // filesBelow returns the files at or below a name, through links, down to a depth that ends cycles.
 func filesBelow(dir, name string) (files []string) {
-	if info, err := os.Stat(filepath.Join(dir, name)); err != nil || strings.Count(name, "/") > 4 {
+	if info, err := os.Stat(filepath.Join(dir, name)); err != nil || strings.Count(name, "/") > 5 {
 		return nil
 	} else if !info.IsDir() {
 		return []string{name}

@@ -108,6 +108,10 @@ func (s *script) exec() {
 		s.linef(buildEnvironment, output.ShellQuote(s.Setup))
 	}
 	options := []string{`env -i PATH=` + launcher.DefaultPath + ` HOME="${HOME:-$dir}" TMPDIR="${TMPDIR:-/tmp}"`}
+	if s.InheritsEnv {
+		s.linef("# The task inherited the variables of the shell that started the run. Here it inherits yours.")
+		options = []string{"env"}
+	}
 	if dir := s.Config.WorkDir; dir != "" {
 		s.linef("# The task ran in place. On other machines, work/ has the files that it names.")
 		s.linef(`if [ -d %s ]; then work=%[1]s; fi`, word(dir))

@@ -38,6 +38,7 @@ func Inspect(ctx context.Context, last *statedir.Last, opts Options, use func(*a
 	}
 	defer dir.Close()
 	opts.DataDir, opts.NoDrivers = dir.AgentDir(), true
+	opts.Shell = PipelineShell(0) // a checkout reads the inputs as the run did
 	started := false
 	err = Run(ctx, nil, opts, func(a *Agent) error {
 		started = true

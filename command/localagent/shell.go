@@ -13,6 +13,11 @@ import (
 // Shell makes exec tasks behave like commands of the caller's shell.
 type Shell = launcher.Shell
 
+// PipelineShell returns the shell of a local pipeline. cores is 0 for all.
+func PipelineShell(cores int) *Shell {
+	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true}
+}
+
 // ShellResources returns the resources of a task that needs that many cores, and has no limit but that of its memory, if it is not 0.
 // It reserves the minimum of everything else, so that only the cores decide how many tasks run concurrently.
 func ShellResources(cores int, memory sheaf.Size) sheaf.Resources {

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -8,13 +9,15 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// explainLink rewrites the error of a local run about a link out of its source, which names the path that a task would see.
+// explainLink rewrites the error of a local run about a link that it cannot follow, which names the path that a task would see.
 func explainLink(job *sheaf.Job, message string) string {
 	before, _, found := strings.Cut(message, " is a "+sheaf.EntryEscape.String())
+	if !found {
+		before, _, found = strings.Cut(message, " is a "+sheaf.EntryDangling.String())
+	}
 	start := strings.IndexByte(before, '"')
 	if !found || start < 0 {
 		return message
@@ -30,14 +33,17 @@ func explainLink(job *sheaf.Job, message string) string {
 		if err != nil {
 			continue
 		}
-		dir := filepath.Clean(source.Path)
-		cwd, _ := os.Getwd() // without it, the paths stay absolute
-		if short, err := filepath.Rel(cwd, dir); err == nil && filepath.IsLocal(short) && short != "." {
-			dir, link = short, short+link[len(dir):]
+		problem := "which is neither a file nor a directory"
+		if info, err := os.Stat(link); err != nil {
+			problem = "which cannot be read: " + errors.Unwrap(err).Error()
+		} else if info.IsDir() || info.Mode().IsRegular() {
+			continue
 		}
-		return fmt.Sprintf("%q is a link to %q, which is outside input %q; set its source to the directory with the files themselves, "+
-			"or to a copy: cp -RLp %s %s (within one file system, add -l to use no space)", link, target, in.Name,
-			output.ShellQuote(dir), output.ShellQuote(dir+".copy"))
+		cwd, _ := os.Getwd() // without it, the path stays absolute
+		if short, err := filepath.Rel(cwd, link); err == nil && filepath.IsLocal(short) {
+			link = short
+		}
+		return fmt.Sprintf("%q is a link to %q, %s; correct the link, or remove it from input %q", link, target, problem, in.Name)
 	}
 	return message
 }

@@ -121,7 +121,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	for _, job := range l.jobs {
 		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
 	}
-	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: &localagent.Shell{Env: os.Environ(), Cores: l.Cores}}
+	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
 	_, statErr := os.Stat(opts.DataDir)
 	started := make(chan struct{}, 1)
 	run := func(agent *localagent.Agent) error {

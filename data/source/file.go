@@ -62,6 +62,13 @@ func (s *fileSource) Stat(_ context.Context, path string) (sheaf.Entry, error) {
 		return sheaf.Entry{}, err
 	}
 	st, err := s.dir.lstat(name)
+	if errors.Is(err, errOutside) {
+		if host, ok := s.LinkedDir(pathpkg.Dir(name)); ok {
+			var info os.FileInfo
+			info, err = os.Lstat(filepath.Join(host, pathpkg.Base(name)))
+			st = newFileStat(info)
+		}
+	}
 	if err != nil {
 		return sheaf.Entry{}, wrapFSError("stat "+strconv.Quote(path), "", err)
 	}

@@ -1,7 +1,7 @@
 // Package source lists and opens the files of a job's inputs.
 //
 // A [Source] provides the files of one input. It lists them in bytewise order of the path, so the same files always
-// give the same listing. It never reads outside its root, whatever links the input contains. A [Tree] combines the
+// give the same listing. It reads outside its root only with [Config.FollowLinks]. A [Tree] combines the
 // sources of a job, each at its mount, into one ordered tree. Every kind of source passes the test suite in
 // data/source/sourcetest.
 //
@@ -117,6 +117,8 @@ type Config struct {
 	// FollowLinks has a link to a file outside its source stand for that file, if Files allows it. It is for a node without User, whose
 	// jobs are the caller's own.
 	FollowLinks bool
+	// FollowDirLinks extends FollowLinks to directories. It is for the agent of a local pipeline, which has no other nodes.
+	FollowDirLinks bool
 
 	// Others has the openers of all other schemes.
 	Others map[string]Opener

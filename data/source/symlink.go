@@ -2,8 +2,6 @@ package source
 
 import (
 	"errors"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -32,51 +30,13 @@ func (s *fileSource) followLink(name string) fileStat {
 	}
 	switch {
 	case errors.Is(err, errEscape), errors.Is(err, errOutside):
-		if _, info := s.outsideFile(name); info != nil {
-			return newFileStat(info)
-		}
-		return fileStat{kind: sheaf.EntryEscape}
+		return s.outsideStat(name)
 	case err != nil:
 		return fileStat{kind: sheaf.EntryDangling}
 	case st.kind == sheaf.EntryDir:
 		st.kind = sheaf.EntryDirLink
 	}
 	return st
-}
-
-// outsideFile returns the file outside the root that name leads to, if [Config.FollowLinks] applies to it. Otherwise info is nil.
-func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
-	if !s.config.FollowLinks || s.access.user != 0 {
-		return "", nil
-	}
-	host, err := filepath.EvalSymlinks(filepath.Join(s.realPath, name))
-	if err != nil || !s.config.allows(host) || s.config.checkExceptions(host) != nil {
-		return "", nil
-	}
-	if info, err = os.Lstat(host); err != nil || !info.Mode().IsRegular() {
-		return "", nil
-	}
-	return host, info
-}
-
-// FollowsLinkOut reports whether a file of the source is outside its root, so that a mount of the root would not have it. It looks once.
-func (s *fileSource) FollowsLinkOut() bool {
-	s.findLinkOut.Do(func() {
-		_ = filepath.WalkDir(s.realPath, func(host string, e fs.DirEntry, err error) error { // returns no error
-			if !s.config.FollowLinks || s.hasLinkOut {
-				return fs.SkipAll
-			}
-			if err == nil && e.Type() == fs.ModeSymlink {
-				name := strings.TrimPrefix(host[len(s.realPath):], "/")
-				if _, err := s.resolve(name); errors.Is(err, errEscape) {
-					_, info := s.outsideFile(name)
-					s.hasLinkOut = info != nil
-				}
-			}
-			return nil
-		})
-	})
-	return s.hasLinkOut
 }
 
 // resolve returns the path in the root that name leads to, with all links resolved. It reads only links inside the

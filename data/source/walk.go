@@ -112,7 +112,7 @@ func (w *walker) runReader() {
 // load reads a claimed directory and queues its subdirectories.
 func (w *walker) load(n *dirNode, scratch []byte) {
 	defer close(n.loaded)
-	n.dirListing, n.err = w.source.readDir(n.path, scratch)
+	n.dirListing, n.err = w.source.readAnyDir(n.path, scratch)
 	if n != w.root && errors.Is(n.err, fs.ErrNotExist) {
 		n.err, n.dirListing = nil, &dirListing{} // it vanished after its parent was read
 	}

@@ -53,6 +53,10 @@ func (l *layout) stageEntry(input *inputDir, rel string, e os.DirEntry, h *hashe
 			return err
 		}
 		if kind == sheaf.EntryDir {
+			if _, ok := input.in.linkedDir(rel); ok {
+				h.addDir(path)
+				return l.stageDir(input, rel, h)
+			}
 			host, _ := input.in.Source.Local(rel)
 			if to, inside := strings.CutPrefix(host+"/", strings.TrimSuffix(input.root, "/")+"/"); inside && input.root != "" {
 				return input.linkDir(rel, filepath.Clean(to), h)

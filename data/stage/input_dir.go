@@ -99,7 +99,13 @@ var errNoRoot = errors.New("the source has no known root")
 // open opens a directory of the source.
 func (input *inputDir) open(dir string) (int, error) {
 	if input.rootFD != noDir {
-		return openBelow(input.rootFD, dir)
+		fd, err := openBelow(input.rootFD, dir)
+		if errors.Is(err, unix.ENOTDIR) {
+			if host, ok := input.in.linkedDir(dir); ok {
+				return openNoFollow(host)
+			}
+		}
+		return fd, err
 	}
 	if dir == "" || input.fetcher() != nil {
 		return noDir, errNoRoot

@@ -63,6 +63,14 @@ func (in Input) followsLinkOut() bool {
 	return ok && s.FollowsLinkOut()
 }
 
+// linkedDir returns the directory at rel, if the input has it by a link out of its root.
+func (in Input) linkedDir(rel string) (host string, ok bool) {
+	if s, follows := in.Source.(interface{ LinkedDir(string) (string, bool) }); follows {
+		return s.LinkedDir(rel)
+	}
+	return "", false
+}
+
 func jobInputs(inputs []Input) (all []sheaf.Input) {
 	for _, in := range inputs {
 		all = append(all, sheaf.Input{Name: in.Name, Mount: in.Mount})

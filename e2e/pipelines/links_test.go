@@ -1,9 +1,10 @@
 package pipelines
 
 import (
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 )
@@ -51,29 +52,56 @@ func TestSkippedLinkIsNamed(t *testing.T) {
 	}
 }
 
-// TestLinksOutOfAnInput: the error for a link to a directory has a command that makes a source which works.
-func TestLinksOutOfAnInput(t *testing.T) {
+// TestLinksToDirectories: sample directories may be links to directories elsewhere, in a run, its preview and its checkout.
+func TestLinksToDirectories(t *testing.T) {
 	t.Parallel()
-	const jobspec = "job \"a\" {\n input \"in\" { source = \"SOURCE\" }\n split { glob = \"s*\" }\n shell = \"cat ${item.path}/*\"\n}\n"
 	p := newProject(t)
-	p.write("store/a.fq", "ACGT\n")
-	p.write("my reads/README", "")
-	if err := os.Symlink("../store", filepath.Join(p.dir, "my reads/s1")); err != nil {
+	p.write("store/s1/x", "old\n")
+	p.write("store/g", "ref\n")
+	p.write("in/README", "")
+	p.write("ref/README", "")
+	if err := errors.Join(os.Symlink("../store/s1", p.dir+"/in/s1"), os.Symlink("../store/g", p.dir+"/ref/g")); err != nil {
 		t.Fatal(err)
 	}
-	p.write("p.hcl", strings.NewReplacer("SOURCE", "my reads", "s*", "*/*.fq").Replace(jobspec))
-	if got := p.run("state", 3, "run", "p.hcl"); !strings.Contains(got, "cp -RLp") {
-		t.Errorf("got %q for a glob through the link, want the same remedy", got)
+	p.write("p.hcl", `job "a" {
+ input "in" { source = "in" }
+ input "ref" {
+  source    = "ref"
+  broadcast = true
+ }
+ split { glob = "*/" }
+ shell = "echo $(cat in/${item.name}/x ref/g):$(printenv INHERITED)"
+}`)
+	for _, content := range []string{"old", "new"} {
+		p.write("store/s1/x", content+"\n")
+		if got := p.run("state", 0, "run", "p.hcl"); !strings.Contains(got, content+" ref:") {
+			t.Errorf("got %q, want %q", got, content)
+		}
 	}
-	p.write("p.hcl", strings.Replace(jobspec, "SOURCE", "my reads", 1))
-	message := p.run("state", 3, "run", "p.hcl")
-	remedy := regexp.MustCompile(`cp -\w+ '.*'`).FindString(message)
-	if remedy == "" {
-		t.Fatalf("got %q, want a command that copies the input", message)
+	if got := p.run("state", 0, "input", "preview", "p.hcl"); !strings.Contains(got, "1 partition,") {
+		t.Errorf("got the preview %q, want one partition", got)
 	}
-	p.run("state", 0, "run", "--", remedy)
-	p.write("p.hcl", strings.Replace(jobspec, "SOURCE", "my reads.copy", 1))
-	if got := p.run("state", 0, "run", "p.hcl"); !strings.Contains(got, "ACGT") {
-		t.Errorf("got %q, want the content of the link's target", got)
+	p.run("state", 0, "partition", "checkout", "last/0", "debug")
+	script := exec.CommandContext(t.Context(), "sh", p.dir+"/debug/run.sh")
+	script.Env = append(os.Environ(), "INHERITED=yes")
+	if got, err := script.CombinedOutput(); err != nil || !strings.Contains(string(got), "new ref:yes") {
+		t.Errorf("got %q, %v from run.sh, want the linked files and the variable", got, err)
+	}
+}
+
+// TestUnreadableLink: the error has the path of the link on this machine, and what is wrong with its target.
+func TestUnreadableLink(t *testing.T) {
+	t.Parallel()
+	for target, want := range map[string]string{"../gone": "no such file", "c": "too many levels", "/dev/null": "neither a file"} {
+		p := newProject(t)
+		p.write("in/a", "")
+		if err := os.Symlink(target, p.dir+"/in/c"); err != nil {
+			t.Fatal(err)
+		}
+		p.write("p.hcl", "job \"a\" {\n input \"in\" { source = \"in\" }\n shell = \"true\"\n}\n")
+		if got := p.run("state", 3, "run", "p.hcl"); !strings.Contains(got, `"in/c" is a link to "`+target) ||
+			!strings.Contains(got, want) {
+			t.Errorf("got %q, want the link and %q", got, want)
+		}
 	}
 }

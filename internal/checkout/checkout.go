@@ -50,6 +50,7 @@ type Manifest struct {
 	Mounts        []Mount `json:"mounts,omitempty"`
 	WorkDirOutput bool    `json:"work_dir_output,omitempty"` // the working directory is an output
 	HostPaths     bool    `json:"host_paths,omitempty"`      // the task had no mounts, and got paths of the host
+	InheritsEnv   bool    `json:"inherits_env,omitempty"`    // the task inherited the variables of the user's shell
 
 	Warnings []string `json:"warnings,omitempty"` // about inputs that changed since the split
 }

@@ -1,0 +1,105 @@
+package source
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// outsideFile returns the file or directory outside the root that name leads to, if [Config.FollowLinks] applies to it.
+// Otherwise info is nil.
+func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
+	if !s.config.FollowLinks || s.access.user != 0 {
+		return "", nil
+	}
+	host, err := filepath.EvalSymlinks(filepath.Join(s.realPath, name))
+	if err != nil || !s.config.allows(host) || s.config.checkExceptions(host) != nil {
+		return "", nil
+	}
+	if info, err = os.Lstat(host); err != nil || !info.Mode().IsRegular() && (!info.IsDir() || !s.config.FollowDirLinks) {
+		return "", nil
+	}
+	return host, info
+}
+
+// FollowsLinkOut reports whether a file of the source is outside its root, so that a mount of the root would not have it. It looks once.
+func (s *fileSource) FollowsLinkOut() bool {
+	s.findLinkOut.Do(func() {
+		_ = filepath.WalkDir(s.realPath, func(host string, e fs.DirEntry, err error) error { // returns no error
+			if !s.config.FollowLinks || s.hasLinkOut {
+				return fs.SkipAll
+			}
+			if err == nil && e.Type() == fs.ModeSymlink {
+				name := strings.TrimPrefix(host[len(s.realPath):], "/")
+				if _, err := s.resolve(name); errors.Is(err, errEscape) {
+					_, info := s.outsideFile(name)
+					s.hasLinkOut = info != nil
+				}
+			}
+			return nil
+		})
+	})
+	return s.hasLinkOut
+}
+
+// outsideStat returns the state of a path that leads out of the root.
+func (s *fileSource) outsideStat(name string) fileStat {
+	host, info := s.outsideFile(name)
+	switch {
+	case info != nil && info.IsDir() && s.closesCycle(name, host):
+		return fileStat{kind: sheaf.EntryDirLink}
+	case info != nil:
+		return newFileStat(info)
+	case s.config.FollowDirLinks && s.access.user == 0:
+		if _, err := os.Stat(filepath.Join(s.realPath, name)); err != nil && !errors.Is(err, fs.ErrPermission) {
+			return fileStat{kind: sheaf.EntryDangling}
+		}
+	}
+	return fileStat{kind: sheaf.EntryEscape}
+}
+
+// closesCycle reports whether host, the directory that name leads to, contains a directory on the way to name.
+func (s *fileSource) closesCycle(name, host string) bool {
+	for name != "." {
+		name = path.Dir(name)
+		if dir, err := filepath.EvalSymlinks(filepath.Join(s.realPath, name)); err != nil || sheaf.PathWithin(dir, host) {
+			return true
+		}
+	}
+	return false
+}
+
+// LinkedDir returns the directory that listings have at name, if they reach it by a link out of the root.
+func (s *fileSource) LinkedDir(name string) (host string, ok bool) {
+	if !s.config.FollowDirLinks {
+		return "", false
+	}
+	if _, err := s.resolve(name); !errors.Is(err, errEscape) {
+		return "", false
+	}
+	host, info := s.outsideFile(name)
+	return host, info != nil && info.IsDir() && !s.closesCycle(name, host)
+}
+
+// readAnyDir is like readDir, also for a [fileSource.LinkedDir].
+func (s *fileSource) readAnyDir(name string, scratch []byte) (*dirListing, error) {
+	l, err := s.readDir(name, scratch)
+	if err == nil {
+		return l, nil
+	}
+	host, ok := s.LinkedDir(name)
+	if !ok {
+		return nil, err
+	}
+	dir, err := openPortableRoot(host)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = dir.Close() }() // only read
+	return readRootDir(dir, "", func(link string) fileStat { return s.followLink(joinPath(name, link)) })
+}
