@@ -160,6 +160,12 @@ func (c *comparison) visit(p string) (bool, error) {
 			return true, nil
 		}
 	}
+	if c.lasting && c.isIdleJournal(p) { // it stays with its database: the worker may still have it open, and write to it later
+		if _, own := c.own[sheaf.JournalOf(p)]; own {
+			c.markStale(p)
+		}
+		return true, nil
+	}
 	c.markStale(p)
 	switch {
 	case p == "." || p == sheaf.WorkspaceChangesFile:

@@ -86,7 +86,7 @@ func (t *Tree) Keep(ctx context.Context) error {
 			t.watcher.add(p, e, now.kind())
 		case own:
 			t.markStale(p) // its directory no longer stands for it
-		case t.isDir(p), t.kept[p], known && (before.state == now || o.shared && before.sameContent(now)):
+		case t.isDir(p), t.kept[p], t.isIdleJournal(p), known && (before.state == now || o.shared && before.sameContent(now)):
 		default:
 			t.kept[p] = true
 			if len(t.keptExamples) < maxKeptExamples && !slices.ContainsFunc(strings.Split(p, "/"), sheaf.IsCache) {

@@ -3,10 +3,12 @@ package workspace
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/beneath"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // sqliteMagic begins a SQLite database.
@@ -28,7 +30,7 @@ func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 	for _, p := range paths {
 		e, known := t.lookup(p)
 		if o := t.template.entries[p]; known && e.kind() == unix.S_IFREG && (o == nil || !o.shared) && hasWriter(t.at(p)) &&
-			!isDatabase(t.at(p)) {
+			!isDatabase(t.at(p)) && !t.isIdleJournal(p) {
 			return t.template.display(p)
 		}
 	}
@@ -38,9 +40,23 @@ func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 	return ""
 }
 
+// isIdleJournal reports whether p is the -shm or -wal file of a SQLite database whose -wal has and had no content. Readers create both,
+// and keep them open for writing.
+func (t *Tree) isIdleJournal(p string) bool {
+	if !strings.HasSuffix(p, "-shm") && !strings.HasSuffix(p, "-wal") {
+		return false
+	}
+	database := sheaf.JournalOf(p)
+	if before, _ := t.lookup(database + "-wal"); before.size > 0 {
+		return false
+	}
+	st, err := t.at(database + "-wal").Lstat()
+	return err == nil && st.Size == 0 && isDatabase(t.at(database))
+}
+
 // isDatabase reports whether a file is a SQLite database. Programs that only read one open it for writing too, and a commit changes it.
 func isDatabase(e beneath.Entry) bool {
-	fd, err := e.Open(unix.O_RDONLY, 0)
+	fd, err := e.Open(unix.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return false
 	}
