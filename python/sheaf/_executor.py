@@ -34,6 +34,7 @@ class _Call(NamedTuple):
     function: str  # its name
     name: str  # with the arguments
     file: str  # below the scratch directory
+    loads: Callable[[bytes], Any]  # for its result
 
 
 class _Request:
@@ -165,7 +166,7 @@ class _Pool:
             if data:
                 file = f"items/call-{next(self._numbers)}"
                 self._session.scratch.write(file, _worker.LENGTH.pack(len(data)) + data)
-                self._queue.append(_Call(future, function, name, file))
+                self._queue.append(_Call(future, function, name, file, survey.sent.loads))
         self._wake()
         return future
 
@@ -270,9 +271,9 @@ class _Pool:
             return call.future.set_exception(self._session.crash(ended, call.name))
         record, = self._session.records(ended)
         if record.status != _worker.RETURNED:
-            return call.future.set_exception(load_error(record, call.name))
+            return call.future.set_exception(load_error(record, call.name, call.loads))
         try:
-            value = pickle.loads(record.payload)
+            value = call.loads(record.payload)
         except Exception as error:
             return call.future.set_exception(unloadable(call.name, error))
         call.future.set_result(value)

@@ -2,7 +2,6 @@
 
 import functools
 import os
-import pickle
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
@@ -59,6 +58,7 @@ class Values(Items):
 
     def __init__(self, session: Session, values: Iterable[Any], survey: Survey, resume: bool) -> None:
         super().__init__(session)
+        self._loads = survey.sent.loads
         self._digests = bytearray()  # objects for each item would take ten times as much
         self._named: dict[int, list[str]] = {}
         if resume:
@@ -83,7 +83,7 @@ class Values(Items):
             file.seek(self._offsets[index])
             data = next(_worker.read_pickles(file))
         try:
-            return pickle.loads(data)
+            return self._loads(data)
         except Exception as error:
             return f"<cannot unpickle: {error}>"
 

@@ -27,7 +27,8 @@ R = TypeVar("R")
 
 # The end of an item's prints that `resume` keeps.
 _MAX_KEPT_LOG_BYTES = 1 << 20
-_UNSEEN = "not compared: installed packages, and the files and variables that C libraries, SQL or child processes read"
+_UNSEEN = "not compared: installed packages, and the files and variables that C libraries, SQL or child processes read or write"
+_STAMP = "a new time or inode, as after a restore, counts as a change\n"
 _UNUSED = "warning: nothing has iterated over a sheaf.map, so its run is cancelled\nto wait for all calls, write list(sheaf.map(...))\n"
 
 
@@ -167,15 +168,16 @@ class _Run:
         variables, literals = _variables.compared(options), self.survey.literals()
         settings |= {"$" + name: _resume.digest(os.fsencode(value)) for name, value in variables.items()}
         settings[_worker.reads.ENVIRONMENT] = _resume.identify(_variables.spelled(variables, [self.survey.names, *literals]))
-        self.stamps = _resume.Stamps()
+        self.stamps, self.survey.sent.resumes = _resume.Stamps(), True
         self.store = _store.Store(identity, *self.code(function, options), settings, self.session.in_place,
-                                  same_machine=self.session.local and not options.get("image"))
+                                  same_machine=self.session.local and not options.get("image"), loads=self.survey.sent.loads)
         if self.store.outdated:
             which = "every item without an edit in place" if self.store.kept else "every item"
             show("stderr", f"the code or a value that it uses has changed since the last map with resume={identity[0]!r}, "
                            f"so {which} runs again{': ' + short(self.store.causes) if self.store.causes else ''}\n")
         elif self.store.reruns:
-            show("stderr", f"items that depend on files that have changed run again: {short(self.store.changed)}\n")
+            show("stderr", f"items that depend on files that have changed run again: {short(self.store.changed)}\n"
+                           + _STAMP * self.store.restored)
         finished, gone = self.store.rows, self.store.gone
         seen: Counter[bytes] = Counter()  # equal items have results of their own
         for index, (key, files) in enumerate(() if self.items.count is None else self.items.identities()):
@@ -183,11 +185,15 @@ class _Run:
             seen[key] += 1
             self.keys.append(key if seen[key] == 1 else key + b"%d" % seen[key])
         del seen
-        if stale := self.store.watch([function, list(self.survey.values.values()), literals], self.stamps.known):
+        if stale := self.store.watch([function, list(self.survey.values.values())], literals, self.stamps.known):
             show("stderr", "warning: files that the function names, or whose directory it names, have changed, "
                            f"but finished items do not run again: {short(stale)}\n"
                            "if it reads them, change the key of resume, or name them in with_\n")
-        if lost := self.store.lost(finished if self.items.count is None else self.keys):
+        lost, databases = self.store.lost(finished if self.items.count is None else self.keys)
+        if databases:
+            show("stderr", "warning: databases that resumed items have read or written have changed since, or may have after a killed "
+                           f"run, so old and new data may be mixed: {short(databases)}\nto run all items again, change the key of resume\n")
+        if lost:
             show("stderr", f"warning: files that resumed items have written to have changed, so their part may be missing: {short(lost)}\n"
                            "to run all items again, change the key of resume\n")
         if self.items.count is None:  # the workers compare the content
@@ -205,12 +211,12 @@ class _Run:
             show("stderr", "warning: files that their calls have edited in place do not run again, although the code or what they have "
                            f"read has changed: {short(kept)}\ntouch them to run them again\n")
         if incomplete := sum(key in gone for key in self.keys):
-            show("stderr", f"items whose outputs are changed or gone run again: {incomplete:,}\n")
+            show("stderr", f"items whose outputs are changed or gone run again: {incomplete:,}\n{_STAMP}")
         size = _resume.DIGEST_BYTES
         known = {key[:size] for key in (*finished, *gone) if len(key) >= 2 * size}
         pending = (self.keys[index] for index in self.items.pending)
         if changed := sum(len(key) == 2 * size and key[:size] in known and key not in gone for key in pending):
-            show("stderr", f"items that name files or directories that have changed run again: {changed:,}\n")
+            show("stderr", f"items that name files or directories that have changed run again: {changed:,}\n{_STAMP}")
 
     def start(self, batch_size: int | None, progress: bool | None) -> None:
         count = self.items.count
@@ -342,12 +348,12 @@ class _Run:
                     show("stdout", outcome.stdout.decode(errors="surrogateescape"))
                     self.session.show("stderr", outcome.stderr.decode(errors="surrogateescape"))
             if outcome.status == _worker.FATAL:
-                raise load_error(outcome, "the start of the worker for " + self.items.name(index))
+                raise load_error(outcome, "the start of the worker for " + self.items.name(index), self.survey.sent.loads)
             if outcome.status == _worker.RAISED:
-                error = load_error(outcome, self.items.name(index))
+                error = load_error(outcome, self.items.name(index), self.survey.sent.loads)
             else:
                 try:
-                    return pickle.loads(outcome.payload)
+                    return self.survey.sent.loads(outcome.payload)
                 except Exception as cause:
                     error = unloadable(self.items.name(index), cause)
         if self.return_errors:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import abc
+import contextlib
 import functools
 import gc
 import itertools
@@ -10,6 +12,7 @@ import types
 from typing import Any
 
 PLAIN = frozenset([type(None), bool, int, float, str, bytes])
+VIRTUAL = "_abc_impl"  # the name of the classes that are registered with an abstract one
 _OF_FUNCTOOLS = "cache_parameters", "register", "dispatch", "registry", "_clear_cache"
 _MAX_CACHED = 1000  # the entries of a cache that are compared
 
@@ -74,10 +77,27 @@ def cached_results(cached: Any) -> dict[str, object]:
     return {text: result for text, result in texts.items() if " at 0x" not in text}
 
 
+def virtual_subclasses(cls: type) -> list[type]:
+    references = getattr(abc, "_get_dump")(cls)[0] if VIRTUAL in vars(cls) else ()
+    return sorted((found for reference in references if (found := reference()) is not None), key=path_of)
+
+
+def space(value: Any) -> Any:
+    """Is like vars, but includes slots."""
+    slots = {}
+    for base in type(value).__mro__:
+        for name, member in vars(base).items() if "__slots__" in vars(base) else ():
+            if isinstance(member, types.MemberDescriptorType):
+                with contextlib.suppress(AttributeError):  # it is empty
+                    slots[name] = member.__get__(value)
+    own = getattr(value, "__dict__", {})
+    return {**own, **slots} if slots else own
+
+
 def attributes(value: object) -> dict[str, object]:
     """Returns the user's attributes of a member of an Enum, a singleton or a wrapper of functools, which its pickle lacks."""
     given = _OF_FUNCTOOLS if hasattr(value, "__wrapped__") else ()
-    return {key: held for key, held in vars(value).items()
+    return {key: held for key, held in space(value).items()
             if key not in given and not key[0] == key[-1] == "_" or key == "_value_" and type(held) not in PLAIN}
 
 
@@ -91,7 +111,7 @@ def is_computed(owner: Any, name: str) -> bool:
     import ast
     import inspect
     import textwrap
-    if name == "registry" and is_dispatcher(owner):
+    if name == VIRTUAL or name == "registry" and is_dispatcher(owner):
         return False
     try:
         body: Any = ast.parse(textwrap.dedent(inspect.getsource(owner))).body

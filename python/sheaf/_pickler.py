@@ -60,6 +60,7 @@ def by_file(array: Any, root: Any) -> Any:
 def pickler() -> Any:
     class Pickler(_worker.pickler()):  # type: ignore[misc]
         share: Any = None  # takes an array and its mapping, and may return a reduction
+        sent: Any = None  # notes the functions and classes
         views: dict[int, Any] = {}  # reductions, by ID
 
         def reducer_override(self, obj: Any) -> Any:
@@ -70,6 +71,6 @@ def pickler() -> Any:
             reduced = super().reducer_override(obj)
             if type(obj) is _worker.FUNCTION and reduced is not NotImplemented and (named := spelled_globals(obj)):
                 reduced[2][1]["__globals__"].update(named)
-            return reduced
+            return self.sent.reduce(obj, reduced) if self.sent else reduced
 
     return Pickler

@@ -159,7 +159,7 @@ def _words(arguments: list[str]) -> set[str]:
     return {word for word in words if word and "\0" not in word}
 
 
-def _is_derived(name: str, item: object) -> bool:
+def is_derived(name: str, item: object) -> bool:
     """Reports whether a path has a number of an item as a word, or one of its strings without directory and extension."""
     parts = [item]
     for part in parts:  # it grows
@@ -301,6 +301,7 @@ class Watcher:
     A function with a cache of functools is a place too, whose files are common after a hit. Where a call reads several files at one
     place, later ones may pass it for only some, so those that are not named after the item are common at once.
     So are all files of a call that, after reading one, changes a collection or a variable that outlasts it.
+    The caller exempts the files of items from all that, since each call reads its own, unless one was also loaded at a second place.
     """
 
     def __init__(self, scratch: str, in_place: bool, compare: bool) -> None:
@@ -315,6 +316,7 @@ class Watcher:
         self._written: dict[str, str] = {}
         self._entries: dict[str, str] = {}  # what was at each name before it tried to create or remove that
         self._exposed: dict[str, str] = {}  # the stamps of the files that it may read or write: the end of the call shows which
+        self._prefixes: dict[str, dict[str, str]] = {}  # the words of commands that name nothing, with the result of _beginning
         self._temporary: set[str] = set()
         self._passed: dict[Any, set[tuple[str, str]]] = {}  # the files of each place
         self._before: list[object] | None = None  # the contents of the holders at its first read
@@ -322,11 +324,13 @@ class Watcher:
         self.function: object = None
         self._holders: list[Any] = []
         self._misses = 0  # of the caches among them
-        self._readers = 0  # the calls that have read a file
+        self._calls = self._readers = 0  # all that have observed something, and those that have read a file
         self.variables: dict[str, bool] = {}  # of the environment, with whether each was missing
         self._places: dict[Any, dict[tuple[str, str], str]] = {}
-        self._common: set[tuple[str, str]] = set()
-        self._unreported: set[tuple[str, str]] = set()
+        self._loaded: set[tuple[str, str]] = set()  # the files that a call has read at two places, and may have kept
+        self._common: set[tuple[str, str, bool]] = set()  # with whether it is one of those, and a later call has done without it
+        self._unreported: set[tuple[str, str, bool]] = set()
+        self._large: set[str] = set()  # the directories that are not searched for prefixes
         self._ever_read: set[int] = set()  # hashes of paths
 
         def hook(event: str, args: tuple[Any, ...]) -> None:
@@ -340,11 +344,11 @@ class Watcher:
         _wrap_checks(self._note_check)
         _wrap_environment(self.variables)
 
-    def _name(self, spelled: Any) -> str:
+    def _name(self, spelled: Any, even_item: bool = False) -> str:
         """Returns the path for the caller, which is relative for a copy, or nothing if it is not the user's."""
         path = os.path.abspath(spelled := os.fsdecode(spelled))
         near = not os.path.isabs(spelled) or path.startswith(self._cwd if self._in_place else os.path.dirname(self._cwd[:-1]) + os.sep)
-        if path == self.item or "site-packages" in path or "dist-packages" in path or any(
+        if path == self.item and not even_item or "site-packages" in path or "dist-packages" in path or any(
                 (path + os.sep).startswith(root) and not (near and self._cwd.startswith(root)) for root in self._ignored):
             return ""
         return os.path.relpath(path, self._cwd) if near and not self._in_place else path
@@ -372,7 +376,7 @@ class Watcher:
             path = re.sub(rb"%([0-9a-fA-F]{2})", lambda escape: bytes([int(escape[1], 16)]), uri[1])
             self._observe(self._name(path), LIVE, caller)
         elif live or args[1] is not None or os.path.isfile(spelled):  # the path of os.open may be relative to a descriptor
-            self._observe(self._name(spelled), LIVE * live, caller)
+            self._observe(self._name(spelled, self._compare and not live), LIVE * live, caller)
             if event in ("os.listdir", "os.scandir"):  # an empty directory has the version of a missing one
                 self._observe(self._name(spelled), EXISTS, caller)
 
@@ -400,18 +404,39 @@ class Watcher:
         for target in targets:
             directories += filter(os.path.isdir, dict.fromkeys(os.path.join(base, target) for base in (cwd, directories[-1])))
         logs = re.findall(r">>\s*([^\s;&|)]+)", text)
+        names = functools.cache(self._names_in)
         for directory, word in itertools.product(directories, _words(arguments).difference(targets)):
             parent, pattern = os.path.split(path := os.path.join(directory, word))
             if word in logs and text.count(word) == logs.count(word):
                 self._written.setdefault(self._name(path), APPENDED)
                 continue
             self._expose(path, caller)
+            if (os.sep in word or is_derived(word, self.value)) and not os.path.lexists(path) and (name := self._name(path)):
+                self._prefixes.setdefault(name, self._beginning(name, names))
             if re.search(r"[*?[]", pattern) and os.path.isdir(parent or "."):
                 with contextlib.suppress(OSError):
                     if (matches := fnmatch.filter(listing(parent or "."), pattern)) or os.sep in word:  # else it is hardly a glob
                         self._observe(self._name(parent or "."), LIVE, caller)
                     for match in matches[:_MAX_ENTRIES]:
                         self._expose(os.path.join(parent, match), caller)
+
+    def _names_in(self, directory: str) -> list[str]:
+        with contextlib.suppress(OSError):
+            if directory not in self._large and len(names := os.listdir(directory)) <= _MAX_ENTRIES:
+                return names
+            self._large.add(directory)
+        return []
+
+    def _beginning(self, word: str, names: Callable[[str], list[str]]) -> dict[str, str]:
+        """Returns the stamps of what begins with a word, up to a pattern such as %04d. If it can, it leaves out a1-1 and ab-1 for a."""
+        parent, prefix = os.path.split(word)
+        prefix, pattern, _ = prefix.partition("%")
+        found = [name for name in names(os.path.join(self._cwd, parent)) if name.startswith(prefix) and not _UNLISTED.fullmatch(name)]
+        if prefix[-1:].isalnum() and not pattern:
+            found = [name for name in found if not name[len(prefix):][:1].isalnum()] or [
+                name for name in found if not name[len(prefix) - 1:][:2].isdigit()]
+        paths = {os.path.join(parent, name): os.path.join(self._cwd, parent, name) for name in found}
+        return {name: stamp(path) for name, path in paths.items() if self._name(path)}
 
     def _note_check(self, function: str, spelled: Any, follows: bool, caller: FrameType) -> None:
         entry = ""  # the function of the standard library that was called
@@ -440,8 +465,7 @@ class Watcher:
     def _observe(self, name: str, kind: str, caller: FrameType) -> None:
         if not name:
             return
-        if (key := (name, kind)) not in self._read:
-            path = os.path.join(self._cwd, name)
+        if (key := (name, kind)) not in self._read and (path := os.path.normpath(os.path.join(self._cwd, name))) != self.item:
             try:
                 info = os.lstat(path) if kind == LINK else os.stat(path)
             except OSError:
@@ -480,13 +504,17 @@ class Watcher:
         observed and this one has changed, its outputs with how it has written them, the pairs of the names that it has tried
         to create or remove, and all names that it has changed.
         """
-        if not (self._read or self._written or self._entries or self._exposed or self._places or self._unreported):
+        if not (self._read or self._written or self._entries or self._exposed or self._passed or self._places or self._unreported):
             return b""
         # Threads may still add to the dictionaries.
         read, written, exposed, passed = self._read.copy(), self._written.copy(), self._exposed.copy(), self._passed
         entries, self._entries = self._entries.copy(), {}
         temporary = tuple(name + os.sep for name in self._temporary.copy() if name)
         self._read, self._written, self._exposed, self._temporary, self._passed = {}, {}, {}, set(), {}
+        if prefixes := self._prefixes.copy():
+            self._prefixes, names = {}, functools.cache(self._names_in)
+            exposed = {name: stamps.get(name, "") for word, stamps in prefixes.items() if not os.path.lexists(os.path.join(self._cwd, word))
+                       for name in self._beginning(word, names)} | exposed
         for name, old in exposed.items():
             if stamp(os.path.join(self._cwd, name)) != old:
                 written.setdefault(name, REPLACED)
@@ -502,15 +530,23 @@ class Watcher:
         before, self._before = self._before, None
         misses, self._misses = self._misses, sum(cache.cache_info().misses for cache in self._holders if type(cache) is _CACHED_FUNCTION)
         keeps = before is not None and (misses != self._misses or before != list(map(_contents, self._holders)))
-        shared = {(name, old) for (name, kind), old in own.items() if keeps and kind not in CHECKS}
+        shared = {(name, old, False) for (name, kind), old in own.items() if keeps and kind not in CHECKS}
+        observed = [(name, old) for (name, _), old in own.items() if self._compare or name not in made]
+        if keeps or not self._calls or _CACHED_FUNCTION in map(type, passed.copy()):  # the first call includes __init__
+            counts = collections.Counter(key for place, keys in passed.copy().items() if type(place) is tuple for key in keys.copy())
+            if len(self._loaded) < _MAX_REMEMBERED_PATHS:
+                self._loaded.update(key for key, count in counts.items() if count > 1 and not key[1] and key[0] not in made)
+            if self.item and (key := (self._name(self.item, True), "")) in counts:
+                own[key] = version(self.item, "")
+        self._calls += 1
         for place, keys in passed.copy().items():
             if len(kept := self._places.setdefault(place, {})) < _MAX_FILES_OF_A_PLACE:
                 kept.update((key, own[key]) for key in keys.copy() if key in own)
             if len(files := [key for key in keys.copy() if key in own and key[1] not in CHECKS]) > 1:
-                shared.update((key[0], own[key]) for key in files if not _is_derived(key[0].removeprefix(self._cwd), self.value))
+                shared.update((key[0], own[key], False) for key in files if not is_derived(key[0].removeprefix(self._cwd), self.value))
         for place in list(self._places):
             if succeeded and place not in passed or type(place) is _CACHED_FUNCTION and place.cache_info().hits:
-                shared.update((name, old) for (name, _), old in self._places.pop(place).items())
+                shared.update((key[0], old, key in self._loaded) for key, old in self._places.pop(place).items())
         self._unreported |= shared - self._common
         self._common |= shared
         common, self._unreported = self._unreported, set()
@@ -523,6 +559,5 @@ class Watcher:
         for name, how in outputs:
             del entries[name]
         tried = [(name, old) for name, old in entries.items() if self._compare and not (name + os.sep).startswith(temporary)]
-        observed = [(name, old) for (name, _), old in own.items() if self._compare or name not in made]
         parts = observed, list(common), changed, outputs, tried, list(made) if self._compare else []
         return pickle.dumps(parts) if any(parts) else b""

@@ -150,6 +150,7 @@ def named_files(value: object) -> list[str]:
             from urllib.request import url2pathname
             texts[url2pathname(match[1])] += 1
     found.update(text for text, count in texts.items() if text.strip("./~") and (count > 0 or os.path.isfile(text)))
+    found.discard(getattr(sys.modules["__main__"], "__file__", ""))  # each of its functions names it, and it counts as source
     return sorted(filter(os.path.exists, {os.path.expanduser(path) if path.startswith("~/") else str(path) for path in found}))
 
 

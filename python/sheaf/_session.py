@@ -16,7 +16,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 
 from . import _agent, _reads, _variables, _worker
@@ -329,11 +329,11 @@ def show(stream: str, text: str) -> None:
             file.write(text.encode("ascii", "backslashreplace").decode())
 
 
-def load_error(record: Record, name: str) -> BaseException:
+def load_error(record: Record, name: str, loads: Callable[[bytes], Any]) -> BaseException:
     """Returns the exception of a call, with its traceback as the cause."""
     text, pickled = pickle.loads(record.payload)
     try:
-        error: BaseException = pickle.loads(pickled)
+        error: BaseException = loads(pickled)
     except Exception:
         lines = text.rstrip().splitlines()
         start = max((i + 1 for i, line in enumerate(lines) if line.startswith("  ")), default=0)

@@ -57,7 +57,7 @@ def is_own(module: object) -> bool:
     variables = object.__getattribute__(module, "__dict__")  # this does not load a lazy module
     path = variables.get("__file__") or next(iter(variables.get("__path__") or ()), None)
     return (isinstance(path, str) and _is_own_file(path)
-            and variables["__name__"].partition(".")[0] not in ("__main__", "cloudpickle", __package__))
+            and variables["__name__"].partition(".")[0] not in ("__main__", "cloudpickle", _worker.returns.NAME, __package__))
 
 
 @functools.lru_cache(maxsize=1)
@@ -81,6 +81,7 @@ class Survey:
 
     def __init__(self, earlier: dict[int | None, object] | None = None, local: bool = False) -> None:
         self._local = local
+        self.sent = _worker.returns.Sent()
         self.mapped: set[str] = set()  # the files that calls may write through a numpy.memmap
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
         self.owners: dict[str, Any] = {}  # the modules, and what in them travels by its name, by names for pkgutil.resolve_name
@@ -107,7 +108,7 @@ class Survey:
         if type(value) in _worker.PLAIN:
             return _identity.by_name(name) if value != value and (name := _identity.nan_name(value)) else _worker.dumps(value)
         pickler = _pickler.pickler()(file := io.BytesIO(), self._visit)
-        pickler.share = self._share
+        pickler.share, pickler.sent = self._share, self.sent
         pickler.dump(value)
         return file.getvalue()
 
@@ -126,7 +127,7 @@ class Survey:
             base = _pickler.pickler()
             pickler = (type("Pickler", (base,), {"persistent_id": staticmethod(_identity.nan_name)}) if nans else base)(
                 file := new_file(), visit)
-            pickler.share, pickler.views = self._share, views
+            pickler.share, pickler.sent, pickler.views = self._share, self.sent, views
             pickler.dump(value)
             return _identity.with_names(file.getvalue()) if nans else file.getvalue()
 
@@ -308,7 +309,7 @@ class Survey:
 
     def _pieces(self, owner: Any) -> list[str]:
         """Returns names for _worker.read."""
-        space, module = vars(owner), isinstance(owner, types.ModuleType)
+        space, module = _objects.space(owner), isinstance(owner, types.ModuleType)
         if type(owner) is _worker.CACHED_FUNCTION:
             return [CACHED, *(self.names.intersection(_objects.attributes(owner)) if _objects.is_importable(owner) else ())]
         known = space.keys() | file.variables if module and (file := source(owner)) else space  # the script may have deleted some
@@ -319,7 +320,7 @@ class Survey:
         if isinstance(owner, type):
             names += [name for name, value in space.items() if type(_objects.unwrap(value)) is _worker.FUNCTION and "annotate" not in name]
             names += ["__subclasses__"] if "__subclasses__" in self.names else []
-            names += ["__dict__"]
+            names += ["__dict__", *([_objects.VIRTUAL] if _objects.virtual_subclasses(owner) else [])]
         elif type(owner) is _worker.FUNCTION:
             names += [name for name in ("__code__", "__defaults__", "__kwdefaults__") if getattr(owner, name)]
             names += ["__closure__"] if owner.__closure__ and is_own(_module_of(owner)) else []
@@ -340,7 +341,7 @@ class Survey:
         """The pickle is empty for what is left to the import."""
         owner, self._generators, self._arrays = self.owners[path], [], {}
         value = _worker.read(owner, name)
-        action = ASSIGN if name in vars(owner) and name != "__dict__" else COMPARE
+        action = ASSIGN if name in _objects.space(owner) and name != "__dict__" else COMPARE
         if name == CACHED and not value:
             return action, b""
         if isinstance(owner, type) and hasattr(type(value), "__get__") and not _holds_values(type(value)):

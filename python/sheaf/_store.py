@@ -8,11 +8,12 @@ import sqlite3
 import sys
 import tempfile
 import time
-from collections.abc import Container, Iterable
+from collections.abc import Callable, Container, Iterable
+from typing import Any
 
 from ._errors import SheafError
 from ._imports import content
-from ._reads import APPENDED, CHECKS, CONTENT, LINK, LIVE, SQLITE_PAGE_BYTES, TREE, kind_of, listing, stamp, version
+from ._reads import APPENDED, CHECKS, CONTENT, LINK, LIVE, SQLITE_PAGE_BYTES, TREE, is_derived, kind_of, listing, stamp, version
 from ._resume import digest, named_files, tree
 from ._worker import Record
 
@@ -23,6 +24,8 @@ _LOCK_SECONDS = 60
 _MAX_SEARCHED_BYTES = 64 << 10
 # The entries of a directory of the function that are compared.
 _MAX_WALKED_ENTRIES = 10_000
+# Comparing more names of changed files with those of files that were read would take too long. Then all give a warning.
+_MAX_NAME_PAIRS = 100_000
 _NO_SETTINGS = b"none"
 # Of the earlier part of a shared file, this much is compared at each end.
 _MARKED_BYTES = 4096
@@ -39,7 +42,7 @@ _TABLES = (
     "reads (key, path, version)",  # without a key, all items depend on it; without a version, that item or some call changes it
     "writes (key, path, stamp, run)",  # without a stamp, others write it too; with an empty one, it only has to exist
     "final (path, kind, state, PRIMARY KEY (path, kind))",  # how calls have left what they both observe and change; see _state
-    "shared (path PRIMARY KEY, mark)",  # see _mark. One of _SHARERS that has no row only has to exist.
+    "shared (path PRIMARY KEY, mark)",  # see _mark. One of _SHARERS that has no row only has to exist, unless it is a database.
     "parts (name PRIMARY KEY, digest)",  # of the code, to tell what has changed
     "named (path PRIMARY KEY, stamp)",  # by the function; without a stamp, calls write it or are seen to read it
 )
@@ -57,13 +60,13 @@ class Store:
     """
 
     def __init__(self, identity: object, code: bytes, parts: dict[str, bytes], settings: dict[str, bytes], in_place: bool,
-                 same_machine: bool) -> None:
+                 same_machine: bool, loads: Callable[[bytes], Any]) -> None:
         state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
         os.makedirs(state, 0o700, exist_ok=True)
         if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
             raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
         self._code, self._settings, self._cwd = code, settings, os.getcwd()
-        self._in_place, self._same_machine = in_place, same_machine
+        self._in_place, self._same_machine, self._loads = in_place, same_machine, loads
         path = os.path.join(state, digest(ascii([self._cwd, sys.version_info[:2], identity]).encode()).hex())
         for entry in os.scandir(state):
             with contextlib.suppress(OSError):
@@ -73,6 +76,7 @@ class Store:
         self._named: dict[str, dict[str, str]] = {}  # the files of each path that the function names, with their stamps at the start
         self._unseen: set[str] = set()  # those files
         self._of_items: Iterable[str] = ()
+        self._borrowed: set[str] = set()  # the files of items that the code spells out, or that the calls of other items have read
         self._live: dict[tuple[str, str], str] = {}  # by path and kind, the first version in this run of directories and databases
         self._common: set[tuple[str, str | None]] = set()  # the rows of `reads` without a key that this run has committed
         self._local_version = functools.lru_cache(_MAX_WALKED_ENTRIES)(version)
@@ -111,7 +115,10 @@ class Store:
                 db.execute(f"DELETE FROM {table} WHERE key NOT IN (SELECT key FROM results)")
             db.execute(f"DELETE FROM shared WHERE path NOT IN (SELECT path FROM ({_SHARERS}))")
             marks = db.execute(f"SELECT DISTINCT path, mark FROM ({_SHARERS}) LEFT JOIN shared USING (path)").fetchall()
-            db.executemany("REPLACE INTO shared VALUES (?, ?)", [(name, _LOST) for name, mark in marks if not _has_kept(name, mark)])
+            self._databases = {name for name, old in db.execute(f"SELECT DISTINCT path, version FROM reads WHERE version LIKE '{LIVE}%'")
+                               if " " in old or os.path.isfile(name)}
+            db.executemany("REPLACE INTO shared VALUES (?, ?)", [
+                (name, _LOST) for name, mark in marks if mark is None and name in self._databases or not _has_kept(name, mark)])
         os.utime(path)
         self.rows: dict[bytes, int] = dict(db.execute("SELECT key, rowid FROM results WHERE code = ?", (code,)))  # of earlier runs
 
@@ -134,6 +141,8 @@ class Store:
         """Invalidates the results that depend on files that have changed, and returns those."""
         steady, moving = self._observations()
         changed = {(path, old) for path, old in steady if version(os.fsdecode(path), kind_of(old)) != old}
+        self.restored = any(old.lstrip(LIVE).split()[:2] == stamp(path).split()[:2] for path, old in changed if " " in old
+                            and kind_of(old) not in CHECKS)  # only the inode is new
         final = {(path, kind): state for path, kind, state in self._db.execute("SELECT * FROM final")}
         written, made = dict(self._db.execute("SELECT path, stamp FROM writes WHERE stamp != ''")), self._made()
 
@@ -184,14 +193,15 @@ class Store:
     def _item_paths(self) -> set[str]:
         return set(map(self._absolute, self._of_items))
 
-    def watch(self, function: object, of_items: Iterable[str]) -> list[str]:
+    def watch(self, function: object, literals: list[Any], of_items: Iterable[str]) -> list[str]:
         """Returns the changed files that the function names, itself or by their directory, and that no call was seen to read.
 
         A library in C or a child process may read them. They do not discard results: the script may write them after the map.
         """
         self._of_items = of_items
         with contextlib.suppress(Exception):  # such as a RecursionError
-            self._named = {root: _snapshot(root) for root in map(self._absolute, named_files(function))
+            self._borrowed = set(map(self._absolute, named_files(literals)))
+            self._named = {root: _snapshot(root) for root in {*map(self._absolute, named_files(function)), *self._borrowed}
                            if not any(_is_within(busy, {root}) for busy in (self._cwd, tempfile.gettempdir()))}
         files = {path: now for found in self._named.values() for path, now in found.items() if not _is_within(path, self._item_paths)}
         self._unseen = set(files)
@@ -203,15 +213,30 @@ class Store:
             self._db.executemany("INSERT OR IGNORE INTO named VALUES (?, ?)", ((os.fsencode(path), now) for path, now in files.items()))
         earlier = {os.fsdecode(path): old for path, old in self._db.execute("SELECT * FROM named WHERE stamp != ''")}
         roots = earlier.keys() & self._named
-        stale = self._shown(path for path, old in earlier.items()
-                            if _is_within(path, roots) and stamp(path) != old and not _is_within(path, self._item_paths))
-        return sorted(set(stale) - set(self.changed))
+        stale = [path for path, old in earlier.items()
+                 if _is_within(path, roots) and stamp(path) != old and not _is_within(path, self._item_paths)]
+        return sorted(set(self._shown(self._suspects(stale, roots, literals) if stale else ())) - set(self.changed))
 
-    def lost(self, keys: Iterable[bytes]) -> list[str]:
-        """Returns the shared files that may lack what these items have written to them."""
+    def _suspects(self, stale: list[str], roots: set[str], literals: list[Any]) -> list[str]:
+        """Omits directories of which each call is seen to read a file, but not for names like theirs or like strings of the code."""
+        reads = [(key, os.fsdecode(path)) for key, path, old in self._db.execute("SELECT * FROM reads WHERE key NOT NULL") if old
+                 and not kind_of(old)]
+        texts = {str(text) for part in literals for text in (part if isinstance(part, set) else [part])}
+        for root in filter(os.path.isdir, roots.copy()):
+            within = [(key, path) for key, path in reads if path.startswith(root + os.sep)]
+            seen = {path for _, path in within}
+            if len({key for key, _ in within}) >= len(self.rows) <= len(seen):
+                roots = roots - {root} | {path for path in stale if path.startswith(root + os.sep) and (
+                    len(stale) * len(seen) > _MAX_NAME_PAIRS or any(is_derived(path[len(root):], name) for name in seen)
+                    or any(text.endswith(os.path.splitext(path)[1] or os.path.basename(path)) for text in texts))}
+        return [path for path in stale if _is_within(path, roots)]
+
+    def lost(self, keys: Iterable[bytes]) -> tuple[list[str], list[str]]:
+        """Returns the shared files that may lack what these items have written, and the databases that may differ from theirs."""
         rows = self._db.execute(f"SELECT key, path FROM ({_SHARERS}) JOIN shared USING (path) WHERE mark = ?", (_LOST,)).fetchall()
         resumed = self.rows.keys() & keys if rows else set()
-        return self._shown(os.fsdecode(path) for key, path in rows if key in resumed or key is None and resumed)
+        paths = {path for key, path in rows if key in resumed or key is None and resumed}
+        return self._shown(map(os.fsdecode, paths - self._databases)), self._shown(map(os.fsdecode, paths & self._databases))
 
     def _remember(self, path: bytes, mark: str) -> None:
         self._db.execute("INSERT INTO shared VALUES (?1, ?2) ON CONFLICT (path) DO UPDATE SET mark = ?2 WHERE mark != ?3",
@@ -274,12 +299,14 @@ class Store:
     def _take_reads(self, report: bytes, of_item: list[str], common: set[tuple[str, str | None]]) -> tuple[_Pairs, _Pairs, set[str]]:
         """Returns what only this item depends on, its outputs and all that it has changed, and adds the rows for all items."""
         own, shared, written, outputs, tried, made = pickle.loads(report)
-        own, shared = ([self._locate(*row) for row in rows] for rows in (own + tried, shared))
+        self._borrowed.update(self._absolute(name) for name, _, loaded in shared if loaded)
+        own, shared = ([self._locate(*row[:2]) for row in rows] for rows in (own + tried, shared))
         item_paths = set(map(self._absolute, of_item))  # they are compared anyway
         if seen := self._unseen.intersection(path for path, now in own if kind_of(now) not in CHECKS):
             self._forget(seen)
         own = [row for row in own if not _is_within(row[0], item_paths)]
-        common.update(row for row in shared if not _is_within(row[0], self._item_paths))
+        self._borrowed.update(path for path, now in own if not kind_of(now) and _is_within(path, self._item_paths))
+        common.update(row for row in shared if not _is_within(row[0], self._item_paths) or row[0] in self._borrowed and not kind_of(row[1]))
         common.update((self._absolute(name), None) for name in written)
         for path, now in own + shared:
             if (kind := kind_of(now)) in (LIVE, TREE):
@@ -305,7 +332,7 @@ class Store:
     def _files(self, record: Record) -> list[str]:
         """Returns the files that a result names. Those of a directory that many results name count only for the first."""
         try:
-            paths = named_files(pickle.loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
+            paths = named_files(self._loads(record.payload)) if len(record.payload) <= _MAX_SEARCHED_BYTES else []
         except Exception:  # that is reported at the item's turn
             return []
         files = [name for path in paths for name in ([path] if path in self._directories else tree(path))]

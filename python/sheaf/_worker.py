@@ -25,8 +25,9 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-objects, reads, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
-                            for name in ("objects", "reads", "settings"))
+objects, reads, returns, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
+                                     for name in ("objects", "reads", "returns", "settings"))
+returns = sys.modules.setdefault(returns.NAME, returns)  # a worker that calls sheaf.map has one already
 
 LENGTH = struct.Struct("<Q")
 HEADER = struct.Struct("<BQQQBQ")  # the status, and the lengths of the other fields of a Record
@@ -55,7 +56,7 @@ VIEW_HINT = "if the function writes to them, create the views in it; if not, use
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
 PLAIN = objects.PLAIN
-EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
+EMPTY_CELL = returns.EMPTY_CELL
 FUNCTION: Any = types.FunctionType
 CACHED_FUNCTION: Any = type(functools.lru_cache(maxsize=1)(len))
 
@@ -82,7 +83,8 @@ def result_name(run: str, partition: object, attempt: object) -> str:
     return f"{run}-{partition}-{attempt}"
 
 
-def dumps(value: object, visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> bytes:
+def dumps(value: object, visit: Callable[[Any], None] | None = None, main_classes: Container[str] | None = None) -> bytes:
+    """Only what a call returns or raises has main_classes."""
     if type(value) in PLAIN:
         return pickle.dumps(value, pickle.HIGHEST_PROTOCOL)
     file = io.BytesIO()
@@ -106,12 +108,17 @@ def read(owner: Any, name: str) -> Any:
         return objects.cached_results(owner)
     if name == SETTINGS:
         return settings.read(owner)
-    return dict(owner.registry) if name == "registry" and objects.is_dispatcher(owner) else vars(owner).get(name, "\0deleted")
+    if name == objects.VIRTUAL:
+        return objects.virtual_subclasses(owner)
+    return dict(owner.registry) if name == "registry" and objects.is_dispatcher(owner) else objects.space(owner).get(name, "\0deleted")
 
 
 def write(owner: Any, name: str, value: Any) -> None:
     if name == SETTINGS:
         settings.write(owner, value)
+    elif name == objects.VIRTUAL:
+        for cls in value:
+            type(owner).register(owner, cls)
     elif name == "registry" and objects.is_dispatcher(owner):
         for kind, function in value.items():
             if outline(owner.registry.get(kind)) != outline(function) or getattr(function, "__module__", "") == "__main__":
@@ -192,18 +199,18 @@ def pickler() -> Any:
         return create_once, (create, *args), (rest[-1], state, held), None, None, fill_enum
 
     class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
-        def __init__(self, file: IO[bytes], visit: Callable[[Any], None] | None = None, main_classes: Container[str] = ()) -> None:
+        def __init__(self, file: IO[bytes], visit: Any = None, main_classes: Container[str] | None = None) -> None:
             super().__init__(file)
             self.visit, self.main_classes = visit, main_classes
 
         def reducer_override(self, obj: Any) -> Any:
+            return self.reduce(obj) if self.main_classes is None else returns.reduce_result(obj, self.reduce(obj), self.main_classes)
+
+        def reduce(self, obj: Any) -> Any:
             kind = type(obj)
             if self.visit:
                 self.visit(obj)
             if issubclass(kind, type):
-                # The caller has these classes. Copies would replace their methods, or differ from those of a resumed script.
-                if obj.__module__ == "__main__" and obj.__qualname__ in self.main_classes:
-                    return by_name("__main__:" + obj.__qualname__)
                 if issubclass(kind, enum.EnumMeta) and (reduced := super().reducer_override(obj)) is not NotImplemented:
                     return whole_enum(obj.__members__, *reduced)
                 if vars(obj).get("__orig_bases__") == (NamedTuple,) and not objects.is_importable(obj):
@@ -362,7 +369,7 @@ class Worker:
                         continue
                     if action in (COMPARE, OUTLINE):
                         raise ValueError("it cannot be sent")
-                    if not self.task["local"] and name in vars(owner) and objects.is_computed(owner, name):
+                    if not self.task["local"] and name in objects.space(owner) and objects.is_computed(owner, name):
                         raise ValueError("it is not sent, since it may depend on the machine")
                 write(owner, name, pickle.loads(data))
                 self.assigned.add((path, name))
@@ -370,7 +377,7 @@ class Worker:
                     sys.stderr.write(f"warning: the copy of {path.replace(':', '.')}.{name} no longer shares memory with other variables\n"
                                      f"{VIEW_HINT}\n")
             except Exception as error:
-                if warned.setdefault((name, data, id(vars(owner).get(name, owner))), path) == path:
+                if warned.setdefault((name, data, id(objects.space(owner).get(name, owner))), path) == path:
                     warn_of_state(f"{path}.{name}", error)
 
     def expect(self, path: str, action: int, data: bytes) -> None:

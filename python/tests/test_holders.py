@@ -44,6 +44,8 @@ HOLDERS = [
 ]
 # Those of a script cannot be loaded in a worker, which is an error.
 OF_MODULES = [
+    ("class G:\n __slots__ = 'k',\n def __reduce__(s): return 'H'\nH = G()\nH.k = 1", "H.k = 2", "H.k"),
+    ("import abc\nclass H(abc.ABC): pass", "H.register(int)", "1 + isinstance(0, H)"),
     ("class G:\n def __reduce__(s): return 'H'\nH = G()\nH.k = 1", "H.k = 2", "H.k"),
     ("class H:\n @classmethod\n def get(c): return c._one\n def __reduce__(s): return H.get, ()\nH._one = H()\nH._one.k = 1",
      "H.get().k = 2", "H.get().k"),

@@ -3,6 +3,8 @@
 import contextlib
 import functools
 import os
+import re
+import shutil
 import sqlite3
 import subprocess
 import tempfile
@@ -11,7 +13,7 @@ from pathlib import Path
 import pytest
 
 import sheaf
-from conftest import run_script, write
+from conftest import run_script, start_script, write
 
 
 def resumer(function, items, **options):
@@ -177,7 +179,7 @@ def test_shared_outputs_that_are_reset(capsys):
 
     def warned(items, key="v1"):
         list(sheaf.map(work, items, resume=key, jobs=1))
-        return capsys.readouterr().err.partition("may be missing: ")[2].partition("\n")[0]
+        return " ".join(re.findall("may be (?:missing|mixed): (.*)", capsys.readouterr().err))
 
     execute("CREATE TABLE t (a)")
     assert warned("ab") == ""
@@ -186,7 +188,7 @@ def test_shared_outputs_that_are_reset(capsys):
     write("rows.txt", "header")
     os.remove("gone.txt")
     execute("DELETE FROM t")
-    assert warned("abc") == warned("abc") == "['gone.txt', 'out.db', 'rows.txt']"
+    assert warned("abc") == warned("abc") == "['out.db'] ['gone.txt', 'rows.txt']"
     assert warned("d") == warned("abc", "v2") == ""
 
 
@@ -242,3 +244,96 @@ def test_resuming_is_never_silent(capsys):
         assert list(sheaf.map(abs, [-1, -2], resume="v1", **options)) == [1, 2]
         lines.append(capsys.readouterr().err.partition(":")[0])
     assert lines == ["", "2 of 2 items are resumed; not compared", "", ""]
+
+
+def test_database_that_the_caller_writes_before_it_is_killed():
+    script = """
+        import os, sqlite3, sys, sheaf
+        db = sqlite3.connect("s.db", isolation_level=None)
+        db.execute("CREATE TABLE IF NOT EXISTS t (a)")
+        def work(k):
+            while k == 1 and not os.path.getsize("s.db") > 10_000: pass
+            return sqlite3.connect("s.db").execute("SELECT ?", [k]).fetchone()
+        for k, in sheaf.map(work, range(2), resume="v1", jobs=1):
+            db.execute("INSERT INTO t VALUES (zeroblob(10000))")
+            if k == 1: os.kill(os.getpid(), 9)
+        """
+    assert "warning" not in start_script(script).communicate()[1]
+    assert "warning: databases that resumed items have read" in start_script(script).communicate()[1]
+
+
+@pytest.mark.parametrize("items, first", [("sheaf.files('d*')", 1), ("['d1', 'd2', 'd3']", 1), ("['d1', 'd2', 'd3']", 2)])
+def test_baseline_that_is_an_item(items, first):
+    script = f"""
+        import functools, os, sheaf
+        def read(path): return int(open(path).read())
+        base = functools.cache(lambda: read("d" + str({first})))
+        class Lazy:
+            base = None
+            def __call__(self, path):
+                self.base = self.base or read("d" + str({first}))
+                return read(path) - self.base, os.urandom(4).hex()
+        def cached(path): return read(path) - base(), os.urandom(4).hex()
+        for f in Lazy, cached:
+            print(*(word for result in sheaf.map(f, {items}, resume="v1", jobs=1) for word in result))
+        """
+    for n in 1, 2, 3:
+        write(f"d{n}", "5")
+    run_script(script)
+    write(f"d{first}", "10")
+    words = run_script(script).split()
+    assert words[::2] == ["0" if n == first else "-5" for n in (1, 2, 3)] * 2
+    write("d3", "15")
+    assert [old == new for old, new in zip(words, run_script(script).split())][1::2] == [True, True, False] * 2
+
+
+def test_outputs_that_begin_with_a_word_of_a_command():
+    def work(item):
+        command = f"seq 2 | split -l 1 - out/{item}_" if item == "a" else f"touch $(printf out/{item}%02d 1)"
+        return os.system(command), os.urandom(8)
+
+    os.mkdir("out")
+    run = resumer(work, "ab")
+    assert (run()[1], run()[1]) == ("ab", "")
+    os.remove("out/a_ab")
+    assert run()[1] == "a"
+    os.remove("out/b01")
+    assert run()[1] == "b"
+
+
+def test_unrelated_file_in_a_directory_whose_reads_are_seen(capsys):
+    for text in "1", "22":
+        for name in "notes.txt", "a_mask.png", "model.h5":
+            write("raw/" + name, text)
+        for name in "ab":
+            write(f"raw/{name}.csv")
+        list(sheaf.map(lambda n: (Path(f"raw/{n}.csv").read_text(), "model.h5"), "ab", resume="v1"))
+    assert "do not run again: ['raw/a_mask.png', 'raw/model.h5']" in capsys.readouterr().err
+
+
+def test_new_inodes_are_named_as_the_cause(capsys):
+    write("item")
+    write("large", "x" * 300_000)
+    for restored in "", "item", "large":
+        if restored:
+            os.replace(shutil.copy2(restored, "copy"), restored)
+        list(sheaf.map(lambda _: len(Path("large").read_text()), ["item"], resume="v1"))
+        assert ("inode" in capsys.readouterr().err) == bool(restored)
+
+
+@pytest.mark.parametrize("opened", ["pass", "self(0)"])
+def test_script_with_a_write_ahead_log(on, opened):
+    with contextlib.closing(sqlite3.connect("s.db")) as db:
+        db.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (a)")
+    stdout = run_script(f"""
+        import sqlite3, sheaf
+        class Work:
+            def __init__(self):
+                self.db = sqlite3.connect("s.db", isolation_level=None)
+                {opened}
+            def __call__(self, k): return len(self.db.execute("INSERT INTO t VALUES (1)" if k == 2 else "SELECT * FROM t").fetchall())
+        print(*(getattr(r, "error", r) for r in sheaf.map(Work, range(3), on={on!r}, jobs=1, errors="return")))
+        """)
+    assert stdout.startswith("0 0 ")
+    with contextlib.closing(sqlite3.connect("s.db")) as db:
+        assert "still open for writing" in stdout or db.execute("SELECT * FROM t").fetchall() == [(1,)]
