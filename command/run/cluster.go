@@ -237,6 +237,9 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 	if err := t.replaceUnfinished(ctx, id); err != nil {
 		return err
 	}
+	if err := t.recordOrphan(id); err != nil {
+		return err
+	}
 	defer t.Linger(ctx)()
 	reply, err := t.Submit(ctx, t.client, api.SubmitRequest{ID: id, Job: *job})
 	if err == nil {
@@ -258,10 +261,16 @@ func (t *clusterTarget) run(ctx context.Context, job *sheaf.Job, follow func(con
 	if t.sharesCheckpoints() {
 		t.temporary.stopNodes() // stopped tasks save theirs
 	}
+	e, ok := errors.AsType[*sheaf.Error](err)
+	if err == nil || t.temporary != nil || reply.Run.ID == "" && ok && (e.Unsent || sheaf.ClassOf(err) != sheaf.Unavailable) {
+		t.forgetOrphan()
+	} else if t.remoteFlags.sharedFS && t.journal != nil && t.out != nil {
+		t.leavesOut = true
+	}
 	if t.temporary != nil { // its runs end with it
 		return err
 	}
-	if e, ok := errors.AsType[*sheaf.Error](err); err != nil && (reply.Run.ID != "" || !ok || !e.Unsent) {
+	if err != nil && (reply.Run.ID != "" || !ok || !e.Unsent) {
 		if stopErr := t.stop(ctx, string(id)); stopErr != nil && sheaf.ClassOf(stopErr) != sheaf.Denied {
 			t.UI.Warnf("run %s may continue: %v\nagent job stop %s", id, stopErr, t.Conn.RunArgs(id))
 			return err
@@ -292,25 +301,18 @@ func (r *Runner) uploadProgress(label string) func(upload.Progress) {
 func (t *clusterTarget) flush(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	for polls := 0; ; polls++ {
-		run, err := t.client.Change(ctx, id, api.ChangeRequest{Held: new(true), Evict: true})
-		if err == nil && run.Partitions.Assigned+run.Partitions.Running == 0 || sheaf.ClassOf(err) == sheaf.Conflict { // or it has ended
-			return
-		}
-		if err != nil || wait.Sleep(ctx, wait.Backoff(baseFlushPoll, maxFlushPoll, polls)) != nil {
-			if !errors.Is(ctx.Err(), context.Canceled) { // the collector cancels it when it has seen the end of the run
-				t.UI.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
-			}
-			return
-		}
+	if evict(ctx, t.client, id) != nil && !errors.Is(ctx.Err(), context.Canceled) { // the collector cancels it at the end of the run
+		t.UI.Warnf("some tasks have not reported their end: if they have just succeeded, their results are discarded")
 	}
 }
 
-// stop stops a run, unless it has ended or does not exist.
-func (t *clusterTarget) stop(ctx context.Context, id string) error {
+func (t *clusterTarget) stop(ctx context.Context, id string) error { return stopRun(ctx, t.client, id) }
+
+// stopRun stops a run, unless it has ended or does not exist.
+func stopRun(ctx context.Context, client *api.Client, id string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 	defer cancel()
-	if _, err := t.client.Stop(ctx, id); sheaf.ClassOf(err) != sheaf.Conflict && sheaf.ClassOf(err) != sheaf.NotFound {
+	if _, err := client.Stop(ctx, id); sheaf.ClassOf(err) != sheaf.Conflict && sheaf.ClassOf(err) != sheaf.NotFound {
 		return err
 	}
 	return nil

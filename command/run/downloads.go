@@ -263,7 +263,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	}
 	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && len(d.changes.FirstDeleted) > 0 {
 		// Only the first task of a worker counts what that deleted at its start, and it may have failed.
-		t.deleted, t.oneDelete = max(t.deleted+d.changes.Deleted, 1), deleted
+		t.deleted[deleted], t.oneDelete = max(t.deleted[deleted], d.changes.Deleted), deleted
 	}
 	for _, name := range d.changes.Kept {
 		if p, err := t.tree.Path(string(name)); err == nil {

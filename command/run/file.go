@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -91,7 +92,7 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 }
 
 // runPipeline runs the jobs of a jobspec on the cluster, with the defaults that they have on this machine.
-func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
+func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error) {
 	t.Builder.ResultDir = t.outputFlags.dir
 	jobs, err := t.Builder.LoadAll(ctx, file, true)
 	if err == nil {
@@ -132,6 +133,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 		}
 	}
 	p := &pipeline.Pipeline{UI: t.UI, Client: t.client, Jobs: jobs, Rerun: t.fileFlags.rerun, Local: true}
+	defer func() { err = t.hintUploads(err, jobs) }()
 	if t.outputFlags.dryRun {
 		return p.Plan(ctx)
 	}
@@ -145,6 +147,16 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) error {
 			return reply, err
 		})
 	})
+}
+
+// hintUploads adds a remedy to the error that no node can run a job, if -shared-fs has kept local inputs from being sent.
+func (t *clusterTarget) hintUploads(err error, jobs []*sheaf.Job) error {
+	isLocal := func(in sheaf.Input) bool { return !in.Upload && strings.HasPrefix(in.Source, "file:") }
+	if exit.Code(err) != exit.Unplaced || t.taskFlags.on == slurmName ||
+		!slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return slices.ContainsFunc(job.Inputs, isLocal) }) {
+		return err
+	}
+	return exit.Errorf(exit.Unplaced, "%v\nif the nodes do not offer your inputs, omit -shared-fs: they are then uploaded", err)
 }
 
 // notePipelineView says what the exec tasks of a file find otherwise than on this machine.

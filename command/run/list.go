@@ -22,7 +22,11 @@ import (
 // listItems lists the items that the arguments before "--" and the flags name, or else those on stdin if the command uses any.
 func (r *Runner) listItems(ctx context.Context, args, command []string) (list *items.List, err error) {
 	if r.pieceFlags.isSet() {
-		return r.listPieces(ctx, args, command)
+		r.recoverOutDir()
+		if list, err = r.listPieces(ctx, args, command); err != nil {
+			return nil, err
+		}
+		return list, r.adoptOrphan(ctx)
 	}
 	f := &r.itemFlags
 	o := items.Options{Args: args, Null: f.table.Null, BatchSize: f.batchSize, MaxBytes: int64(f.maxBytes), GroupBy: f.groupBy,
@@ -46,6 +50,10 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 	if err := r.prepareResume(&o, command); err != nil {
 		return nil, err
 	}
+	if err := r.adoptOrphan(ctx); err != nil {
+		return nil, err
+	}
+	r.recoverOutDir()
 	if list, err = r.readItems(ctx, o); err != nil {
 		return nil, err
 	}

@@ -86,6 +86,9 @@ func (r *Runner) closeOutDir() {
 	if r.out == nil {
 		return
 	}
+	if r.leavesOut {
+		r.out.Release()
+	}
 	if err := r.out.Close(); err != nil {
 		r.UI.Warnf("cannot remove unfinished outputs: %v\nthe next run with this -o removes them", err)
 	}
@@ -100,24 +103,27 @@ func (r *Runner) closeOutDir() {
 	}
 }
 
-// recoverOutDir gets back the items that the tasks of a killed run had moved to {out}, before the items are listed. It returns a function
-// that warns about the outputs which were kept instead, by any run.
-func (r *Runner) recoverOutDir() (warnKept func()) {
+// recoverOutDir gets back the items that the tasks of a killed run had moved to {out}, before the items are listed.
+func (r *Runner) recoverOutDir() {
+	if dir := r.outputFlags.dir; dir != "" && !r.outputFlags.dryRun {
+		r.noteRestored(outdir.Recover(dir))
+	}
+}
+
+// warnKeptOuts warns about the outputs that any run has kept instead.
+func (r *Runner) warnKeptOuts() {
 	dir := r.outputFlags.dir
 	if dir == "" || r.outputFlags.dryRun {
-		return func() {}
+		return
 	}
-	r.noteRestored(outdir.Recover(dir))
-	return func() {
-		for _, kept := range outdir.Kept(dir) {
-			r.UI.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
-				"it may have the only copy: take what you need, and remove the directory", kept)
-		}
-		for _, kept := range outdir.KeptAbove(dir) {
-			r.UI.Warnf("files that tasks wrote outside {out} could not be put in place, so they are kept in %q, such as %q\n"+
-				"they may be the only copies: move them, and remove the directory; to avoid this, name them without {out}",
-				kept, strings.TrimPrefix(outdir.FirstFile(kept), kept+"/"))
-		}
+	for _, kept := range outdir.Kept(dir) {
+		r.UI.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
+			"it may have the only copy: take what you need, and remove the directory", kept)
+	}
+	for _, kept := range outdir.KeptAbove(dir) {
+		r.UI.Warnf("files that tasks wrote outside {out} could not be put in place, so they are kept in %q, such as %q\n"+
+			"they may be the only copies: move them, and remove the directory; to avoid this, name them without {out}",
+			kept, strings.TrimPrefix(outdir.FirstFile(kept), kept+"/"))
 	}
 }
 

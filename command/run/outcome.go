@@ -125,6 +125,9 @@ func (c *collector) printSummary(interrupted bool) {
 			state = "interrupted"
 		}
 		fmt.Fprintf(w, "%s: %s of %s done\n", state, output.Comma(c.counts.Succeeded+c.counts.Reused), total)
+		if c.summary.Error != "" && c.counts.Succeeded+c.counts.Failed == 0 { // no task could start
+			break
+		}
 		if c.fromStdin { // a pasted command has no list on its stdin
 			c.hintRerun("to continue", "-only-failed")
 		} else {

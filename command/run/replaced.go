@@ -42,18 +42,23 @@ func (r *Runner) guardReplaced() (warn func()) {
 			"an existing file with other content is moved aside, with a warning; to skip finished items, use -resume", r.outputFlags.dir)
 	}
 	return func() {
-		if count, example := r.out.Lost(); count > 0 {
-			r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see the earlier files, because {out} starts empty",
-				output.Count(count, "existing file"), example)
-		}
-		if count, example := r.out.LostLinks(); count > 0 {
-			r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see links there, so their targets are unchanged",
-				output.Count(count, "link"), example)
-		}
+		r.noteLost(r.out)
 		for _, dir := range outdir.Replaced(r.outputFlags.dir) {
 			r.UI.Warnf("outputs have replaced other files of the same name, which are kept in %q\n"+
 				"they may be the only copies: move them to where you want them", dir)
 		}
+	}
+}
+
+// noteLost reports the files that commits have replaced and not kept.
+func (r *Runner) noteLost(out *outdir.Dir) {
+	if count, example := out.Lost(); count > 0 {
+		r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see the earlier files, because {out} starts empty",
+			output.Count(count, "existing file"), example)
+	}
+	if count, example := out.LostLinks(); count > 0 {
+		r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see links there, so their targets are unchanged",
+			output.Count(count, "link"), example)
 	}
 }
 

@@ -64,6 +64,7 @@ type Runner struct {
 	anySaved    func() bool      // whether an attempt of this run may have saved a checkpoint; nil if that is unknown
 
 	lateWarnings []string // those of the run after its stopped tasks have exited, if that was awaited
+	leavesOut    bool     // the run has become an orphan, whose {out} the next one commits
 	emptyOuts    emptyOuts
 	hiddenPath   *hiddenPath
 	findURLs     urlFinder // set when the job is submitted
@@ -125,7 +126,7 @@ func (r *Runner) run(c *cobra.Command, args []string) error {
 	}
 	defer r.closeJournal()
 	defer r.closePieces()
-	defer r.recoverOutDir()()
+	defer r.warnKeptOuts()
 	if r.list, err = r.listItems(ctx, args[:dash], args[dash:]); err != nil {
 		return err
 	}

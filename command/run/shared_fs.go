@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
@@ -51,6 +50,9 @@ func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if dirs[0], err = workingDir(); err == nil && t.command.UsesOut() {
 		dirs = dirs[:2]
 		dirs[1], err = shareddir.Stat(filepath.Dir(t.out.Hidden("")))
+	}
+	if err == nil && !t.workerFlags.feed { // see workingDir
+		dirs = t.addInputDirs(dirs)
 	}
 	return func(job *sheaf.Job) { setMeta(job, shareddir.Meta, shareddir.Encode(dirs...)) }, err
 }
@@ -116,8 +118,7 @@ func (t sharedFS) attach(s *submission) {
 		}
 		dir, err := t.openOutStaging(e.Partition)
 		if err == nil {
-			attempt := t.out.AttemptPrefix() + strconv.Itoa(e.Partition) + "-" + strconv.Itoa(int(e.Attempt)) + outdir.TaskSuffix
-			err = errors.Join(os.RemoveAll(dir), os.Rename(attempt, dir))
+			err = errors.Join(os.RemoveAll(dir), os.Rename(t.out.Attempt(e.Partition, e.Attempt), dir))
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("the task's {out} is not in %q: use a directory for -o that the nodes share with you", t.outputFlags.dir)

@@ -43,9 +43,9 @@ type uploads struct {
 	localOut  string // -o, if remoteOut is beside it
 
 	downloads map[int]*download // of the partitions that are not committed yet
-	deleted   int
-	oneDelete string // an example
-	nearPiece bool   // a task has returned a file in remotePiecesDir
+	deleted   map[string]int    // how many files a task has deleted, by the first of them: all workers delete the same ones
+	oneDelete string            // an example
+	nearPiece bool              // a task has returned a file in remotePiecesDir
 }
 
 // useWorkspace makes the tasks of a job start in a workspace instead of the caller's directory.
@@ -86,7 +86,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	t.noteVariables("")
 	t.UI.Warn(t.tree.Warnings()...)
 	t.recordUnseen()
-	t.receiver = t.tree.NewReceiver()
+	t.receiver, t.deleted = t.tree.NewReceiver(), map[string]int{}
 	t.receiver.InTurn = t.taskFlags.jobs == 1 && len(t.tasks) > 1
 	if err := t.describeCommand(spec); err != nil {
 		return nil, err
@@ -314,8 +314,12 @@ func (t *uploads) close() {
 		t.UI.Warnf("the command wrote files next to its temporary pieces, in %s\nadd -o DIR, and name the output with {out}",
 			remotePiecesDir)
 	}
-	if t.deleted > 0 {
+	if len(t.deleted) > 0 {
+		count := 0
+		for _, n := range t.deleted {
+			count += n
+		}
 		t.UI.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q",
-			output.Count(t.deleted, "file"), t.oneDelete)
+			output.Count(max(count, 1), "file"), t.oneDelete)
 	}
 }

@@ -21,6 +21,15 @@ const holdThird = `set -m; echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
 	agent run -on cluster "${args[@]}" > first 2> err &
 	await '[ -e $SIGNALS/started -a -e out/1.in -a -e out/2.in ] && grep -q 2 first'; `
 
+// orphan creates four items, and the function orphan, which kills a run in place of the script $1 while the task of d/2 is held. The run
+// then continues until the first task of d/4, which never ends. again repeats the command.
+const orphan = `set -m; export XDG_STATE_HOME=$HOME/state; mkdir d done; for i in 1 2 3 4; do echo $i > d/$i; done
+	orphan() { args=('d/*' -j1 -env SIGNALS "${@:2}" -- '[ {/} != 2 ] || { ` + gate + `; }
+		[ {/} != 4 ] || ! mkdir $(printenv SIGNALS)/last 2>&- || { echo $$ > $(printenv SIGNALS)/pid; exec sleep 600; }; '"$1")
+		agent run -on cluster -shared-fs "${args[@]}" > ../first & await '[ -e $SIGNALS/started ]'; kill -KILL %1; wait %1
+		touch -d '1 minute ago' $XDG_STATE_HOME/sheaf/runs/*/journal; touch $SIGNALS/go; await '[ -s $SIGNALS/pid ]'; }
+	again() { agent run "$@" "${args[@]}" 2> ../err | xargs; cat ../err >&2; }; `
+
 // worker creates two items, and the worker w, which copies its item to {out}.
 const worker = `echo 1 > a; echo 2 > b; cat > w <<'END'
 exec 3< "$SHEAF_WORKER_IN" 4> "$SHEAF_WORKER_OUT"; echo '{"ready":1}' >&4
@@ -322,6 +331,36 @@ END
 		r a -o HIDDEN/o -- cp {} {out}; r a -worker -o HIDDEN/o -- sh w; chmod 555 .; r -- cat a; chmod 755 .; cd UNSHARED
 		r -- touch $SIGNALS/ran; agent job wait $(remote -shared-fs -detach -- touch $SIGNALS/ran); echo $?; ls $SIGNALS`,
 		want: "3\ndoes not see \"\n3\ndoes not see \"\n1\n0\n3\nhas a different directory at \"\n3\nerr\n"},
+	{name: "orphan edits", shared: true, script: orphan + `orphan 'echo x >> {}; echo {}'; again -on cluster -shared-fs -resume
+		cat d/* | xargs; grep -c 'warning.*d/[23]' ../err; again -resume`,
+		want: "d/1 d/2 d/3 d/4\n1 x 2 x 3 x 4 x\n0\nd/1 d/2 d/3 d/4\n"},
+	{name: "orphan moves", shared: true, script: orphan + `orphan 'cat {}; mv {} done'; again -resume
+		kill -0 $(cat $SIGNALS/pid) || ls done`, want: "1 2 3 4\n1\n2\n3\n4\n"},
+	{name: "orphan consumes", shared: true, script: orphan + `orphan 'cat {} > {out} && rm {}' -o o; again -on cluster -shared-fs
+		ls -A o | xargs; cat o/* | xargs`, want: "\n1 2 3 4\n1 2 3 4\n"},
+	{name: "orphan and a later edit", shared: true, script: orphan + `orphan 'cat {}'; agent job stop last > ../out
+		sleep 1.1; echo new > d/3; again -resume; grep -o '. of 4 items done' ../err`, // a later change than the clocks' tolerance
+		want: "1 2 new 4\n2 of 4 items done\n"},
+	{name: "orphan forgotten", shared: true, script: orphan + `orphan 'echo x >> {}'; id=$(agent job status -q last)
+		agent job stop $id > ../out; await 'agent job delete $id > ../out'; again -resume
+		grep 'may have modified' ../err | grep -o '"d/2.*'`, want: "\n\"d/2\", \"d/3\"\n"},
+	{name: "unshared links", shared: true, script: `mkdir HIDDEN/l; touch a HIDDEN/l/f; ln -s HIDDEN/l l; ln -s HIDDEN/l/f f
+		ln -s /bin/true t; r() { remote -shared-fs "$@" 2>&1 | grep -o -m1 'does not see\|to continue' | xargs; }
+		r a -with l -- true; r 'l/*' -- true; r f -- true; r a -- ': {} l/new/x'; r a -- ./t HIDDEN/l
+		cd HIDDEN/l; remote -shared-fs f -- true 2>&1 | grep -c 'to continue'`, want: strings.Repeat("does not see\n", 4) + "\n0\n"},
+	{name: "unshared pipeline", script: `mkdir in; touch in/a; printf 'job "j" {\ninput "in" { source = "in" }\nshell = "true"\n}' > p.hcl
+		remote -shared-fs p.hcl 2>&1 | grep -c 'omit -shared-fs'`, want: "1\n"},
+	{name: "deletion by two workers", alone: true, script: worker + `touch old
+		sed -i '1i rm old; s=$(printenv SIGNALS); mktemp -p $s >&2; until [ $(ls $s | wc -l) -ge 2 ]; do sleep 0.02; done
+			s/; do cp/; do mktemp -p $s >\&2; until [ $(ls $s | wc -l) -ge 4 ]; do sleep 0.02; done; cp/' w
+		remote a b -j2 -env SIGNALS -worker -o o -- sh w 2>&1 | grep -o 'deleted . files*'`, want: "deleted 1 file\n"},
+	{name: "listed working directory", script: `mkdir d; touch d/a.csv d/b.csv
+		for c in 'Path(".").rglob("*.csv")' 'os.walk(".")' 'Path().glob("**/*")' 'os.listdir("."), x.split(".")' 'Path(".").rglob("*.txt")'; do
+		echo "$c" > s.py; remote 'd/*' -- true s.py {} 2>&1 | grep -c 'scripts name'; done | xargs`, want: "1 1 1 0 0\n"},
+	{name: "joined paths", script: `mkdir -p conf nb; touch conf/c.json; cd nb
+		for c in 'Path(__file__).resolve().parents[1]/"conf"/"c.json"' 'os.path.join("..", "conf", "c.json")' 'Path.home() / "res"'; do
+		echo "$c" > s.py; remote -- 'true s.py' 2>&1 | grep -o '"[.~]*/[a-z/.]*"'; done`,
+		want: "\"../conf/c.json\"\n\"../conf/c.json\"\n\"~/res\"\n"},
 	{name: "sbatch", shared: true,
 		script: `id=$(remote -shared-fs -detach -env SIGNALS -- '` + gate + `; echo done > got'); ls; touch $SIGNALS/go
 		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"os"
 	"path"
 	"regexp"
@@ -19,7 +20,9 @@ var (
 	// repositoryUse matches the calls of Git that need a repository, in a shell or as a list of strings.
 	repositoryUse = regexp.MustCompile(`\bgit["', ]+(--?[\w-]+["', ]+)*(describe|rev-(parse|list)|(short)?log|status|diff|show|` +
 		`ls-(files|tree)|tag|branch|blame|grep|archive|symbolic-ref|cat-file|add|commit)\b`)
-	findHere = regexp.MustCompile(`\bfind +\./?(\s|$)`)
+	// findHere matches a search of the whole working directory, and captures the pattern for names, if there is one.
+	findHere = regexp.MustCompile(`\bfind +\./?(?:\s|$)|\bf?walk\(["']\./?["']|"\."\.walk\(|` +
+		`"\."\.(?:rglob\(|glob\(["']\*\*/)["']?([\w*?.-]*)["']`)
 	// parentOf matches how languages get the directory of a file, and ownPath how a script names itself.
 	parentOf = regexp.MustCompile(`\bdirname\b|\.parent\b|%/\*\}`)
 	ownPath  = regexp.MustCompile(`\$\{?0|BASH_SOURCE|__file__|__FILE__`)
@@ -63,8 +66,8 @@ func (t *Tree) checkNodeImports(line, dir string) (paths []string) {
 // CheckLine notes what a command, or a line of a script, uses without naming it. several says that tasks have different items.
 func (t *Tree) CheckLine(line string, several bool) {
 	t.listsParent = t.listsParent || lister.MatchString(line) && parentOf.MatchString(line) && !ownPath.MatchString(line)
-	if several && findHere.MatchString(line) {
-		if p := t.ownFile(); p != "" {
+	if m := findHere.FindStringSubmatch(line); several && m != nil {
+		if p := t.ownFile(cmp.Or(m[1], "*")); p != "" {
 			t.unseenByScripts.add(".")
 			t.unseen = append(t.unseen, p)
 		}
@@ -80,10 +83,13 @@ func (t *Tree) CheckLine(line string, several bool) {
 	}
 }
 
-// ownFile returns a file in or below the working directory that only some tasks get, or "".
-func (t *Tree) ownFile() string {
+// ownFile returns a file in or below the working directory whose name matches a glob, and that only some tasks get, or "".
+func (t *Tree) ownFile(glob string) string {
 	for p, e := range t.entries {
-		if e.layer == Own && levelsUp(p) == 0 {
+		if e.layer != Own || levelsUp(p) > 0 {
+			continue
+		}
+		if ok, _ := path.Match(glob, path.Base(p)); ok { // a malformed one names nothing
 			return p
 		}
 	}

@@ -106,6 +106,9 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 			if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") || removal.MatchString(line) {
 				continue
 			}
+			if joined := scriptscan.JoinPaths(line, path.Dir(p)); !isShell && joined != line {
+				line += " " + joined
+			}
 			t.CheckLine(line, several)
 			if words = append(words, t.checkNodeImports(line, path.Dir(p))...); isShell {
 				words = append(words, impliedScripts(strings.Fields(line))...)
