@@ -103,6 +103,11 @@ END
 		task='cd $SHEAF_CHECKPOINT_DIR; cat "$(cat path)" || echo new; echo old > f; echo $PWD/f > path
 			mkdir -p d/e; chmod 555 d; : {}; false'
 		for flag in -q -only-failed -q; do "${run[@]}" $flag -- "$task"; done`, "reported\nh1\nh1\n1\nnew\nold\nnew\n"},
+	{"changes after kill -9", []string{""}, `export XDG_STATE_HOME=$HOME/state; mkdir $S/w; cd $S/w; touch a b
+		args=(a b -j1 -env S -- "echo {}; [ {#} = 1 ] || { $gate; }")
+		agent run -on ssh:h1 -shared-fs "${args[@]}" > ~/first & await '[ -e $S/started-h1 -a -s ~/first ]'; kill -KILL %1; wait $!
+		touch -d '30 seconds ago' ~/state/sheaf/runs/*/journal; touch b $S/go
+		agent run -resume "${args[@]}" 2>&1 | grep -o 'outlived it.*'`, "outlived it may have modified them: \"b\"\n"},
 	{"not shared", []string{"mount -t tmpfs none /var/tmp"}, `cd /var/tmp; agent run -on ssh:h1 -shared-fs -- true 2> ~/err; echo $?
 		grep -c 'node .* has a different directory at "/var/tmp"' ~/err`, "3\n1\n"},
 	{"the connection breaks", []string{""}, `agent run -on ssh:h1 1.in -checkpoint -env S -- "$gate; : {}" 2> ../err &
