@@ -355,7 +355,8 @@ END
 			s/; do cp/; do mktemp -p $s >\&2; until [ $(ls $s | wc -l) -ge 4 ]; do sleep 0.02; done; cp/' w
 		remote a b -j2 -env SIGNALS -worker -o o -- sh w 2>&1 | grep -o 'deleted . files*'`, want: "deleted 1 file\n"},
 	{name: "listed working directory", script: `mkdir d; touch d/a.csv d/b.csv
-		for c in 'Path(".").rglob("*.csv")' 'os.walk(".")' 'Path().glob("**/*")' 'os.listdir("."), x.split(".")' 'Path(".").rglob("*.txt")'; do
+		for c in 'Path(".").rglob("*.csv")' 'os.walk(".")' 'Path().glob("**/*")' 'os.listdir("."), x.split(".")' \
+			'Path(".").rglob("*.txt")'; do
 		echo "$c" > s.py; remote 'd/*' -- true s.py {} 2>&1 | grep -c 'scripts name'; done | xargs`, want: "1 1 1 0 0\n"},
 	{name: "joined paths", script: `mkdir -p conf nb; touch conf/c.json; cd nb
 		for c in 'Path(__file__).resolve().parents[1]/"conf"/"c.json"' 'os.path.join("..", "conf", "c.json")' 'Path.home() / "res"'; do

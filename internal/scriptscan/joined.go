@@ -15,8 +15,9 @@ var (
 	ownParent = regexp.MustCompile(`(?:\w+\.)?Path\(__file__\)(?:\.(?:resolve|absolute)\(\))?(?:\.parent\b|\.parents\[\d\])+|` +
 		`(?:[\w.]*dirname\()+(?:[\w.]*(?:abs|real)path\()?__file__\)+|\b__dirname\b`)
 	parentIndex = regexp.MustCompile(`\[(\d)\]`)
-	homeDir     = regexp.MustCompile(`(?:\w+\.)?Path\.home\(\)|[\w.]*expanduser\(["']~["']\)|[\w.]*environ\[["']HOME["']\]|\bos\.homedir\(\)`)
-	workDir     = regexp.MustCompile(`(?:\w+\.)?\bPath(?:\.cwd)?\(\)|\bos\.getcwd\(\)`)
+	homeDir     = regexp.MustCompile(`(?:\w+\.)?Path\.home\(\)|[\w.]*expanduser\(["']~["']\)|[\w.]*environ\[["']HOME["']\]|` +
+		`\bos\.homedir\(\)`)
+	workDir = regexp.MustCompile(`(?:\w+\.)?\bPath(?:\.cwd)?\(\)|\bos\.getcwd\(\)`)
 	// joins are applied in turn. Each match gets shorter.
 	joins = []struct {
 		from *regexp.Regexp

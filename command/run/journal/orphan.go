@@ -249,7 +249,7 @@ func (o *Orphan) Record(t Task, ended time.Time, commit func() ([]string, error)
 // Close ends the recording.
 func (o *Orphan) Close() {
 	run := o.run
-	for _, warning := range run.overtaken.appendTo(nil, "%s changed after their tasks had ended, so those results are out of date", "item") {
+	for _, warning := range run.overtaken.appendTo(nil, "%s changed after their tasks had ended, so the results are old", "item") {
 		run.opts.Warn(warning)
 	}
 	if run.file != nil {
