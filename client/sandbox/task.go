@@ -137,6 +137,7 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 			vars[name] = v
 		}
 	}
+	showWhole(vars)
 	if _, set := vars[noBytecode]; !set && len(job.Task.WorkingFiles()) > 0 {
 		vars[noBytecode] = "1"
 	}
@@ -151,6 +152,17 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 		return t, err
 	}
 	return t, t.compileWorker(job, refs)
+}
+
+// showWhole gives the tasks of a job that is a part of some work, such as a resumed `agent run`, their place in the whole.
+func showWhole(vars map[string]string) {
+	index, count := vars["SHEAF_WHOLE_INDEX"], vars["SHEAF_WHOLE_COUNT"]
+	if index == "" || count == "" {
+		return
+	}
+	delete(vars, "SHEAF_WHOLE_INDEX")
+	delete(vars, "SHEAF_WHOLE_COUNT")
+	vars["SHEAF_PARTITION_INDEX"], vars["SHEAF_PARTITION_COUNT"], vars["SHEAF_JOB_PARTITION"] = index, count, "${partition.index}"
 }
 
 // noBytecode keeps Python from writing files next to the modules that travel with a job: the working directory may be an

@@ -168,23 +168,28 @@ func (r *Runner) planItems() error {
 			r.UI.Warnf("this run cannot be resumed: %v", err)
 		}
 	}
-	if r.resumeFlags.mode() == journal.All {
+	switch {
+	case r.resumeFlags.mode() == journal.All:
 		r.plan = r.command.Plan(nil)
-		return nil
-	}
-	r.plan = r.command.Plan(func(item int) bool { return r.journal.State(item) == journal.Pending })
-	if r.journal.NeedsAdjacency() {
-		r.plan.CutAtGaps()
+	case r.list.Batched() && !r.list.Numbered():
+		pending, total := r.journal.Batches()
+		r.plan = r.list.PlanBatches(total)
+		for _, batch := range pending {
+			r.plan.Add(batch.Number, batch.Items)
+		}
+	default:
+		r.plan = r.command.Plan(func(item int) bool { return r.journal.State(item) == journal.Pending })
 	}
 	return nil
 }
 
-// journalPlan describes the list to the journal, whose items are the list's members and whose units are the list's items.
-func (r *Runner) journalPlan() journal.Plan {
+// describeList describes the list to the journal, whose items are the list's members and whose units are the list's items. readsIndex
+// says that tasks read their number from a variable.
+func (r *Runner) describeList(readsIndex bool) journal.Plan {
 	l := r.list
 	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedFiles(),
 		WorkDir: r.command.WorkDirWords(), Targets: r.command.Targets(), Commands: r.command.IsCommandList(), Sweep: l.Kind == items.Sweep,
-		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(),
+		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(), Cut: r.command.Cut,
 		BatchSize: fmt.Sprint(r.itemFlags.batchSize, int64(r.itemFlags.maxBytes)),
 		Name:      func(member int) string { return strings.Join(l.Values(member), "\x00") }}
 	if l.Kind == items.Pieces {
@@ -196,7 +201,7 @@ func (r *Runner) journalPlan() journal.Plan {
 	if p.Units > 0 {
 		_, p.Items = l.Members(p.Units - 1)
 	}
-	usesNumber, usesOut := r.command.UsesNumber(), r.command.UsesOut()
+	usesNumber, usesOut := r.command.UsesNumber() || readsIndex, r.command.UsesOut()
 	p.Numbered = usesNumber || l.Numbered()
 	p.Key = func(item int) (key string) {
 		if usesOut {
@@ -310,7 +315,8 @@ func (c *collector) replay(first, count int, stdout io.Reader) error {
 	}
 	if c.table != nil {
 		c.mu.Lock()
-		for last := c.list.Item(first + count - 1); item <= last; item++ {
+		c.table.results[item].lastLine = line.String()
+		for _, item := range c.journal.BatchOf(first) {
 			c.table.results[item].lastLine = line.String()
 		}
 		c.mu.Unlock()

@@ -286,8 +286,9 @@ func isSetup(env []string) bool {
 	return getenv(env, "SHEAF_PARTITION_INDEX") == "" && getenv(env, "SHEAF_SETUP_DIR") != ""
 }
 
+// partitionIndex returns the index of a partition in its job. The tasks of a resumed `agent run` see another.
 func partitionIndex(env []string) (int, error) {
-	partition, err := strconv.Atoi(getenv(env, "SHEAF_PARTITION_INDEX"))
+	partition, err := strconv.Atoi(cmp.Or(getenv(env, "SHEAF_JOB_PARTITION"), getenv(env, "SHEAF_PARTITION_INDEX")))
 	if err != nil {
 		return 0, fmt.Errorf("read the partition's index: %w", err)
 	}

@@ -57,6 +57,7 @@ func TestWithoutRoot(t *testing.T) {
 	t.Run("differential", s.testDifferential)
 	t.Run("histories", s.testHistories)
 	t.Run("notices", s.testNotices)
+	t.Run("numbers", s.testNumbers)
 	t.Run("scenarios", s.testScenarios)
 	t.Run("partly shared", s.testPartlyShared)
 }

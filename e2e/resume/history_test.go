@@ -38,6 +38,7 @@ dir) for f; do echo "$version" >"$out/${f##*/}"; done; pause "$@"; for f; do { c
 beside) echo "$version" >"${1%.txt}.small.txt"; pause "$@"; cat "$1" >>"${1%.txt}.small.txt" ;;
 copy) cp "$1" "$1.copy"; pause "$@" ;;
 pause) pause "$@"; exit ;;
+pack) out=packs/${1##*/}; echo "$version" >"$out"; pause "$@"; for f; do echo "$version $f $(cat "$f")"; done >"$out"; exit ;;
 *) pause "$@" ;;
 esac
 for f; do
@@ -65,6 +66,8 @@ type scenario struct {
 	appends bool
 	// unnamed means that nothing links the outputs in res to their items. They may differ after a warning that names one.
 	unnamed bool
+	// packs means that each batch writes one file, named after its first item. Together they have the records of a run from nothing.
+	packs bool
 }
 
 var scenarios = []scenario{
@@ -94,6 +97,8 @@ var scenarios = []scenario{
 	{name: "unnamed values", unnamed: true, reverts: true,
 		line: `mkdir -p res; (echo name,v; for f in in/*/*.txt; do echo "${f%.txt},$(cat "$f")"; done) >../rows.csv; ` +
 			`agent run FLAGS -rows ../rows.csv -- './work.sh pause - "$(printf %s.txt {name})" && echo {v} >"res/r$(basename {name})"'`},
+	{name: "packs", packs: true, line: `mkdir -p packs; agent run FLAGS 'in/**/*.txt' -n 3 -- ./work.sh pack - {}`},
+	{name: "index", line: `agent run FLAGS 'in/**/*.txt' -n 2 -- './work.sh number $SHEAF_PARTITION_INDEX {}'`},
 }
 
 // TestHistories: after any history of interrupts, kills, failures and edits, -resume leaves the result of a run from nothing.
@@ -157,12 +162,19 @@ func (h *history) play() {
 	}
 	fresh := newProject(h.t, h.inputs)
 	want := fresh.mustRun(h.withFlags(""))
+	if strings.Contains(got.Stderr, "stdout in another order") && slices.Equal(sortedLines(got.Stdout), sortedLines(want.Stdout)) {
+		want.Stdout = got.Stdout
+	}
 	if got.Stdout != want.Stdout {
 		h.t.Errorf("got stdout\n%s\nwant\n%s", got.Stdout, want.Stdout)
 	}
 	gotTree, wantTree := h.tree(), fresh.tree()
+	if h.packs {
+		h.unpack(gotTree)
+		h.unpack(wantTree)
+	}
 	if h.appends {
-		lines := func(tree map[string]string) []string { return slices.Sorted(strings.Lines(tree["all.log"])) }
+		lines := func(tree map[string]string) []string { return sortedLines(tree["all.log"]) }
 		if h.observe(got.Stderr); h.warned || h.deleted || slices.Equal(lines(gotTree), lines(wantTree)) {
 			gotTree["all.log"] = wantTree["all.log"]
 		}
@@ -181,6 +193,21 @@ func (h *history) play() {
 	if again := h.mustRun(h.withFlags("-resume")); len(again.calls) > 0 || again.Stdout != want.Stdout {
 		h.t.Errorf("a further -resume: got calls %q and stdout\n%s\nwant no calls and\n%s", again.calls, again.Stdout, want.Stdout)
 	}
+}
+
+func sortedLines(text string) []string { return slices.Sorted(strings.Lines(text)) }
+
+// unpack replaces the packs in a tree by their records. It leaves out those that are named after a deleted item.
+func (h *history) unpack(tree map[string]string) {
+	records := ""
+	for name, content := range tree {
+		if base, ok := strings.CutPrefix(name, "packs/"); ok {
+			if delete(tree, name); h.exists("in/a/"+base) || h.exists("in/b/"+base) {
+				records += content
+			}
+		}
+	}
+	tree["packs"] = strings.Join(sortedLines(records), "")
 }
 
 func (h *history) withFlags(flags string) string { return strings.Replace(h.line, "FLAGS", flags, 1) }

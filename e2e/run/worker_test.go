@@ -52,7 +52,7 @@ func TestWorker(t *testing.T) {
 		{"dry run", `agent run 'in/**/*.txt' -worker -o out -dry-run -- ./w 'cp "$item" "$out"' | sh; diff -r in out`, ""},
 		{"checkout", `agent run 'in/sub/*' -worker -o out -- ./w 'cp "$item" "$out"; false'; agent partition checkout last/0 d >&2
 			sh d/run.sh 2>&1 | grep -o exit_code.*; cat d/out/z.txt`, "exit_code\":1}\n5\n"},
-		{"placeholder", `agent run 'in/*' -worker -- ./w {} 2>&1 | head -1 | cut -c1-44`, "error: {} cannot be used in the command of a\n"},
+		{"placeholder", `agent run in/sub -worker -- ./w {} 2>&1 | head -1 | cut -c1-44`, "error: {} cannot be used in the command of a\n"},
 	}
 	for i := range scenarios {
 		scenarios[i].script = withWorker + scenarios[i].script

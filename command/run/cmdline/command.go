@@ -193,6 +193,18 @@ func (c *Command) checkSingleValues() error {
 // Plan returns the partitions of the items that keep accepts, or of all items if it is nil.
 func (c *Command) Plan(keep func(item int) bool) *items.Plan { return c.list.Plan(keep, c.budget) }
 
+// Cut divides items among batches. Those that were together stay so although the environment has grown a little.
+func (c *Command) Cut(list []int32, together bool) [][]int32 {
+	budget := c.budget
+	if together {
+		budget.Bytes += reservedBytes / 2
+	}
+	return c.list.Cut(list, budget, together)
+}
+
+// NumberBatches gives batches a number, as {#} does.
+func (c *Command) NumberBatches() { c.list.NumberBatches(c.budget, false) }
+
 // Typed returns the command as it was typed, with the shell of a one-argument command and with an appended {}.
 func (c *Command) Typed() []string { return wordStrings(c.typed) }
 

@@ -141,7 +141,7 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 			at.outDir = outDir(partition)
 		}
 		if c.several() {
-			row[len(row)-1] = strconv.Itoa(partition)
+			row[len(row)-1] = strconv.Itoa(plan.Number(partition))
 		}
 		for at.member = range plan.Members(partition) {
 			size := 0

@@ -16,11 +16,11 @@ func (l *List) meansGlob(ctx context.Context, arg string, args []string, out *ou
 	if !isGlob(arg) || len(args) > maxAmbiguous {
 		return false
 	}
-	count, warnings := len(l.values), len(l.Warnings)
+	count, warnings, notes := len(l.values), len(l.Warnings), len(l.Notes)
 	hasOthers := l.expand(ctx, arg, out) == nil && slices.ContainsFunc(l.values[count:], func(match string) bool {
 		return !slices.ContainsFunc(args, func(other string) bool { return GuardDash(other) == match })
 	})
-	l.values, l.skips, l.Warnings = l.values[:count], l.skips[:min(count, len(l.skips))], l.Warnings[:warnings]
+	l.values, l.skips, l.Warnings, l.Notes = l.values[:count], l.skips[:min(count, len(l.skips))], l.Warnings[:warnings], l.Notes[:notes]
 	switch {
 	case !hasOthers:
 	case strings.ContainsAny(arg, `?[{\`):

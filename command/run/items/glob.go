@@ -43,7 +43,8 @@ type walker struct {
 	dirsOnly  bool
 	ancestors []fs.FileInfo // directories that ** is in, to detect cycles of links
 
-	sawOut, sawDir bool // why there may be no match
+	sawOut bool     // why there may be no match
+	dirs   []string // those that match, but are no items
 }
 
 // expand appends the matches of a glob, sorted for each alternative of its braces.
@@ -69,6 +70,7 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 		l.values[m] = path
 	}
 	if len(l.values) > before {
+		l.noteDirs(glob, w.dirs)
 		return nil
 	}
 	e := sheaf.Invalid.Errorf("%q matches nothing", glob)
@@ -83,7 +85,7 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 			output.ShellQuote(strings.ReplaceAll(literal, "[", `\[`)+glob[len(literal):]))
 	case w.sawOut:
 		return e.WithHint("globs never match below -o: choose a directory for -o that does not contain the items")
-	case w.sawDir:
+	case len(w.dirs) > 0:
 		return e.WithHint(fmt.Sprintf("it matches only directories: write %s for them, or %s for their files",
 			output.ShellQuote(glob+"/"), output.ShellQuote(glob+"/**")))
 	case len(l.Warnings) > 0:
@@ -92,6 +94,21 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 		return e.WithHint(fmt.Sprintf("there is no directory %q", prefix))
 	}
 	return e.WithHint("* matches neither a slash nor a leading dot; **/ matches any number of directories")
+}
+
+// noteDirs says that a glob has skipped directories, which a shell would pass on. With ** or another argument for them, that is meant.
+func (l *List) noteDirs(glob string, dirs []string) {
+	if len(dirs) == 0 || strings.Contains(glob, "**") || slices.ContainsFunc(l.options.Args, func(arg string) bool {
+		return strings.HasPrefix(arg, fixedPrefix(glob)) && strings.Count(arg, "/") > strings.Count(glob, "/")
+	}) {
+		return
+	}
+	noun := "directories, such as"
+	if len(dirs) == 1 {
+		noun = "directory,"
+	}
+	l.Notes = append(l.Notes, fmt.Sprintf("%s takes only files and skips %s %s %q; for directories, add %s", output.ShellQuote(glob),
+		output.Comma(len(dirs)), noun, slices.Min(dirs), output.ShellQuote(glob+"/")))
 }
 
 // fixedPrefix returns the directories at the start of a glob that have no wildcard, with the last slash.
@@ -273,7 +290,9 @@ func (w *walker) skipOut(path string) bool {
 // add appends a match if it is of the right type. A broken link counts as a file, so that its task reports it.
 func (w *walker) add(dir, name string, mode fs.FileMode) error {
 	if isDir(dir, name, mode) != w.dirsOnly {
-		w.sawDir = w.sawDir || !w.dirsOnly
+		if !w.dirsOnly && !w.skipOut(dir+name) {
+			w.dirs = append(w.dirs, dir+name)
+		}
 		return nil
 	}
 	if !mode.IsRegular() && w.skipOut(dir+name) {

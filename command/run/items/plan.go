@@ -19,6 +19,9 @@ type Plan struct {
 
 	items  []int32
 	starts []int32 // index of each partition's first item, and the end; nil if each has one item
+
+	numbers []int32 // see Add
+	total   int
 }
 
 // Plan returns the partitions of the items that keep accepts, or of all items if it is nil.
@@ -32,19 +35,59 @@ func (l *List) Plan(keep func(item int) bool, budget Budget) *Plan {
 	if !l.Batched() || l.numbered {
 		return p
 	}
-	var count, cost int
+	p.starts = []int32{0}
+	for _, batch := range l.Cut(p.items, budget, false) {
+		p.starts = append(p.starts, p.starts[len(p.starts)-1]+int32(len(batch)))
+	}
+	return p
+}
+
+// Cut divides items among batches. together says that they were one batch, which -max-bytes does not divide although they have grown.
+func (l *List) Cut(items []int32, budget Budget, together bool) (batches [][]int32) {
+	var start, cost int
 	var size int64
 	o := &l.options
-	for index, item := range p.items {
+	for index, item := range items {
 		itemCost, itemSize := budget.Cost(int(item)), l.size(int(item))
-		count, cost, size = count+1, cost+itemCost, size+itemSize
-		if index == 0 || o.BatchSize > 0 && count > o.BatchSize || o.MaxBytes > 0 && size > o.MaxBytes || cost > budget.Bytes {
-			p.starts = append(p.starts, int32(index))
-			count, cost, size = 1, itemCost, itemSize
+		cost, size = cost+itemCost, size+itemSize
+		full := o.BatchSize > 0 && index-start == o.BatchSize || o.MaxBytes > 0 && size > o.MaxBytes && !together || cost > budget.Bytes
+		if full && index > start {
+			batches = append(batches, items[start:index])
+			start, cost, size = index, itemCost, itemSize
 		}
 	}
+	if start < len(items) {
+		batches = append(batches, items[start:])
+	}
+	return batches
+}
+
+// PlanBatches returns a plan for some of total batches, to which Add adds them.
+func (l *List) PlanBatches(total int) *Plan { return &Plan{List: l, starts: []int32{0}, total: total} }
+
+// Add adds a batch to the result of PlanBatches. number is its index among all batches.
+func (p *Plan) Add(number int, items []int32) {
+	p.items, p.numbers = append(p.items, items...), append(p.numbers, int32(number))
 	p.starts = append(p.starts, int32(len(p.items)))
-	return p
+}
+
+// Number returns the index of a partition among those of all items, also the finished ones.
+func (p *Plan) Number(partition int) int {
+	switch {
+	case p.starts == nil:
+		return int(p.items[partition])
+	case p.numbers != nil:
+		return int(p.numbers[partition])
+	}
+	return partition
+}
+
+// Total returns the number of the partitions of all items.
+func (p *Plan) Total() int {
+	if p.starts == nil {
+		return p.List.Len()
+	}
+	return max(p.total, p.Len())
 }
 
 // size returns the bytes that a member counts for -max-bytes.

@@ -122,17 +122,3 @@ func (l *List) TaskName(first, count int) string {
 	}
 	return l.rangeName(first, count)
 }
-
-// CutAtGaps divides the batches whose items are not adjacent in the list.
-func (p *Plan) CutAtGaps() {
-	if p.starts == nil {
-		return
-	}
-	for i := 1; i < len(p.items); i++ {
-		if p.items[i] != p.items[i-1]+1 {
-			p.starts = append(p.starts, int32(i))
-		}
-	}
-	slices.Sort(p.starts)
-	p.starts = slices.Compact(p.starts)
-}

@@ -59,6 +59,8 @@ type codeSearch struct {
 	spelled map[string]bool // their words
 	parents []string        // the directories above them, if they refer to those
 
+	readsIndex, readsCount bool // see notePlace
+
 	realCwd  string   // without links
 	scripts  []string // of shells, to be searched for other scripts
 	appended []string // the targets of >>

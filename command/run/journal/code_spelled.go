@@ -18,6 +18,9 @@ var (
 	quotedText  = regexp.MustCompile(`(?m)^[ \t]*#.*|"[^"\n]*"|'[^'\n]*'`)
 	// joinsPath matches a script that may build the path of a directory beside its own from words.
 	joinsPath = regexp.MustCompile(`\.\.|parent|dirname|pardir`)
+	// homeCall matches how programs find the home, and pathJoint what is between two quoted parts of a path.
+	homeCall  = regexp.MustCompile(`\b(?:home|homedir)\(\)|\benv\.HOME\b|["']HOME["']\]?`)
+	pathJoint = regexp.MustCompile(`["']\)*\s*[/,+]\s*["']/?`)
 )
 
 // addImported searches the scripts that the command uses, and those whose names they have. The others may be for other steps. It adds
@@ -38,9 +41,14 @@ func (s *codeSearch) addImported() (more bool) {
 		for _, word := range slices.Concat(spelledWord.FindAllString(text, -1), quotedText.FindAllString(text, -1)) {
 			if word := strings.Trim(word, `"'`); word != "" && strings.TrimSpace(word + "x")[0] != '#' {
 				s.spelled[word], s.spelled[stemOf(word)], s.spelled[strings.TrimPrefix(filepath.Ext(word), ".")] = true, true, true
+				if ext := filepath.Ext(word); word == ext || strings.ContainsAny(word, "{$%") {
+					s.spelled["*"+ext] = true // it builds such names
+				}
 			}
 		}
+		s.notePlace(text)
 		s.addSiblings(path, text)
+		s.findOutsidePaths(path, pathJoint.ReplaceAllLiteralString(homeCall.ReplaceAllLiteralString(text, `"~"`), "/"), s.addOutsidePath)
 		if scriptscan.NamesParent(text) {
 			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
 		}

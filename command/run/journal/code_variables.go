@@ -42,6 +42,7 @@ func (j *Journal) scanInherited() (changes []string) {
 	for item := 0; j.plan.Commands && item < j.plan.Items; item++ {
 		add(j.plan.Name(item))
 	}
+	delete(names, countVariable) // see scanCount
 	for _, assignment := range j.opts.Code.Env {
 		delete(names, assignment[:strings.IndexAny(assignment+"=", " =")])
 	}
@@ -60,5 +61,5 @@ func (j *Journal) scanInherited() (changes []string) {
 			}
 		}
 	}
-	return changes
+	return append(changes, j.scanCount()...)
 }

@@ -29,6 +29,7 @@ const (
 	kindWritten // writtenFiles
 	kindPaths   // otherPaths; it replaces an earlier one
 	kindReturns // returns
+	kindBatches // unfinishedBatches
 )
 
 var (
@@ -57,6 +58,7 @@ type success struct {
 	Unlisted  bool   // a run without its items has followed since its files were compared
 	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
 	Partial   bool   // Stdout is also that of items that are no longer among Members
+	Shrunk    bool   // it counted only because the mode was OnlyFailed, although it has lost members
 	Resized   bool   // the size of batches has changed since
 	Stdout    extent
 	Outputs   []string
@@ -187,6 +189,10 @@ func (*codeCheck) kind() byte { return kindCheck }
 
 func (*otherFiles) kind() byte { return kindOthers }
 
+func (*unfinishedBatches) kind() byte { return kindBatches }
+
+func (b *unfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
+
 func (*returns) kind() byte { return kindReturns }
 
 func (r *returns) fields(c *codec) {
@@ -252,7 +258,7 @@ func (f *codeFile) fields(c *codec) {
 func (s *success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized)
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -346,6 +352,8 @@ func decodeEntry(body []byte) entry {
 		e = new(otherPaths)
 	case kindReturns:
 		e = new(returns)
+	case kindBatches:
+		e = new(unfinishedBatches)
 	case kindWritten:
 		e = new(writtenFiles)
 	default:

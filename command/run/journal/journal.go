@@ -69,7 +69,8 @@ type Journal struct {
 	plan       Plan
 	states     []State         // by item
 	finished   int             // successes that count
-	printed    bool            // tasks of the earlier run wrote to stdout
+	batches    [][]int32       // all of them, by their first items
+	search     *codeSearch     // see findCode
 	repeats    map[int32]int64 // member.Repeat by item, where it is not 0
 	started    int64
 	since      int64 // see header
@@ -114,6 +115,7 @@ type history struct {
 	size        int64
 	code        map[string]*codeFile
 	stdoutBytes int64
+	batches     unfinishedBatches
 	others      otherFiles
 	otherPaths  otherPaths
 	written     map[int64]*writtenFiles // by run
@@ -178,6 +180,8 @@ func (h *history) load(path string) error {
 				}
 			case *otherFiles:
 				h.others = *e
+			case *unfinishedBatches:
+				h.batches = *e
 			case *otherPaths:
 				h.otherPaths = *e
 			case *writtenFiles:

@@ -169,12 +169,18 @@ func linkChanged(path string) (changed int64) {
 // mayBeSettings reports whether a used script names a file that changed during the earlier run, and nothing shows that tasks wrote it.
 func (j *Journal) mayBeSettings(path string) bool {
 	s, runs := j.named.search, j.earlier.Runs
-	if !s.spelled[path] && !s.spelled[filepath.Base(path)] || filepath.Ext(path) == ".log" || slices.Contains(s.appended, path) ||
-		j.plan.Items == 0 || j.copies.runs[runs[len(runs)-1].Start] {
+	if !s.isSpelled(path) || j.plan.Items == 0 || j.copies.runs[runs[len(runs)-1].Start] {
 		return false
 	}
 	_, isTarget := j.targets(0)[path]
 	return !isTarget
+}
+
+// isSpelled reports whether a used script names a file that is no log. That of a configuration may be built, as in f"{name}.yaml".
+func (s *codeSearch) isSpelled(path string) bool {
+	ext := filepath.Ext(path)
+	return ext != ".log" && !slices.Contains(s.appended, path) && (s.spelled[path] || s.spelled[filepath.Base(path)] ||
+		s.spelled["*"+ext] && slices.Contains([]string{".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}, ext))
 }
 
 // markCompared notes that changes to files are noticed in another way.

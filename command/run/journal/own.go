@@ -22,8 +22,12 @@ type ownFiles struct {
 
 // findCode returns the search for the code of this run, and forgets the inputs of earlier runs that have turned out to be outputs.
 func (j *Journal) findCode() *codeSearch {
+	if j.search != nil {
+		return j.search
+	}
 	h := &j.earlier
 	s := newCodeSearch(j.opts.Code)
+	j.search = s
 	s.own = &ownFiles{make(map[uint64]bool, h.successes), map[uint64]bool{}}
 	h.visit(nil, func(done *success) {
 		for _, name := range done.Outputs {

@@ -65,6 +65,7 @@ func (r *revision) revise(s *success) {
 	}
 	r.outdated = r.outdated || s.Outdated
 	done := r.doneMembers(s, items)
+	r.noteBatch(s, items, done)
 	for i, m := range s.Members {
 		if items[i] >= 0 && !done[i] && m.isEdited() && statFiles([]string{m.Name}, true).stamp.Visible == m.Stamp.Visible {
 			r.twice.add(m.Name)
@@ -91,6 +92,7 @@ func (r *revision) revise(s *success) {
 			dropped = append(dropped, m)
 		}
 	}
+	s.Shrunk = s.Shrunk || len(dropped) > 0 && !s.modifiedItems()
 	if s.Stdout.Size > 0 {
 		if s.Partial = s.Partial || len(dropped) > 0; s.Partial {
 			r.staleStdout.add(kept[0].Name)
@@ -119,8 +121,9 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	inPlace := s.Outdated && len(s.Outputs) == 0 &&
 		slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
 	valid := r.opts.Mode == OnlyFailed || (!s.Outdated || inPlace) && r.hasOutputs(s)
-	if valid && r.opts.Mode == Resume && len(items) == 1 && r.plan.Key(r.unit(items[0])) != "" && !r.plan.Batches && !s.modifiedItems() {
-		valid = r.isSameUnit(s, items) // with another {#}, the command names the files of another item
+	if valid && r.opts.Mode == Resume && !r.plan.Batches && !s.modifiedItems() && r.plan.Key(r.unit(slices.Max(items))) != "" {
+		// With another {#}, the command names the files of another item.
+		valid = !slices.Contains(items, -1) && r.isSameUnit(s, items)
 	}
 	for i := range s.Members {
 		m := &s.Members[i]
@@ -185,7 +188,7 @@ func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 	return m.isConsumed() || r.hasSameNamed(m, item, s) && r.hasProducts(m)
 }
 
-// stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of a task's stdout and outputs belongs
+// stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of what a task has written belongs
 // to which member, so they count for all or none, unless running again would modify items twice.
 func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
 	all := !slices.Contains(unchanged, false)
@@ -196,13 +199,11 @@ func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
 		return true
 	case !r.plan.Batches:
 		return all && r.isSameUnit(s, items)
-	case s.Resized && (s.Stdout.Size != 0 || len(s.Outputs) > 0):
+	case s.Resized && s.hasResults():
 		r.resized.add(s.Members[0].Name)
 		return false
-	case s.Stdout.Size == 0:
-		return all || len(s.Outputs) == 0
 	}
-	return all && slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1
+	return all && !s.Shrunk && (s.Stdout.Size == 0 || slices.IsSorted(items))
 }
 
 // isSameUnit reports whether the items, which are all in the list, are a unit with the same command line as before.

@@ -59,6 +59,8 @@ type Plan struct {
 	Numbered bool // the command line has the number of the unit
 	Batches  bool // the units are single items, and a task gets any number of them
 
+	// Cut divides items among batches, if Batches is set. together says that they were one batch, which should stay whole.
+	Cut func(items []int32, together bool) [][]int32
 	// BatchSize identifies the limits of a batch.
 	BatchSize string
 	// PieceBytes is the size at which files were cut, if the items are pieces. Their names then end with a NUL and their place.
@@ -81,9 +83,6 @@ func (j *Journal) State(unit int) State {
 	return j.states[first]
 }
 
-// NeedsAdjacency reports whether the items of a batch must be adjacent in the list, so that its stdout has a place among that of others.
-func (j *Journal) NeedsAdjacency() bool { return j.printed }
-
 // PieceBytes returns the size of the pieces of the run that this one continues, or 0. j may be nil.
 func (j *Journal) PieceBytes() int64 {
 	if j == nil || j.opts.Mode == All {
@@ -102,10 +101,13 @@ func (j *Journal) label(name string) string {
 
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
-	j.plan, j.states, j.printed = plan, make([]State, plan.Items), j.earlier.stdoutBytes > 0
+	j.plan, j.states = plan, make([]State, plan.Items)
 	j.earlierRuns = j.earlier.Runs
 	r := revision{Journal: j, products: j.earlier.loadProducts(), userChanges: map[string]int64{}}
 	r.indexItems()
+	if plan.Batches {
+		r.batching = batching{labels: make([]int32, plan.Items), lost: map[uint64]int32{}}
+	}
 	if err := r.skipUnknown(); err != nil {
 		return err
 	}
@@ -155,6 +157,8 @@ type revision struct {
 	seen    []bool       // by item: it had a success
 	changed string       // how the code has changed, if it has
 	out     *bufio.Writer
+
+	batching batching
 
 	unlisted, changedItems       int
 	outdated, hasLeftovers       bool
@@ -344,6 +348,7 @@ func (r *revision) write() (err error) {
 	}
 	r.put(&codeFile{})
 	r.reviseAll()
+	r.formBatches()
 	r.reviseWritten()
 	r.put(r.listOthers())
 	r.put(r.listOtherPaths())

@@ -70,10 +70,15 @@ func (s *codeSearch) namedDirs() (dirs []string) {
 }
 
 // listConfigured adds to the other files those outside the working directory that configurations and manifests name: small text files of
-// the command and of the first items. It returns the directories that they name. Unlike a script, they make nothing code.
+// the command, of its scripts and of the first items. It returns the directories that they name. Unlike a script, they make nothing code.
 func (j *Journal) listConfigured() (dirs []string) {
 	s, seen := j.named.search, map[string]bool{}
 	files := slices.DeleteFunc(slices.Sorted(maps.Keys(s.roles)), func(path string) bool { return s.roles[path] != roleData })
+	for _, path := range s.others {
+		if len(files) < maxConfigs/2 && s.isSpelled(path) && isInput(path) {
+			files = append(files, path)
+		}
+	}
 	for i := range min(j.plan.Items, maxConfigs) {
 		files = append(files, j.plan.Paths(i)...)
 	}

@@ -1,0 +1,62 @@
+package resume
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestBatchesAndNumbers: a task that runs again has the members and the number that it had, whatever else is skipped.
+func TestBatchesAndNumbers(t *testing.T) {
+	const (
+		pack   = `r() { agent run 'c/*' "$@" -- sh pack; }; `
+		rows   = `r() { printf '%s\n' "$@" | agent run -n 2 $F -- sh -c 'echo "$@" >z/$1' - {}; }; F=-resume; `
+		index  = `echo 'cat "$@" >z/$SHEAF_PARTITION_INDEX' >pack; `
+		hidden = `n=SHEAF_PARTITION; printenv ${n}_INDEX ${n}_COUNT | xargs`
+		other  = "would have other batches"
+	)
+	for name, c := range map[string]struct{ line, files, want, absent string }{
+		"edits":      {line: "r -n 2; echo B >c/b; echo H >c/h; r -n 2 -resume", files: "b:Bd f:fH j:j", absent: other},
+		"new items":  {line: "r -n 2; echo c >c/c; echo k >c/k; echo J >c/j; r -n 2 -resume", files: "b:bd c:ck f:fh j:J", want: other},
+		"new code":   {line: "r -n 2; echo c >c/c; r -n 2 -resume; echo >>pack; r -n 2 -resume", files: "b:bd c:c f:fh j:j"},
+		"deleted":    {line: "r -n 2; rm c/d; r -n 2 -resume", files: "b:b f:fh j:j", absent: "first item"},
+		"first gone": {line: "r -n 2; rm c/b; r -n 2 -resume", files: "b:bd d:d f:fh j:j", want: `remove the old one: "c/b"`},
+		"failed":     {line: "echo X >c/h; r -n 2; echo h >c/h; echo e >c/e; r -n 2 -resume", files: "b:bd e:e f:fh j:j"},
+		"only failed": {line: "echo X | tee c/d >c/j; r -max-bytes 4B; echo dd >c/d; echo j >c/j; r -max-bytes 4B -only-failed",
+			files: "b:bdd f:fh j:j"},
+		"smaller -n":  {line: "r -n 3; echo D >c/d; r -n 2 -resume", files: "b:bD f:f h:hj", want: other},
+		"larger -n":   {line: "r -n 2; echo D >c/d; echo J >c/j; r -n 3 -resume", files: "b:bD f:fh j:J"},
+		"edited row":  {line: rows + "r 1 2 3 4; r 1 x 3 y", files: "1:1x 3:3y", absent: other},
+		"row gone":    {line: rows + "r 1 2 3 4; F=-only-failed r 1 3 4; r 1 3 4; rm z/3", files: "1:1"},
+		"index":       {line: index + "r; echo c >c/c; r -resume", files: "0:b 1:c 2:d 3:f 4:h 5:j", want: "1 of 6 items done"},
+		"batch index": {line: index + "r -n 2; echo g >c/g; r -n 2 -resume", files: "0:bd 1:fg 2:hj", want: "2 of 6 items done"},
+		"count": {line: `echo 'echo $SHEAF_PARTITION_COUNT >z/${1#c/}' >pack; r -n 5; echo k >c/k; r -n 5 -resume`, files: "b:2 k:2",
+			want: "COUNT is different"},
+		"unseen mention": {line: `echo '` + hidden + ` >z/${1#c/}' >pack; r -n 2; rm z/*; echo H >c/h; r -n 2 -resume; rm -f z/[bj]`,
+			files: "f:13"},
+		"out": {line: `o() { agent run -sweep v=1..3 -o o "$@" -- '[ {v} != 3 -o -e ok ] && { ` + hidden + `; } >{out}'; }; ` +
+			"o; touch ok; o -only-failed; cp o/v=3 z", files: "v=3:23"},
+		"worker": {line: `w() { agent run 'c/*' -worker -resume -- sh w; }; w; echo H >c/h; rm z/*; w`, files: "w:35"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t, map[string]string{"c/b": "b\n", "c/d": "d\n", "c/f": "f\n", "c/h": "h\n", "c/j": "j\n",
+				"pack": `cat "$@" >z/${1#c/}; ! grep -q X "$@"`, "w": numberWorker})
+			got := p.mustRun(`agent() { "$0" "$@"; }; mkdir z; ` + pack + c.line +
+				`; cd z; for f in *; do echo $f:$(tr -d ' \n' <$f); done | xargs`)
+			if got.Stdout != c.files+"\n" || !strings.Contains(got.Stderr, c.want) ||
+				c.absent != "" && strings.Contains(got.Stderr, c.absent) {
+				t.Errorf("got %q and %q, want %q and %q, and not %q", got.Stdout, got.Stderr, c.files, c.want, c.absent)
+			}
+		})
+	}
+}
+
+// numberWorker writes the index and the count of its last request to z/w.
+const numberWorker = `exec 3<"$SHEAF_WORKER_IN" 4>"$SHEAF_WORKER_OUT"
+echo '{"ready":1}' >&4
+while read -r line <&3; do
+	field() { printf '%s\n' "$line" | sed "s/.*$1\": *\"\([^\"]*\).*/\1/"; }
+	echo "$(field _INDEX) $(field _COUNT)" >z/w
+	echo "{\"id\":\"$(field '"id')\",\"exit_code\":0}" >&4
+done
+`
