@@ -15,29 +15,27 @@ var (
 	ownParent = regexp.MustCompile(`(?:\w+\.)?Path\(__file__\)(?:\.(?:resolve|absolute)\(\))?(?:\.parent\b|\.parents\[\d\])+|` +
 		`(?:[\w.]*dirname\()+(?:[\w.]*(?:abs|real)path\()?__file__\)+|\b__dirname\b`)
 	parentIndex = regexp.MustCompile(`\[(\d)\]`)
-	homeDir     = regexp.MustCompile(`(?:\w+\.)?Path\.home\(\)|[\w.]*expanduser\(["']~["']\)|[\w.]*environ\[["']HOME["']\]|` +
-		`\bos\.homedir\(\)`)
-	workDir = regexp.MustCompile(`(?:\w+\.)?\bPath(?:\.cwd)?\(\)|\bos\.getcwd\(\)`)
+	homeDir     = regexp.MustCompile(`(?:\w+\.)*\b(?:home(?:dir)?\(\)|env\.HOME\b|expanduser\(["']~["']\)|\w+[(\[]["']HOME["'][)\]])`)
+	workDir     = regexp.MustCompile(`(?:\w+\.)?\bPath(?:\.cwd)?\(\)|\bos\.getcwd\(\)`)
 	// joins are applied in turn. Each match gets shorter.
 	joins = []struct {
 		from *regexp.Regexp
 		to   string
 	}{
-		{regexp.MustCompile(`((?:\bPath|\.join|\bjoinpath|\bfile\.path)\(\s*(?:[\w.]+,\s*)?)` + literalPath + `\s*,\s*` + literalPath),
-			`$1"$2/$3"`},
+		{regexp.MustCompile(`(\b(?:Path|join|joinpath|resolve|file\.path)\(\s*(?:[\w.()]+,\s*)?)` +
+			literalPath + `\s*,\s*` + literalPath), `$1"$2/$3"`},
+		{regexp.MustCompile(literalPath + `\.joinpath\(` + literalPath + `\)`), `"$1/$2"`},
+		{regexp.MustCompile(literalPath + `\s*\+\s*` + literalPath), `"$1$2"`},
 		{regexp.MustCompile(`(?:\w+\.)?\bPath\(` + literalPath + `\)`), `"$1"`},
 		{regexp.MustCompile(literalPath + `\s*/\s*` + literalPath), `"$1/$2"`},
 	}
 	quotedPath = regexp.MustCompile(`"[^"'\s]*/[^"'\s]*"`)
 )
 
-// JoinPaths returns a line of a script in dir with one string for each path that it joins from literal parts, such as "conf/a" for
+// JoinPaths returns the text of a script in dir with one string for each path that it joins from literal parts, such as "conf/a" for
 // Path(__file__).parent / "conf" / "a". The home directory is "~", and the working directory ".".
-func JoinPaths(line, dir string) string {
-	if !strings.Contains(line, "(") && !strings.Contains(line, "/") {
-		return line
-	}
-	joined := ownParent.ReplaceAllStringFunc(line, func(s string) string {
+func JoinPaths(text, dir string) string {
+	joined := ownParent.ReplaceAllStringFunc(text, func(s string) string {
 		up := strings.Count(s, "dirname") + strings.Count(s, ".parent") - 1
 		for _, m := range parentIndex.FindAllStringSubmatch(s, -1) {
 			n, _ := strconv.Atoi(m[1]) // a digit
@@ -53,8 +51,8 @@ func JoinPaths(line, dir string) string {
 			joined = join.from.ReplaceAllString(joined, join.to)
 		}
 	}
-	if joined == line {
-		return line
+	if joined == text {
+		return text
 	}
 	return quotedPath.ReplaceAllStringFunc(joined, func(s string) string { return `"` + path.Clean(s[1:len(s)-1]) + `"` })
 }

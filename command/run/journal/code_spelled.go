@@ -18,9 +18,6 @@ var (
 	quotedText  = regexp.MustCompile(`(?m)^[ \t]*#.*|"[^"\n]*"|'[^'\n]*'`)
 	// joinsPath matches a script that may build the path of a directory beside its own from words.
 	joinsPath = regexp.MustCompile(`\.\.|parent|dirname|pardir`)
-	// homeCall matches how programs find the home, and pathJoint what is between two quoted parts of a path.
-	homeCall  = regexp.MustCompile(`\b(?:home|homedir)\(\)|\benv\.HOME\b|["']HOME["']\]?`)
-	pathJoint = regexp.MustCompile(`["']\)*\s*[/,+]\s*["']/?`)
 )
 
 // addImported searches the scripts that the command uses, and those whose names they have. The others may be for other steps. It adds
@@ -48,7 +45,7 @@ func (s *codeSearch) addImported() (more bool) {
 		}
 		s.notePlace(text)
 		s.addSiblings(path, text)
-		s.findOutsidePaths(path, pathJoint.ReplaceAllLiteralString(homeCall.ReplaceAllLiteralString(text, `"~"`), "/"), s.addOutsidePath)
+		s.findOutsidePaths(path, scriptscan.JoinPaths(text, "."), s.addOutsidePath)
 		if scriptscan.NamesParent(text) {
 			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
 		}
