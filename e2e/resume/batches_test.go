@@ -15,8 +15,10 @@ func TestBatchesAndNumbers(t *testing.T) {
 		other  = "would have other batches"
 	)
 	for name, c := range map[string]struct{ line, files, want, absent string }{
-		"edits":      {line: "r -n 2; echo B >c/b; echo H >c/h; r -n 2 -resume", files: "b:Bd f:fH j:j", absent: other},
-		"new items":  {line: "r -n 2; echo c >c/c; echo k >c/k; echo J >c/j; r -n 2 -resume", files: "b:bd c:ck f:fh j:J", want: other},
+		"edits":     {line: "r -n 2; echo B >c/b; echo H >c/h; r -n 2 -resume", files: "b:Bd f:fH j:j", absent: other},
+		"new items": {line: "r -n 2; echo c >c/c; echo k >c/k; echo J >c/j; r -n 2 -resume", files: "b:bd c:ck f:fh j:J", want: other},
+		"printed": {line: "echo '; echo $@' >>pack; r -n 2 >all; echo c >c/c; r -n 2 -resume >z/0",
+			files: "0:c/bc/cc/dc/fc/hc/j b:b c:c d:d f:fh j:j"},
 		"new code":   {line: "r -n 2; echo c >c/c; r -n 2 -resume; echo >>pack; r -n 2 -resume", files: "b:bd c:c f:fh j:j"},
 		"deleted":    {line: "r -n 2; rm c/d; r -n 2 -resume", files: "b:b f:fh j:j", absent: "first item"},
 		"first gone": {line: "r -n 2; rm c/b; r -n 2 -resume", files: "b:bd d:d f:fh j:j", want: `remove the old one: "c/b"`},

@@ -162,9 +162,6 @@ func (h *history) play() {
 	}
 	fresh := newProject(h.t, h.inputs)
 	want := fresh.mustRun(h.withFlags(""))
-	if strings.Contains(got.Stderr, "stdout in another order") && slices.Equal(sortedLines(got.Stdout), sortedLines(want.Stdout)) {
-		want.Stdout = got.Stdout
-	}
 	if got.Stdout != want.Stdout {
 		h.t.Errorf("got stdout\n%s\nwant\n%s", got.Stdout, want.Stdout)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A batch is a unit: nobody knows which part of what its task wrote belongs to which item. So it runs again as a whole and with the same
-// members, whether it had succeeded or not.
+// members, whether it had succeeded or not. Only the order of stdout divides it, where new items are between them.
 
 const (
 	// batchSizeKey is the entry with the hash of Plan.BatchSize.
@@ -129,13 +129,14 @@ func (r *revision) formBatches() {
 	type key struct {
 		label int32
 		state State
-		start int // of adjacent new items, if their stdout needs a place among that of others
+		start int // of adjacent pending items, if their stdout needs a place among that of others
 	}
 	groups, all := map[key][]int32{}, make([]int32, r.plan.Items)
 	var k key
+	quiet := r.batching.last < 0 && r.earlier.stdoutBytes == 0 // tasks have succeeded without stdout
 	for i, label := range r.batching.labels {
 		if k.label != label || k.state != r.states[i] {
-			if k = (key{label: label, state: r.states[i]}); label == 0 && r.earlier.stdoutBytes > 0 {
+			if k = (key{label: label, state: r.states[i]}); k.state == Pending && !quiet {
 				k.start = i
 			}
 		}
@@ -163,7 +164,7 @@ func (r *revision) formBatches() {
 	}
 	r.put(new(slices.DeleteFunc(numbers, func(n int64) bool { return n < 0 })))
 	if r.opts.Mode != All && !r.batching.edits && !slices.EqualFunc(r.batches, r.plan.Cut(all, false), slices.Equal) {
-		r.reportOtherBatches()
+		r.reportOtherBatches(quiet)
 	}
 	var headless examples
 	for _, name := range r.batching.headless {
@@ -174,9 +175,9 @@ func (r *revision) formBatches() {
 	r.warnings = headless.appendTo(r.warnings, headlessFormat, "task")
 }
 
-func (r *revision) reportOtherBatches() {
+func (r *revision) reportOtherBatches(quiet bool) {
 	note := otherBatchesNote
-	if slices.ContainsFunc(r.batches, func(b []int32) bool { return int(b[len(b)-1]-b[0]) >= len(b) }) {
+	if quiet && slices.ContainsFunc(r.batches, func(b []int32) bool { return int(b[len(b)-1]-b[0]) >= len(b) }) {
 		note += ", and print any stdout in another order"
 	}
 	r.notes = append(r.notes, note)

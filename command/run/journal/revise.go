@@ -203,7 +203,7 @@ func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
 		r.resized.add(s.Members[0].Name)
 		return false
 	}
-	return all && !s.Shrunk && (s.Stdout.Size == 0 || slices.IsSorted(items))
+	return all && !s.Shrunk && (s.Stdout.Size == 0 || slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1)
 }
 
 // isSameUnit reports whether the items, which are all in the list, are a unit with the same command line as before.
