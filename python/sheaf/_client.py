@@ -147,8 +147,8 @@ class Client:
                params: Mapping[str, object] | None = None, **options: Any) -> Run:
         """Submits a file with one job. `options` are flags of `agent job run`, such as upload=True."""
         values = {name: _variable(value) for name, value in (variables or {}).items()}
-        reply = json.loads(self._call("job", "run", os.path.abspath(jobspec), detach=True, json=True, variables=values, params=params,
-                                      **options))
+        path = os.path.join(os.getcwd(), jobspec)  # abspath would drop a link before ..
+        reply = json.loads(self._call("job", "run", path, detach=True, json=True, variables=values, params=params, **options))
         if not isinstance(reply, dict) or "partitions" not in reply:
             raise SheafError(f"{os.fspath(jobspec)!r} was submitted, but it is not a single run\nfind its runs with Client.runs()")
         return self._run(reply)

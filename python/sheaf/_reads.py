@@ -107,6 +107,14 @@ def listing(path: str) -> list[str]:
     return sorted(name for name in os.listdir(path) if not _UNLISTED.fullmatch(name))
 
 
+def _resolve_parents(path: str) -> str:
+    """Returns a path to the same file that is safe to normalize: link/.. is the parent of the link's target."""
+    head, up, tail = (path + "/").rpartition("/../")
+    if up and (parent := os.path.realpath(head + up)) != os.path.realpath(os.path.normpath(head + up)):
+        return os.path.normpath(f"{parent}/./{tail}")
+    return path
+
+
 def _below(root: str, names: Callable[[str], list[str]] = os.listdir) -> list[str]:
     """Returns what to append to a path for itself and for each thing in it, without following links."""
     found = [""]
@@ -346,7 +354,7 @@ class Watcher:
 
     def _name(self, spelled: Any, even_item: bool = False) -> str:
         """Returns the path for the caller, which is relative for a copy, or nothing if it is not the user's."""
-        path = os.path.abspath(spelled := os.fsdecode(spelled))
+        path = os.path.abspath(_resolve_parents(spelled := os.fsdecode(spelled)))
         near = not os.path.isabs(spelled) or path.startswith(self._cwd if self._in_place else os.path.dirname(self._cwd[:-1]) + os.sep)
         if path == self.item and not even_item or "site-packages" in path or "dist-packages" in path or any(
                 (path + os.sep).startswith(root) and not (near and self._cwd.startswith(root)) for root in self._ignored):
@@ -386,7 +394,7 @@ class Watcher:
             path, descriptor = os.fsdecode(args[at]), args[directory] if directory < len(args) else None
             if descriptor is not None and descriptor >= 0 and not os.path.isabs(path):
                 path = os.path.join(os.readlink(f"/proc/self/fd/{descriptor}"), path)
-            paths.append(os.path.normpath(path))
+            paths.append(os.path.normpath(_resolve_parents(path)))
         if event == "os.link":
             self._observe(self._name(paths.pop(0)), "", caller)
         for part in _below(paths[0]) if event in ("os.rename", "shutil.rmtree") and self._name(paths[-1]) + self._name(paths[0]) else [""]:

@@ -41,6 +41,17 @@ def test_checks_and_links():
     assert run()[0] == [True, 0, 5, True, ["x.csv"], "two", "two", True]
 
 
+def test_parent_of_a_link():
+    for name in "real/a/x", "real/value", "value":
+        write(name, "old")
+    os.symlink("real/a", "link")
+    run = resumer(lambda item: (Path("link/../value").read_text(), os.urandom(8)), "a")
+    run()
+    assert run()[1] == ""
+    write("real/value", "newer")
+    assert run()[0] == ["newer"]
+
+
 def test_checks_see_only_their_answers():
     def work(item):
         os.makedirs("out", exist_ok=True)
