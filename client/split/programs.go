@@ -113,6 +113,7 @@ type programScanner struct {
 	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
 	settings   []string        // configuration files that are not searched yet
+	tables     []string        // the heads of tables
 	listOnly   bool            // the digest is not needed
 	readIndex  bool
 	modifiedMs int64
@@ -187,7 +188,9 @@ func (p *programScanner) find(ctx context.Context) error {
 	for _, s := range p.scripts { // all of them, after searchExpanded
 		p.noteVariableDirs(s)
 		p.noteEditableDirs(s)
+		p.noteAssignedDirs(s)
 	}
+	p.warnTables(ctx)
 	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings
 		p.warn(untrackedWarning, dir)
 	}
@@ -373,42 +376,27 @@ func (p *programScanner) warnPattern(name string) {
 // warnPrefix warns if a path names no file, but begins the names of some. The task then completes it, as in /ref_"$1", "/ref_%s" and the
 // index of an aligner.
 func (p *programScanner) warnPrefix(name string) {
+	if glob := prefixGlob(name, p.hashed); glob != "" && !isMounted(p.job, name) {
+		p.warn(untrackedWarning, glob)
+	}
+}
+
+// prefixGlob returns a glob for the files whose names a path begins, or "" if it names a file itself or all of them are hashed.
+func prefixGlob(name string, hashed map[string]bool) string {
 	prefix := name[:strings.IndexAny(name+"%", "%{")]
 	dir, base := path.Split(prefix)
-	if _, err := os.Lstat(name); err == nil || dir == "/" || strings.ContainsAny(name, "*?[$") || isMounted(p.job, name) ||
+	if _, err := os.Lstat(name); err == nil || dir == "/" || strings.ContainsAny(name, "*?[$") ||
 		base == "" && slices.Contains(commonDirs, path.Clean(dir)) || strings.Count(name, "{") > strings.Count(name, "}") { // or {a,b}
-		return
+		return ""
 	}
 	entries, _ := os.ReadDir(dir) // the task cannot read it either
 	if slices.ContainsFunc(entries, func(e os.DirEntry) bool {
 		rest, ok := strings.CutPrefix(e.Name(), base)
-		return ok && !p.hashed[dir+e.Name()] && !strings.HasPrefix(rest, " ") // a quoted path was cut at its space
+		return ok && !hashed[dir+e.Name()] && !strings.HasPrefix(rest, " ") // a quoted path was cut at its space
 	}) {
-		p.warn(untrackedWarning, prefix+"*")
+		return prefix + "*"
 	}
-}
-
-// rowFiles warns about the first file of the node that a row names, if the job reuses results: only the path is compared.
-type rowFiles struct {
-	job      *sheaf.Job
-	lookups  int
-	warnings []string
-}
-
-func (r *rowFiles) check(row []string) {
-	if !r.job.Reuse || r.job.Task.Driver != "exec" {
-		return
-	}
-	for _, value := range row {
-		if r.warnings != nil || r.lookups >= maxLookups || !path.IsAbs(value) || isMounted(r.job, value) {
-			continue
-		}
-		r.lookups++
-		if info, err := os.Stat(value); err == nil && info.Mode().IsRegular() {
-			r.warnings = []string{fmt.Sprintf(
-				"reuse does not notice changes to files that rows name, such as %q; if the task reads them, make them an input", value)}
-		}
-	}
+	return ""
 }
 
 // isMounted reports whether a path is within an input or an output of a job.

@@ -19,15 +19,18 @@ var (
 	spacedValue = regexp.MustCompile(`(?m)[:=-][ \t]*(/\S* .*\S)\s*$`)
 )
 
-// noteSettings queues the content of a file for searchSettings, if it is a configuration file.
+// noteSettings queues the content of a file for searchSettings, if it is a configuration file, and that of a table for
+// warnTables.
 func (p *programScanner) noteSettings(name string, content []byte) {
 	if slices.Contains(settingsExts, strings.ToLower(path.Ext(name))) && isText(content) {
 		p.settings = append(p.settings, string(content))
+	} else if p.wantsTable(name) {
+		p.tables = append(p.tables, string(content[:min(len(content), maxTableBytes)]))
 	}
 }
 
 // searchSettings treats the absolute paths in configuration files like those that a script assigns: programs are hashed, and other files
-// get a warning. It comes last, so that it changes the digest only if it finds further programs.
+// and directories get a warning. It comes last, so that it changes the digest only if it finds further programs.
 func (p *programScanner) searchSettings(ctx context.Context) error {
 	for searched := len(p.scripts); len(p.settings) > 0; p.settings = p.settings[1:] {
 		for i, name := range settingPaths(p.expand(p.settings[0])) {
@@ -37,7 +40,7 @@ func (p *programScanner) searchSettings(ctx context.Context) error {
 			if err := p.add(ctx, name, roleMayWrite); err != nil {
 				return err
 			}
-			if i < maxSettingPrefixes {
+			if p.noteDir(name); i < maxSettingPrefixes {
 				p.warnPattern(name)
 				p.warnPrefix(name)
 			}
