@@ -92,6 +92,7 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 	s.StagingDir, s.User = c.dir, o.user
 	if c.cfg.Shell != nil {
 		s.TaskEnv, s.FollowLinks, s.FollowDirLinks = c.cfg.Shell.Env, true, c.cfg.Shell.FollowDirLinks
+		s.Unfollowed = c.cfg.Shell.Unfollowed
 	}
 	for _, r := range o.roots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Except: o.except})

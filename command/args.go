@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/hostpath"
 )
 
 // normalizeArgs rewrites -flag as --flag, because both mean the same here, while pflag would read -output=x as -o with the
@@ -90,7 +91,8 @@ func subcommand(c *cobra.Command, name string) *cobra.Command {
 	return c
 }
 
-// expandHome replaces ~ in the flags of a command that name a FILE or a DIR. Shells do not, after a = or in quotes.
+// expandHome replaces ~ in the flags of a command that name a FILE or a DIR. Shells do not, after a = or in quotes. It also resolves
+// link/.., so that the values are safe to join with other paths.
 func expandHome(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if kind, _ := pflag.UnquoteUsage(f); kind != "FILE" && kind != "DIR" || err != nil {
@@ -98,14 +100,14 @@ func expandHome(c *cobra.Command) (err error) {
 		}
 		list, repeated := f.Value.(pflag.SliceValue)
 		if !repeated {
-			if path := userfile.ExpandHome(f.Value.String()); path != f.Value.String() {
+			if path := hostpath.Resolve(userfile.ExpandHome(f.Value.String())); path != f.Value.String() {
 				err = f.Value.Set(path)
 			}
 			return
 		}
 		paths := list.GetSlice()
 		for i := range paths {
-			paths[i] = userfile.ExpandHome(paths[i])
+			paths[i] = hostpath.Resolve(userfile.ExpandHome(paths[i]))
 		}
 		err = list.Replace(paths)
 	})

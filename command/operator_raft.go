@@ -3,13 +3,13 @@ package command
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/internal/hostpath"
 )
 
 var serverHeader = []string{"ID", "NAME", "RPC", "STATE", "VOTER", "ALIVE", "HEALTHY", "LAST CONTACT", "INDEX"}
@@ -148,7 +148,7 @@ func absDataDir(dir string) (string, error) {
 	if dir == "" {
 		return "", exit.Usagef("-data-dir is missing: set it to the data_dir of the agent's configuration")
 	}
-	abs, err := filepath.Abs(dir)
+	abs, err := hostpath.Abs(dir)
 	if err != nil {
 		return "", exit.Usagef("-data-dir %q: %v", dir, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -192,7 +193,7 @@ func newLauncher(p sheaf.PoolStatus, node launch.Node, ssh *launch.SSH) (launch.
 		return nil, fmt.Errorf("find the agent's own binary: %w", err)
 	}
 	state := cmp.Or(os.Getenv("XDG_STATE_HOME"), "~/.local/state")
-	dir, err := filepath.Abs(userfile.ExpandHome(cmp.Or(l.Dir, filepath.Join(state, "sheaf-pools"))))
+	dir, err := hostpath.Abs(userfile.ExpandHome(cmp.Or(l.Dir, filepath.Join(state, "sheaf-pools"))))
 	return &launch.Slurm{Node: node, Sbatch: l.Sbatch, Binary: binary, Dir: filepath.Join(dir, p.Group)}, err
 }
 

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -20,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -38,7 +38,7 @@ func (e *env) dev() *cobra.Command {
 			}
 			if dataDir != "" {
 				var err error
-				if dataDir, err = filepath.Abs(dataDir); err != nil {
+				if dataDir, err = hostpath.Abs(dataDir); err != nil {
 					return exit.Usagef("-data-dir %q: %v", dataDir, err)
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -243,12 +244,15 @@ func (d *decoder) makeAbsolute(field string, p *string) bool {
 		case d.dir == "":
 			msg, hint = fmt.Sprintf("path %s is relative, but there is no base directory", quoted(*p)), "write an absolute path"
 		default:
-			*p = path.Join(d.dir, *p)
+			*p = path.Clean(hostpath.Resolve(d.dir + "/" + *p))
 			return true
 		}
 		rng, _ := d.locate(field)
 		d.report(rng, sheaf.Invalid.New(msg).WithField(field).WithHint(hint))
 		return false
+	}
+	if d.dir != "" { // a server does not reveal its links
+		*p = hostpath.Resolve(*p)
 	}
 	*p = path.Clean(*p)
 	return true

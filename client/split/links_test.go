@@ -84,7 +84,7 @@ func TestLinksAreFollowedOrNamed(t *testing.T) {
 						sources.Files = []source.Root{{Path: dir}}
 						got, message := stagedFiles(t, job, sources)
 						named := strings.Contains(message, strconv.Quote("/in/"+link))
-						mustFollow := sources.FollowDirLinks && strings.HasPrefix(target, "store") && !gone
+						mustFollow := sources.FollowDirLinks && (strings.HasPrefix(target, "store") || target == "in/t") && !gone
 						if !slices.Equal(got, want) && (!named || mustFollow) {
 							t.Errorf("split %d (%s), mode %d: got %q and the message %q, want %q", i, c.bash, mode, got, message, want)
 						}

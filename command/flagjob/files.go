@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -92,8 +93,8 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 // attachPath adds a file, or all files of a directory. A path under dir stays relative to it; of others the task sees only the last
 // element. An earlier result in resultDir is skipped.
 func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
-	if !filepath.IsAbs(p) {
-		p = filepath.Join(dir, p)
+	if p = hostpath.Resolve(p); !filepath.IsAbs(p) {
+		p = hostpath.Join(dir, p)
 	}
 	taskPath, err := filepath.Rel(dir, p)
 	if err != nil || !filepath.IsLocal(taskPath) {
@@ -130,7 +131,7 @@ func checkCommandNotReplaced(t *sheaf.Task, dir string) error {
 		if !strings.Contains(name, "/") || f.Path != path.Clean(name) {
 			continue
 		}
-		if data, err := readLimited(filepath.Join(dir, name)); err == nil && !bytes.Equal(data, f.Data) {
+		if data, err := readLimited(hostpath.Join(dir, name)); err == nil && !bytes.Equal(data, f.Data) {
 			return exit.Usagef("command %q: -file sends another file as %s\nrename one of them", name, f.Path)
 		}
 	}
@@ -173,7 +174,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 	if err != nil || name == "" || strings.HasPrefix(name, "/") || filepath.IsAbs(name) {
 		return nil //nolint:nilerr // it differs between partitions
 	}
-	hostPath := filepath.Join(dir, filepath.FromSlash(name))
+	hostPath := hostpath.Join(dir, filepath.FromSlash(name))
 	info, err := os.Stat(hostPath)
 	if err != nil || !info.Mode().IsRegular() || hostPath == "/"+name { // nodes resolve it to the same path
 		return nil //nolint:nilerr // the nodes may have it
@@ -209,7 +210,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 			"-upload sends it")
 		return nil
 	}
-	if !filepath.IsLocal(filepath.FromSlash(taskPath)) { // outside of dir
+	if !filepath.IsLocal(filepath.FromSlash(taskPath)) || hostPath != filepath.Join(dir, taskPath) { // outside of dir
 		taskPath = path.Base(taskPath)
 		t.Config["command"] = sheaf.EscapeTemplate("./" + taskPath)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -220,14 +221,14 @@ func toURL(location string) (string, error) {
 	location = userfile.ExpandHome(location)
 	if !strings.HasPrefix(location, "/") {
 		var err error
-		if location, err = filepath.Abs(location); err != nil {
+		if location, err = hostpath.Abs(location); err != nil {
 			return "", err
 		}
 	}
 	if !strings.HasPrefix(location, "/") {
 		location = jobspec.WindowsPath(location, location)
 	}
-	return sheaf.FileURL(path.Clean(location)), nil
+	return sheaf.FileURL(path.Clean(hostpath.Resolve(location))), nil
 }
 
 func parseInput(arg string, i, n int) (sheaf.Input, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -148,7 +149,7 @@ func ReadSource(path string, stdin io.Reader) (jobspec.Source, error) {
 	if err != nil {
 		return jobspec.Source{}, exit.Usagef("read jobspec: %v", err)
 	}
-	dir, err := filepath.Abs(filepath.Dir(path))
+	dir, err := hostpath.Abs(filepath.Dir(hostpath.Resolve(path)))
 	if path == "-" {
 		path = "stdin"
 	}

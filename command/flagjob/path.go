@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -30,7 +31,7 @@ func InheritPath(j *sheaf.Job) {
 	var dirs []string
 	for _, dir := range append(filepath.SplitList(os.Getenv("PATH")), systemPath...) {
 		// Tasks have another working directory.
-		if dir, err := filepath.Abs(dir); err == nil && utf8.ValidString(dir) && !slices.Contains(dirs, dir) {
+		if dir, err := hostpath.Abs(dir); err == nil && utf8.ValidString(dir) && !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
 	}

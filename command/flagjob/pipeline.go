@@ -97,8 +97,11 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	var linked linkedScripts
 	for scanned := 0; ; {
 		for ; scanned < len(t.Files); scanned++ {
-			if f := t.Files[scanned]; bytes.HasPrefix(f.Data, []byte("#!")) || isScript(filepath.Join(src.Dir, f.Path)) {
-				linked.add(src.Dir, f.Path)
+			f := t.Files[scanned]
+			if hostPath, _ := linked.find(src.Dir, f.Path); bytes.HasPrefix(f.Data, []byte("#!")) || isScript(hostPath) {
+				for _, name := range linked.add(src.Dir, f.Path, string(f.Data)) {
+					warn(name)
+				}
 				refs.addScript(path.Dir(f.Path), string(f.Data), scriptscan.IsShell(f.Path, string(f.Data)))
 			} else if mayNameFiles(f.Path, f.Data) && !b.dir.IsSecret(f.Path) {
 				refs.addText(path.Dir(f.Path), string(f.Data))

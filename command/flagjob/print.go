@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -17,7 +18,7 @@ import (
 func (b *Builder) Print(job *sheaf.Job) error {
 	jobspecDir := "."
 	if src := b.flags.jobspec; src != nil {
-		jobspecDir = filepath.Dir(src.Name)
+		jobspecDir = filepath.Dir(hostpath.Resolve(src.Name))
 	}
 	values, err := b.Params.Values()
 	if err != nil {
@@ -51,7 +52,7 @@ func prepareRows(job *sheaf.Job, f rowFlags, jobspecDir string) error {
 	s, t := job.Split, job.Split.Rows
 	if f.file == "" && t.File != "" && jobspecDir != "." && !filepath.IsAbs(userfile.ExpandHome(t.File)) {
 		var err error
-		if t.File, err = filepath.Abs(filepath.Join(jobspecDir, t.File)); err != nil {
+		if t.File, err = hostpath.Abs(hostpath.Join(jobspecDir, t.File)); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -114,7 +115,7 @@ func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, dir string, dri
 	name := job.Split.Rows.File
 	path := userfile.ExpandHome(name)
 	if !filepath.IsAbs(path) {
-		path = filepath.Join(dir, path)
+		path = hostpath.Join(dir, path)
 	}
 	settings := dialect.Settings{Separator: cmp.Or(b.rows.dialect.Separator, job.Split.Separator),
 		Quotes: cmp.Or(b.rows.dialect.Quotes, job.Split.Quotes)}

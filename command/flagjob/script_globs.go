@@ -12,6 +12,7 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"mvdan.cc/sh/v3/syntax"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -130,8 +131,8 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 
 // relativeDir returns the slash-separated path of a directory below base, or "" if it is not there.
 func relativeDir(base, dir string) string {
-	absBase, _ := filepath.Abs(base) // Rel fails if this does
-	absDir, _ := filepath.Abs(dir)
+	absBase, _ := hostpath.Abs(base) // Rel fails if this does
+	absDir, _ := hostpath.Abs(dir)
 	rel, err := filepath.Rel(absBase, absDir)
 	if dir == "" || err != nil || rel == "." || !filepath.IsLocal(rel) {
 		return ""

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -15,7 +17,11 @@ type Shell = launcher.Shell
 
 // PipelineShell returns the shell of a local pipeline. cores is 0 for all.
 func PipelineShell(cores int) *Shell {
-	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true}
+	state := slices.DeleteFunc(statedir.Roots(), func(dir string) bool {
+		_, err := os.Stat(dir)
+		return err != nil
+	})
+	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true, Unfollowed: state}
 }
 
 // ShellResources returns the resources of a task that needs that many cores, and has no limit but that of its memory, if it is not 0.

@@ -36,6 +36,8 @@ func explainLink(job *sheaf.Job, message string) string {
 		problem := "which is neither a file nor a directory"
 		if info, err := os.Stat(link); err != nil {
 			problem = "which cannot be read: " + errors.Unwrap(err).Error()
+		} else if info.Mode().IsRegular() && strings.Contains(message, sheaf.EntryEscape.String()) {
+			problem = "which is among the results or the state of this pipeline"
 		} else if info.IsDir() || info.Mode().IsRegular() {
 			continue
 		}

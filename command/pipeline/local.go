@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -109,7 +110,7 @@ func (l *Local) Plan(ctx context.Context) error {
 
 // open locks the state of the file, and runs its agent while use runs.
 func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
-	file, err := filepath.Abs(l.file)
+	file, err := hostpath.Abs(l.file)
 	if err != nil {
 		return err
 	}
@@ -122,6 +123,11 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
 	}
 	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
+	for _, job := range l.all {
+		if dir, err := hostpath.Abs(filepath.Join(l.Dir, job.Name)); err == nil && l.Dir != "" && len(job.Results()) > 0 {
+			opts.Shell.Unfollowed = append(opts.Shell.Unfollowed, dir)
+		}
+	}
 	_, statErr := os.Stat(opts.DataDir)
 	started := make(chan struct{}, 1)
 	run := func(agent *localagent.Agent) error {

@@ -76,6 +76,9 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		err = nil
 	}
 	if ok, printErr := p.UI.Encode(runs, ids...); ok {
+		for _, s := range runs {
+			progress.WarnIfQuiet(p.UI, s)
+		}
 		return errors.Join(err, printErr, outcome)
 	}
 	reused := false

@@ -18,6 +18,13 @@ import (
 // maxRangesBytes limits how much of a list of partitions is shown.
 const maxRangesBytes = 60
 
+// WarnIfQuiet prints the warnings of a run if -q or -t replaces its outcome. They may say that input was skipped. JSON has them.
+func WarnIfQuiet(ui *output.UI, s sheaf.RunSummary) {
+	if !ui.JSON {
+		ui.WarnEscaped(s.Warnings...)
+	}
+}
+
 // PrintOutcome prints how a run ended, with the root cause first. runArgs names the run in suggested commands; it is "" if the run
 // ends with this command, and nothing is suggested then.
 func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string) {

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -79,7 +80,7 @@ func findResultFile(dir string, match func(name string) bool) (file string, err 
 
 // checkInputInResult rejects a job with an input below dir that has files of the earlier result, which the new one deletes.
 func checkInputInResult(job *sheaf.Job, dir string) error {
-	abs, err := filepath.Abs(dir)
+	abs, err := hostpath.Abs(dir)
 	if err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func checkInputInResult(job *sheaf.Job, dir string) error {
 
 // checkResultAsInput rejects a job whose split would read the earlier result in dir as data. It warns if tasks can see that result.
 func checkResultAsInput(ui *output.UI, job *sheaf.Job, dir string) error {
-	abs, err := filepath.Abs(dir)
+	abs, err := hostpath.Abs(dir)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -54,7 +55,7 @@ func (r *Runner) checkImage() error {
 	f.image, f.driver = strings.TrimPrefix(f.text, "docker://"), apptainer
 	if prefix, name, ok := sheaf.CutArchive(f.text); ok && !strings.Contains(name, "://") {
 		var err error
-		if f.archive, err = filepath.Abs(userfile.ExpandHome(name)); err == nil {
+		if f.archive, err = hostpath.Abs(userfile.ExpandHome(name)); err == nil {
 			_, err = os.Stat(f.archive)
 		}
 		if err != nil {

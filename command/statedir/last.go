@@ -66,7 +66,7 @@ func readLast(runs string) *Last {
 // FindLast returns the last local run, or nil.
 func FindLast() *Last {
 	var newest *Last
-	for _, root := range roots() {
+	for _, root := range Roots() {
 		if checkOwner(root) != nil {
 			continue
 		}

@@ -74,7 +74,7 @@ func isObsolete(path string) bool {
 
 func create(name string) (*Dir, error) {
 	var first error
-	for _, root := range roots() {
+	for _, root := range Roots() {
 		err := createRoot(root)
 		if err == nil {
 			var d *Dir
@@ -90,8 +90,8 @@ func create(name string) (*Dir, error) {
 		WithHint("set XDG_STATE_HOME to a directory that you can write to")
 }
 
-// roots returns the directories that may hold state, the preferred one first.
-func roots() []string {
+// Roots returns the directories that may hold state, the preferred one first.
+func Roots() []string {
 	var dirs []string
 	if dir := os.Getenv("XDG_STATE_HOME"); filepath.IsAbs(dir) { // the XDG specification ignores relative paths
 		dirs = append(dirs, filepath.Join(dir, "sheaf"))

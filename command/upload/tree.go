@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -148,7 +149,7 @@ func newOrigin(root string, f File) (o *origin, err error) {
 
 // realPath returns the absolute path without links.
 func realPath(name string) (string, error) {
-	abs, err := filepath.Abs(name)
+	abs, err := hostpath.Abs(name)
 	if err == nil {
 		abs, err = filepath.EvalSymlinks(abs)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -29,8 +30,8 @@ func HomeDir() string {
 
 // RelativePath returns the slash-separated path of a file relative to dir, and whether the file is under dir.
 func RelativePath(dir, file string) (string, bool) {
-	dir, _ = filepath.Abs(dir) // without a working directory, only absolute paths can be compared
-	file, _ = filepath.Abs(file)
+	dir, _ = hostpath.Abs(dir) // without a working directory, only absolute paths can be compared
+	file, _ = hostpath.Abs(file)
 	treePath, ok := source.TreePath(sheaf.Input{Source: dir, Mount: "/"}, file)
 	return strings.TrimPrefix(treePath, "/"), ok
 }

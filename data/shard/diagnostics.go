@@ -135,7 +135,9 @@ func (s *diagnostics) warnings(numDropped int64) []string {
 		s.rule.base, strings.Join(s.rule.inputsOutsideBase, ", "))
 	add(s.nestedMatches.n, "%s inside matched directories and included with them: %s in %q",
 		pluralize(s.nestedMatches.n, "match is", "matches are"), &s.nestedMatches, s.nestingDir)
-	add(s.dirLinks.n, "%s not followed: %s", pluralize(s.dirLinks.n, "link to a directory was", "links to directories were"), &s.dirLinks)
+	add(s.dirLinks.n, "%s not followed: %s; clusters follow none, and a local pipeline none that forms a cycle or leads to its results "+
+		"or state; if tasks need the files, make their directory an input",
+		pluralize(s.dirLinks.n, "link to a directory was", "links to directories were"), &s.dirLinks)
 	add(s.escapingLinks.n, "%s not followed: %s; make the target an input of its own, or copy it into this one",
 		pluralize(s.escapingLinks.n, "link out of the source was", "links out of the source were"), &s.escapingLinks)
 	add(s.danglingLinks.n, "%s skipped: %s; restore the target, or remove the link",

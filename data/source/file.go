@@ -23,6 +23,7 @@ type fileSource struct {
 	dir           rootDir
 	config        Config
 	access        access
+	unfollowed    []string // those of the config that do not contain the root, with links resolved
 	findLinkOut   sync.Once
 	hasLinkOut    bool
 }

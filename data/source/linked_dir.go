@@ -6,12 +6,13 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// outsideFile returns the file or directory outside the root that name leads to, if [Config.FollowLinks] applies to it.
+// outsideFile returns the file or directory that name leads to, also outside the root, if [Config.FollowLinks] applies to it.
 // Otherwise info is nil.
 func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
 	if !s.config.FollowLinks || s.access.user != 0 {
@@ -27,7 +28,8 @@ func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
 	return host, info
 }
 
-// FollowsLinkOut reports whether a file of the source is outside its root, so that a mount of the root would not have it. It looks once.
+// FollowsLinkOut reports whether a mount of the root would differ from the listing: a link leads out of the root, or is listed as a
+// directory. It looks once.
 func (s *fileSource) FollowsLinkOut() bool {
 	s.findLinkOut.Do(func() {
 		_ = filepath.WalkDir(s.realPath, func(host string, e fs.DirEntry, err error) error { // returns no error
@@ -39,6 +41,8 @@ func (s *fileSource) FollowsLinkOut() bool {
 				if _, err := s.resolve(name); errors.Is(err, errEscape) {
 					_, info := s.outsideFile(name)
 					s.hasLinkOut = info != nil
+				} else {
+					_, s.hasLinkOut = s.LinkedDir(name)
 				}
 			}
 			return nil
@@ -51,8 +55,10 @@ func (s *fileSource) FollowsLinkOut() bool {
 func (s *fileSource) outsideStat(name string) fileStat {
 	host, info := s.outsideFile(name)
 	switch {
-	case info != nil && info.IsDir() && s.closesCycle(name, host):
+	case info != nil && info.IsDir() && (s.closesCycle(name, host) || s.leadsToOwnFiles(name)):
 		return fileStat{kind: sheaf.EntryDirLink}
+	case info != nil && s.leadsToOwnFiles(name):
+		return fileStat{kind: sheaf.EntryEscape}
 	case info != nil:
 		return newFileStat(info)
 	case s.config.FollowDirLinks && s.access.user == 0:
@@ -74,16 +80,23 @@ func (s *fileSource) closesCycle(name, host string) bool {
 	return false
 }
 
-// LinkedDir returns the directory that listings have at name, if they reach it by a link out of the root.
+// leadsToOwnFiles reports whether name leads into or above one of [Config.Unfollowed], unless the source itself is in that one.
+func (s *fileSource) leadsToOwnFiles(name string) bool {
+	if len(s.unfollowed) == 0 {
+		return false
+	}
+	host := resolveLinks(filepath.Join(s.realPath, name))
+	return slices.ContainsFunc(s.unfollowed, func(own string) bool { return sheaf.PathWithin(host, own) || sheaf.PathWithin(own, host) })
+}
+
+// LinkedDir returns the directory that listings have at name, if they reach it by a link.
 func (s *fileSource) LinkedDir(name string) (host string, ok bool) {
 	if !s.config.FollowDirLinks {
 		return "", false
 	}
-	if _, err := s.resolve(name); !errors.Is(err, errEscape) {
-		return "", false
-	}
 	host, info := s.outsideFile(name)
-	return host, info != nil && info.IsDir() && !s.closesCycle(name, host)
+	return host, info != nil && info.IsDir() && host != filepath.Join(s.realPath, name) &&
+		!s.closesCycle(name, host) && !s.leadsToOwnFiles(name)
 }
 
 // readAnyDir is like readDir, also for a [fileSource.LinkedDir].

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/text/unicode/norm"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -34,7 +35,7 @@ func Open(rawURL string, cfg Config) (Source, error) {
 
 // OpenLocal opens a directory or file of this machine, wherever it is.
 func OpenLocal(path string) (Source, error) {
-	path, err := filepath.Abs(path)
+	path, err := hostpath.Abs(path)
 	if err == nil {
 		_, err = os.Stat(path)
 	}
@@ -112,6 +113,11 @@ func openFile(path string, cfg Config) (Source, error) {
 	default:
 		return nil, sheaf.Invalid.Errorf("source %s is neither a directory nor a file", strconv.Quote(path)).WithField("source").
 			WithHint("name a directory, or one file")
+	}
+	for _, own := range cfg.Unfollowed {
+		if own = resolveLinks(own); !sheaf.PathWithin(realPath, own) {
+			s.unfollowed = append(s.unfollowed, own)
+		}
 	}
 	if err := s.restrict(realPath); err != nil {
 		return nil, err

@@ -119,6 +119,8 @@ type Config struct {
 	FollowLinks bool
 	// FollowDirLinks extends FollowLinks to directories. It is for the agent of a local pipeline, which has no other nodes.
 	FollowDirLinks bool
+	// Unfollowed has the absolute paths of a local pipeline's results and state. Links that lead into or above them are not followed.
+	Unfollowed []string
 
 	// Others has the openers of all other schemes.
 	Others map[string]Opener

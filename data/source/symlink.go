@@ -34,7 +34,11 @@ func (s *fileSource) followLink(name string) fileStat {
 	case err != nil:
 		return fileStat{kind: sheaf.EntryDangling}
 	case st.kind == sheaf.EntryDir:
-		st.kind = sheaf.EntryDirLink
+		if _, followed := s.LinkedDir(name); !followed {
+			st.kind = sheaf.EntryDirLink
+		}
+	case s.leadsToOwnFiles(name):
+		return fileStat{kind: sheaf.EntryEscape}
 	}
 	return st
 }

@@ -57,13 +57,13 @@ type Input struct {
 	Source Source
 }
 
-// followsLinkOut reports whether the input has files outside its root.
+// followsLinkOut reports whether the input has files by links that a mount of its root would not follow.
 func (in Input) followsLinkOut() bool {
 	s, ok := in.Source.(interface{ FollowsLinkOut() bool })
 	return ok && s.FollowsLinkOut()
 }
 
-// linkedDir returns the directory at rel, if the input has it by a link out of its root.
+// linkedDir returns the directory at rel, if the input has it by a link that it follows.
 func (in Input) linkedDir(rel string) (host string, ok bool) {
 	if s, follows := in.Source.(interface{ LinkedDir(string) (string, bool) }); follows {
 		return s.LinkedDir(rel)

@@ -17,8 +17,10 @@ const StopMargin = 45 * time.Second
 type Shell struct {
 	// Env has the variables that tasks inherit, as NAME=value. Those of the job take precedence. They never leave the process.
 	Env []string
-	// FollowDirLinks lets inputs have links to directories outside them. The agent must be the only node of its jobs.
+	// FollowDirLinks lets inputs have links to directories. The agent must be the only node of its jobs.
 	FollowDirLinks bool
+	// Unfollowed has the absolute paths of results and state, which no link in an input may lead into or above.
+	Unfollowed []string
 	// Stdin, if set, is the stdin of tasks. They then stay in the caller's process group, so that they can use its terminal.
 	// It suits only a job with one task.
 	Stdin *os.File

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/sheaf-run/agent/internal/hostpath"
 )
 
 // maxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
@@ -84,7 +86,7 @@ func (s *codeSearch) addPrefixed(word string) {
 
 // isListable reports whether a path can be an input as a whole, unlike the directories around the project and those of the system.
 func (s *codeSearch) isListable(path string) bool {
-	abs, err := filepath.Abs(path)
+	abs, err := hostpath.Abs(path)
 	return err == nil && !isWithin(s.cwd, abs) && !isCommon(abs)
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
@@ -197,7 +198,7 @@ func (s *codeSearch) expand(word string) string {
 
 // clean returns the shortest form of a path, relative if it is below the working directory.
 func (s *codeSearch) clean(path string) string {
-	if path = filepath.Clean(path); path == s.cwd {
+	if path = hostpath.Clean(path); path == s.cwd {
 		return "."
 	}
 	if rest, ok := strings.CutPrefix(path, s.cwd); ok && s.cwd != "" && os.IsPathSeparator(rest[0]) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -50,7 +51,7 @@ func (c *copies) add(r *returns) {
 
 // returnKey returns the same for all paths to a name in a directory, which need not exist yet.
 func returnKey(path string) uint64 {
-	path, _ = filepath.Abs(path) // the run has found the working directory
+	path, _ = hostpath.Abs(path) // the run has found the working directory
 	for dir := filepath.Dir(path); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		if resolved, err := filepath.EvalSymlinks(dir); err == nil {
 			return xxh3.HashString(filepath.Join(resolved, path[len(dir):]))

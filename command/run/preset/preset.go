@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -46,7 +47,7 @@ type File struct {
 func (p *Preset) Command(installer string, inPlace bool) (string, error) {
 	search := ""
 	if installer != "" && inPlace {
-		dir, err := filepath.Abs(filepath.Dir(installer))
+		dir, err := hostpath.Abs(filepath.Dir(hostpath.Resolve(installer)))
 		if err != nil {
 			return "", err
 		}

@@ -1,0 +1,48 @@
+package pipelines
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// linkPrelude has job, which writes w.hcl with the input d, and r, which runs it.
+const linkPrelude = `bin=$0; agent() { "$bin" "$@"; }; r() { agent run w.hcl "$@"; }
+job() { printf 'job "j" {\ninput "d" { source = "%s" }\n%s\nshell = "%s"\noutput "o" { merge = "concat" }\n}\n' "$@" >w.hcl; }
+`
+
+// TestPathsThroughLinks: a pipeline reads the files that a shell would, except for its own results and state.
+func TestPathsThroughLinks(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ name, script, want string }{
+		{"parent of a link", `mkdir -p s/{a,data} h/data; ln -s ../s/a h/a
+			for d in s h; do echo $d >$d/data/f; printf 'v\n%s\n' $d >$d/t.csv; done
+			cd h/a; job ../data 'split { rows = "../t.csv" }' 'echo ${row.v} $(cat d/f) | tee o/f'; r; cd ..
+			agent run a/w.hcl -o a/../out; cat ../s/out/j/o/f; cd a
+			agent job run -local -file ../data/f -- cat f; agent job run -print -input ../data:/in -- true | grep -o './data'`,
+			"s s\ns s\ns s\ns\ns/data\n"},
+		{"own results and state", `mkdir ../scratch; echo a >f.txt; ln -s ../scratch out; ln -s "$XDG_STATE_HOME" state; ln -s .. up
+			mkdir -p "$XDG_STATE_HOME/sheaf"; echo s >"$XDG_STATE_HOME/sheaf/s.txt"
+			job . 'split { glob = "**/*.txt" }' 'cat ${item.path} >>o/all.txt'
+			r -o out; r -o out -q 2>&1 | grep -c 'not followed.*/out.*/state.*/up.*its results'; cat out/j/o/all.txt
+			ln -s out/j/o/all.txt g.txt; r -o out 2>&1 | grep -c '"g.txt" is a link to .*results'`, "1\na\n1\n"},
+		{"within the input", `mkdir -p d/{runs/B,s/A}; echo A >d/s/A/f; echo B >d/runs/B/f; ln -s ../runs/B d/s/B
+			job d 'split { glob = "s/*/" }' 'cat ${item.path}/f'; r`, "A\nB\n"},
+		{"beside a linked script", `mkdir -p ../repo/ref s d; ln -s ../../repo/t.sh s; echo x >../repo/list; echo y >../repo/ref/a
+			echo 'd=$(dirname "$(readlink -f "$0")"); . "$d/lib.sh"; : $d/ref/*' >../repo/t.sh; echo 'cat "$d/list"' >../repo/lib.sh
+			job d '' 'bash s/t.sh'; r 2>../log; grep -c 'names.*repo/ref/.*cannot be sent' ../log`, "x\n1\n"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t)
+			p.write("README", "")
+			cmd := p.command("state")
+			var stderr strings.Builder
+			cmd.Path, cmd.Args, cmd.Stderr = "/bin/bash", []string{"bash", "-c", linkPrelude + c.script, harness.Binary}, &stderr
+			if got, err := cmd.Output(); err != nil || string(got) != c.want {
+				t.Errorf("got %q, %v, want %q\n%s", got, err, c.want, &stderr)
+			}
+		})
+	}
+}
