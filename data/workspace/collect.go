@@ -76,6 +76,8 @@ func (t *Tree) Collect(ctx context.Context, out string) error {
 // selectPaths returns the paths from which to compare, and sets missing to the known entries at and below them.
 func (c *comparison) selectPaths() (map[string]bool, error) {
 	paths, touched, complete := c.watcher.drain()
+	unrestored := c.unrestored
+	c.unrestored = map[string]bool{}
 	for p := range paths {
 		// If a directory itself has changed, the paths of other events may be wrong, or lead through a link.
 		complete = complete && !c.isDir(p)
@@ -90,6 +92,7 @@ func (c *comparison) selectPaths() (map[string]bool, error) {
 		return map[string]bool{".": true}, nil
 	}
 	maps.Copy(paths, c.stale) // the partition's own entries have no watches
+	maps.Copy(paths, unrestored)
 	for p := range paths {
 		if _, known := c.placed[p]; known {
 			c.missing[p] = true
@@ -117,6 +120,10 @@ func (c *comparison) compare() error {
 			return err
 		}
 		if c.kept[p] {
+			continue
+		}
+		if c.wasOnlyRead(p) {
+			c.ignoreRead(p)
 			continue
 		}
 		c.markStale(p)
@@ -159,6 +166,10 @@ func (c *comparison) visit(p string) (bool, error) {
 		if _, own := c.own[p]; before.state == now || !own && o.shared && before.sameContent(now) {
 			return true, nil
 		}
+	}
+	if now.kind() == unix.S_IFREG && c.wasOnlyRead(p) {
+		c.ignoreRead(p)
+		return true, nil
 	}
 	if c.lasting && c.isIdleJournal(p) { // it stays with its database: the worker may still have it open, and write to it later
 		if _, own := c.own[sheaf.JournalOf(p)]; own {

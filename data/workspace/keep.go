@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -87,6 +89,8 @@ func (t *Tree) Keep(ctx context.Context) error {
 		case own:
 			t.markStale(p) // its directory no longer stands for it
 		case t.isDir(p), t.kept[p], t.isIdleJournal(p), known && (before.state == now || o.shared && before.sameContent(now)):
+		case now.kind() == unix.S_IFREG && t.wasOnlyRead(p):
+			t.ignoreRead(p)
 		default:
 			t.kept[p] = true
 			if len(t.keptExamples) < maxKeptExamples && !slices.ContainsFunc(strings.Split(p, "/"), sheaf.IsCache) {
@@ -110,6 +114,10 @@ func (t *Tree) keepDeletions(found map[string]bool) {
 	}
 	for p := range t.placed {
 		if found[p] || t.kept[p] {
+			continue
+		}
+		if t.wasOnlyRead(p) {
+			t.ignoreRead(p)
 			continue
 		}
 		if t.kept[p] = true; parents[p] || t.template.entries[p] == nil {

@@ -30,7 +30,7 @@ func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 	for _, p := range paths {
 		e, known := t.lookup(p)
 		if o := t.template.entries[p]; known && e.kind() == unix.S_IFREG && (o == nil || !o.shared) && hasWriter(t.at(p)) &&
-			!isDatabase(t.at(p)) && !t.isIdleJournal(p) {
+			!isDatabase(t.at(p)) && !t.isIdleJournal(p) && !t.wasOnlyRead(p) {
 			return t.template.display(p)
 		}
 	}

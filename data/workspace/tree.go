@@ -34,6 +34,9 @@ type Tree struct {
 
 	unsettled map[string]bool // see openDir
 
+	databases, ownDatabases map[string]*database // of the template and of the partition
+	unrestored              map[string]bool      // see ignoreRead
+
 	// See Keep.
 	kept, keptDirs, keptAbove map[string]bool
 	keptExamples              [][]byte
@@ -65,7 +68,8 @@ func New(ctx context.Context, dir string, template *Template) (*Tree, error) {
 	t := &Tree{top: dir, dir: root, root: top, keptAbove: map[string]bool{}, template: template, watcher: newWatcher(len(template.order)),
 		placed: make(map[string]treeEntry, len(template.order)),
 		own:    map[string]treeEntry{}, stale: map[string]bool{}, kept: map[string]bool{}, keptDirs: map[string]bool{},
-		unsettled: map[string]bool{}}
+		unsettled: map[string]bool{}, unrestored: map[string]bool{},
+		databases: map[string]*database{}, ownDatabases: map[string]*database{}}
 	for _, p := range template.order {
 		if err := errors.Join(ctx.Err(), t.place(p)); err != nil {
 			return nil, errors.Join(err, t.Remove())
@@ -188,6 +192,7 @@ func (t *Tree) Add(from string) error {
 			return err
 		}
 	}
+	t.noteOwnDatabases()
 	return t.settle()
 }
 
@@ -301,5 +306,6 @@ func (t *Tree) Reset() error {
 		t.bytes -= e.bytes
 	}
 	t.own, t.stale = map[string]treeEntry{}, map[string]bool{}
+	clear(t.ownDatabases)
 	return errors.Join(t.keepNewDirs(), t.settle())
 }
