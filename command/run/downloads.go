@@ -352,6 +352,9 @@ func (t *uploads) stageOut(d *download, partition int, files []project.Returned)
 		if _, taken := t.out.Owner(final); !taken && t.tree.ChangedSinceStart(t.out.Path(final)) { // the commit reports a taken one
 			return nil, nil, &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
 		}
+		if err := t.receiver.CheckClosed(t.out.Path(final)); err != nil {
+			return nil, nil, err
+		}
 		if links[name] = f.Link != ""; f.Link != "" && !path.IsAbs(f.Link) && !filepath.IsLocal(path.Join(path.Dir(name), f.Link)) {
 			f.Link = t.tree.LinkTo(path.Join(path.Dir(f.Path), f.Link), filepath.Dir(staged))
 		}

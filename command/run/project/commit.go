@@ -109,6 +109,7 @@ type Receiver struct {
 	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
 	lockedDirs   map[string]fs.FileMode // the permissions that Finish takes from the owner, by name
 	dirTimes     map[string]time.Time   // see SetDirTime
+	writers      writers
 }
 
 // NewReceiver returns the receiver of the files that the tasks of a complete tree return.
@@ -249,7 +250,13 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 	if reason != "" && !f.equals(t.local(f.Path)) {
 		return false, &KeptError{f.Path, reason}
 	}
-	return true, nil
+	if reason = r.whyOpen(f.destination); reason == "" {
+		return true, nil
+	}
+	if err == nil && f.Mode == t.startMode(f.Path, target) && f.equals(t.local(f.Path)) {
+		return false, nil
+	}
+	return false, &KeptError{f.Path, reason}
 }
 
 // ChangedSinceStart reports whether a file exists, and was written on this machine since the tree was created.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -36,9 +37,17 @@ func (t *Tree) addIgnoredJournals() error {
 	return nil
 }
 
-// checkJournals returns an error if a returned file would not match its journals on this machine.
+// checkJournals returns an error if a returned file would not match its journals or its database on this machine, or those are open.
 func (r *Receiver) checkJournals(p string, own map[string]bool) error {
 	t := r.tree
+	if database := sheaf.JournalOf(p); database != "" && t.saw(own, database) {
+		if strings.HasSuffix(p, "wal") && t.Changed(database) {
+			return &KeptError{database, ChangedReason}
+		}
+		if err := r.CheckClosed(database); err != nil {
+			return err
+		}
+	}
 	if !t.saw(own, p) {
 		return nil
 	}
@@ -49,6 +58,9 @@ func (r *Receiver) checkJournals(p string, own map[string]bool) error {
 				fmt.Sprintf("its journal %q did not travel to this task; close the database, or send that with -with", journal)}
 		case t.Changed(journal):
 			return &KeptError{journal, ChangedReason}
+		}
+		if err := r.CheckClosed(journal); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -1,0 +1,57 @@
+package project
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// scanLifetime is how long one scan of /proc serves, since a task may replace thousands of files.
+const scanLifetime = time.Second
+
+// leasesNeedServer lists the file systems that deny a lease for other reasons than a writer.
+var leasesNeedServer = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC}
+
+// writers finds out whether files are open for writing.
+type writers struct {
+	descriptors map[string][]string // the links in /proc, by the name of their file
+	scanned     time.Time
+}
+
+// has reports whether a file is open or mapped for writing. The kernel then denies a read lease. Only the owner gets one, and not on
+// every file system; otherwise the descriptors of the user's processes can show a writer, but not that there is none.
+func (w *writers) has(name string) (open, certain bool) {
+	if fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
+		var st unix.Statfs_t
+		local := unix.Fstatfs(fd, &st) == nil && !slices.Contains(leasesNeedServer, uint32(st.Type))
+		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_RDLCK) // a writer that comes now causes SIGIO, which Go ignores
+		_ = unix.Close(fd)                                                  // ends the lease
+		if local && (err == nil || errors.Is(err, unix.EAGAIN)) {
+			return err != nil, true
+		}
+	}
+	return w.hasDescriptor(name), false
+}
+
+func (w *writers) hasDescriptor(name string) bool {
+	if time.Since(w.scanned) > scanLifetime {
+		w.descriptors = map[string][]string{}
+		links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid
+		for _, link := range links {
+			if target, err := os.Readlink(link); err == nil {
+				w.descriptors[target] = append(w.descriptors[target], link)
+			}
+		}
+		w.scanned = time.Now()
+	}
+	name, _ = filepath.EvalSymlinks(name) // "" if it is gone
+	return slices.ContainsFunc(w.descriptors[name], func(link string) bool {
+		info, err := os.Lstat(link) // its permissions are the access mode
+		target, _ := os.Readlink(link)
+		return err == nil && info.Mode()&0o200 != 0 && target == name
+	})
+}
