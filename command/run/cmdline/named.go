@@ -12,6 +12,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -53,7 +54,7 @@ func (c *Command) namedWords() []word {
 		} else {
 			candidates = append(candidates, c.expandPaths(nil)...)
 		}
-		for _, path := range candidates {
+		for _, path := range withAttached(candidates) {
 			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {
 				path = word{path[0], {text: "/."}} // the value may name a directory
 			}
@@ -64,6 +65,28 @@ func (c *Command) namedWords() []word {
 		}
 	}
 	return paths
+}
+
+// pathLead matches what may precede a path within a word, as in -I../lib, @args and png:logo.png.
+var pathLead = regexp.MustCompile(`^(-[A-Za-z]|[^/]*[:@])`)
+
+// withAttached returns words, followed by their rests after a pathLead.
+func withAttached(words []word) []word {
+	for _, w := range words {
+		if len(w) == 0 || w[0].source != literal {
+			continue
+		}
+		text := w[0].text[len(pathLead.FindString(w[0].text)):]
+		if text == w[0].text || strings.HasPrefix(text, "//") || len(w) == 1 && !scriptscan.HasName(text) { // a URL, or as in awk -F/
+			continue
+		}
+		if text != "" {
+			words = append(words, slices.Concat(literalWord(text), w[1:]))
+		} else if len(w) > 1 {
+			words = append(words, w[1:])
+		}
+	}
+	return words
 }
 
 // treeReader matches the start of a command that reads the directory which follows.

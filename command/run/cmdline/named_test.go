@@ -23,6 +23,26 @@ func TestWorkDirWords(t *testing.T) {
 	}
 }
 
+// TestAttachedPaths: a path within a word is compared and travels, also if a row has it or a part of it.
+func TestAttachedPaths(t *testing.T) {
+	for _, lead := range []string{"", "-I", "--opt=", "k=", "@", "a,", "a:"} {
+		for script, value := range map[string]string{"tool " + lead + "../d/{}.x": "a", "tool " + lead + "{}": "../d/a.x",
+			"tool {}": strings.Replace(lead, ",", ";", 1) + "../d/a.x", "tool {} " + lead + "../d/a.x": ""} {
+			c, err := parse(t, table("1", value), script)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := c.NamedFiles()(0); value != "" && !slices.Contains(got, "../d/a.x") && !slices.Contains(got, "../d/a.x/.") {
+				t.Errorf("%s with %q: got %q, want the path among those that are compared", script, value, got)
+			}
+			fixed, ofMember := c.Names()
+			if got := append(fixed, ofMember(0)...); script != "tool {}" && !slices.Contains(got, Name{Text: "../d/a.x"}) {
+				t.Errorf("%s with %q: got %v, want the path among those that travel", script, value, got)
+			}
+		}
+	}
+}
+
 // FuzzNamedPaths checks that all members have equally many paths, and that a value never makes one a glob.
 func FuzzNamedPaths(f *testing.F) {
 	for _, script := range []string{`cat {.}_*.txt "{//}/conf" >{}.log`, `x="$(cat ~/{/.}.{a,b})" y {}_$i`, `cat ) '{}`, `ls {}[ \{}`} {

@@ -35,6 +35,7 @@ func appendValueGlobs(globs, values []string) []string {
 				continue
 			}
 			for word := range strings.FieldsFuncSeq(field, func(r rune) bool { return strings.ContainsRune(",;:=@|&()<>'\"`", r) }) {
+				word = word[len(pathLead.FindString(word)):]
 				if !strings.ContainsAny(word, "./") || !strings.ContainsFunc(word, unicode.IsLetter) {
 					continue
 				}

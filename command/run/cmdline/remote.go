@@ -93,7 +93,7 @@ func (c *Command) pathWords(args []word) (list []pathWord) {
 		add(false, w)
 		add(false, c.splitPaths(replaceLiterals(w, ">>", " "))...)
 		// within lists and other languages
-		add(false, c.splitPaths(replaceLiterals(w, ">>", " ", ":", " ", "@", " ", `"`, " ", "'", " "))...)
+		add(false, withAttached(c.splitPaths(replaceLiterals(w, ">>", " ", ":", " ", "@", " ", `"`, " ", "'", " ")))...)
 		if text := w.String(); !w.hasPlaceholder() && len(text) > 2 && text[0] == '-' { // as in -fscript.awk
 			add(false, literalWord(text[2:]))
 		}

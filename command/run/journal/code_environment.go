@@ -13,13 +13,14 @@ import (
 // maxEnvironmentReaders bounds the source files that are searched for paths, variables and functions, since each is read once more.
 const maxEnvironmentReaders = 1000
 
-// environmentCode returns the names by which a program may reach code: exported functions of bash, and variables with directories.
+// environmentCode returns the names by which a program may reach code: exported functions of bash, and variables with paths.
 func (s *codeSearch) environmentCode() (names []string) {
 	for _, assignment := range slices.Concat(os.Environ(), s.code.Env) {
 		name, value, _ := strings.Cut(assignment, "=")
 		if function, ok := strings.CutPrefix(name, "BASH_FUNC_"); ok {
 			names = append(names, strings.TrimSuffix(function, "%%"))
-		} else if name != "" && !envvar.IsAmbient(name) && slices.ContainsFunc(filepath.SplitList(value), isDir) {
+		} else if name != "" && !envvar.IsAmbient(name) && (slices.ContainsFunc(filepath.SplitList(value), isDir) ||
+			!envvar.IsLogin(name) && (strings.Contains(value, "/") || isInput(value))) {
 			names = append(names, name)
 		}
 	}
@@ -39,6 +40,10 @@ func (s *codeSearch) addEnvironmentCode() (added bool) {
 				s.addWord(name)
 				return true
 			}
+			if value := s.getenv(name); isInput(value) {
+				s.spelled[s.clean(value)] = true
+			}
+			s.findOutsidePaths(".", s.getenv(name), s.notePath)
 			for _, dir := range filepath.SplitList(s.getenv(name)) {
 				if isDir(dir) && s.isListable(dir) {
 					s.addModuleDir(dir)

@@ -123,6 +123,7 @@ func (s *codeSearch) searchScripts() {
 		for _, field := range shellscript.Fields(ownDir.ReplaceAllLiteralString(text, "${SHEAF_OWN_DIR}"), getenv) {
 			if s.noteAppended(field); !field.Written && (sourced || !seen[field.Text]) {
 				s.addCalled(field.Text, sourced)
+				s.findOutsidePaths(s.scripts[i], field.Text, s.notePath)
 				s.addCalled(s.findProgram(field.Text), sourced)
 			}
 			seen[field.Text], sourced = true, field.Text == "." || field.Text == "source"
@@ -156,6 +157,9 @@ func (s *codeSearch) findOutsidePaths(script, text string, add func(path, script
 		}
 		words := strings.FieldsFunc(quoted, func(r rune) bool { return strings.ContainsRune(" \t\r`()[]{}<>,;:=", r) })
 		for _, word := range append(words, quoted) {
+			if word != "" && (word[0] == '-' || word[0] == '@') {
+				word = word[len(pathLead.FindString(word)):]
+			}
 			if word == "" || !strings.Contains("./~", word[:1]) {
 				continue
 			}

@@ -77,7 +77,7 @@ type codeSearch struct {
 
 	unnamed []string        // the names of environmentCode that were not found yet
 	readers map[string]bool // the source files that were searched for them
-	paths   map[string]bool // those in source files that were looked up
+	paths   map[string]bool // those outside that source files name; false if they make nothing code
 	visited map[string]bool // directories
 	budget  int             // what is left of maxEntries
 
@@ -147,6 +147,7 @@ func (s *codeSearch) search(plan Plan, listOthers bool) *codeSearch {
 	for _, word := range plan.WorkDir {
 		s.addListed(word, true)
 	}
+	s.addAttached()
 	s.addSpelled()
 	return s
 }

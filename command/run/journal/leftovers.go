@@ -30,6 +30,9 @@ func (j *Journal) stampOutputs(names []string, known stamp) stamp {
 		paths[i] = j.outputPath(name)
 	}
 	files := statFiles(paths, false)
+	for i := 0; i < len(paths) && len(files.files) < len(paths); i++ {
+		files.addTarget(paths[i])
+	}
 	return files.read(known, false)
 }
 

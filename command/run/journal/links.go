@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/sheaf-run/agent/command/userfile"
 )
 
@@ -14,11 +16,15 @@ import (
 func (s *fileSet) addTree(root string) {
 	links := linkWalk{budget: maxListed}
 	_ = filepath.WalkDir(root+string(filepath.Separator), func(name string, e fs.DirEntry, err error) error {
-		if err != nil || e.IsDir() {
+		if err != nil {
 			return nil //nolint:nilerr // tasks cannot read it either
+		}
+		if e.IsDir() {
+			return s.addSubdir(name, name == root+string(filepath.Separator))
 		}
 		switch info, err := os.Stat(name); {
 		case err != nil:
+			s.addTarget(name)
 		case info.Mode().IsRegular():
 			s.add(name, info)
 		case info.IsDir():
@@ -34,12 +40,44 @@ func (s *fileSet) addTree(root string) {
 	})
 }
 
-// addLinked adds a regular file, or a link to a directory.
+// cacheDirs are written by programs that only read the files beside them.
+var cacheDirs = []string{"__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache"}
+
+// addSubdir adds the name of a directory, which may be empty, or returns fs.SkipDir for a cache.
+func (s *fileSet) addSubdir(path string, isRoot bool) error {
+	if isRoot {
+		return nil
+	}
+	if slices.Contains(cacheDirs, filepath.Base(path)) {
+		return fs.SkipDir
+	}
+	s.addName(path)
+	return nil
+}
+
+// addTarget adds where a link points, for those that lead to no file.
+func (s *fileSet) addTarget(path string) {
+	if target, err := os.Readlink(path); err == nil {
+		s.addName(path + "\x00" + target)
+	}
+}
+
+// addName adds an entry that has no content. Its times do not count: those of a directory change with each temporary file.
+func (s *fileSet) addName(name string) {
+	s.names = mix(s.names, xxh3.HashString(name))
+	s.stamp.Visible = mix(s.stamp.Visible, s.names)
+}
+
+// addLinked adds a regular file, a directory, or a link.
 func (s *fileSet) addLinked(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		s.add(path, info)
-	} else if info, err := os.Lstat(path); err == nil && info.Mode()&fs.ModeSymlink != 0 && isDir(path) {
-		s.add(path, info)
+	} else if err != nil {
+		s.addTarget(path)
+	} else if link, err := os.Lstat(path); err == nil && link.IsDir() {
+		s.addName(path)
+	} else if err == nil && info.IsDir() {
+		s.add(path, link)
 	}
 }
 
@@ -65,8 +103,10 @@ func (w *linkWalk) follow(link string, from []string) {
 			return fs.SkipAll
 		}
 		switch {
-		case err != nil, e.IsDir(): // after an error, tasks cannot read it either
-		case !e.Type().IsRegular() && isDir(name):
+		case err != nil: // tasks cannot read it either
+		case e.IsDir() && slices.Contains(cacheDirs, e.Name()):
+			return fs.SkipDir
+		case e.Type() == fs.ModeSymlink && isDir(name):
 			w.follow(name, from)
 		default:
 			w.found = append(w.found, name)

@@ -35,6 +35,7 @@ type fileSet struct {
 	changed int64  // the latest change time
 	stamp   stamp  // without Content
 	modes   uint64 // a hash of the permissions
+	names   uint64 // a hash of the subdirectories and dangling links
 
 	unfollowed []string // links to directories with too many files
 }
@@ -96,6 +97,7 @@ func (s *fileSet) read(known stamp, whole bool) stamp {
 	if result.Inode != 0 && result.Inode == known.Inode && result.Visible == known.Visible {
 		return known
 	}
+	result.Content = s.names
 	for _, f := range s.files {
 		sum := f.inode
 		if whole || f.size <= maxHashedBytes {

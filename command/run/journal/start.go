@@ -388,6 +388,9 @@ func (r *revision) report() {
 	switch change := cmp.Or(r.changed, r.earlier.Changed); {
 	case r.earlier.file == nil:
 		line += ": no earlier run of this command in this directory is known"
+	case r.outdated && r.changedItems > 0:
+		line += "; " + output.Count(r.changedItems, "item") + " and the code changed (" + change +
+			"), but finished items run again only with -resume"
 	case r.outdated && r.opts.Mode == OnlyFailed:
 		line += "; the code changed (" + change + "), but finished items run again only with -resume"
 	case r.changedItems > 0:

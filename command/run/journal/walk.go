@@ -13,8 +13,8 @@ import (
 const (
 	// maxItemDirs bounds the directories of items that are searched for other files.
 	maxItemDirs = 2000
-	// maxConfigs and maxConfigBytes bound the files that are searched for the paths of data. Larger ones are data themselves.
-	maxConfigs, maxConfigBytes = 64, 64 << 10
+	// maxNamedSubdirs bounds those below the directories of listNamed, which may be large trees of data.
+	maxNamedSubdirs = 200
 )
 
 // toolState matches the hidden names under which version control, editors and other tools keep their state.
@@ -69,37 +69,6 @@ func (s *codeSearch) namedDirs() (dirs []string) {
 	return dirs
 }
 
-// listConfigured adds to the other files those outside the working directory that configurations and manifests name: small text files of
-// the command, of its scripts and of the first items. It returns the directories that they name. Unlike a script, they make nothing code.
-func (j *Journal) listConfigured() (dirs []string) {
-	s, seen := j.named.search, map[string]bool{}
-	files := slices.DeleteFunc(slices.Sorted(maps.Keys(s.roles)), func(path string) bool { return s.roles[path] != roleData })
-	for _, path := range s.others {
-		if len(files) < maxConfigs/2 && s.isSpelled(path) && isInput(path) {
-			files = append(files, path)
-		}
-	}
-	for i := range min(j.plan.Items, maxConfigs) {
-		files = append(files, j.plan.Paths(i)...)
-	}
-	for _, file := range files[:min(len(files), maxConfigs)] {
-		if fileSize(file) > maxConfigBytes {
-			continue
-		}
-		s.findOutsidePaths(file, s.readSource(file), func(path, _ string) {
-			if path = s.clean(path); seen[path] || len(seen) >= maxScriptPaths || filepath.IsLocal(path) || isWithin(path, systemDirs...) {
-				return
-			}
-			if seen[path] = true; !isDir(path) && !isGone(path) {
-				s.others = append(s.others, path)
-			} else if isDir(path) && !s.isWide(path, file) {
-				dirs = append(dirs, path)
-			}
-		})
-	}
-	return dirs
-}
-
 // walk visits the files in some directories, the nearest first, and in the subdirectories that enter accepts. It skips items, -o, the
 // state of tools, packages and what skip accepts, and reports whether it stayed within maxOthers.
 func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, visit func(path string)) (complete bool) {
@@ -143,14 +112,16 @@ func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, vis
 // Those in hidden directories and in the rest of the Git work tree follow, as far as there is room, and then those in -o.
 func (j *Journal) listOutside() {
 	s := j.named.search
+	home, state := s.getenv("HOME"), filepath.Dir(filepath.Dir(j.dir))
 	dirs, _ := j.itemDirs()
-	dirs = slices.DeleteFunc(slices.Concat(dirs, s.namedDirs(), j.listConfigured()), func(dir string) bool {
+	named := j.listNamed()
+	dirs = slices.DeleteFunc(slices.Concat(dirs, s.namedDirs(), s.listSettings(home)), func(dir string) bool {
 		return s.visited[dir] || filepath.IsLocal(dir) || isCommon(dir)
 	})
 	none := func(string) bool { return false }
-	s.walk(dirs, none, none, func(path string) { s.others = append(s.others, path) })
+	add := func(path string) { s.others = append(s.others, path) }
+	s.walk(dirs, none, none, add)
 
-	home, state := s.getenv("HOME"), filepath.Dir(filepath.Dir(j.dir))
 	isForeign := func(dir string) bool {
 		abs := dir
 		if !filepath.IsAbs(dir) {
@@ -160,6 +131,11 @@ func (j *Journal) listOutside() {
 			filepath.Dir(abs) == home && filepath.Base(abs)[0] == '.' ||
 			!filepath.IsAbs(dir) && s.alias(s.alias(dir)) != dir // it leads back down to the working directory
 	}
+	entered, limit := 0, len(s.others)+maxListed
+	s.walk(slices.DeleteFunc(named, isCommon), func(path string) bool { return s.isItem(s.alias(path)) }, func(dir string) bool {
+		entered++
+		return entered <= maxNamedSubdirs && len(s.others) < limit && !isForeign(dir)
+	}, add)
 	s.walk(slices.DeleteFunc(append(s.hidden, s.workTreeDirs(home)...), isForeign),
 		func(path string) bool { return s.isItem(s.alias(path)) },
 		func(dir string) bool { return len(s.others) < maxOthers && !isForeign(dir) },
@@ -169,6 +145,11 @@ func (j *Journal) listOutside() {
 			}
 		})
 	s.listBelowOut()
+	seen := make(map[string]bool, len(s.others))
+	s.others = slices.DeleteFunc(s.others, func(path string) (repeated bool) {
+		repeated, seen[path] = seen[path], true
+		return repeated
+	})
 }
 
 // workTreeDirs returns the directories above the working directory, up to the root of its Git work tree. A home is no project.
