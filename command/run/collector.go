@@ -1,6 +1,7 @@
 package run
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,9 @@ type collector struct {
 	counts       sheaf.PartitionCounts
 	failures     failures
 	attempts     attempts
+	repeats      repeats
+	started      time.Time
+	conflict     string        // how to avoid that two tasks write one path, if they have
 	commitErrors map[int]error // of partitions that are not printed yet
 	stdoutErr    error
 	table        *resultTable // nil without results.csv
@@ -47,7 +51,7 @@ type collector struct {
 }
 
 func (r *Runner) newCollector() *collector {
-	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}}
+	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}, repeats: repeats{}, started: time.Now()}
 	r.hiddenPath = &hiddenPath{out: r.command.WritesOut(), node: r.uploadsFiles(), started: time.Now()}
 	if r.plan != nil {
 		c.counts.Total = r.plan.Len()
@@ -81,9 +85,13 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 	}
 	c.endOutput()
 	summary, _, err := s.client.Summary(followCtx, s.id, api.Read{})
+	repeated := c.repeats // only the follower has written to it
+	if err == nil {
+		repeated = repeated.confirm(followCtx, s.client, summary.RunStub)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.summary = summary
+	c.summary, c.repeats = summary, repeated
 	return err
 }
 
@@ -112,14 +120,21 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 	c.noteAttempts(e)
 	c.noteRetry(e)
 	c.finishPiece(e.Partition)
+	taken := c.remoteFlags.sharedFS && c.taskFlags.on != localName && c.command.UsesOut() && c.out.RestoreEarlier(e.Partition, e.Attempt)
+	if !taken && !c.uploadsFiles() {
+		c.repeats.add(e)
+	}
 	if e.State == sheaf.PartitionFailed {
 		c.counts.Failed++
 		if c.command.UsesOut() {
 			c.out.Discard(e.Partition)
 		}
+	} else if taken {
+		c.counts.Failed++
+		c.commitErrors[e.Partition] = errItemTaken
 	} else if outputs, err := c.commit(s, e); err != nil {
 		c.counts.Failed++
-		c.commitErrors[e.Partition] = err
+		c.commitErrors[e.Partition], c.conflict = err, cmp.Or(c.conflict, conflictHint(err))
 		if _, kept := errors.AsType[*project.KeptError](err); !kept { // that concerns only this partition
 			c.stop(errOutput)
 		}
@@ -200,7 +215,11 @@ func (c *collector) printed(e api.Ended) error {
 	defer c.mu.Unlock()
 	if err := c.commitErrors[e.Partition]; err != nil {
 		e.State = sheaf.PartitionFailed
-		c.failures.add(failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()})
+		f := failure{partition: e.Partition, label: c.label(e.Partition), cause: errOutput.Error(), message: err.Error()}
+		if errors.Is(err, errItemTaken) {
+			f.cause, f.message = f.message, ""
+		}
+		c.failures.add(f)
 	} else if e.State == sheaf.PartitionFailed {
 		cause, hint := c.describeFailure(e)
 		if c.command.WritesOut() && !c.command.NeedsRelativeOut() && joinedOut.MatchString(message) {

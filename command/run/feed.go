@@ -9,8 +9,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -52,6 +54,7 @@ type feedEvent struct {
 	Error     string   `json:"error,omitempty"`
 	Data      []byte   `json:"data,omitempty"`
 	Slots     int      `json:"slots,omitempty"`
+	Repeated  []int    `json:"repeated,omitempty"` // the partitions in place that may have started more than once
 
 	Files map[string]uint64 `json:"files,omitempty"` // the digest of each file that is code
 }
@@ -181,17 +184,22 @@ func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (er
 		return err
 	}
 	r.applySetup(job)
-	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, req.ID, s) })
+	started := time.Now()
+	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, done, started, s) })
 }
 
 // follow reports the partitions of a run as they end. When ctx is done it stops the run, and still reports those that have finished.
-func (f *feed) follow(ctx context.Context, r *Runner, id int, s submission) error {
+func (f *feed) follow(ctx context.Context, r *Runner, done *feedEvent, started time.Time, s submission) error {
+	id, repeated := done.ID, repeats{}
 	followCtx, release := stopWhenDone(ctx, s)
 	defer release()
 	receiveErrors, failed := map[int]error{}, false
 	follower := progress.Follower{Client: s.client, Run: s.id, Unordered: true, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog,
 		Spool: s.spool,
 		Ended: func(e api.Ended) error {
+			if !r.uploadsFiles() {
+				repeated.add(e)
+			}
 			if e.State != sheaf.PartitionFailed && s.receive != nil {
 				_, receiveErrors[e.Partition] = s.receive(e, func() ([]string, error) { return nil, nil })
 			}
@@ -216,6 +224,11 @@ func (f *feed) follow(ctx context.Context, r *Runner, id int, s submission) erro
 		return err
 	}
 	summary, _, err := s.client.Summary(followCtx, s.id, api.Read{})
+	if err == nil {
+		repeated = repeated.confirm(followCtx, s.client, summary.RunStub)
+	}
+	r.warnRepeats(repeated, func(partition int) []string { return r.changedItems(partition, started) })
+	done.Repeated = slices.Sorted(maps.Keys(repeated))
 	switch p := summary.Partitions; {
 	case err != nil:
 		return err

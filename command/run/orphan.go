@@ -173,15 +173,20 @@ func (r *Runner) collectOrphan(ctx context.Context, client *api.Client, o orphan
 	stall := time.AfterFunc(orphanTimeout, cancel)
 	defer stall.Stop()
 	var first error
-	count := 0
+	count, repeated := 0, repeats{}
 	err = client.Ended(ctx, o.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
 		stall.Stop()
 		defer stall.Reset(orphanTimeout)
+		if o.Staging != "" && out.RestoreEarlier(e.Partition, e.Attempt) { // see errItemTaken
+			return nil
+		}
+		repeated.add(e)
 		task, missing := earlier.Unrecorded(e.Partition)
 		if !missing || e.State != sheaf.PartitionSucceeded {
 			return nil
 		}
-		err := earlier.Record(task, e.Started.Add(time.Duration(e.DurationMs)*time.Millisecond), func() ([]string, error) {
+		ended := e.Started.Add(time.Duration(e.DurationMs) * time.Millisecond)
+		recorded, err := earlier.Record(task, ended, func() ([]string, error) {
 			if o.Staging == "" {
 				return nil, nil
 			}
@@ -200,11 +205,16 @@ func (r *Runner) collectOrphan(ctx context.Context, client *api.Client, o orphan
 			_, err = io.Copy(w, rest)
 			return errors.Join(err, rest.Close())
 		})
-		if first = cmp.Or(first, err); err == nil {
+		if first = cmp.Or(first, err); recorded {
 			count++
 		}
 		return nil
 	})
+	if s, _, err := client.Summary(ctx, o.Run, api.Read{}); err == nil {
+		repeated = repeated.confirm(ctx, client, s.RunStub)
+	}
+	r.warnRepeats(repeated, earlier.ChangedItems)
+	r.noteRestored(out.Restored())
 	if count > 0 {
 		r.UI.Hintf("collected %s that run %s finished after its command had ended", output.Count(count, "task"), output.Escape(o.Run))
 	}

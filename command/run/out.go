@@ -171,6 +171,9 @@ func (r *Runner) prepareOut(partition int) error {
 	return r.out.Prepare(partition, r.command.OutDirs(r.plan, partition)...)
 }
 
+// errSameOut begins the error about a path in the {out} of two tasks.
+var errSameOut = errors.New("two tasks write")
+
 // commitOut moves the files of a successful partition into place, and returns their names below -o.
 func (r *Runner) commitOut(partition int) ([]string, error) {
 	if !r.command.UsesOut() {
@@ -195,9 +198,9 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 	case outdir.Table:
 		return nil, fmt.Errorf("output %q would replace the table of results", conflict.Path)
 	case outdir.Earlier:
-		return nil, fmt.Errorf("two tasks write %q: the other one ran earlier", conflict.Path)
+		return nil, fmt.Errorf("%w %q: the other one ran earlier", errSameOut, conflict.Path)
 	}
-	return nil, fmt.Errorf("two tasks write %q: the other one is that of %q", conflict.Path, r.label(conflict.Owner))
+	return nil, fmt.Errorf("%w %q: the other one is that of %q", errSameOut, conflict.Path, r.label(conflict.Owner))
 }
 
 // emptyOuts counts the successful tasks, and those of them that left no file in {out}.

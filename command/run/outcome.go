@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -58,6 +59,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	}
 	c.UI.WarnEscaped(c.runWarnings()...)
 	c.warnAttempts()
+	c.warnRepeats(c.repeats, func(partition int) []string { return c.changedItems(partition, c.started) })
 	if !c.once() {
 		c.printSummary(interrupted)
 	}
@@ -128,14 +130,32 @@ func (c *collector) printSummary(interrupted bool) {
 		if c.summary.Error != "" && c.counts.Succeeded+c.counts.Failed == 0 { // no task could start
 			break
 		}
+		if c.conflict != "" { // the same command would fail again
+			break
+		}
 		if c.fromStdin { // a pasted command has no list on its stdin
 			c.hintRerun("to continue", "-only-failed")
 		} else {
 			c.hintRerun("to continue", "-resume")
 		}
+	case c.conflict != "":
 	case c.counts.Failed > 0:
 		c.hintRerun("run only these again", "-only-failed")
 	case output.IsTerminal(w) && c.total() > 0:
 		c.UI.Hintf("%s of %s done", total, total)
 	}
+	if c.conflict != "" {
+		c.UI.Hintf("%s", c.conflict)
+	}
+}
+
+// conflictHint returns how to avoid an error, if it is that two tasks have written one path.
+func conflictHint(err error) string {
+	if _, ok := errors.AsType[*project.ConflictError](err); ok {
+		return "give each task its own file, as -o DIR and {out} do, or print to stdout and redirect that of `agent run`"
+	}
+	if errors.Is(err, errSameOut) {
+		return "give each task its own file: write to {out} itself or below it, or print to stdout and redirect that of `agent run`"
+	}
+	return ""
 }

@@ -62,3 +62,31 @@ func TestLostLogs(t *testing.T) {
 		t.Errorf("got %q after the loss of %d nodes, want %q after that of one", got, killed, want)
 	}
 }
+
+// TestLostEdit kills the node of a task in place that has edited its item.
+func TestLostEdit(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nobody)
+	dir, done := s.newDir(t, s.Shared), make(chan string, 1)
+	go func() {
+		stdout, stderr := s.shell(t, dir, `touch a b
+			remote -shared-fs a b -j1 -env SIGNALS -- 'echo x >> {}; [ {} = a ] || { printenv SHEAF_NODE_NAME > new
+				`+gate+`; }' 2> ../err &
+			await '[ -e $SIGNALS/started ]'; mv new ../node
+			await '[ -e ../killed ]'; touch $SIGNALS/go; wait $!; echo $?
+			grep -o '^.* ran again in place after\|in place: .*' ../err; cat ../err >&2`)
+		t.Log(stderr)
+		done <- stdout
+	}()
+	harness.WaitFor(t, "b is edited", func() bool { _, err := os.Stat(filepath.Join(dir, "node")); return err == nil })
+	node := strings.TrimSpace(harness.ReadFile(t, filepath.Join(dir, "node")))
+	for _, a := range s.Clients {
+		if a.Name == node {
+			a.Kill()
+		}
+	}
+	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
+	if got, want := <-done, "0\n1 task ran again in place after\nin place: \"b\"\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -24,7 +24,7 @@ const holdThird = `set -m; echo 1 > 1.in; echo 2 > 2.in; echo 3 > 3.in
 // orphan creates four items, and the function orphan, which kills a run in place of the script $1 while the task of d/2 is held. The run
 // then continues until the first task of d/4, which never ends. again repeats the command.
 const orphan = `set -m; export XDG_STATE_HOME=$HOME/state; mkdir d done; for i in 1 2 3 4; do echo $i > d/$i; done
-	orphan() { args=('d/*' -j1 -env SIGNALS "${@:2}" -- '[ {/} != 2 ] || { ` + gate + `; }
+	orphan() { args=("${glob-d/*}" -j1 -env SIGNALS "${@:2}" -- '[ {/} != 2 ] || { ` + gate + `; }
 		[ {/} != 4 ] || ! mkdir $(printenv SIGNALS)/last 2>&- || { echo $$ > $(printenv SIGNALS)/pid; exec sleep 600; }; '"$1")
 		agent run -on cluster -shared-fs "${args[@]}" > ../first & await '[ -e $SIGNALS/started ]'; kill -KILL %1; wait %1
 		touch -d '1 minute ago' $XDG_STATE_HOME/sheaf/runs/*/journal; touch $SIGNALS/go; await '[ -s $SIGNALS/pid ]'; }
@@ -341,6 +341,20 @@ END
 	{name: "orphan and a later edit", shared: true, script: orphan + `orphan 'cat {}'; agent job stop last > ../out
 		sleep 1.1; echo new > d/3; again -resume; grep -o '. of 4 items done' ../err`, // a later change than the clocks' tolerance
 		want: "1 2 new 4\n2 of 4 items done\n"},
+	{name: "orphan and later deletions", shared: true, script: orphan + `rm d/*; mkdir -p d/{1..4}/s; touch d/{1..4}/s/{f,g}
+		glob='d/*/' orphan 'ls {}/s'; agent job stop last > ../out; sleep 1.1; rm -r d/2/s/g d/3; again -resume
+		grep -o 'cannot tell.*' ../err`,
+		want: "f g f f g f g\ncannot tell whether tasks deleted 1 item, or something else did later; their results are kept: \"d/3/\"\n"},
+	{name: "orphan and deleted targets", shared: true, script: orphan + `orphan '[ {/} != 3 ] || echo x >> {}; cat {} > done/{/}'
+		agent job stop last > ../out; sleep 1.1; rm done/[23]; again -resume; ls done | xargs; grep -o 'their items: .*' ../err`,
+		want: "\n1 2 4\ntheir items: \"done/3\"\n"},
+	{name: "repeated edits", shared: true, script: `for on in local 'cluster -shared-fs' cluster; do touch a b c
+		agent run -on $on a b c -retries 1 -- '[ {} = c ] || echo x >> {}; [ {} = a -o $SHEAF_ATTEMPT != 1 ]' 2>&1 | grep -o 'in place: .*'
+		done`, want: "in place: \"b\"\nin place: \"b\"\n"},
+	{name: "repeated move", shared: true, script: `echo 1 > a
+		remote -shared-fs a -retries 1 -o o -- 'mv {} {out}; [ $SHEAF_ATTEMPT != 1 ]'; echo $?; cat a`, want: "3\n1\n"},
+	{name: "conflict hint", script: `touch a b; remote a b -- 'echo {} > log' 2>&1 | grep -o 'print to stdout\|-resume\|-only-failed'`,
+		want: "print to stdout\n"},
 	{name: "orphan forgotten", shared: true, script: orphan + `orphan 'echo x >> {}'; id=$(agent job status -q last)
 		agent job stop $id > ../out; await 'agent job delete $id > ../out'; again -resume
 		grep 'may have modified' ../err | grep -o '"d/2.*'`, want: "\n\"d/2\", \"d/3\"\n"},

@@ -5,6 +5,7 @@ import os
 import pickle
 import sys
 import threading
+import time
 import weakref
 from array import array
 from collections import Counter, OrderedDict
@@ -103,6 +104,15 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
     return results
 
 
+def _changed_since(path: str, since: int) -> bool:
+    """Reports whether a file, or anything in a directory, has changed after a time in nanoseconds."""
+    below = (os.path.join(root, name) for root, dirs, files in os.walk(path) for name in dirs + files)
+    try:
+        return os.stat(path).st_ctime_ns > since or any(os.lstat(name).st_ctime_ns > since for name in below)
+    except OSError:  # it is changing now
+        return True
+
+
 class _Run:
     """The state of a call of `map`. An index counts all items, and a position only those that have to run."""
 
@@ -119,6 +129,9 @@ class _Run:
         self.keys: list[bytes] = []  # by index, with a store
         self.bar: Any = None
         self.unedited = 0  # the items that have succeeded without a change to their files
+        self.started = time.time_ns()
+        self.retried: dict[tuple[int, int], range] = {}  # the positions of partitions with several attempts, by request and partition
+        self.repeated: set[int] = set()  # the positions whose calls may have started twice, unless the binary reports them
 
     def prepare(self, function: Any, items: Iterable[Any], spread: bool, resume: str | None, options: dict[str, Any]) -> None:
         session = self.session
@@ -240,12 +253,17 @@ class _Run:
         if event["type"] != "ended":
             self.open.pop(event["id"], None)
             self.error = self.error or event.get("error", "")
+            for partition in event.get("repeated", []):
+                self.repeated.update(self.retried.get((event["id"], partition), ()))
             return
         positions = self.open[event["id"]](event)
+        if event.get("attempt", 1) > 1 and isinstance(self.items, Values):
+            self.retried[event["id"], event["partition"]] = positions
         if "failure" in event and len(positions) > 1:  # find the item, and get the results of the others
             self.session.discard(event)
             if not closing:
                 self.send(positions, 1)
+                self.repeated.update(positions)
             return
         if self.store and "failure" not in event:
             self.store.put(self.outcomes(positions, event), self.session.imported)
@@ -365,6 +383,19 @@ class _Run:
     def printing(self) -> Any:
         return contextlib.nullcontext() if self.bar is None else self.bar.external_write_mode()
 
+    def warn_repeated(self) -> None:
+        """Names the files of the items whose calls ran again in place, if they have changed."""
+        if not self.session.in_place or not (self.retried or self.repeated) or isinstance(self.items, URLs):
+            return
+        from ._resume import named_files
+        self.session.stop()
+        while not self.session.events.empty():  # the last event of a request has its repeated partitions
+            self.receive(closing=True)
+        paths = {path for position in self.repeated for path in named_files(self.items.item(self.items.pending[position]))}
+        if changed := sorted(path for path in paths if _changed_since(path, self.started)):
+            show("stderr", f"warning: files may have been modified twice, because calls ran again in place: "
+                           f"{', '.join(map(repr, changed))}\n")
+
     def close(self) -> None:
         if self.session.forked:
             return
@@ -372,6 +403,7 @@ class _Run:
             return threading.Thread(target=self.close, name="sheaf", daemon=False).start()
         with contextlib.ExitStack() as stack:
             stack.callback(self.session.close)
+            stack.callback(self.warn_repeated)
             if self.bar is not None:
                 stack.callback(self.bar.close)
             if self.store:

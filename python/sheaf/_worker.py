@@ -449,11 +449,13 @@ class Worker:
         for tap in self.taps:
             tap.held = [] if on else None
 
-    def attempt(self, item: str | bytes) -> Record:
+    def attempt(self, item: str | bytes, stamps: dict[str, str]) -> Record:
         try:
             if isinstance(item, str):  # it may be relative
                 os.chdir(self.cwd)
             value = item if isinstance(item, str) else pickle.loads(item)
+            if self.task["retries"]:
+                objects.warn_edited(value, stamps, reads.stamp)
             if self.task["resume"]:
                 self.watcher.value, self.watcher.function = value, self.function
             value = self.function(*value) if self.task["spread"] else self.function(value)
@@ -484,8 +486,9 @@ class Worker:
         if self.watcher:
             self.watcher.item = path
         before = reads.stamp(path) if self.task["kind"] == "files" and os.path.isfile(path) else ""
+        stamps: dict[str, str] = {}
         for _ in range(self.task["retries"] + 1):
-            record = self.attempt(item)
+            record = self.attempt(item, stamps)
             stdout, stderr = self.taps[0].take(), self.taps[1].take()
             if record.status == RETURNED:
                 break

@@ -91,6 +91,25 @@ def test_retries():
     assert list(sheaf.map(flaky, ["crash", "raise"], retries=1)) == ["crash", "raise"]
 
 
+@pytest.mark.parametrize("files", [False, True])
+@pytest.mark.parametrize("crash", [False, True])
+def test_repeated_edit_is_named(capfd, files, crash):
+    def edit(path):
+        if path != "read.txt":
+            with open(path, "a") as file:
+                file.write("x")
+        if path != "once.txt" and not os.path.exists(path + ".tried"):
+            os.mkdir(path + ".tried")
+            os._exit(1) if crash else 1 / 0
+
+    names = ["once.txt", "read.txt", "twice.txt"]
+    for name in names:
+        open(name, "w").close()
+    list(sheaf.map(edit, sheaf.files("*.txt") if files else names, retries=1, batch_size=1))
+    warnings = "".join(line for line in capfd.readouterr().err.splitlines() if "modified twice" in line)
+    assert [name for name in names if name in warnings] == ["twice.txt"]
+
+
 def test_exit_is_no_success():
     with pytest.raises(sheaf.SheafError, match=r"item 0 \(0\) raised SystemExit"):
         list(sheaf.map(sys.exit, [0]))

@@ -27,7 +27,8 @@ type savedItem struct {
 	Name         string
 	Repeat       int64
 	Paths, Named []string
-	Existed      []int32 // indexes into Named
+	Existed      []int32  // indexes into Named
+	Targets      []string // of >
 }
 
 type savedUnit struct {
@@ -62,6 +63,11 @@ func (j *Journal) SaveTasks(count int, task func(partition int) Task) error {
 				item.Existed = append(item.Existed, k)
 			}
 		}
+		for path, appends := range j.targets(i) {
+			if !appends {
+				item.Targets = append(item.Targets, path)
+			}
+		}
 		put(item)
 	}
 	for unit := range j.plan.Units {
@@ -84,6 +90,10 @@ type Orphan struct {
 	items    []savedItem
 	tasks    []Task
 	recorded map[savedName]bool
+
+	pathWords      map[int]bool // see isPath
+	repeated       examples     // a file in doubt of each task that runs again
+	doubtful, gone []string     // the files in doubt of recorded tasks, and the items that anyone may have deleted
 }
 
 type savedName struct {
@@ -102,6 +112,7 @@ func (j *Journal) OpenOrphan(end time.Time) (*Orphan, error) {
 		return nil, err
 	}
 	o, h := &Orphan{run: run, end: end.Add(killSlack).UnixNano(), recorded: map[savedName]bool{}}, &run.earlier
+	o.pathWords = map[int]bool{}
 	if err = o.readTasks(); err == nil {
 		run.file, err = h.reopen(j.dir)
 	}
@@ -120,7 +131,7 @@ func (j *Journal) OpenOrphan(end time.Time) (*Orphan, error) {
 	run.sources.next = time.Unix(0, anyChange) // the next Start finds the source files that have changed since the last check
 	run.named = namedFinder{search: run.findCode(), listings: map[string][]string{}, sets: map[string]namedSet{}}
 	for _, f := range h.code {
-		if f.Role == roleData && !f.Generated && statFiles([]string{f.Path}, false).changed <= o.end {
+		if f.Role == roleData && !f.Generated && lastChange(f.Path, false) <= o.end {
 			run.watched = append(run.watched, f)
 		}
 	}
@@ -215,35 +226,41 @@ func (o *Orphan) Unrecorded(partition int) (Task, bool) {
 	return o.tasks[partition], !o.recorded[savedName{o.items[first].Name, o.items[first].Repeat}]
 }
 
-// Record records a task that succeeded at a time, after commit has moved its outputs into place. Files that have changed later get no
-// stamp, so that they count as changed.
-func (o *Orphan) Record(t Task, ended time.Time, commit func() ([]string, error), stdout func(io.Writer) error) error {
-	run := o.run
+// Record records a task that succeeded at a time, after commit has moved its outputs into place. Items that have changed later get no
+// stamp, so that they count as changed. If other files of the task are in doubt, it is left to run again, unless it may have edited some.
+func (o *Orphan) Record(t Task, at time.Time, commit func() ([]string, error), stdout func(io.Writer) error) (recorded bool, err error) {
+	run, ended := o.run, at.Add(killSlack).UnixNano()
 	var later []*savedItem
-	for _, unit := range t.Units {
-		for i, end := run.plan.Range(int(unit)); i < end; i++ {
-			item := &o.items[i]
-			changed := statFiles(item.Paths, run.plan.Files).changed // before the commit, which may rename a link to it
-			if changed > ended.Add(killSlack).UnixNano() {
-				later = append(later, item)
+	var doubtful, gone []string
+	edited := false
+	for _, item := range o.taskItems(t) { // before the commit, which may rename a link to an item
+		edited = edited || o.mayHaveEdited(item, ended)
+		switch {
+		case run.plan.Files && isGone(item.Name):
+			if lastChange(item.Name, false) > ended {
+				gone = append(gone, item.Name)
 			}
-			for k, glob := range item.Named { // other tasks may write to these. They are not worth modifying the item twice
-				if changed <= run.started && run.named.find(glob).changed > o.end {
-					item.Named[k] = ""
-				}
-			}
+		case len(ChangedSince(item.Paths, run.plan.Files, time.Unix(0, ended))) > 0:
+			later = append(later, item)
+			continue
 		}
+		doubtful = append(doubtful, o.doubtfulFiles(item, ended)...)
+	}
+	if len(doubtful) > 0 && !edited {
+		o.repeated.add(doubtful[0])
+		return false, nil
 	}
 	outputs, err := commit()
 	if err != nil {
-		return err
+		return false, err
 	}
 	for _, item := range later {
 		item.Paths = nil
 		run.overtaken.add(item.Name)
 	}
+	o.doubtful, o.gone = append(o.doubtful, doubtful...), append(o.gone, gone...)
 	run.Record(t.Units, outputs, stdout)
-	return nil
+	return true, nil
 }
 
 // Close ends the recording.
@@ -251,6 +268,15 @@ func (o *Orphan) Close() {
 	run := o.run
 	for _, warning := range run.overtaken.appendTo(nil, "%s changed after their tasks had ended, so the results are old", "item") {
 		run.opts.Warn(warning)
+	}
+	for _, note := range o.repeated.appendTo(nil, "repeating %s whose files may have changed or been deleted after their end", "task") {
+		run.opts.Notify(note)
+	}
+	if run.named.search != nil {
+		run.warnFiles(o.gone, "cannot tell whether tasks deleted %s, or something else did later; their results are kept", "item", "gone",
+			"to list them: xargs -0 -n1 echo")
+		run.warnFiles(o.doubtful, "%s may have changed or been deleted after their tasks had ended, "+
+			"which do not run again because they may have modified their items", "file", "doubtful", "to list them: xargs -0 -n1 echo")
 	}
 	if run.file != nil {
 		_ = run.file.Close() // what is missing runs again

@@ -32,6 +32,18 @@ func (d *Dir) Release() {
 	}
 }
 
+// maxEarlierAttempts bounds the search of RestoreEarlier. Numbers jump after a cluster is restored.
+const maxEarlierAttempts = 1000
+
+// RestoreEarlier moves back the items that the attempts before one have moved to their {out}, and reports whether there were any.
+func (d *Dir) RestoreEarlier(partition int, attempt uint32) bool {
+	before := len(d.Restored())
+	for back := uint32(1); back < min(attempt, maxEarlierAttempts); back++ {
+		_ = d.rescuer.rescue(d.Attempt(partition, attempt-back), partition) // Close tries again
+	}
+	return len(d.Restored()) > before
+}
+
 // Attempt returns the directory of an attempt. See AttemptPrefix.
 func (d *Dir) Attempt(partition int, attempt uint32) string {
 	return d.AttemptPrefix() + strconv.Itoa(partition) + "-" + strconv.Itoa(int(attempt)) + TaskSuffix
