@@ -113,7 +113,7 @@ type programScanner struct {
 	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
 	settings   []string        // configuration files that are not searched yet
-	tables     []string        // the heads of tables
+	texts      [][]byte        // the heads of other files that are no programs
 	listOnly   bool            // the digest is not needed
 	readIndex  bool
 	modifiedMs int64
@@ -157,10 +157,11 @@ func (p *programScanner) find(ctx context.Context) error {
 	}
 	scripts = append(append(scripts, command), args...)
 	for _, f := range t.Files {
-		if isText(f.Data) && (f.Executable || hasScriptExt(f.Path)) {
+		program := f.Executable || hasScriptExt(f.Path)
+		if program && isText(f.Data) {
 			scripts = append(scripts, string(f.Data))
 		}
-		p.noteSettings(f.Path, f.Data)
+		p.noteText(f.Path, f.Data, program)
 	}
 	var jobScript script
 	for _, content := range scripts {
@@ -190,7 +191,7 @@ func (p *programScanner) find(ctx context.Context) error {
 		p.noteEditableDirs(s)
 		p.noteAssignedDirs(s)
 	}
-	p.warnTables(ctx)
+	p.warnTexts()
 	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings
 		p.warn(untrackedWarning, dir)
 	}
@@ -458,8 +459,8 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 	if err != nil {
 		return err
 	}
-	p.noteSettings(name, head)
 	program := fileRole == roleProgram || scriptscan.IsExecutable(head)
+	p.noteText(name, head, program)
 	if p.listOnly {
 		err = io.EOF
 	} else if !program && len(head) == maxScriptBytes { // it may have any size, so it is identified like a file of an input

@@ -19,13 +19,12 @@ var (
 	spacedValue = regexp.MustCompile(`(?m)[:=-][ \t]*(/\S* .*\S)\s*$`)
 )
 
-// noteSettings queues the content of a file for searchSettings, if it is a configuration file, and that of a table for
-// warnTables.
-func (p *programScanner) noteSettings(name string, content []byte) {
+// noteText queues the content of a file for searchSettings, if it is a configuration file, or else for warnTexts.
+func (p *programScanner) noteText(name string, content []byte, program bool) {
 	if slices.Contains(settingsExts, strings.ToLower(path.Ext(name))) && isText(content) {
 		p.settings = append(p.settings, string(content))
-	} else if p.wantsTable(name) {
-		p.tables = append(p.tables, string(content[:min(len(content), maxTableBytes)]))
+	} else if !program && !p.listOnly && len(p.texts) < maxTexts && isSearchedText(name, int64(len(content))) {
+		p.texts = append(p.texts, slices.Clone(content[:min(len(content), maxTextBytes)]))
 	}
 }
 

@@ -6,6 +6,7 @@ package split
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -19,6 +20,15 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
+	ctx, paths := withPathSearch(ctx, job, sources)
+	stats, err := listShards(ctx, job, rows, sources, sink)
+	if paths != nil && paths.found != "" {
+		stats.Warnings = append(stats.Warnings, fmt.Sprintf(untrackedWarning, paths.found))
+	}
+	return stats, err
+}
+
+func listShards(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	switch {
 	case len(job.Broadcasts()) > 0:
 		return listWithBroadcasts(ctx, job, rows, sources, sink)
@@ -60,7 +70,7 @@ func listByRule(
 		}
 		return sink(v)
 	})
-	descend, yield := filter.wrap(rule.Descend, s.Add)
+	descend, yield := filter.wrap(rule.Descend, pathSearchOf(ctx).sample(ctx, job.Inputs, rule, tree, s.Add))
 	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err
 	}

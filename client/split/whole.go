@@ -39,7 +39,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		v.Atoms = placeholderAtoms()
 	}
 	columns, n := len(job.Split.Columns()), 0
-	files, batches := rowFiles{job: job}, newRowBatcher(job.Split, v, sink)
+	paths, batches := pathSearchOf(ctx), newRowBatcher(job.Split, v, sink)
 	err = rows(ctx, func(row []string) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -56,7 +56,9 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		if n++; n > sheaf.MaxPartitions {
 			return tooManyPartitions("divide the rows among several runs")
 		}
-		files.check(row)
+		for _, value := range row {
+			paths.search(value, nil)
+		}
 		return batches.add(row, key)
 	})
 	if err == nil {
@@ -65,7 +67,6 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 	if err != nil {
 		return shard.Stats{}, err
 	}
-	stats.Warnings = append(stats.Warnings, files.warnings...)
 	if n == 0 && !job.Split.AllowEmpty {
 		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").
 			WithHint("add one, or set allow_empty = true")

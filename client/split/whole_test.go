@@ -38,7 +38,7 @@ func fingerprintsByKey(t *testing.T, job *sheaf.Job) map[string]shard.Fingerprin
 
 // TestRowNamesFile: reuse does not compare a file of the node that a row names, and warns about it once.
 func TestRowNamesFile(t *testing.T) {
-	dir := t.TempDir()
+	dir, input := t.TempDir(), t.TempDir()
 	file := filepath.Join(dir, "a")
 	if err := os.WriteFile(file, []byte("x"), 0o644); err != nil {
 		t.Fatal(err)
@@ -51,10 +51,11 @@ func TestRowNamesFile(t *testing.T) {
 		"a file":       {file, "/in", "exec", true, 1},
 		"no file":      {file + "b", "/in", "exec", true, 0},
 		"in an input":  {file, dir, "exec", true, 0},
+		"a source":     {input, "/in", "exec", true, 0},
 		"in an image":  {file, "/in", "container", true, 0},
 		"not to reuse": {file, "/in", "exec", false, 0},
 	} {
-		job := tableJob(dir, []string{"n", "f"}, []string{"1", c.value}, []string{"2", c.value})
+		job := tableJob(input, []string{"n", "f"}, []string{"1", c.value}, []string{"2", c.value})
 		job.Inputs[0].Mount, job.Task.Driver, job.Reuse = c.mount, c.driver, c.reuse
 		stats, err := List(t.Context(), job, nil, source.Config{Files: []source.Root{{Path: "/"}}}, func(*shard.View) error { return nil })
 		if err != nil || len(stats.Warnings) != c.want {
