@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,11 +68,28 @@ func (b *block) shell(j *sheaf.Job) {
 		}
 		if j.Split.Repeats(ref) {
 			b.reportArg("shell", fmt.Sprintf("${%s} has several values in a partition, but a script takes one", hclReference(ref)), "",
-				"write INPUT/*: a task sees only the files of its partition; ${item.key} is the key of its group")
+				severalValuesHint(j.Split, ref))
 			return
 		}
 	}
 	t.Config["args"] = []any{"-c", sheaf.EscapeTemplate(prelude + script), shellName}
+}
+
+// severalValuesHint says how a task gets all values of a reference. With rows, INPUT/* has the files of all partitions.
+func severalValuesHint(s *sheaf.Split, ref string) string {
+	if s == nil || s.Rows == nil && s.Sweep == nil {
+		return "write INPUT/*: a task sees only the files of its partition; ${item.key} is the key of its group"
+	}
+	hint := fmt.Sprintf(`replace shell by a task whose config has args = ["${%s}"], which is repeated for each row`, hclReference(ref))
+	if s.Rows == nil || s.GroupBy == "" {
+		return hint
+	}
+	separator, plain := map[string]string{".csv": ",", ".tsv": `'\t'`, ".tab": `'\t'`}[filepath.Ext(s.Rows.File)]
+	if !plain {
+		return hint
+	}
+	return fmt.Sprintf(`select the group's rows in the script, as in $(awk -F%s -v k=${%s} '$1 == k "" {print $2}' %s) `+
+		"for the key in column 1 and the value in column 2; or %s", separator, hclReference("partition.row."+s.GroupBy), s.Rows.File, hint)
 }
 
 // enableItems gives the partitions of a split of files an item, and leaves them as they are: a group stays whole.

@@ -33,6 +33,7 @@ type specDir struct {
 	local    bool                // the jobs are those of `agent run FILE`
 	own      []string            // the jobspec, its files of variables, and -o
 	data     []string            // the sources of the inputs of all jobs, and the names of their outputs
+	tables   []string            // the files of the rows of all jobs
 	withheld map[string][]string // by job: the data that it seems to name, but does not have under that path
 }
 
@@ -48,6 +49,13 @@ func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) 
 			if source, err := url.Parse(in.Source); err == nil && source.Scheme == "file" {
 				d.data = append(d.data, relativeDir(src.Dir, filepath.FromSlash(source.Path)))
 			}
+		}
+		if job.Split != nil && job.Split.Rows != nil && job.Split.Rows.File != "" {
+			table := job.Split.Rows.File
+			if !filepath.IsAbs(table) {
+				table = filepath.Join(src.Dir, table)
+			}
+			d.tables = append(d.tables, relativeDir(src.Dir, table))
 		}
 		for _, out := range job.Outputs {
 			d.data = append(d.data, out.Name)
@@ -118,6 +126,7 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 	for _, f := range job.Task.Files {
 		known = append(known, f.Path)
 	}
+	known = append(known, d.tables...)
 	whole, partial := map[string]bool{}, map[string]bool{}
 	for _, p := range known {
 		for whole[p] = true; path.Dir(p) != p; p = path.Dir(p) {

@@ -143,3 +143,14 @@ func TestHintUnseenScripts(t *testing.T) {
 		t.Errorf("got %q, want %q", &stderr, want)
 	}
 }
+
+func TestHintOmitsRows(t *testing.T) {
+	dir := treetest.Write(t, map[string]string{"s.tsv": "", "t.tsv": ""})
+	var stderr strings.Builder
+	b, job := &Builder{UI: &output.UI{Stderr: &stderr}}, shellJob(dir, "a", "true")
+	job.Split = &sheaf.Split{Rows: &sheaf.Rows{File: "./s.tsv"}}
+	attach(t, b, dir, job)
+	if b.HintUnseen([]*sheaf.Job{job}); !strings.HasPrefix(stderr.String(), "tasks do not see t.tsv;") {
+		t.Errorf("got %q, want only t.tsv", &stderr)
+	}
+}
