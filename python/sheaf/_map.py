@@ -16,7 +16,8 @@ from . import _variables, _worker
 from ._errors import Failure, SheafError, short
 from ._files import Files
 from ._items import Items, Locator, Paths, URLs, Values
-from ._session import Event, Session, load_error, show, unloadable, unpicklable
+from ._session import Event, Session, load_error, unloadable, unpicklable
+from ._show import show
 from ._state import Survey, lost_writes
 from ._worker import Record
 
@@ -65,7 +66,7 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
     batch_size: the items that a worker gets at a time; automatic by default.
     resume:     a key. Items that have succeeded under it, with the same source files, do not run again.
     progress:   shows a progress bar; by default on a terminal and in a notebook.
-    quiet:      True is like progress=False, which also hides the notes on what tasks see and on resumed items.
+    quiet:      True hides the progress bar, and the notes on what tasks see and on resumed items.
     options:    flags of `agent run`, such as on="slurm", jobs=8, gpus=1, memory="8G", retries=2, timeout=60 and python=True.
     """
     if not callable(function):
@@ -87,7 +88,7 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
         progress = False
 
     def run() -> Generator[Any, None, None]:
-        with contextlib.closing(_Run(Session({**options, "progress": progress}), errors == "return")) as run:
+        with contextlib.closing(_Run(Session(options), errors == "return")) as run:
             run.prepare(function, zip(items, *more) if more else items, bool(more), resume, options)
             if run.items.pending:
                 run.session.announce(isinstance(items, Files))

@@ -23,6 +23,7 @@ from . import _agent, _reads, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
 from ._imports import content
 from ._scratch import Scratch
+from ._show import show, warned
 from ._state import is_own
 from ._worker import Record
 
@@ -35,7 +36,6 @@ _MAX_NAMED_ABSENT = 3
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
 _WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
-_ESCAPED_BYTE = re.compile("[\udc80-\udcff]")
 # These reasons say only that the tasks are on their nodes, and about to start.
 _NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
 
@@ -45,7 +45,8 @@ class Session:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._options = dict(options)
-        self.quiet = any([self._options.pop("quiet", False), self._options.pop("progress", None) is False])
+        self.quiet = bool(self._options.pop("quiet", False))
+        warned.clear()
         self._program = _agent.find()
         self._on = str(options.get("on") or "local")
         self.local = self._on == "local"
@@ -310,23 +311,6 @@ def _after_fork() -> None:
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
-
-
-def show(stream: str, text: str) -> None:
-    """Prints to sys.stdout or sys.stderr, which a notebook replaces. Bytes that surrogateescape has kept go to its buffer, if any."""
-    if text and (file := getattr(sys, stream)):
-        if not text.isascii() and _ESCAPED_BYTE.search(text):
-            data = text.encode(errors="surrogateescape")
-            if buffer := getattr(file, "buffer", None):
-                file.flush()
-                buffer.write(data)
-                buffer.flush()
-                return
-            text = data.decode(errors="replace")
-        try:
-            file.write(text)
-        except UnicodeEncodeError:
-            file.write(text.encode("ascii", "backslashreplace").decode())
 
 
 def load_error(record: Record, name: str, loads: Callable[[bytes], Any]) -> BaseException:

@@ -12,12 +12,12 @@ import pickle
 import re
 import sys
 import types
-import warnings
 from typing import Any
 
 from . import _identity, _objects, _pickler, _script, _settings, _worker
 from ._imports import is_installed
 from ._objects import path_of
+from ._show import warn
 from ._source import filled, nested_code, shape, source, strings, used_whole, uses
 from ._worker import ASSIGN, CACHED, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
 
@@ -137,7 +137,7 @@ class Survey:
         self._arrays = arrays
         views, cut = _identity.views(arrays.values())
         if cut:
-            _warn(f"workers get separate copies of arrays that share memory, as views of a far larger one\n{_worker.VIEW_HINT}")
+            warn(f"workers get separate copies of arrays that share memory, as views of a far larger one\n{_worker.VIEW_HINT}")
         nans = _identity.PICKLED_NAN in data
         return dump(None, views, nans) if views or nans else data
 
@@ -146,8 +146,8 @@ class Survey:
         if self._local and (reduced := _pickler.by_file(array, root)):
             self.mapped.add(os.fspath(root.filename))
             return reduced
-        _warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
-              'return the values; if they only read it, open it with mode="r"')
+        warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
+             'return the values; if they only read it, open it with mode="r"')
 
     def literals(self) -> list[object]:
         """Returns the strings and paths of the code that it has met, with defaults and attributes of classes."""
@@ -177,8 +177,8 @@ class Survey:
                         raise pickle.PicklingError(f"it uses {name}: {error}") from error
             raise
         if unseeded := self._unseeded():
-            _warn(f"the function uses {_describe(unseeded[0], function)}, whose copies in the workers all yield the same numbers\n"
-                  + _SEED_HINT)
+            warn(f"the function uses {_describe(unseeded[0], function)}, whose copies in the workers all yield the same numbers\n"
+                 + _SEED_HINT)
         return data
 
     def _unseeded(self) -> list[object]:
@@ -195,7 +195,7 @@ class Survey:
         if self._generators and None not in self._earlier:
             if shared := [generator for generator in self._generators if id(generator) in self._earlier]:
                 self._earlier[None] = None  # one warning is enough
-                _warn(f"several items or calls have {_describe(shared[0], item)}, whose copies all yield the same numbers\n{_SEED_HINT}")
+                warn(f"several items or calls have {_describe(shared[0], item)}, whose copies all yield the same numbers\n{_SEED_HINT}")
             if len(self._earlier) < _MAX_GENERATORS:
                 self._earlier.update((id(generator), generator) for generator in self._generators)
         return data
@@ -231,7 +231,7 @@ class Survey:
                 if path in _configured:
                     found[path, SETTINGS] = ASSIGN, _worker.dumps(settings)
             except Exception as error:  # another version may keep them elsewhere
-                _warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
+                warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
         sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
         if self._open or _ARGV_READERS & self.names.union(*(file.names for file in sources)):
             self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
@@ -297,7 +297,7 @@ class Survey:
         try:
             found[key] = ASSIGN, self._dump_intact(classes, io.BytesIO)
         except Exception as error:
-            _warn(f"in workers, __subclasses__ lacks classes of the script: {error}\nmove them to a module")
+            warn(f"in workers, __subclasses__ lacks classes of the script: {error}\nmove them to a module")
             return False
         return True
 
@@ -354,15 +354,15 @@ class Survey:
         except _TooLarge:
             if name == CACHED or (path, name) in self._assigned:  # each worker loads its own
                 return action, b""
-            _warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
-                  "their import gives it\nif you have changed it, pass it with functools.partial")
+            warn(f"{path.replace(':', '.')}.{name} has more than {_MAX_VARIABLE_BYTES >> 20} MiB, so workers use the value that "
+                 "their import gives it\nif you have changed it, pass it with functools.partial")
             return action, b""
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
             private = name[0] == "_" and action == ASSIGN and not _objects.is_contextual(value)
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
         if self._unseeded() and (name != CACHED or "()" in value):
-            _warn(f"{path.replace(':', '.')}.{name} has a random generator, which each worker creates anew: if it is seeded, "
-                  f"all yield the same numbers\n{_SEED_HINT}")
+            warn(f"{path.replace(':', '.')}.{name} has a random generator, which each worker creates anew: if it is seeded, "
+                 f"all yield the same numbers\n{_SEED_HINT}")
         if self._generators:
             return action, b""
         if name != CACHED:  # any trial call fills a cache
@@ -433,8 +433,8 @@ class Survey:
                         self._visit_import(importlib.util.resolve_name(name, function.__globals__.get("__package__")), members)
         if module and is_own(module) and function.__code__.co_filename == module.__file__:
             if (file := source(module)) and shape(function.__code__) not in file.shapes:
-                _warn(f"{module.__file__} was edited after its import, and workers run the new code\n"
-                      "reload the module, or restart Python")
+                warn(f"{module.__file__} was edited after its import, and workers run the new code\n"
+                     "reload the module, or restart Python")
         for cell in function.__closure__ or ():  # a decorator has the user's function there
             with contextlib.suppress(ValueError):  # it is empty
                 if callable(cell.cell_contents):
@@ -472,14 +472,6 @@ def lost_writes(function: object, /, *args: object, **kwargs: object) -> str:
     """Returns warnings for what a call only fills."""
     return "".join(f"warning: the function stores into {name}, but only into the worker's copy\n{_worker.RETURN_HINT}\n"
                    for name, value in filled(function, *args, **kwargs).items() if _pickler.mapping(value) is None)
-
-
-def _warn(text: str) -> None:
-    """Warns at the line of the user's call."""
-    frame, level = sys._getframe(), 1
-    while frame.f_back and frame.f_globals.get("__package__") == __package__:
-        frame, level = frame.f_back, level + 1
-    warnings.warn(text, RuntimeWarning, level)
 
 
 def _describe(generator: object, value: object) -> str:

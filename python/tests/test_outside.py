@@ -5,7 +5,6 @@ import io
 import types
 
 import numpy
-import pytest
 
 import sheaf
 from conftest import run_script, start_script, write
@@ -91,9 +90,9 @@ def test_memmap_is_shared(capsys):
     assert "stores into" not in capsys.readouterr().err
 
 
-def test_memmap_is_copied_to_other_machines():
-    with pytest.warns(RuntimeWarning, match="what they write to it is lost"):
-        sheaf._state.Survey(local=False).dumps(numpy.memmap("out", "i4", "w+", shape=2))
+def test_memmap_is_copied_to_other_machines(capsys):
+    sheaf._state.Survey(local=False).dumps(numpy.memmap("out", "i4", "w+", shape=2))
+    assert "what they write to it is lost" in capsys.readouterr().err
 
 
 def test_filled_argument(capsys):

@@ -243,7 +243,7 @@ def test_resuming_is_never_silent(capsys):
     for options in {}, {}, {"quiet": True}, {"progress": False}:
         assert list(sheaf.map(abs, [-1, -2], resume="v1", **options)) == [1, 2]
         lines.append(capsys.readouterr().err.partition(":")[0])
-    assert lines == ["", "2 of 2 items are resumed; not compared", "", ""]
+    assert lines == ["", "2 of 2 items are resumed; not compared", "", "2 of 2 items are resumed; not compared"]
 
 
 def test_database_that_the_caller_writes_before_it_is_killed():

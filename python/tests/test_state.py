@@ -7,7 +7,6 @@ import importlib
 import os
 import random
 import sys
-import warnings
 from pathlib import Path
 
 import pytest
@@ -130,14 +129,15 @@ def test_executor_follows_the_caller(monkeypatch, work):
     assert [call.result(0) for call in calls] == [str(work), str(work / "below"), "1"]
 
 
-def test_random_numbers():
+@pytest.mark.filterwarnings("ignore")
+def test_random_numbers(capsys):
     import numpy
     draws = random.random, functools.partial(random.randint, 0, 1 << 60), numpy.random.rand
     results = list(sheaf.map(lambda more: [draw() for draw in draws + more], [draws] * 4, jobs=2))
     assert len({number for numbers in results for number in numbers}) == 24
     for generator in random.Random(), numpy.random.default_rng():
-        with pytest.warns(RuntimeWarning, match="same numbers"):
-            sheaf.map(lambda x: generator.random(), []).close()
+        sheaf.map(lambda x: generator.random(), []).close()
+        assert "same numbers" in capsys.readouterr().err
 
 
 def test_resume_sees_files_that_values_name():
@@ -205,19 +205,18 @@ def test_exceptions_come_back_unchanged():
         assert (type(failure.error), str(failure.error), vars(failure.error)) == (type(want), str(want), vars(want))
 
 
-def test_shared_generators_are_named(monkeypatch, work):
+def test_shared_generators_are_named(monkeypatch, work, capsys):
     write("seeded.py", "import random\nRNG = random.Random(0)\ndef draw(x): return RNG.random()")
     monkeypatch.syspath_prepend(work)
     model = argparse.Namespace(rng=random.Random(0))
     for function, items, name in [(lambda x: model, [], "Namespace.rng"), (len, [(i, model.rng) for i in range(3)], "several items"),
                                   (importlib.import_module("seeded").draw, [], "seeded.RNG")]:
-        with pytest.warns(RuntimeWarning, match=name) as caught:
-            sheaf.map(function, items).close()
-        assert [warning.filename for warning in caught] == [__file__]
+        sheaf.map(function, items).close()
+        assert capsys.readouterr().err.count(name) == 1
     del sys.modules["seeded"]
-    with pytest.warns(RuntimeWarning, match="several items or calls"), sheaf.Executor(1) as pool:
-        for _ in range(2):
+    with sheaf.Executor(1) as pool:
+        for _ in range(3):
             pool.submit(id, model)
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", RuntimeWarning)
-        sheaf.map(id, (random.Random(seed) for seed in range(9))).close()
+    assert capsys.readouterr().err.count("several items or calls") == 1
+    sheaf.map(id, (random.Random(seed) for seed in range(9))).close()
+    assert "same numbers" not in capsys.readouterr().err

@@ -4,7 +4,6 @@ import importlib
 import os
 import random
 import sys
-import warnings
 
 import sheaf
 from conftest import run_script, start_script, write
@@ -62,7 +61,7 @@ def test_pool_in_a_worker():
     assert "move that to a module" in stderr
 
 
-def test_no_false_warnings(monkeypatch):
+def test_no_false_warnings(monkeypatch, capsys):
     write("lazy.py", """
         _MODEL = None
         def get(x):
@@ -78,7 +77,6 @@ def test_no_false_warnings(monkeypatch):
         return rng.random(), get(x)
 
     want = [work(1), work(2)]
-    with warnings.catch_warnings():
-        warnings.simplefilter("error", RuntimeWarning)
-        assert list(sheaf.map(work, [1, 2])) == want
+    assert list(sheaf.map(work, [1, 2])) == want
+    assert "warning" not in capsys.readouterr().err
     del sys.modules["lazy"]

@@ -2,7 +2,6 @@
 
 import functools
 import random
-import warnings
 from pathlib import Path
 
 import pytest
@@ -98,15 +97,14 @@ def test_one_warning_for_an_imported_object():
     assert start_script(script).communicate()[1].count("settings does not have the caller's value") == 1
 
 
-def test_generator_of_a_model():
+def test_generator_of_a_model(capsys):
     model = type("Model", (), {"__module__": "sklearn.example"})()
     model._random_state = rng = random.Random(0)
-    with warnings.catch_warnings():
-        warnings.simplefilter("error")
-        Survey().dump_function(lambda x: model.predict(x))
-    for function in lambda x: model.fit(x).predict(x), lambda x: model.predict(rng.random()):
-        with pytest.warns(RuntimeWarning, match="same numbers"):
-            Survey().dump_function(function)
+    for function, warns in [(lambda x: model.predict(x), False), (lambda x: model.fit(x).predict(x), True),
+                            (lambda x: model.predict(rng.random()), True)]:
+        sheaf._show.warned.clear()
+        Survey().dump_function(function)
+        assert ("same numbers" in capsys.readouterr().err) == warns
 
 
 @pytest.mark.parametrize("edited, want", [("ab", False), ("a", True)])
