@@ -89,7 +89,7 @@ func (c *Client) cacheDir() string { return filepath.Join(c.dir, "cache") }
 
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
-	s.StagingDir, s.User = c.dir, o.user
+	s.StagingDir, s.User, s.Hidden = c.dir, o.user, c.hidden()
 	if c.cfg.Shell != nil {
 		s.TaskEnv, s.FollowLinks, s.FollowDirLinks = c.cfg.Shell.Env, true, c.cfg.Shell.FollowDirLinks
 		s.Unfollowed = c.cfg.Shell.Unfollowed

@@ -3,13 +3,11 @@ package split
 import (
 	"context"
 	"io"
-	"os"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -45,6 +43,7 @@ var (
 // pathSearch finds the first data of the node that texts name, and that reuse does not compare. A nil one searches nothing.
 type pathSearch struct {
 	job     *sheaf.Job
+	sources source.Config
 	hashed  func() map[string]bool
 	tops    map[string]bool     // whether a name in the root directory exists
 	dirs    map[string][]string // the first names in directories
@@ -55,8 +54,8 @@ type pathSearch struct {
 // pathSearchKey is the key of the context value through which all walks of a listing share one search.
 type pathSearchKey struct{}
 
-func newPathSearch(job *sheaf.Job, hashed func() map[string]bool) *pathSearch {
-	return &pathSearch{job: job, hashed: hashed, tops: map[string]bool{}, dirs: map[string][]string{}}
+func newPathSearch(job *sheaf.Job, sources source.Config, hashed func() map[string]bool) *pathSearch {
+	return &pathSearch{job: job, sources: sources, hashed: hashed, tops: map[string]bool{}, dirs: map[string][]string{}}
 }
 
 // withPathSearch starts the search of a job's rows and inputs, if it needs one.
@@ -64,7 +63,7 @@ func withPathSearch(ctx context.Context, job *sheaf.Job, sources source.Config) 
 	if !job.Reuse || job.Task.Driver != "exec" {
 		return ctx, nil
 	}
-	s := newPathSearch(job, sync.OnceValue(func() map[string]bool {
+	s := newPathSearch(job, sources, sync.OnceValue(func() map[string]bool {
 		p := newProgramScanner(job, sources)
 		p.listOnly = true
 		_ = p.find(ctx) // fails only if the listing is cancelled too
@@ -169,7 +168,7 @@ func (s *pathSearch) hasTop(text string) bool {
 	exists, known := s.tops[top]
 	if !known {
 		s.lookups++
-		_, err := os.Stat(top)
+		_, err := s.sources.StatHost(top)
 		exists = err == nil
 		s.tops[strings.Clone(top)] = exists
 	}
@@ -179,7 +178,7 @@ func (s *pathSearch) hasTop(text string) bool {
 // resolve returns a path if it names a file or a directory, a glob if it matches or begins the names of some, or else "".
 func (s *pathSearch) resolve(name string) string {
 	s.lookups++
-	if info, err := os.Stat(name); err == nil {
+	if info, err := s.sources.StatHost(name); err == nil {
 		if info.IsDir() || info.Mode().IsRegular() {
 			return name
 		}
@@ -206,13 +205,23 @@ func (s *pathSearch) resolve(name string) string {
 // names returns the first names in a directory.
 func (s *pathSearch) names(dir string) []string {
 	if _, known := s.dirs[dir]; !known && len(s.dirs) < maxListedDirs {
-		if f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_NONBLOCK, 0); err == nil {
-			s.dirs[dir], _ = f.Readdirnames(maxTextEntries) // the task cannot read it either
-			_ = f.Close()                                   // only read
+		if names := readNames(s.sources, dir, maxTextEntries); names != nil {
+			s.dirs[dir] = names
 		}
 	}
 	s.lookups += len(s.dirs[dir]) / 64 // matching so many names takes about as long as a lookup
 	return s.dirs[dir]
+}
+
+// readNames returns up to limit names in a directory of the node, or all for 0.
+func readNames(sources source.Config, dir string, limit int) []string {
+	f, err := sources.OpenHost(dir)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }()  // only read
+	names, _ := f.Readdirnames(limit) // the task cannot read it either
+	return names
 }
 
 // ignores reports whether a path belongs to the operating system, or is compared.
@@ -227,7 +236,7 @@ func (s *pathSearch) ignores(name string) bool {
 
 // warnTexts warns about the first data of the node in the texts that a job is sent or names.
 func (p *programScanner) warnTexts() {
-	s := newPathSearch(p.job, func() map[string]bool { return p.hashed })
+	s := newPathSearch(p.job, p.sources, func() map[string]bool { return p.hashed })
 	for _, text := range p.texts {
 		s.searchFile(text, p.inVersionManager)
 	}

@@ -15,7 +15,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/sheaf-run/agent/data/shard"
@@ -225,7 +224,7 @@ func (p *programScanner) resolve(command string) string {
 		return path.Join("/", command)
 	}
 	for _, dir := range p.path {
-		if info, err := os.Stat(path.Join(dir, command)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+		if info, err := p.sources.StatHost(path.Join(dir, command)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
 			return path.Join(dir, command)
 		}
 	}
@@ -353,7 +352,10 @@ func (p *programScanner) noteDir(name string) {
 // warnRelative warns about a file or glob that the task names after a cd, unless it is hashed.
 func (p *programScanner) warnRelative(name string) {
 	matches, _ := filepath.Glob(name) // none if it is malformed
-	if !isMounted(p.job, name) && slices.ContainsFunc(matches, func(match string) bool { return !p.checked[match] && !p.hashed[match] }) {
+	if !isMounted(p.job, name) && slices.ContainsFunc(matches, func(match string) bool {
+		_, err := p.sources.StatHost(match)
+		return err == nil && !p.checked[match] && !p.hashed[match]
+	}) {
 		p.warn(untrackedWarning, name)
 	}
 }
@@ -365,11 +367,11 @@ func (p *programScanner) warnPattern(name string) {
 	if i < 0 || isMounted(p.job, name) {
 		return
 	}
-	if _, err := os.Stat(name); err == nil { // the characters are part of a name
+	if _, err := p.sources.StatHost(name); err == nil { // the characters are part of a name
 		return
 	}
 	dir := path.Dir(name[:i])
-	if info, err := os.Stat(dir); err == nil && info.IsDir() && dir != "/" { // /[0-9]/ is more likely a regular expression
+	if info, err := p.sources.StatHost(dir); err == nil && info.IsDir() && dir != "/" { // /[0-9]/ is more likely a regular expression
 		p.warn(untrackedWarning, name)
 	}
 }
@@ -377,23 +379,22 @@ func (p *programScanner) warnPattern(name string) {
 // warnPrefix warns if a path names no file, but begins the names of some. The task then completes it, as in /ref_"$1", "/ref_%s" and the
 // index of an aligner.
 func (p *programScanner) warnPrefix(name string) {
-	if glob := prefixGlob(name, p.hashed); glob != "" && !isMounted(p.job, name) {
+	if glob := p.prefixGlob(name); glob != "" && !isMounted(p.job, name) {
 		p.warn(untrackedWarning, glob)
 	}
 }
 
 // prefixGlob returns a glob for the files whose names a path begins, or "" if it names a file itself or all of them are hashed.
-func prefixGlob(name string, hashed map[string]bool) string {
+func (p *programScanner) prefixGlob(name string) string {
 	prefix := name[:strings.IndexAny(name+"%", "%{")]
 	dir, base := path.Split(prefix)
 	if _, err := os.Lstat(name); err == nil || dir == "/" || strings.ContainsAny(name, "*?[$") ||
 		base == "" && slices.Contains(commonDirs, path.Clean(dir)) || strings.Count(name, "{") > strings.Count(name, "}") { // or {a,b}
 		return ""
 	}
-	entries, _ := os.ReadDir(dir) // the task cannot read it either
-	if slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		rest, ok := strings.CutPrefix(e.Name(), base)
-		return ok && !hashed[dir+e.Name()] && !strings.HasPrefix(rest, " ") // a quoted path was cut at its space
+	if slices.ContainsFunc(readNames(p.sources, dir, 0), func(entry string) bool {
+		rest, ok := strings.CutPrefix(entry, base)
+		return ok && !p.hashed[dir+entry] && !strings.HasPrefix(rest, " ") // a quoted path was cut at its space
 	}) {
 		return prefix + "*"
 	}
@@ -421,7 +422,7 @@ func (p *programScanner) add(ctx context.Context, name string, fileRole role) er
 	if _, done := p.checked[name]; done || name == "" || len(p.checked) >= maxLookups {
 		return ctx.Err()
 	}
-	info, err := os.Stat(name)
+	info, err := p.sources.StatHost(name)
 	if p.checked[name] = err == nil && info.IsDir(); err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
 		return nil //nolint:nilerr // most words name no file
 	}
@@ -450,7 +451,7 @@ func (p *programScanner) add(ctx context.Context, name string, fileRole role) er
 }
 
 func (p *programScanner) hash(ctx context.Context, name string, fileRole role, modified time.Time) error {
-	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	f, err := p.sources.OpenHost(name)
 	if err != nil {
 		return err
 	}
@@ -512,7 +513,7 @@ func (p *programScanner) inVersionManager(name string) bool {
 		root, base := path.Split(path.Clean(dir))
 		return base == "shims" && sheaf.PathWithin(name, path.Clean(root)) &&
 			slices.ContainsFunc([]string{"versions", "installs"}, func(sub string) bool {
-				_, err := os.Stat(root + sub)
+				_, err := p.sources.StatHost(root + sub)
 				return err == nil
 			})
 	})

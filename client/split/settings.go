@@ -2,7 +2,6 @@ package split
 
 import (
 	"context"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -32,7 +31,7 @@ func (p *programScanner) noteText(name string, content []byte, program bool) {
 // and directories get a warning. It comes last, so that it changes the digest only if it finds further programs.
 func (p *programScanner) searchSettings(ctx context.Context) error {
 	for searched := len(p.scripts); len(p.settings) > 0; p.settings = p.settings[1:] {
-		for i, name := range settingPaths(p.expand(p.settings[0])) {
+		for i, name := range p.settingPaths(p.expand(p.settings[0])) {
 			if _, done := p.checked[name]; done || isSystemPath(name) || isMounted(p.job, name) {
 				continue
 			}
@@ -54,7 +53,7 @@ func (p *programScanner) searchSettings(ctx context.Context) error {
 }
 
 // settingPaths returns the absolute paths in a configuration file.
-func settingPaths(content string) (names []string) {
+func (p *programScanner) settingPaths(content string) (names []string) {
 	content = settingComment.ReplaceAllString(content, "")
 	for _, word := range words(content) {
 		if word = strings.Trim(word, "[]"); !strings.Contains(word, "{") {
@@ -65,7 +64,7 @@ func settingPaths(content string) (names []string) {
 		}
 	}
 	for _, m := range spacedValue.FindAllStringSubmatch(content, maxSettingPrefixes) {
-		if _, err := os.Stat(m[1]); err == nil {
+		if _, err := p.sources.StatHost(m[1]); err == nil {
 			names = append(names, path.Clean(m[1]))
 		}
 	}

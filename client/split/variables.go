@@ -94,7 +94,7 @@ func (p *programScanner) noteVariableDirs(s script) {
 		seen[name] = true
 		value, _ := p.lookupEnv(name)
 		for _, dir := range absoluteDirs(value) {
-			if info, err := os.Stat(dir); err == nil && info.IsDir() && !isSystemPath(dir) {
+			if info, err := p.sources.StatHost(dir); err == nil && info.IsDir() && !isSystemPath(dir) {
 				p.checked[path.Clean(dir)] = true
 				p.noteDir(path.Clean(dir))
 			}
@@ -118,7 +118,7 @@ func (p *programScanner) expandBraces(content string) string {
 		}
 		if slices.ContainsFunc(names, func(name string) bool {
 			name = path.Clean(unescaper.Replace(name))
-			info, err := os.Stat(name)
+			info, err := p.sources.StatHost(name)
 			return err == nil && info.Mode().IsRegular() && !p.hashed[name] && !isSystemPath(name) && !isMounted(p.job, name)
 		}) {
 			p.warn(untrackedWarning, "/"+rest)

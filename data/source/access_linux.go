@@ -14,6 +14,11 @@ func checkAsUser(user uint32, root, rel string) error {
 		return err
 	}
 	defer func() { _ = unix.Close(dir) }()
+	return asUser(user, func() error { return unix.Faccessat2(dir, rel, unix.R_OK, unix.AT_EACCESS|unix.AT_SYMLINK_NOFOLLOW) })
+}
+
+// asUser calls use with the permissions of a user for files.
+func asUser(user uint32, use func() error) error {
 	// The calls below affect only this thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -26,7 +31,7 @@ func checkAsUser(user uint32, root, rel string) error {
 	}
 	gid, _ := unix.SetfsgidRetGid(int(user))
 	uid, _ := unix.SetfsuidRetUid(int(user))
-	err = unix.Faccessat2(dir, rel, unix.R_OK, unix.AT_EACCESS|unix.AT_SYMLINK_NOFOLLOW)
+	err = use()
 	// These calls report no errors, only the previous ID.
 	actual, _ := unix.SetfsuidRetUid(uid)
 	if _ = unix.Setfsgid(gid); actual != int(user) {

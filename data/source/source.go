@@ -128,6 +128,9 @@ type Config struct {
 	// User, if set, returns the user whose permissions restrict file:// sources.
 	User func() (uint32, error)
 
+	// Hidden has the paths that exec tasks cannot see.
+	Hidden []string
+
 	// PerNamespace, if set, returns the configuration for the jobs of a namespace. This one then allows nothing.
 	PerNamespace func(namespace string) Config
 }
