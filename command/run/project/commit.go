@@ -244,7 +244,7 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 		}
 		return false, &KeptError{f.Path, reason}
 	case f.Staged != "" && !f.Replaced && err == nil && target.Mode().IsRegular() && !canOpen(t.local(f.Path), os.O_WRONLY) &&
-		(!seen || f.Mode&^t.startMode(f.Path, target)&0o200 == 0): // unless the task has made it writable
+		(!seen || f.Mode.Perm() == t.startMode(f.Path, target).Perm()): // otherwise the task may have made it writable
 		reason = "it is read-only, and the task has written to it; make it writable"
 	}
 	if reason != "" && !f.equals(t.local(f.Path)) {
