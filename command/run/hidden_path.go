@@ -28,6 +28,7 @@ const (
 	maxSearchedFiles  = 16       // of each task
 	maxSearchedBytes  = 64 << 10 // of the head, of the tail, and of the decompressed head
 	maxDecodedBytes   = 1 << 20  // of compressed data; bzip2 needs a whole block
+	maxLaterFiles     = 256      // with a new extension, of the other tasks
 	maxSearchedChunks = 16       // of stdout
 )
 
@@ -59,7 +60,35 @@ type hiddenPath struct {
 }
 
 // searchedTasks counts the tasks whose files were searched.
-type searchedTasks struct{ written, empty int }
+type searchedTasks struct {
+	written, empty int
+	later          int             // files of the other tasks
+	extensions     map[string]bool // of the files that had anything to search
+}
+
+// search searches a file, and reports whether it had anything to search.
+func (t *searchedTasks) search(h *hiddenPath, name string) bool {
+	if !h.checkFile(name) {
+		return false
+	}
+	if t.extensions == nil {
+		t.extensions = map[string]bool{}
+	}
+	t.extensions[extension(name)] = true
+	return true
+}
+
+// extension returns that of a name. All that are numbers count as none.
+func extension(name string) string { return strings.TrimLeft(filepath.Ext(name), ".0123456789") }
+
+// checkNewKind searches a file if none with its extension has been searched.
+func (h *hiddenPath) checkNewKind(tasks *searchedTasks, name string) {
+	if tasks.later < maxLaterFiles && !tasks.extensions[extension(name)] {
+		if tasks.search(h, name) { // an empty file costs no more than its commit did
+			tasks.later++
+		}
+	}
+}
 
 // hasHiddenName reports whether data has the name with which the hidden directory begins on every target, or that of its last level.
 func hasHiddenName(data []byte) bool {
@@ -105,7 +134,7 @@ func (h *hiddenPath) checkTask(tasks *searchedTasks, list func() []string) {
 	}
 	slices.SortStableFunc(names, func(a, b string) int { return counts[filepath.Ext(a)] - counts[filepath.Ext(b)] })
 	for _, name := range names[:min(len(names), maxSearchedFiles)] {
-		written = h.checkFile(name) || written
+		written = tasks.search(h, name) || written
 	}
 	if written {
 		tasks.written++
@@ -140,6 +169,9 @@ func (r *Runner) checkOutputs(partition int, files []string) {
 		}
 		return names
 	})
+	for _, name := range files {
+		h.checkNewKind(&h.tasks, r.out.Path(name))
+	}
 }
 
 // checkReturned searches the files that a task has returned beside {out}.
@@ -156,6 +188,9 @@ func (h *hiddenPath) checkReturned(files []project.Returned) {
 		}
 		return names
 	})
+	for _, f := range files {
+		h.checkNewKind(&h.returns, f.Path)
+	}
 }
 
 // checkFile reports whether a file had anything to search.

@@ -268,6 +268,10 @@ func (c *collector) countFinished() {
 	if c.resumeFlags.mode() == journal.All {
 		return
 	}
+	if c.journal.HasReplays() && appendsToData(c.UI.Stdout) {
+		c.UI.Warn("stdout is appended to a file, and the stdout of finished items is printed again, so the file may have it twice\n" +
+			"write > instead of >>: every run prints the whole output")
+	}
 	c.counts.Reused = c.journal.FinishedTasks()
 	c.counts.Total += c.counts.Reused
 	for item := 0; c.table != nil && item < c.list.Len(); item++ {

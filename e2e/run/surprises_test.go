@@ -43,6 +43,17 @@ func TestNoSilentSurprises(t *testing.T) {
 		{"hidden path elsewhere", `mkdir l; for c in 'ln -s {out} l/{}' 'md5sum {out} >>sums' '[ {} -lt 5 ] || echo {out} >{out}'; do
 			seq 5 | agent run -j 1 -o o -- ": >{out}; $c" 2>&1 | grep -o '".*" .* temporary'; done`,
 			"\"l/1\" is a link to the temporary\n\"sums\" contains the temporary\n\"o/5\" contains the temporary\n"},
+		{"hidden path in a later kind of file", `seq 9 | agent run -j 1 -o o -- 'echo >{out}; [ {} != 9 ] || md5sum {out} >{out}.md5' 2>&1 |
+			grep -o '".*" .* temporary'`, "\"o/9.md5\" contains the temporary\n"},
+		{"links below **", `mkdir -p r/{m/d,.h,e} x/y; touch r/{m/d,.h}/f x/{y/,}f; ln -s m r/a; ln -s m/d r/z; ln -s .h r/h; ln -s e r/e2
+			ln -s ../x/y r/o; ln -s ../x r/p; ln -s ../x r/q; agent run 'r/**/f' -- echo 2>err; grep -o '[0-9] link.*' err`,
+			"r/h/f\nr/m/d/f\nr/o/f\nr/p/f\n" + `4 links to what it has under another name: "r/a/" "r/p/y/" "r/q/" "r/z/"` + "\n" +
+				`2 links out of its directory, where find would not look: "r/o/" "r/p/"` + "\n"},
+		{"one file as two items", `mkdir d; echo >d/a; ln -s a d/b; ln -s d e; r() { agent run -j 1 "$@" 2>&1 | grep -o 'twice.*'; }
+			r 'd/*' -- cat; r 'd/*' -- 'echo >>{}'; r d/a e/a -- sed -i s/^/x/`,
+			"twice; name each file once: \"d/a = d/b\"\ntwice; name each file once: \"d/a = e/a\"\n"},
+		{"appended stdout", `r() { agent run 'in/sub/*' -resume -- cat 2>../err; grep -c 'instead of >>' ../err >&3; }; exec 3>&1
+			r >>../a; r >>../a; r >../a; r >>../b`, "0\n1\n0\n0\n"},
 		{"out after a prefix", `echo 'cp $1 ./$2' >s; echo 'install -D $1 ./$2' >t
 			for c in 's {} {out}' 't {} {out}' 's {} ./{out}'; do
 			agent run 'in/sub/*' -o o -- sh $c 2>&1 | grep -c 'program puts.*is relative'; done

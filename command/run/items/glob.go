@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,7 +24,7 @@ import (
 const (
 	// readDirBatch is the number of directory entries in memory at a time.
 	readDirBatch = 1024
-	// maxWarnings limits the unreadable directories that are named.
+	// maxWarnings limits the unreadable directories and the links that are named.
 	maxWarnings = 5
 )
 
@@ -38,10 +39,11 @@ type segment struct {
 
 // walker finds the matches of a glob.
 type walker struct {
-	list      *List
-	out       *outDir
-	dirsOnly  bool
-	ancestors []fs.FileInfo // directories that ** is in, to detect cycles of links
+	list     *List
+	out      *outDir
+	dirsOnly bool
+
+	skipped, outside []string // links that ** has not followed, and those that have led it out of its directory
 
 	sawOut bool     // why there may be no match
 	dirs   []string // those that match, but are no items
@@ -71,6 +73,7 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 	}
 	if len(l.values) > before {
 		l.noteDirs(glob, w.dirs)
+		w.warnLinks(glob)
 		return nil
 	}
 	e := sheaf.Invalid.Errorf("%q matches nothing", glob)
@@ -170,8 +173,10 @@ func parseSegment(part string) (segment, error) {
 // walk matches segments in dir, which is empty or ends with a slash.
 func (w *walker) walk(ctx context.Context, dir string, segments []segment) error {
 	s := segments[0]
-	if s.deep || s.match != nil {
-		return w.scan(ctx, dir, segments)
+	if s.deep {
+		return w.descend(ctx, dir, segments)
+	} else if s.match != nil {
+		return w.scan(ctx, dir, "", segments, nil)
 	}
 	if len(segments) > 1 {
 		return w.walk(ctx, dir+s.literal+"/", segments[1:])
@@ -187,24 +192,27 @@ func (w *walker) walk(ctx context.Context, dir string, segments []segment) error
 	return w.add(dir, s.literal, info.Mode())
 }
 
-// scan reads a directory once, for a wildcard or for ** and the segment after it.
-func (w *walker) scan(ctx context.Context, dir string, segments []segment) error {
+// scan reads a directory once, for a wildcard or, with d, for ** and the segment after it. Behind a link, resolved is its real path.
+func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segment, d *descent) error {
 	if w.skipOut(dir + ".") {
 		return nil
 	}
-	deep, rest := segments[0].deep, segments
-	if deep {
-		info, err := os.Stat(dir + ".")
-		if err == nil && slices.ContainsFunc(w.ancestors, func(a fs.FileInfo) bool { return os.SameFile(a, info) }) {
+	rest := segments
+	if d != nil {
+		if first, ok := d.roots[resolved]; ok {
+			d.again = append(d.again, [2]string{dir, first})
 			return nil
 		}
-		w.ancestors, rest = append(w.ancestors, info), segments[1:]
-		defer func() { w.ancestors = w.ancestors[:len(w.ancestors)-1] }()
+		rest = segments[1:]
 	}
 	var subdirs, matched []string // entered after the directory is closed
 	err := w.eachEntry(ctx, dir, func(name string, mode fs.FileMode) error {
-		if deep && name[0] != '.' && isDir(dir, name, mode) {
+		switch {
+		case d == nil || name[0] == '.':
+		case mode.IsDir():
 			subdirs = append(subdirs, name)
+		case isDir(dir, name, mode):
+			d.links = append(d.links, dir+name+"/")
 		}
 		switch {
 		case rest[0].match == nil || !rest[0].match(name):
@@ -216,23 +224,18 @@ func (w *walker) scan(ctx context.Context, dir string, segments []segment) error
 		return nil
 	})
 	if err == nil && rest[0].match == nil {
-		err = w.enter(ctx, dir, rest)
+		err = w.walk(ctx, dir, rest)
 	}
 	for i := 0; err == nil && i < len(matched); i++ {
-		err = w.enter(ctx, dir+matched[i]+"/", rest[1:])
+		err = w.walk(ctx, dir+matched[i]+"/", rest[1:])
 	}
 	for i := 0; err == nil && i < len(subdirs); i++ {
-		err = w.scan(ctx, dir+subdirs[i]+"/", segments)
+		sub := ""
+		if resolved != "" {
+			sub = filepath.Join(resolved, subdirs[i])
+		}
+		err = w.scan(ctx, dir+subdirs[i]+"/", sub, segments, d)
 	}
-	return err
-}
-
-// enter continues with the next segments. A ** among them may visit the current directories again.
-func (w *walker) enter(ctx context.Context, dir string, segments []segment) error {
-	ancestors := w.ancestors
-	w.ancestors = nil
-	err := w.walk(ctx, dir, segments)
-	w.ancestors = ancestors
 	return err
 }
 

@@ -83,6 +83,7 @@ type Journal struct {
 	sources    sourceWatch
 	written    writtenWatch
 	dirChanges dirChanges
+	aliases    aliases
 	named      namedFinder
 	existed    map[namedKey]bool // named files that existed before their tasks; false for those that tasks wrote earlier
 	stdout     stdoutStore

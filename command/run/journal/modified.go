@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"hash/maphash"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,8 +16,38 @@ type dirChanges struct {
 	count int                 // of the paths; no items are added beyond maxOthers
 }
 
+// aliases finds the changed items that are one file under several names.
+type aliases struct {
+	seed  maphash.Seed
+	first map[uint64]int32 // changed items, by a hash of their real paths
+	names examples
+}
+
+// noteAlias notes a changed item if another one with the same real path has changed too.
+func (j *Journal) noteAlias(item int) {
+	a, name := &j.aliases, j.plan.Name(item)
+	path := name
+	if cwd, err := os.Getwd(); err == nil && !filepath.IsAbs(name) {
+		path = cwd + "/" + name // Join would resolve .. before the links
+	}
+	path, err := filepath.EvalSymlinks(path)
+	if err != nil {
+		return
+	}
+	if a.first == nil {
+		a.seed, a.first = maphash.MakeSeed(), map[uint64]int32{}
+	}
+	key := maphash.String(a.seed, path)
+	if first, ok := a.first[key]; !ok {
+		a.first[key] = int32(item)
+	} else if other := j.plan.Name(int(first)); other != name {
+		a.names.add(min(name, other) + " = " + max(name, other))
+	}
+}
+
 // noteChanged notes an item that changed during the run, unless the command shows that it writes there.
 func (j *Journal) noteChanged(item int, files *fileSet) {
+	j.noteAlias(item)
 	s, targets := j.named.search, j.targets(item)
 	name := s.clean(j.plan.Name(item))
 	if !isDir(name) {
@@ -63,5 +95,9 @@ func (j *Journal) NoteModified() {
 	for _, note := range notes {
 		j.opts.Notify(note)
 	}
-	j.modified, j.overtaken, j.dirChanges = examples{}, examples{}, dirChanges{}
+	const twice = "%s changed under two names, so tasks may have changed the same data twice; name each file once"
+	for _, warning := range j.aliases.names.appendTo(nil, twice, "item") {
+		j.opts.Warn(warning)
+	}
+	j.modified, j.overtaken, j.dirChanges, j.aliases = examples{}, examples{}, dirChanges{}, aliases{}
 }

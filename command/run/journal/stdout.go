@@ -141,6 +141,9 @@ func (j *Journal) Continued() (tasks, item int) {
 	return tasks, item
 }
 
+// HasReplays reports whether Replay has anything left to emit.
+func (j *Journal) HasReplays() bool { return len(j.stdout.replays) > 0 }
+
 // Replay calls emit, in the order of the list, for each finished task that printed something, has not been replayed, and begins before an
 // item. The task had count items, starting with first.
 func (j *Journal) Replay(before int, emit func(first, count int, stdout io.Reader) error) error {
