@@ -63,6 +63,9 @@ func TestNoSilentSurprises(t *testing.T) {
 		{"paths in a configuration", `mkdir ../{a,b,c}; touch ../{a,b,c}/{x,y}; printf 'ref: %s\ndir: ../b\n' $(realpath ../a/x) >c.yml
 			echo ../c/x >list; r() { agent run list -resume -- true c.yml {} 2>&1 | grep -o '[abc]/[xy]"'; }
 			r; r; echo 1 | tee ../{a,c}/{x,y} ../b/x >&2; r | sort`, "a/x\"\nb/x\"\nc/x\"\n"},
+		{"beside the items' directory", `mkdir -p ../d/{images,labels,other}/t; touch ../d/{images,labels,other}/t/1
+			echo 'open(p.replace("images", "labels"))' >m.py; r() { agent run '../d/images/t/*' -resume -- true m.py 2>&1; }
+			r >&2; echo 1 | tee ../d/{labels,other}/t/1 >&2; r | grep -o '"\.\..*'`, "\"../d/labels/t/1\"\n"},
 		{"binary pieces", `tar czf a.tgz in; agent run a.tgz -pipe -- true 2>&1 | grep -c 'tar is a binary'
 			agent run a.tgz -pipe -records lines -- wc -c >&2; echo $?`, "1\n0\n"},
 		{"own stdout", `agent run 'in/sub/*' -j 1 -- cat {} >in/sub/zz; find in/sub -type f | agent run -- cat {} >>in/sub/zz

@@ -15,6 +15,8 @@ const (
 	maxItemDirs = 2000
 	// maxNamedSubdirs bounds those below the directories of listNamed, which may be large trees of data.
 	maxNamedSubdirs = 200
+	// maxSiblingParents bounds the directories above those of the items that are searched for names which scripts spell out.
+	maxSiblingParents = 16
 )
 
 // toolState matches the hidden names under which version control, editors and other tools keep their state.
@@ -69,6 +71,36 @@ func (s *codeSearch) namedDirs() (dirs []string) {
 	return dirs
 }
 
+// spelledSiblings returns the directories beside those of the items, or beside their parents, whose names a script has as a word. It may
+// replace a part of an item's path with one, as in images/train and labels/train.
+func (s *codeSearch) spelledSiblings(itemDirs []string) (dirs []string) {
+	seen := map[string]bool{}
+	for _, dir := range itemDirs {
+		for range 2 {
+			own := filepath.Base(dir)
+			if dir = filepath.Dir(dir); own == ".." || filepath.IsLocal(dir) || isCommon(dir) || len(seen) == maxSiblingParents {
+				break
+			} else if seen[dir] {
+				continue
+			}
+			seen[dir] = true
+			f, err := os.Open(dir)
+			if err != nil {
+				break
+			}
+			names, _ := f.Readdirnames(namesPerEntry) // what cannot be listed is not checked
+			_ = f.Close()                             // only read
+			for _, name := range names {
+				spelled := s.spelled[name] || s.spelled["/"+name+"/"] || s.spelled[name+"/"] || s.words[name]
+				if path := filepath.Join(dir, name); spelled && name != own && isDir(path) {
+					dirs = append(dirs, path)
+				}
+			}
+		}
+	}
+	return dirs
+}
+
 // walk visits the files in some directories, the nearest first, and in the subdirectories that enter accepts. It skips items, -o, the
 // state of tools, packages and what skip accepts, and reports whether it stayed within maxOthers.
 func (s *codeSearch) walk(dirs []string, skip, enter func(path string) bool, visit func(path string)) (complete bool) {
@@ -114,7 +146,7 @@ func (j *Journal) listOutside() {
 	s := j.named.search
 	home, state := s.getenv("HOME"), filepath.Dir(filepath.Dir(j.dir))
 	dirs, _ := j.itemDirs()
-	named := j.listNamed()
+	named, siblings := j.listNamed(), s.spelledSiblings(dirs)
 	dirs = slices.DeleteFunc(slices.Concat(dirs, s.namedDirs(), s.listSettings(home)), func(dir string) bool {
 		return s.visited[dir] || filepath.IsLocal(dir) || isCommon(dir)
 	})
@@ -131,6 +163,7 @@ func (j *Journal) listOutside() {
 			filepath.Dir(abs) == home && filepath.Base(abs)[0] == '.' ||
 			!filepath.IsAbs(dir) && s.alias(s.alias(dir)) != dir // it leads back down to the working directory
 	}
+	named = append(named, slices.DeleteFunc(siblings, isForeign)...)
 	entered, limit := 0, len(s.others)+maxListed
 	s.walk(slices.DeleteFunc(named, isCommon), func(path string) bool { return s.isItem(s.alias(path)) }, func(dir string) bool {
 		entered++
