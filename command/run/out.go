@@ -3,6 +3,7 @@ package run
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
@@ -89,7 +90,10 @@ func (r *Runner) closeOutDir() {
 	if r.leavesOut {
 		r.out.Release()
 	}
-	if err := r.out.Close(); err != nil {
+	if err := r.out.Close(); r.remoteFlags.sharedFS && errors.Is(err, fs.ErrPermission) {
+		r.UI.Warnf("cannot remove unfinished outputs: %v\nif the agent runs as another user, only that user or root can remove %q",
+			err, r.out.Hidden(""))
+	} else if err != nil {
 		r.UI.Warnf("cannot remove unfinished outputs: %v\nthe next run with this -o removes them", err)
 	}
 	r.noteRestored(r.out.Restored())

@@ -154,6 +154,9 @@ func conflictHint(err error) string {
 	if _, ok := errors.AsType[*project.ConflictError](err); ok {
 		return "give each task its own file, as -o DIR and {out} do, or print to stdout and redirect that of `agent run`"
 	}
+	if errors.Is(err, errOtherUser) {
+		return "leave out -shared-fs, so that the results come back as your files, or have the agents run as you"
+	}
 	if errors.Is(err, errSameOut) {
 		return "give each task its own file: write to {out} itself or below it, or print to stdout and redirect that of `agent run`"
 	}

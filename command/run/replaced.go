@@ -72,8 +72,12 @@ func (r *Runner) noteLeft() {
 	if count == outdir.MaxLeft {
 		files = "at least " + files
 	}
+	remedy := "to read or remove them, name their real path"
+	if r.uploadsFiles() {
+		remedy = "to read them, send them with -with PATH and name their real path; remove them yourself"
+	}
 	if count > 0 {
 		r.UI.Hintf("tasks did not see %s at or beside their {out}, such as %q, because {out} starts empty\n"+
-			"such files remain; to read or remove them, name their real path", files, example)
+			"such files remain; %s", files, example, remedy)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -111,11 +112,15 @@ func (t sharedFS) wrap(argv, dirs []string, stdin string) []string {
 	return slices.Concat(t.shellCommand(script), args, argv)
 }
 
+// errOtherUser is why the caller may not move files out of the directory that a node has created for {out}.
+var errOtherUser = errors.New("the agent runs as another user, who owns the task's {out}")
+
 func (t sharedFS) attach(s *submission) {
 	s.receive = func(e api.Ended, commitOut func() ([]string, error)) ([]string, error) {
 		if !t.command.UsesOut() {
 			return nil, nil
 		}
+		foreign := !userfile.IsWritable(t.out.Attempt(e.Partition, e.Attempt))
 		dir, err := t.openOutStaging(e.Partition)
 		if err == nil {
 			err = errors.Join(os.RemoveAll(dir), os.Rename(t.out.Attempt(e.Partition, e.Attempt), dir))
@@ -125,7 +130,11 @@ func (t sharedFS) attach(s *submission) {
 		} else if err != nil {
 			return nil, fmt.Errorf("take the {out} of the task from the shared file system: %w", err)
 		}
-		return commitOut()
+		outputs, err := commitOut()
+		if foreign && errors.Is(err, fs.ErrPermission) {
+			err = fmt.Errorf("%w: %w", err, errOtherUser)
+		}
+		return outputs, err
 	}
 }
 

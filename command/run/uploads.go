@@ -309,6 +309,7 @@ func (t *uploads) close() {
 			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 		}
 		t.UI.Warn(t.receiver.Warnings()...)
+		t.UI.Warn(t.receiver.StaleWarnings(t.outputFlags.dir)...)
 	}
 	if t.nearPiece {
 		t.UI.Warnf("the command wrote files next to its temporary pieces, in %s\nadd -o DIR, and name the output with {out}",

@@ -48,6 +48,7 @@ func TestWithRoot(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 0)
 	t.Run("differential", s.testDifferential)
+	t.Run("other user", s.testOtherUser)
 	t.Run("outage", s.testOutage)
 }
 
@@ -56,6 +57,7 @@ func TestWithoutRoot(t *testing.T) {
 	s := newSite(t, nobody)
 	t.Run("differential", s.testDifferential)
 	t.Run("histories", s.testHistories)
+	t.Run("earlier results", s.testEarlierResults)
 	t.Run("notices", s.testNotices)
 	t.Run("numbers", s.testNumbers)
 	t.Run("scenarios", s.testScenarios)

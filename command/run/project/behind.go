@@ -127,7 +127,11 @@ func (w *walker) addResults() error {
 	}
 	for _, r := range w.results {
 		w.Tree.results = append(w.Tree.results, r.path)
-		if _, known := w.entries[r.path]; known || w.isRepeated(r.path, r.info) && !tracked[r.path] {
+		if _, known := w.entries[r.path]; known {
+			continue
+		}
+		if w.isRepeated(r.path, r.info) && !tracked[r.path] {
+			w.stale.withheld = append(w.stale.withheld, r.path)
 			continue
 		}
 		if w.rules.limited && (len(w.added) >= maxFiles || w.bytes+r.info.Size() > maxBytes) {
@@ -192,8 +196,11 @@ func (t *Tree) AddSiblings(item string, limit int) (own []string) {
 	}
 	for _, p := range slices.Compact(slices.Concat(t.siblings[dir][stem(name)], t.siblings[dir][name])) {
 		info, err := os.Lstat(t.local(p))
-		if err != nil || len(own) >= limit || slices.Contains(own, p) || info.Size() > maxPrivateBytes ||
-			t.isRepeated(p, info) || t.isStream(info) ||
+		if err == nil && t.isRepeated(p, info) {
+			t.stale.withheld = append(t.stale.withheld, p)
+			continue
+		}
+		if err != nil || len(own) >= limit || slices.Contains(own, p) || info.Size() > maxPrivateBytes || t.isStream(info) ||
 			isSecret(t.local(p), info) || slices.ContainsFunc(t.rules, func(r *rules) bool { return r.forbids(t.local(p), false) }) {
 			continue
 		}

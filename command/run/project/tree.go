@@ -74,6 +74,7 @@ type Tree struct {
 	scripts []string        // see Scripts; nil before its first call
 
 	mentions mentions
+	stale    staleSearch
 
 	runsCode, listsParent bool // see RunsCode and ListsParent
 
