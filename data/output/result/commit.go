@@ -175,14 +175,14 @@ func (d *destination) installEntry(from, to *directory, name string) error {
 func (d *destination) setAside(name string) error {
 	for n := 1; d.sum.MovedTo == "" || d.occupied(path.Join(d.sum.MovedTo, name)); n++ {
 		dir := fmt.Sprintf("kept-%d", n)
-		if err := d.root.Mkdir(dir, 0o755); err == nil {
+		if err := d.root.Mkdir(dir, 0o777); err == nil {
 			d.sum.MovedTo = dir
 		} else if !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
 	to := path.Join(d.sum.MovedTo, name)
-	if err := d.root.MkdirAll(path.Dir(to), 0o755); err != nil {
+	if err := d.root.MkdirAll(path.Dir(to), 0o777); err != nil {
 		return err
 	}
 	if err := d.rename(name, to); err != nil {
@@ -223,7 +223,7 @@ func (d *destination) move(from, to string) error {
 			return err
 		}
 	}
-	if err := d.root.MkdirAll(path.Dir(to), 0o755); err != nil {
+	if err := d.root.MkdirAll(path.Dir(to), 0o777); err != nil {
 		return err
 	}
 	return d.rename(from, to)
@@ -265,7 +265,7 @@ func (d *destination) openStaging(run sheaf.RunID) (*os.Root, error) {
 			}
 		}
 	}
-	if err := d.root.MkdirAll(stagingDir, 0o755); err != nil {
+	if err := d.root.MkdirAll(stagingDir, 0o777); err != nil {
 		return nil, err
 	}
 	return d.root.OpenRoot(stagingDir)

@@ -125,7 +125,7 @@ func Write(ctx context.Context, dir string, src Source) (Summary, error) {
 
 // writeWithRules writes a result under the naming rules of a file system; nil detects them. For interrupt, see [destination].
 func writeWithRules(ctx context.Context, dir string, src Source, rules *nameRules, interrupt func() error) (Summary, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	if err := os.MkdirAll(dir, 0o777); err != nil {
 		return Summary{}, wrapNoSpace(dir, err)
 	}
 	unlock, err := lock(ctx, dir)
@@ -287,7 +287,7 @@ func (w *writer) makeDir(dir string) error {
 // ensureDir creates a directory unless it exists. It removes a staged link or file in its place, so that
 // nothing is written through a link.
 func ensureDir(root *os.Root, name string) error {
-	mkdirErr := root.Mkdir(name, 0o755)
+	mkdirErr := root.Mkdir(name, 0o777)
 	if mkdirErr == nil {
 		return nil
 	}
@@ -301,7 +301,7 @@ func ensureDir(root *os.Root, name string) error {
 	if err := root.Remove(name); err != nil {
 		return err
 	}
-	return root.Mkdir(name, 0o755)
+	return root.Mkdir(name, 0o777)
 }
 
 func wrapNoSpace(dir string, err error) error {
