@@ -189,6 +189,7 @@ func (p *programScanner) find(ctx context.Context) error {
 		p.noteVariableDirs(s)
 		p.noteEditableDirs(s)
 		p.noteAssignedDirs(s)
+		p.warnJoined(s)
 	}
 	p.warnTexts()
 	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings

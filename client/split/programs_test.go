@@ -45,6 +45,8 @@ func TestPrograms(t *testing.T) {
 		{line: []string{"sh", "-c", ". ~/outer.sh"}, home: true, edited: "inner.sh", noticed: true},
 		{line: []string{"sh", "-c", "python3 ~/main.py"}, home: true, edited: "util.py", noticed: true},
 		{line: []string{"sh", "-c", "D=~/pkg; cat $D/../plain"}, home: true, edited: "plain", noticed: true},
+		{line: []string{"python3", "-c", `f(Path.home()/"pkg"/"deep.py")`}, home: true, edited: "pkg/deep.py", warning: "/deep.py"},
+		{line: []string{"python3", "-c", `listdir(join(environ["HOME"], "pkg"))`}, home: true, edited: "pkg/deep.py", warning: `/pkg"`},
 		{line: []string{"sh", "-c", "cat ~/pl*"}, home: true, edited: "plain", warning: "does not notice"},
 		{line: []string{"sh", "-c", "echo >>~/log; cat $PWD/log"}, home: true, edited: "log"},
 		{line: []string{"sh", "-c", "cat $AT/plain"}, env: map[string]string{"AT": "DIR"}, edited: "plain", warning: "does not notice"},

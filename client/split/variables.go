@@ -27,6 +27,8 @@ var (
 	bracedPath = regexp.MustCompile(`(?:^|[\s=<("])/(?:\\[ ()&]|[^\s;|&()<>'"])*\{[^\s{}]*(?:,|\.\.)[^\s;|&()<>'"]*`)
 	// variableName matches a word, and what makes it the start of a longer path, as in "$A"/b.
 	variableName = regexp.MustCompile(`(\w+)(\}?"?/)?`)
+	// rootedString matches a string with a path from the root or the home directory.
+	rootedString = regexp.MustCompile(`"(~?/[^"\s]+)"`)
 	pathEscaper  = strings.NewReplacer(" ", `\ `, "(", `\(`, ")", `\)`, "&", `\&`)
 )
 
@@ -98,6 +100,24 @@ func (p *programScanner) noteVariableDirs(s script) {
 				p.checked[path.Clean(dir)] = true
 				p.noteDir(path.Clean(dir))
 			}
+		}
+	}
+}
+
+// warnJoined warns about the paths that a script joins from parts, as in Path.home() / "a". Stored fingerprints lack these files.
+func (p *programScanner) warnJoined(s script) {
+	for _, m := range rootedString.FindAllStringSubmatch(scriptscan.JoinPaths(s.content, "."), maxTextEntries) {
+		if strings.Contains(s.content, m[1]) {
+			continue
+		}
+		name := path.Clean(unescaper.Replace(p.expand(m[1])))
+		switch info, err := p.sources.StatHost(name); {
+		case err != nil || isSystemPath(name) || isMounted(p.job, name) || p.hashed[name]:
+		case info.IsDir():
+			p.checked[name] = true
+			p.noteDir(name)
+		default:
+			p.warn(untrackedWarning, name)
 		}
 	}
 }
