@@ -35,12 +35,41 @@ var treePrograms = map[string]treeProgram{
 		regexp.MustCompile(`(^ | -)[a-zA-Z]*h| --dereference| -C| --directory`), "-h", false},
 }
 
-// linkWarnings warns about commands in the shell scripts of a task that get an input or output as a link which they do not follow.
+var (
+	// resolvesPath matches a call that yields a path without links. aboutItself matches comments, and lines about a script's own file.
+	resolvesPath = regexp.MustCompile(`\bresolve\(\)|\brealpath\b|\breadlink -[fem]\b|\bnormalizePath\b`)
+	aboutItself  = regexp.MustCompile(`(?m)^.*(__file__|\$\{?0|BASH_SOURCE|argv\[0\]).*|(^|\s)#.*`)
+	// repositoryQueries are the commands of git that ask about the repository around the working directory.
+	repositoryQueries = []string{"branch", "describe", "diff", "log", "ls-files", "rev-list", "rev-parse", "show", "status"}
+)
+
+// resolveWarnings warns if a script of a task may look for the real place of an input's file.
+func resolveWarnings(job *sheaf.Job, t *sheaf.Task) []string {
+	if !slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return strings.HasPrefix(in.Source, "file:") }) {
+		return nil
+	}
+	scripts := []string{taskArgv(t)[2]}
+	for _, f := range t.Files {
+		if text := string(f.Data); scriptscan.IsScript(f.Path, text) {
+			scripts = append(scripts, text)
+		}
+	}
+	call := resolvesPath.FindString(aboutItself.ReplaceAllString(strings.Join(scripts, "\n"), ""))
+	if call == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("job %q: for a file of an input, %s gives a temporary path, not its real place\n"+
+		"if the job needs the name of that place or the files beside it, make the real directory an input", job.Name, call)}
+}
+
+// linkWarnings warns about commands in the scripts of a task that get an input or output as a link which they do not follow, that resolve
+// such a link, or that expect the project's repository.
 func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 	links := linkNames(job, t)
 	if len(links) == 0 {
 		return nil
 	}
+	warnings = resolveWarnings(job, t)
 	scripts := []string{strings.ReplaceAll(taskArgv(t)[2], "$${", "${")}
 	for _, f := range t.Files {
 		if text := string(f.Data); scriptscan.IsShell(f.Path, text) {
@@ -72,6 +101,10 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 			}
 			name := path.Base(args[0])
 			moved = moved || name == "cd" || name == "pushd"
+			if name == "git" && !moved && len(args) > 1 && slices.Contains(repositoryQueries, args[1]) {
+				warnings = append(warnings, fmt.Sprintf("job %q: git finds no repository in the directory of a task\n"+
+					"write git -C with the project's absolute path, or pass the value with -var", job.Name))
+			}
 			if name == "rg" && (piped[stmt] || slices.ContainsFunc(stmt.Redirs, isInput)) {
 				return true
 			}

@@ -43,6 +43,9 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 	if err != nil {
 		return nil, err
 	}
+	if err := b.CheckNamedPaths(jobs); err != nil {
+		return nil, err
+	}
 	warnOmitted(b.UI, all, jobs, b.ResultDir)
 	warnOrphans(b.UI, all, b.ResultDir)
 	for _, job := range jobs {
