@@ -42,6 +42,8 @@ _MAX_REMEMBERED_PATHS = 100_000
 _MAX_ABSENT_VARIABLES = 1000
 _MAX_ENTRIES = 10_000  # of a directory that is renamed, removed or in a command, and of a glob
 _MAX_COMMAND_LENGTH = 128 << 10  # of one argument
+_MAX_SCRIPT_BYTES = 64 << 10  # of one that is searched for the names of files
+_SCRIPTS = ".py", ".sh", ".bash", ".r", ".jl", ".pl", ".rb", ".js"
 SQLITE_PAGE_BYTES = 512  # divides the size of every database
 _COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
 _TEMPORARY = "tempfile.mkstemp", "tempfile.mkdtemp"
@@ -165,6 +167,16 @@ def _words(arguments: list[str]) -> set[str]:
                 except ValueError:  # it is not for a shell
                     pass
     return {word for word in words if word and "\0" not in word}
+
+
+@functools.lru_cache(maxsize=64)
+def _script_words(path: str, _stamp: str) -> set[str]:
+    """Returns the words and the quoted strings of a file, if it is a small script."""
+    with contextlib.suppress(OSError), open(path, "rb") as file:
+        if os.path.getsize(path) <= _MAX_SCRIPT_BYTES and (path.lower().endswith(_SCRIPTS) or file.read(2) == b"#!"):
+            text = os.fsdecode(file.read())
+            return {*re.findall(r"[\w./+-]+", text), *re.findall(r"""(?<=['"])[^'"\n\0]+(?=['"])""", text)}
+    return set()
 
 
 def is_derived(name: str, item: object) -> bool:
@@ -419,6 +431,9 @@ class Watcher:
                 self._written.setdefault(self._name(path), APPENDED)
                 continue
             self._expose(path, caller)
+            if os.path.isfile(path) and self._name(path, True):
+                for inner in filter(os.path.isfile, (os.path.join(directory, part) for part in _script_words(path, stamp(path)))):
+                    self._expose(inner, caller)
             if (os.sep in word or is_derived(word, self.value)) and not os.path.lexists(path) and (name := self._name(path)):
                 self._prefixes.setdefault(name, self._beginning(name, names))
             if re.search(r"[*?[]", pattern) and os.path.isdir(parent or "."):

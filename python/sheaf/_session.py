@@ -34,7 +34,10 @@ _MAX_QUOTED_BYTES = 2000
 # If each item misses a file of its own, the first ones show that.
 _MAX_NAMED_ABSENT = 3
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
-_WORKER_HINTS = _worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT
+_WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT,
+                 _worker.copies.LOG_HINT)
+_STILL_OPEN = " at the worker's reply: close it first"
+_CLOSE_HINT = "close it before the function returns: use `with open(...)`, or contextlib.closing for a database or a handler of logging"
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
 # These reasons say only that the tasks are on their nodes, and about to start.
 _NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
@@ -255,6 +258,8 @@ class Session:
         """Returns the exception for a partition that has failed."""
         text = re.sub(f'"{re.escape(self.scratch.name)}/items/([^"]+)"', lambda match: match[1].replace("-", " "), ended["error"])
         error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {_agent.keywords(text)}")
+        if _STILL_OPEN in text:
+            error = SheafError(f"{name}: {text.replace(_STILL_OPEN, ' after the call')}\n{_CLOSE_HINT}")
         if stderr := self.read_log(ended, "stderr", _MAX_QUOTED_BYTES):
             error.__cause__ = RemoteTraceback("the end of its stderr:\n" + stderr.decode(errors="replace").rstrip())
         return error

@@ -25,8 +25,8 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-objects, reads, returns, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
-                                     for name in ("objects", "reads", "returns", "settings"))
+copies, objects, reads, returns, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
+                                             for name in ("copies", "objects", "reads", "returns", "settings"))
 returns = sys.modules.setdefault(returns.NAME, returns)  # a worker that calls sheaf.map has one already
 
 LENGTH = struct.Struct("<Q")
@@ -297,12 +297,13 @@ class Worker:
         self.assigned: set[tuple[str, str]] = set()
         self.caches: dict[Any, tuple[int, dict[str, object]]] = {}  # the caller's results that are yet to be compared
         self.classes: list[type] = []  # their bases do not keep them alive
-        self.roots = [] if self.task["local"] else project_roots(self.cwd, self.task["cwd"])
+        self.roots = [] if self.task["local"] else copies.project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
         self.imported: dict[tuple[str, bytes], None] = {}
         self.collectors: list[tuple[str, Any, int]] = []  # until a call returns something
         self.pid, self.imports = os.getpid(), (0, b"")  # the number of modules, and the payload of IMPORTED
         self.watcher: Any = None
+        self.workspace = None if self.task["in_place"] else copies.Workspace()
         try:
             self.function = self.load()
             settings.separate_generators()
@@ -524,6 +525,8 @@ class Worker:
         for variable, value, size in self.collectors:
             if len(value) > size:  # the caller shows it once
                 print(f"warning: the function adds to {variable}, but only to the worker's copy\n{RETURN_HINT}", file=sys.stderr)
+        if self.workspace:
+            self.workspace.close_garbage()
 
 
 def warn_of_state(path: str, reason: object) -> None:
@@ -540,12 +543,6 @@ def collectors(function: Any) -> list[tuple[str, Any, int]]:
     names = [op.argval for op in dis.get_instructions(code) if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF")]
     return [(name, scope[name], len(scope[name])) for name in names
             if names.count(name) == 1 and name not in code.co_cellvars and issubclass(type(scope.get(name)), (list, dict, set))]
-
-
-def project_roots(*directories: str) -> list[tuple[str, str]]:
-    """Returns the working directories of both sides and their parents, each with its relative path, the longest first."""
-    roots = [(os.path.normpath(os.path.join(cwd, up)), up) for cwd in directories for up in (".", "..", "../..")]
-    return sorted(roots, key=lambda root: -len(root[0]))
 
 
 def portable(value: object, roots: list[tuple[str, str]]) -> bytes:

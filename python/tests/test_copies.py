@@ -1,6 +1,8 @@
 """What is copied to a worker behaves there as it does in a loop."""
 
-from conftest import start_script, write
+from pathlib import Path
+
+from conftest import run_script, start_script, write
 
 SCRIPT = """
 import abc, collections, dataclasses as dc, enum, functools, math, re, sys, typing
@@ -109,3 +111,63 @@ def test_views_that_are_cut_off():
         """).communicate()
     assert stdout.startswith("(True, ") and "4.0" in stdout, stderr
     assert "heat.inner no longer shares" in stderr and "of heat.same" not in stderr and stderr.count("separate copies") == 1, stderr
+
+
+def test_script_that_leaves_files_to_the_collector(on):
+    stdout = run_script(f"""
+        import gc, sqlite3, sheaf
+        def work(k):
+            gc.disable()
+            with sqlite3.connect(f"{{k}}.db") as db:
+                db.execute("CREATE TABLE t AS SELECT 7")
+            cycle = [open(f"{{k}}.txt", "w")]
+            cycle.append(cycle)
+            cycle[0].write("buffered")
+        list(sheaf.map(work, range(2), on={on!r}))
+        if {on!r} not in ("local", "slurm"):
+            print(*(open(f"{{k}}.txt").read() for k in range(2)))
+        print(*(sqlite3.connect(f"{{k}}.db").execute("SELECT * FROM t").fetchone()[0] for k in range(2)))
+        """)
+    assert stdout == ("" if on in ("local", "slurm") else "buffered buffered\n") + "7 7\n"
+
+
+def test_script_that_keeps_a_file_open(on):
+    stdout = run_script(f"""
+        import gc, os, sheaf
+        class Work:
+            def __init__(self):
+                gc.disable()
+                self.files = [open("gone.txt", "w")]
+                os.remove("gone.txt")
+            def __call__(self, k):
+                self.files += [open("new.txt", "w")] if k == 3 else []
+                return gc.get_stats()[2]["collections"]
+        *counts, last = sheaf.map(Work, range(4), on={on!r}, jobs=1, batch_size=1, errors="return")
+        print(counts[2] - counts[1], repr(getattr(last, "error", None)))
+        """)
+    assert stdout == "0 None\n" if on in ("local", "slurm") else stdout.startswith("0 SheafError(") and "contextlib.closing" in stdout
+
+
+def test_script_with_log_files(on):
+    write("work.py", """
+        import contextlib, logging.handlers
+        logging.basicConfig(filename="app.log", filemode="w", level=logging.INFO, format="<%(message)s>")
+        rotating = logging.handlers.RotatingFileHandler("turn.log", maxBytes=1, backupCount=1, delay=True)
+        logging.getLogger("turn").addHandler(rotating)
+        def work(k):
+            logging.getLogger("turn").info("item %d", k)
+            with contextlib.closing(logging.FileHandler(f"{k}.log")) as own:
+                own.emit(logging.makeLogRecord({"msg": "own"}))
+        """)
+    process = start_script(f"""
+        import logging, sheaf, work
+        logging.info("start")
+        list(sheaf.map(work.work, range(2), on={on!r}))
+        """)
+    stderr = process.communicate()[1]
+    assert process.returncode == 0 and Path("1.log").read_text() == "own\n", stderr
+    if on in ("local", "slurm"):
+        assert "<item 1>" not in stderr and Path("turn.log").exists(), stderr
+    else:
+        assert "<item 1>" in stderr and stderr.count("records for 'app.log'") == 1, stderr
+        assert Path("app.log").read_text() == "<start>\n" and not list(Path().glob("turn.log*"))

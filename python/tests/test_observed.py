@@ -141,6 +141,24 @@ def test_words_of_commands(capsys):
     assert (run()[1], Path("d.out").read_text()) == ("cd", "2")
 
 
+def test_files_that_a_command_names_in_its_script():
+    write("sim.py", "print(open('my params.json').read())")
+    write("tool", "#!/bin/sh\ncat k.txt")
+    write("notes.txt", "see other.txt")
+    os.chmod("tool", 0o755)
+    commands = {"a": [sys.executable, "sim.py"], "b": ["./tool"], "c": ["cat", "notes.txt"]}
+    run = resumer(lambda item: (subprocess.check_output(commands[item], text=True).strip(), os.urandom(8)), "abc")
+    for name in "my params.json", "k.txt", "other.txt":
+        write(name, "1")
+    assert run()[1] == "abc"
+    write("other.txt", "2")
+    assert run()[1] == ""
+    write("my params.json", "2")
+    assert run()[0][:2] == ["2", "1"]
+    write("k.txt", "2")
+    assert run()[0][:2] == ["2", "2"]
+
+
 def test_directories_and_globs_of_commands():
     commands = {"a": "cd d && cat a.txt", "b": "cat d/b*.txt", "c": "cat e/*"}
     for name in "d/a.txt", "d/b.txt", "e/1":
