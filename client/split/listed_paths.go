@@ -98,7 +98,8 @@ func (s *pathSearch) sample(
 			}
 			in := inputs[e.Input]
 			tried[e.Input]++
-			if !path.IsAbs(in.Source) && !strings.HasPrefix(in.Source, "file://") || !isSearchedText(e.Path, e.Size) || !rule.Reads(e.Path) {
+			local := path.IsAbs(in.Source) || strings.HasPrefix(in.Source, "file://")
+			if !local || !isSearchedText(e.Path, e.Size) || !rule.Reads(e.Path) {
 				continue
 			}
 			read[e.Input]++

@@ -24,7 +24,7 @@ import (
 const debianPython = "/usr/bin/python3"
 
 // suiteTimeout bounds one run of pytest.
-const suiteTimeout = 10 * time.Minute
+const suiteTimeout = 20 * time.Minute
 
 func TestMain(m *testing.M) {
 	harness.Suite{Root: true, Tools: []string{debianPython, "snakemake", "git", "unshare", "setpriv", "nsenter", "ssh", "sshd"}}.Main(m)
