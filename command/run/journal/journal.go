@@ -258,6 +258,8 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 			modified := j.plan.Files && (j.hasChanged(&files, outputs) || files.stamp.Visible == 0 && isGone(j.plan.Name(i)))
 			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 && !j.plan.OnCopies {
 				j.noteChanged(i, &files)
+			} else if !j.plan.Files && !j.plan.OnCopies {
+				j.noteRow(i, &files)
 			}
 			s.Members = append(s.Members, member{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Modified: modified, Modes: files.modes,
 				Emptied: modified && j.isEmptied(j.plan.Name(i)), Stamp: files.read(stamp{}, modified), Named: j.stampNamed(i)})

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -78,13 +79,34 @@ func (j *Journal) noteChanged(item int, files *fileSet) {
 	}
 }
 
+// noteRow is noteChanged for the files that the values of a row or a line name. A column counts like a name in directories.
+func (j *Journal) noteRow(item int, files *fileSet) {
+	d := &j.dirChanges
+	if d.count >= maxOthers {
+		return
+	}
+	if d.items++; files.changed <= j.started {
+		return
+	}
+	if d.files == nil {
+		d.files = map[string][]string{}
+	}
+	targets, values := j.targets(item), j.plan.Paths(item)
+	for _, f := range files.files {
+		path, column := j.named.search.clean(f.path), strconv.Itoa(slices.Index(values, f.path))
+		if _, isTarget := targets[path]; f.changed > j.started && !isTarget {
+			d.files[column], d.count = append(d.files[column], path), d.count+1
+		}
+	}
+}
+
 // NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
 func (j *Journal) NoteModified() {
 	var files examples
 	d := &j.dirChanges
 	for _, key := range slices.Sorted(maps.Keys(d.files)) {
 		if paths := d.files[key]; len(paths) == 1 || len(paths) < d.items {
-			for _, path := range paths {
+			for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
 				files.add(path)
 			}
 		}
