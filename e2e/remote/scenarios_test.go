@@ -222,6 +222,10 @@ END
 		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
 		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
 			"nor each other's files; nothing outside this directory; ~ is the node's\nscripts name: \"o/*\"\n"},
+	{name: "view of a sweep", script: `touch a.ini b.ini
+		remote -sweep c=a.ini,b.ini -- true {c} 2>&1 | grep -o 'and the files.*(-with'
+		remote -sweep c=a,b -- true {c}.ini 2>&1 | grep -c 'own values'; remote -sweep c=1,2 -- true {c} 2>&1 | grep -c 'own values'`,
+		want: "and the files of their own values, not those of other tasks' values (-with\n1\n0\n"},
 	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }
