@@ -44,6 +44,7 @@ _MAX_ENTRIES = 10_000  # of a directory that is renamed, removed or in a command
 _MAX_COMMAND_LENGTH = 128 << 10  # of one argument
 _MAX_SCRIPT_BYTES = 64 << 10  # of one that is searched for the names of files
 _SCRIPTS = ".py", ".sh", ".bash", ".r", ".jl", ".pl", ".rb", ".js"
+_RUN_MODULE = re.compile(r"""\bpython[\w.]*['"]?\s+(?:-\w+\s+)*-m\s*(\w[\w.]*)""")
 SQLITE_PAGE_BYTES = 512  # divides the size of every database
 _COMMANDS = {"subprocess.Popen": 1, "os.system": 0, "os.posix_spawn": 1, "os.spawn": 2}  # with the place of the arguments
 _TEMPORARY = "tempfile.mkstemp", "tempfile.mkdtemp"
@@ -425,7 +426,9 @@ class Watcher:
             directories += filter(os.path.isdir, dict.fromkeys(os.path.join(base, target) for base in (cwd, directories[-1])))
         logs = re.findall(r">>\s*([^\s;&|)]+)", text)
         names = functools.cache(self._names_in)
-        for directory, word in itertools.product(directories, _words(arguments).difference(targets)):
+        modules = {file for module in _RUN_MODULE.findall(text) for end in (".py", os.sep + "__main__.py") for base in directories
+                   if os.path.isfile(os.path.join(base, file := module.replace(".", os.sep) + end))}
+        for directory, word in itertools.product(directories, _words(arguments).difference(targets) | modules):
             parent, pattern = os.path.split(path := os.path.join(directory, word))
             if word in logs and text.count(word) == logs.count(word):
                 self._written.setdefault(self._name(path), APPENDED)

@@ -27,6 +27,7 @@ _EXEMPT = re.compile(r"(sys|os|sheaf|multiprocessing|tqdm|numpy\.(seterr|set_pri
                      r"|sklearn\.set_config|torch\.(set_default_dtype|multiprocessing)|csv\.field_size_limit|locale\.setlocale)\b")
 _EXEMPT_CALLS = re.compile(r"(asyncio|atexit|bisect|concurrent|decimal\.setcontext|faulthandler|gc|heapq|importlib|logging|pathlib|random"
                            r"|shutil|signal|subprocess|threading|time|traceback|tracemalloc|warnings)\b")
+_SEEDS = "random.seed", "numpy.random.seed"  # of the generators that each worker seeds anew
 # What `with` enters may be a setting, unless it is copied or a resource. So is what `as` names, unless it looks like a setting.
 _COPIED_CONTEXTS = re.compile(r"numpy\.(errstate|printoptions)|pandas\.option_context|sklearn\.config_context|decimal\.localcontext")
 _RESOURCES = re.compile(r"(contextlib|tempfile|filelock|rich|socket)\.|.*(open|connect(ion)?|lock|semaphore|file|pool|executor|session"
@@ -78,6 +79,9 @@ class Statement(NamedTuple):
     assigns: bool  # and so can be copied
     names: set[str]  # that a function has if it does the same
     end: int = 0  # the last line of a `with`, whose effect ends there
+
+    def is_seed(self) -> bool:
+        return not self.assigns and ".".join([self.origin, *(str(name) for _, name in self.steps)]) in _SEEDS
 
 
 class _Program:
@@ -237,8 +241,8 @@ def _targets(node: Any) -> Iterator[tuple[ast.expr, bool]]:
 def _may_configure(full: str, target: ast.expr, parent: ast.AST) -> bool:
     """Judges a call by its full name. One whose result is used, as that of a decorator is, must look like a setting."""
     name = full.rpartition(".")[2]
-    if _EXEMPT_CALLS.match(full):
-        return False
+    if full in _SEEDS or _EXEMPT_CALLS.match(full):
+        return full in _SEEDS
     if isinstance(parent, ast.With):
         named = any(item.optional_vars and getattr(item.context_expr, "func", None) is target for item in parent.items)
         return not (_COPIED_CONTEXTS.match(full) or _RESOURCES.match(full) or named and not _SETTING_CONTEXTS.match(full))

@@ -35,9 +35,11 @@ _MAX_QUOTED_BYTES = 2000
 _MAX_NAMED_ABSENT = 3
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
 _WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT,
-                 _worker.copies.LOG_HINT)
+                 _worker.settings.HANDLER_HINT, _worker.copies.LOG_HINT)
 _STILL_OPEN = " at the worker's reply: close it first"
 _CLOSE_HINT = "close it before the function returns: use `with open(...)`, or contextlib.closing for a database or a handler of logging"
+_CONFLICT = "two tasks return different content for "
+_CONFLICT_HINT = "write a file for each item, or return the values and write them in the script"
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
 # These reasons say only that the tasks are on their nodes, and about to start.
 _NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
@@ -260,6 +262,8 @@ class Session:
         error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {_agent.keywords(text)}")
         if _STILL_OPEN in text:
             error = SheafError(f"{name}: {text.replace(_STILL_OPEN, ' after the call')}\n{_CLOSE_HINT}")
+        elif _CONFLICT in text:
+            error = SheafError(f"{name}: {text}\n{_CONFLICT_HINT}")
         if stderr := self.read_log(ended, "stderr", _MAX_QUOTED_BYTES):
             error.__cause__ = RemoteTraceback("the end of its stderr:\n" + stderr.decode(errors="replace").rstrip())
         return error

@@ -254,6 +254,11 @@ class Survey:
             (top, *inner), steps, data = statement.origin.split("."), statement.steps, b""
             if not (package := sys.modules.get(top)) or is_own(package):
                 continue
+            if statement.is_seed():
+                if modules is not None and "random" in (names := self._called()) and not names & {"seed", "default_rng", *_GENERATORS}:
+                    warn(f"{statement.block.file}:{statement.line}: {statement.text} has no effect on calls, "
+                         f"which draw other numbers in each run\n{_SEED_HINT}")
+                continue
             if statement.assigns:
                 try:
                     origin = sys.modules.get(statement.origin) or functools.reduce(getattr, inner, package)

@@ -3,6 +3,7 @@
 import ast
 
 from conftest import run_script, start_script, write
+from sheaf._settings import HANDLER_HINT
 
 MODULE = """
     import contextvars, types
@@ -176,7 +177,8 @@ def test_settings():
                  lambda: pandas.get_option("display.precision")]
         print(*(repr(getattr(r, "error", r))[:11] for r in sheaf.map(lambda f: f(), calls, errors="return", jobs=1)))
         """)
-    assert process.communicate() == ("None FloatingPoi UserWarning 2\n", "<seen>\n")
+    warning = f"warning: the workers' records do not reach 'log'\n{HANDLER_HINT}\n"
+    assert process.communicate() == ("None FloatingPoi UserWarning 2\n", warning + "<seen>\n")
 
 
 def test_script_that_succeeds_is_quiet(on):
