@@ -226,6 +226,10 @@ END
 		remote -sweep c=a.ini,b.ini -- true {c} 2>&1 | grep -o 'and the files.*(-with'
 		remote -sweep c=a,b -- true {c}.ini 2>&1 | grep -c 'own values'; remote -sweep c=1,2 -- true {c} 2>&1 | grep -c 'own values'`,
 		want: "and the files of their own values, not those of other tasks' values (-with\n1\n0\n"},
+	{name: "base config", script: `mkdir c; touch c/base.ini c/big.ini; echo 'cd c; cat "base.ini" 2> /dev/null; true' > s.sh
+		remote -sweep c=base,big -- sh s.sh c/{c}.ini 2>&1 | grep -o 'scripts name.*'
+		remote 'c/*' -- sh s.sh 2>&1 | grep -o 'scripts name.*'; remote 'c/*' -with c/base.ini -- sh s.sh 2>&1 | grep -c 'scripts name'`,
+		want: "scripts name: \"c/base.ini\"\nscripts name: \"c/base.ini\"\n0\n"},
 	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }

@@ -2,6 +2,7 @@ package project
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -137,6 +138,25 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 		}
 	}
 	t.checkDataFiles(data, anyLists, several)
+	if several {
+		t.checkBaseNames()
+	}
+}
+
+// checkBaseNames notes a file of one task if the scripts have its name without the directory, and no other file has that name.
+func (t *Tree) checkBaseNames() {
+	paths := map[string][]string{}
+	for p, e := range t.entries {
+		if name := path.Base(p); t.mentions.patterns[name] && name != p && !e.mode.IsDir() && len(paths[name]) < 2 {
+			paths[name] = append(paths[name], p)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(paths)) {
+		if p := paths[name][0]; len(paths[name]) == 1 && path.Ext(name) != "" && t.isUnseen(p, true) && !slices.Contains(t.unseen, p) {
+			t.unseenByScripts.add(p)
+			t.unseen = append(t.unseen, p)
+		}
+	}
 }
 
 // CheckVisible notes for Warnings if a task may miss a file that a name or glob matches. If lists, so do the files in a directory count.

@@ -73,7 +73,7 @@ func (r *Receiver) StaleWarnings(out string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("tasks did not see %s of their items, such as %q, and did not write them again\n"+
-		"they remain among the new results: remove them, or send them with -with PATH if tasks read them",
+		"they remain among the new results: send them with -with PATH if tasks need them, or else remove them",
 		output.Count(len(stale), "earlier result"), slices.Min(slices.Collect(maps.Keys(stale))))}
 }
 
