@@ -28,6 +28,7 @@ _MAX_GENERATORS = 10_000  # that are kept to find those that items share
 _SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
 _APPLIERS = {"predict", "predict_proba", "predict_log_proba", "decision_function", "score", "transform"}  # of scikit-learn
 _DRAWERS = re.compile(r"(^|_)fit|sample|random_state|cross_val")
+_GLOBAL_DRAWERS = re.compile(r"^(rand|choices?$|uniform$|gauss$|rvs$|fit)|sample|shuffle|permut|bootstrap|_split$|cross_val")
 _IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run_module", "run_path"}
 _ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
 _KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
@@ -255,9 +256,10 @@ class Survey:
             if not (package := sys.modules.get(top)) or is_own(package):
                 continue
             if statement.is_seed():
-                if modules is not None and "random" in (names := self._called()) and not names & {"seed", "default_rng", *_GENERATORS}:
+                names = self._called() if modules is not None else set()
+                if any(map(_GLOBAL_DRAWERS.search, names)) and not names & {"seed", "default_rng", *_GENERATORS}:
                     warn(f"{statement.block.file}:{statement.line}: {statement.text} has no effect on calls, "
-                         f"which draw other numbers in each run\n{_SEED_HINT}")
+                         f"so what they draw without a seed of their own differs in each run\n{_SEED_HINT}")
                 continue
             if statement.assigns:
                 try:

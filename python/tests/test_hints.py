@@ -59,6 +59,14 @@ def test_seed_of_the_script(module):
     assert quiet == "" and loud.count(f"main.py:7: {module}.seed") == 1 and "seed with each item" in loud, loud
 
 
+def test_seed_that_a_library_would_use():
+    assert "numpy.random.seed has no effect" in stderr_of("""
+        import numpy, pandas, sheaf
+        numpy.random.seed(0)
+        list(sheaf.map(lambda n: pandas.Series(range(n)).sample(1).sum(), [9]))
+        """)
+
+
 def test_calls_that_write_one_file(on):
     def append(k):
         with open("rows.csv", "a") as file:
