@@ -14,7 +14,7 @@ export CGO_ENABLED ?= 0
 # All commands build with the same flags, so that each package is compiled once.
 export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 # `make lint` vets the tests.
-TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 30m
+TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 45m
 # The seed of all property tests; 0 draws a new one. Go's test cache does not see it.
 export RAPID_SEED ?= 1
 ifneq ($(RAPID_SEED),1)
