@@ -43,7 +43,7 @@ func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 	return spec.Build(func(job *sheaf.Job) {
 		r.applyImage(job, hostPaths)
 		configure(job)
-		r.keepNumbers(job)
+		r.setIndexAndCount(job)
 		job.Task.Resources.Devices = r.taskFlags.devices()
 		r.failureFlags.apply(job)
 		if r.pieces != nil && !r.uploadsFiles() {

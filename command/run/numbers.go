@@ -17,9 +17,9 @@ func (r *Runner) journalPlan() journal.Plan {
 	return plan
 }
 
-// keepNumbers gives the tasks of a job that skips items the index and the count that they have in a run of everything. Nodes put the
-// values of these variables into SHEAF_PARTITION_INDEX and SHEAF_PARTITION_COUNT.
-func (r *Runner) keepNumbers(job *sheaf.Job) {
+// setIndexAndCount gives the tasks of a job that skips items the index and the count that they have in a run of everything. Nodes put
+// the values of these variables into SHEAF_PARTITION_INDEX and SHEAF_PARTITION_COUNT.
+func (r *Runner) setIndexAndCount(job *sheaf.Job) {
 	if r.plan == nil || r.plan.Total() == r.plan.Len() {
 		return
 	}

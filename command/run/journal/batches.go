@@ -30,8 +30,8 @@ type Batch struct {
 // unfinishedBatches has, for each name of the list, the number from 1 of the batch that the run has planned for it, or 0.
 type unfinishedBatches []int64
 
-// batching collects the earlier batches. Their labels are positive if they were unfinished, and negative otherwise.
-type batching struct {
+// oldBatches collects the earlier batches. Their labels are positive if they were unfinished, and negative otherwise.
+type oldBatches struct {
 	labels   []int32          // by item; 0 if it is in none
 	last     int32            // the label of the last success
 	lost     map[uint64]int32 // by the hash of a name that the list no longer has
@@ -59,7 +59,7 @@ func (j *Journal) BatchOf(first int) []int32 {
 
 // noteBatch notes the members of a success. items and done are as in revise.
 func (r *revision) noteBatch(s *success, items []int, done []bool) {
-	b, repeats := &r.batching, !slices.Contains(done, true)
+	b, repeats := &r.oldBatches, !slices.Contains(done, true)
 	if !r.plan.Batches || repeats && s.Resized && (s.Outdated || s.hasResults()) {
 		return
 	}
@@ -97,7 +97,7 @@ func (r *revision) visitEarlierList(visit func(name string, item int, label int3
 
 // labelUnfinished labels the items without a success. A new row in the place of one that is gone is taken for its correction.
 func (r *revision) labelUnfinished() {
-	b, known, shrunk := &r.batching, slices.Clone(r.seen), false
+	b, known, shrunk := &r.oldBatches, slices.Clone(r.seen), false
 	r.visitEarlierList(func(_ string, item int, label int32) {
 		if shrunk = shrunk || item < 0; item >= 0 && !known[item] {
 			known[item], b.labels[item] = true, label
@@ -133,8 +133,8 @@ func (r *revision) formBatches() {
 	}
 	groups, all := map[key][]int32{}, make([]int32, r.plan.Items)
 	var k key
-	quiet := r.batching.last < 0 && r.earlier.stdoutBytes == 0 // tasks have succeeded without stdout
-	for i, label := range r.batching.labels {
+	quiet := r.oldBatches.last < 0 && r.earlier.stdoutBytes == 0 // tasks have succeeded without stdout
+	for i, label := range r.oldBatches.labels {
 		if k.label != label || k.state != r.states[i] {
 			if k = (key{label: label, state: r.states[i]}); k.state == Pending && !quiet {
 				k.start = i
@@ -163,12 +163,12 @@ func (r *revision) formBatches() {
 		}
 	}
 	r.put(new(slices.DeleteFunc(numbers, func(n int64) bool { return n < 0 })))
-	if r.opts.Mode != All && !r.batching.edits && !slices.EqualFunc(r.batches, r.plan.Cut(all, false), slices.Equal) {
+	if r.opts.Mode != All && !r.oldBatches.edits && !slices.EqualFunc(r.batches, r.plan.Cut(all, false), slices.Equal) {
 		r.reportOtherBatches(quiet)
 	}
 	var headless examples
-	for _, name := range r.batching.headless {
-		if r.batching.lost[xxh3.HashString(name)] != 0 {
+	for _, name := range r.oldBatches.headless {
+		if r.oldBatches.lost[xxh3.HashString(name)] != 0 {
 			headless.add(name)
 		}
 	}

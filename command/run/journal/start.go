@@ -106,7 +106,7 @@ func (j *Journal) Start(plan Plan) error {
 	r := revision{Journal: j, products: j.earlier.loadProducts(), userChanges: map[string]int64{}}
 	r.indexItems()
 	if plan.Batches {
-		r.batching = batching{labels: make([]int32, plan.Items), lost: map[uint64]int32{}}
+		r.oldBatches = oldBatches{labels: make([]int32, plan.Items), lost: map[uint64]int32{}}
 	}
 	if err := r.skipUnknown(); err != nil {
 		return err
@@ -158,7 +158,7 @@ type revision struct {
 	changed string       // how the code has changed, if it has
 	out     *bufio.Writer
 
-	batching batching
+	oldBatches oldBatches
 
 	unlisted, changedItems       int
 	outdated, hasLeftovers       bool
