@@ -283,7 +283,6 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	if err := t.receiver.Move(task, returned); err != nil {
 		return outputs, err
 	}
-	t.receiver.NoteDone(task, returned)
 	t.hiddenPath.checkReturned(returned)
 	t.setDirTimes(d)
 	return outputs, t.setDirModes(d, d.changes.DirModes)

@@ -185,13 +185,16 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 			}
 			own = append(own, paths)
 		}
-		t.tasks = append(t.tasks, project.Task{Partition: partition, Author: tree.Author(t.command.Typed(), values)})
-		if t.plan.Len() > 1 { // a single task may well add to one file in run after run
-			tree.Repeat(t.tasks[partition].Author)
-		}
+		t.tasks = append(t.tasks, project.Task{Partition: partition, Author: project.NewAuthor(t.command.Typed(), values)})
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
+	}
+	if err := t.noteFinished(ctx, ofMember); err != nil {
+		return nil, err
+	}
+	if err := tree.ShareValues(); err != nil {
+		return nil, err
 	}
 	for _, dir := range t.remoteFlags.projects {
 		if err := tree.AddProject(dir, false); err != nil {
@@ -219,12 +222,40 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	return own, nil
 }
 
+// noteFinished notes the files that the command names for the members that do not run.
+func (t *uploads) noteFinished(ctx context.Context, ofMember func(member int) []cmdline.Name) error {
+	runs := make([]bool, t.list.Len())
+	for partition := range t.tasks {
+		for _, item := range t.plan.Items(partition) {
+			runs[item] = true
+		}
+	}
+	for item := 0; item < len(runs) && len(t.tasks) > 0 && ctx.Err() == nil; item++ {
+		for member, end := t.list.Members(item); member < end && !runs[item]; member++ {
+			for _, name := range ofMember(member) {
+				if !name.Overwritten {
+					_, _ = t.tree.NoteOwn(name.Text, name.Glob, t.itemPath(member)) // what cannot travel is in no project
+				}
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// itemPath returns the name by which a task finds the file of a member, or "" if the items are no files.
+func (t *uploads) itemPath(member int) string {
+	if t.list.Kind != items.Files {
+		return ""
+	}
+	return t.tree.Relative(t.list.Values(member)[0])
+}
+
 // checkItemDirs notes the directories of items in which a task does not see all files.
 func (t *uploads) checkItemDirs() {
 	first, several := map[string]int{}, map[string]bool{}
 	for partition := range t.tasks {
 		for member := range t.plan.Members(partition) {
-			dir := path.Dir(t.tree.Relative(t.list.Values(member)[0]))
+			dir := path.Dir(t.itemPath(member))
 			if _, known := first[dir]; !known {
 				first[dir] = partition
 			}
@@ -240,7 +271,7 @@ func (t *uploads) checkItemDirs() {
 func (t *uploads) completeOwn(own [][]string) {
 	for partition := range t.tasks {
 		for member := range t.plan.Members(partition) {
-			if t.list.Kind == items.Files {
+			if own[0] = slices.DeleteFunc(own[0], t.tree.SendsToAll); t.list.Kind == items.Files {
 				own[0] = append(own[0], t.tree.AddSiblings(t.list.Values(member)[0], maxOwnPaths-len(own[0]))...)
 			}
 			t.tasks[partition].Own, own = append(t.tasks[partition].Own, own[0]...), own[1:]
@@ -250,9 +281,8 @@ func (t *uploads) completeOwn(own [][]string) {
 
 // selectOwn adds a member's file, and those that the command derives from it.
 func (t *uploads) selectOwn(member int, names []cmdline.Name) (own []string, err error) {
-	item := ""
-	if t.list.Kind == items.Files {
-		item = t.tree.Relative(t.list.Values(member)[0])
+	item := t.itemPath(member)
+	if item != "" {
 		if own, err = t.tree.AddItem(item); err != nil {
 			return nil, err
 		}
@@ -309,7 +339,6 @@ func (t *uploads) close() {
 			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 		}
 		t.UI.Warn(t.receiver.Warnings()...)
-		t.UI.Warn(t.receiver.StaleWarnings(t.outputFlags.dir)...)
 	}
 	if t.nearPiece {
 		t.UI.Warnf("the command wrote files next to its temporary pieces, in %s\nadd -o DIR, and name the output with {out}",

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/project"
 )
 
 // describeView returns a line about what tasks see. Every run prints it, because no search of scripts finds computed paths.
@@ -23,9 +22,12 @@ func (t *uploads) describeView() string {
 		if t.tree.HidesItems(t.tasks) {
 			missing = append(missing, "the other items")
 		}
-	} else if t.list.Kind != items.Pieces && len(t.tasks) > 1 &&
-		slices.ContainsFunc(t.tasks, func(task project.Task) bool { return len(task.Own) > 0 }) {
-		line, missing = line+" and the files of their own values", append(missing, "those of other tasks' values")
+	}
+	if p := t.tree.HiddenValue(t.tasks); p != "" {
+		missing = append(missing, fmt.Sprintf("files of other tasks' values such as %q", p))
+	}
+	if !t.tree.HasWorkDir() {
+		missing = append(missing, "the rest of this directory")
 	}
 	if dir := t.outputFlags.dir; dir != "" && !t.tree.SendsToAll(filepath.ToSlash(filepath.Clean(t.tree.Relative(dir)))) {
 		if _, err := os.Stat(dir); err == nil {

@@ -6,27 +6,26 @@ import (
 	"testing"
 )
 
-// testEarlierResults: the files that a repeated command had written for the same items remained among the new ones, without a word.
+// testEarlierResults: a run says which results and which files of other values its tasks lack, and replaces none of another command.
 func (s *site) testEarlierResults(t *testing.T) {
-	const (
-		setup = `touch a b; echo 'mkdir -p $D; rm -f $D/$1.*; [ $V = none ] || echo $V >$D/$1.$V' >s.sh; export D=qc
-			r() { V=$1 remote a b -env V -env D "${@:2}" -- sh s.sh {}; }; `
-		two = `tasks did not see 2 earlier results of their items, such as "qc/a.fail", and did not write them again`
-	)
+	const setup = `touch a b; echo 'mkdir -p qc; rm -f qc/$1.*; echo >qc/$1.$V' >s.sh
+		echo 'mkdir -p v; n=$(ls v | wc -l); echo $1 >v/$n.pt; [ $n != 0 ] || truncate -s 101M v/$n.pt' >count.sh
+		r() { V=$1 remote a b -env V "${@:2}" -- sh s.sh {}; }; `
 	for _, c := range []struct{ name, script, want string }{
-		{"other names", `r fail; r pass -q`, two},
-		{"nothing, ignored", `echo qc >.gitignore; r fail; r none -resume`, two},
-		{"outside the project", `mkdir src; r fail -project src; r pass -project src`, two},
-		{"in -o", `for v in fail none; do V=$v remote a b -env V -env D -o qc -- sh s.sh {} {out}; done`, two},
-		{"changed item", `r fail; echo 1 >b; r pass`, `1 earlier result of their items, such as "qc/a.fail"`},
-		{"same names, sent, or failed", `r fail; r fail; r pass -with qc; echo false >s.sh; r pass`, ""},
+		{"other names", `r fail; r pass -q`, `tasks deleted 2 files that you still have`},
+		{"outside the project", `mkdir src; r fail -project src`, "or the rest of this directory"},
 		{"beside {out}", `mkdir o; echo 1 >o/z; remote a -o o -- cp {} {out}`, "to read them, send them with -with PATH"},
+		{"too large", `remote -- sh count.sh a; remote -with v -- sh count.sh b; remote -- sh count.sh c || cat v/1.pt >&2`,
+			`"v/0.pt", "v/1.pt"`},
+		{"own, too large", `for i in 1 2; do remote -sweep x=a -- sh count.sh {x}; done`, `wrote them anew: "v/0.pt"`},
+		{"large values, finished", `truncate -s 101M big; echo 1 | tee x.ini >y.ini; printf 'f,c\nbig,x.ini\n' >t.csv
+			run() { remote -rows t.csv -resume -- 'cat ?.ini >/dev/null; : {f} {c}'; }; run 2>&-; echo a,y.ini >>t.csv; run`,
+			`not files of other tasks' values such as "big"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			_, got := s.shell(t, s.newDir(t, s.home), setup+c.script)
-			if !strings.Contains(got, c.want) || c.want == "" && strings.Contains(got, "of their items") {
-				t.Errorf("got %q, want %q and no other warning of earlier results", got, c.want)
+			if _, got := s.shell(t, s.newDir(t, s.home), setup+c.script); !strings.Contains(got, c.want) {
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -18,6 +18,8 @@ echo 1 | tee m1 s/a/x > s/b/x; ln -s m1 best; ln -s x s/a/l; ln -s x s/b/l; echo
 git init -q --template=; git add tracked.json
 echo 'echo $2 >> ${1%.txt}.log' > item.sh; echo 'echo $1 >> all.db; cat all.db' > all.sh; echo 'cp $1 build/' > copy.sh
 echo 'tail -q data/*.n data/*.json *.json build/*.txt build/*/*.txt 2> /dev/null; true' > read.sh
+echo 'mkdir -p v/$1; echo $2 > v/$1/$(ls v/$1 | wc -l).log' > count.sh; echo '[ -e $1.db ] || echo new; echo $2 >> $1.db' > state.sh
+mkdir cfg; echo 1 | tee cfg/base.json > cfg/big.json; echo 'cat $1 cfg/base.json; ls cfg' > inherit.sh
 `
 
 // historySteps are the commands of a history. STEP is their number in it.
@@ -38,6 +40,9 @@ var historySteps = []string{
 	`agent run ON 'data/*.txt' -o build/STEP -- cp {} {out}; agent run ON -- sh read.sh`,
 	`agent run ON -- 'echo 1 > STEP.json'; echo edited >> STEP.json; agent run ON -- sh read.sh`,
 	`echo mine | tee -a data/b.txt >> data/b.log`,
+	`for v in a b a; do agent run ON -sweep x=1,2 -- sh count.sh {x} $v; done`,
+	`for v in a b a; do agent run ON 'data/*.txt' -- sh state.sh {/} $v; done`,
+	`for c in base,big big,base,big; do agent run ON -sweep c=$c -resume -- 'sh inherit.sh cfg/{c}.json {#}'; done`,
 }
 
 // meanwhile defines a function that runs a command for the items a and b, and resumes it twice. On the cluster, the user makes a change

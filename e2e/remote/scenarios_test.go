@@ -58,7 +58,7 @@ var scenarios = []struct {
 		remote -with .env -with link -- 'cat .env; head -c4 link'`,
 		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n2\nA=1\nroot"},
 	{name: "returned earlier", script: `echo 'ls | xargs; echo $1 > $1.out' > s; touch a b
-		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na s\nb s\na\na.out\nb\nb.out\ns\n"},
+		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na a.out b.out s\na.out b b.out s\na\na.out\nb\nb.out\ns\n"},
 	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1 | grep -o 'did not see: [^;]*'; }
 		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
 	{name: "repeated out", script: `echo 1 > a; for i in 1 2; do remote a -o out -- cp {} {out}; echo $?; done`, want: "0\n0\n"},
@@ -72,9 +72,6 @@ var scenarios = []struct {
 		remote s/a -- 'mkdir {}/new; ln -sfn new {}/l; echo new > {}/l/m'; cat old/m s/a/new/m; readlink s/a/l
 		remote s/a s/b -- '[ {#} = 1 ] || ln -sfn x {}/l' 2>&1 | grep -c 'arrive as copies\|arrived as a directory'; ls s/a`,
 		want: "old\nnew\nnew\n2\nl\nnew\n"},
-	{name: "written anew",
-		script: `mkdir ck; echo 'echo x >> ck/$1' > s; r() { remote -sweep x=1,2 -- sh s {x} 2>&1 | grep -o 'anew: [^;]*'; }
-		r; git init -q --template=; git add ck/1; r; cat ck/* | xargs`, want: "anew: \"ck/2\"\nx x x\n"},
 	{name: "large results", script: `echo 'seq $1 >> big' > add; remote -- sh add 1000; truncate -s 104857000 fill
 		remote -- sh add 5 2>&1 | grep -c 'results of earlier runs stay\|did not travel'; wc -l < big`, want: "2\n1000\n"},
 	{name: "another item", script: `echo 1 > a; echo 2 > b; echo 'echo 3 >> b' > add
@@ -177,8 +174,6 @@ END
 		r -env A -env B=0 -- 'echo $A pytest'
 		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; PERL5LIB=/opt r p.hcl -env C -env D`,
 		want: "add -env A -env B\nadd -env C\nadd -env PERL5LIB\n"},
-	{name: "same result", script: `mkdir o; echo 'cat v > o/$1' > s.sh; echo 1 > v
-		r() { remote -sweep x=1,2 -- sh s.sh {x} 2>&1 | grep -c anew; }; r; r; echo 2 > v; r`, want: "0\n1\n1\n"},
 	{name: "late output", shared: true, script: worker + `r() { remote a b -o o "$@" 2>&1 | grep -o 'prints.*last reply is lost'; }
 		r -worker -- sh w; r -shared-fs -worker -- sh w; r -- cp {} {out}`,
 		want: "prints or writes after its last reply is lost\nprints or writes to {out} after its last reply is lost\n"},
@@ -222,14 +217,13 @@ END
 		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
 		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
 			"nor each other's files; nothing outside this directory; ~ is the node's\nscripts name: \"o/*\"\n"},
-	{name: "view of a sweep", script: `touch a.ini b.ini
-		remote -sweep c=a.ini,b.ini -- true {c} 2>&1 | grep -o 'and the files.*(-with'
-		remote -sweep c=a,b -- true {c}.ini 2>&1 | grep -c 'own values'; remote -sweep c=1,2 -- true {c} 2>&1 | grep -c 'own values'`,
-		want: "and the files of their own values, not those of other tasks' values (-with\n1\n0\n"},
+	{name: "view of a sweep", script: `touch a.ini b.ini; truncate -s 9M a.bam b.bam
+		for ext in ini bam; do remote -sweep c=a,b -- "ls {c}.$ext" 2>&1 | grep -o 'tasks see[^(]*'; done`,
+		want: "tasks see 4 project files \ntasks see 2 project files, not files of other tasks' values such as \"a.bam\" \n"},
 	{name: "base config", script: `mkdir c; touch c/base.ini c/big.ini; echo 'cd c; cat "base.ini" 2> /dev/null; true' > s.sh
-		remote -sweep c=base,big -- sh s.sh c/{c}.ini 2>&1 | grep -o 'scripts name.*'
+		echo base > c/base.ini; remote -sweep c=base,big -- sh s.sh c/{c}.ini
 		remote 'c/*' -- sh s.sh 2>&1 | grep -o 'scripts name.*'; remote 'c/*' -with c/base.ini -- sh s.sh 2>&1 | grep -c 'scripts name'`,
-		want: "scripts name: \"c/base.ini\"\nscripts name: \"c/base.ini\"\n0\n"},
+		want: "base\nbase\nscripts name: \"c/base.ini\"\n0\n"},
 	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }
@@ -253,8 +247,6 @@ END
 			"-env MY=lib -env PYTHONHASHSEED\n-env MY=lib instead\n"},
 	{name: "in turn", script: `echo 'mkdir -p ck; cat ck/*; echo > ck/$1' > s.sh
 		for j in 1 2; do remote -j $j -sweep k=1,2 -- sh s.sh {k} 2>&1 | grep -o 'wrote to.*'; done`, want: "wrote to \"ck\"\n"},
-	{name: "same state", script: `touch a b; echo '[ -e $1.seen ] || echo new; echo > $1.seen' > s.sh
-		for i in 1 2; do remote a b -j1 -- sh s.sh {} 2>&1 | grep -o 'such as "[^"]*"\|anew'; done`, want: "such as \"a.seen\"\nanew\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
 	{name: "other deletions", script: `mkdir empty; echo 1 | tee n > keep

@@ -79,25 +79,6 @@ func (t *Tree) AddItem(name string) ([]string, error) {
 	return []string{p}, err
 }
 
-// AddOwn is AddItem for the files that a word of one partition's command names. If there are more than limit, all tasks get them. A
-// directory that contains the partition's item, such as {//}, is only created.
-func (t *Tree) AddOwn(word, glob, item string, limit int) (own []string, err error) {
-	paths, err := t.find(word, glob)
-	for _, p := range paths {
-		var added []string
-		switch {
-		case err != nil:
-		case strings.HasPrefix(t.path(item), t.realDir(p)+"/"):
-		case len(paths) > limit:
-			err = t.addForAll(p, Shared)
-		default:
-			added, err = t.AddItem(p)
-		}
-		own = append(own, added...)
-	}
-	return own, err
-}
-
 // AddTarget notes a file that the command overwrites, so that only its directory has to exist.
 func (t *Tree) AddTarget(word string) {
 	if t.addParent(word) {

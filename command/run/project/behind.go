@@ -3,6 +3,8 @@ package project
 import (
 	"cmp"
 	"io/fs"
+	"maps"
+	"math"
 	"os"
 	"os/exec"
 	"path"
@@ -45,7 +47,7 @@ func (w *walker) addTracked() error {
 	for _, p := range w.tracked("--ignored", "--exclude-standard") {
 		info, err := os.Lstat(w.local(p))
 		for dir := p; err == nil && dir != w.root && !isAncestor(dir); dir = path.Dir(dir) {
-			if w.omitted[dir] || dir != p && isToolDir(w.local(dir)) {
+			if w.omitted[dir] || w.values[dir] || dir != p && isToolDir(w.local(dir)) {
 				err = fs.ErrNotExist
 			}
 		}
@@ -83,7 +85,7 @@ func (w *walker) searchIgnored() {
 		left -= len(list)
 		for _, e := range list {
 			p := path.Join(dir, e.Name())
-			if w.omitted[p] || strings.HasPrefix(e.Name(), outdir.StagingPrefix) {
+			if w.omitted[p] || w.values[p] || strings.HasPrefix(e.Name(), outdir.StagingPrefix) {
 				continue
 			}
 			if info, err := e.Info(); err == nil {
@@ -114,34 +116,28 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	}
 }
 
-// addResults adds what earlier runs have returned, the smallest first, as long as the project stays within its limits.
+// addResults adds what earlier runs have returned, as long as the project stays within its limits.
 func (w *walker) addResults() error {
-	slices.SortFunc(w.results, func(a, b result) int {
-		return cmp.Or(cmp.Compare(a.info.Size(), b.info.Size()), cmp.Compare(a.path, b.path))
-	})
-	tracked := map[string]bool{}
-	if slices.ContainsFunc(w.results, func(r result) bool { return w.isRepeated(r.path, r.info) }) {
-		for _, p := range w.tracked() {
-			tracked[p] = true
-		}
-	}
+	infos := map[string]fs.FileInfo{}
 	for _, r := range w.results {
 		w.Tree.results = append(w.Tree.results, r.path)
-		if _, known := w.entries[r.path]; known {
-			continue
+		if _, known := w.entries[r.path]; !known {
+			infos[r.path] = r.info
 		}
-		if w.isRepeated(r.path, r.info) && !tracked[r.path] {
-			w.stale.withheld = append(w.stale.withheld, r.path)
-			continue
-		}
-		if w.rules.limited && (len(w.added) >= maxFiles || w.bytes+r.info.Size() > maxBytes) {
-			if !w.targets[r.path] {
-				w.leftResults.add(r.path)
-			}
-			continue
-		}
-		if err := w.addIncluded(r.path, r.info); err != nil {
+	}
+	room := usage{maxFiles - len(w.added), maxBytes - w.bytes}
+	if !w.rules.limited {
+		room = usage{math.MaxInt, math.MaxInt64}
+	}
+	for _, p := range fitting(maps.Keys(infos), room, func(p string, _ usage) usage { return usage{1, infos[p].Size()} }) {
+		if err := w.addIncluded(p, infos[p]); err != nil {
 			return err
+		}
+		delete(infos, p)
+	}
+	for _, p := range slices.Sorted(maps.Keys(infos)) {
+		if !w.targets[p] {
+			w.leftResults.add(p)
 		}
 	}
 	return nil
@@ -166,14 +162,6 @@ func (t *Tree) NoteResult(name string) {
 	}
 }
 
-// Repeat notes a partition of this run. The files that it has created in an earlier run stay behind.
-func (t *Tree) Repeat(author Author) { t.repeated[author] = true }
-
-func (t *Tree) isRepeated(p string, info fs.FileInfo) bool {
-	author, _ := t.history.find(p, info)
-	return t.repeated[author]
-}
-
 // AddSiblings is AddItem for up to limit small files that are named after an item and lie beside it, such as a.log for a.txt, and that do
 // not travel otherwise. A task may append to them.
 func (t *Tree) AddSiblings(item string, limit int) (own []string) {
@@ -196,10 +184,6 @@ func (t *Tree) AddSiblings(item string, limit int) (own []string) {
 	}
 	for _, p := range slices.Compact(slices.Concat(t.siblings[dir][stem(name)], t.siblings[dir][name])) {
 		info, err := os.Lstat(t.local(p))
-		if err == nil && t.isRepeated(p, info) {
-			t.stale.withheld = append(t.stale.withheld, p)
-			continue
-		}
 		if err != nil || len(own) >= limit || slices.Contains(own, p) || info.Size() > maxPrivateBytes || t.isStream(info) ||
 			isSecret(t.local(p), info) || slices.ContainsFunc(t.rules, func(r *rules) bool { return r.forbids(t.local(p), false) }) {
 			continue

@@ -229,14 +229,13 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 	} else if f.isDir() || info.IsDir() || isDir && f.Link == "" {
 		return false, &KeptError{f.Path, "only one of it and the task's is a directory"}
 	}
-	earlier, _ := t.history.find(f.Path, info)
 	reason := ""
 	switch {
 	case t.isStream(info):
 		reason = "this command prints to it"
 	case t.ChangedSinceStart(f.Path):
 		reason = ChangedReason
-	case !seen && !t.targets[f.Path] && !earlier.sameWork(author):
+	case !seen && !t.targets[f.Path] && !t.history.hasWritten(author, f.Path, info):
 		reason = "it did not travel to this task, which began it anew; send it with -with, or remove it"
 		if f.equals(t.local(f.Path)) {
 			r.unseen.add(f.Path)
@@ -307,11 +306,10 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if sent && existed {
 			_, isResult = t.history.find(f.Path, before)
 		}
-		if sent && !t.targets[f.Path] { // it may contain what others have written
-			author = 0
-		}
-		if existed && !sent && !t.targets[f.Path] && !f.isDir() {
-			if earlier, _ := t.history.find(f.Path, before); earlier.sameWork(task.Author) { // even the same content may be meant twice
+		if existed && !t.targets[f.Path] && !f.isDir() {
+			if !t.history.hasWritten(author, f.Path, before) { // it may contain what others have written
+				author = 0
+			} else if !sent { // even the same content may be meant twice
 				r.rewritten.add(f.Path)
 			}
 		}

@@ -31,22 +31,16 @@ type History struct {
 // Author identifies the partition that has written all of a file. It is 0 if there is none.
 type Author uint64
 
-// versionBits of an Author depend on the size and modification time of its items.
-const versionBits = 16
-
-// Author returns the author for a command and the values of a partition's items.
-func (t *Tree) Author(command, values []string) Author {
-	var version uint64
-	for _, name := range values {
-		e := t.entries[t.path(name)]
-		version = xxh3.HashStringSeed("version", version^uint64(e.modified)^uint64(e.size)<<32)
-	}
-	id := xxh3.HashStringSeed(strings.Join(values, "\x00"), xxh3.HashString(strings.Join(command, "\x00")))
-	return Author(id<<versionBits | version>>(64-versionBits))
+// NewAuthor returns the author for a command and the values of a partition's items.
+func NewAuthor(command, values []string) Author {
+	return Author(xxh3.HashStringSeed(strings.Join(values, "\x00"), xxh3.HashString(strings.Join(command, "\x00"))))
 }
 
-// sameWork reports whether two authors have the same command and items, even if the items have changed.
-func (a Author) sameWork(other Author) bool { return a != 0 && a>>versionBits == other>>versionBits }
+// hasWritten reports whether a task of the same command and items has written all of a file.
+func (h *History) hasWritten(author Author, p string, info fs.FileInfo) bool {
+	earlier, _ := h.find(p, info)
+	return author != 0 && earlier == author
+}
 
 // FollowRename gives the state directory dir the history that the working directory had under another name. index is a directory that
 // all working directories share. Errors are ignored, as in add.

@@ -214,9 +214,9 @@ func (t *Tree) isUnseen(p string, several bool) bool {
 	return !isResult
 }
 
-// isExcluded reports whether a path that does not travel is in a project, and is neither an item nor in -o.
+// isExcluded reports whether a path that does not travel is in a project, and is neither an item, nor named by a value, nor in -o.
 func (t *Tree) isExcluded(p string) bool {
-	for ; !t.omitted[p]; p = path.Dir(p) {
+	for ; !t.omitted[p] && !t.values[p]; p = path.Dir(p) {
 		if slices.Contains(t.roots, p) {
 			return true
 		}

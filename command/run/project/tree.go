@@ -37,8 +37,8 @@ type entry struct {
 	followed       bool // it is the target of a link
 }
 
-// Tree is the files that travel. Call its methods in this order: AddWith and AddNamed, then AddOwn and Omit, then Repeat and AddProject,
-// then AddSiblings, then Files.
+// Tree is the files that travel. Call its methods in this order: Omit, AddWith and AddNamed, then AddItem, AddOwn and NoteOwn, then
+// ShareValues, AddProject, AddSiblings and Files.
 type Tree struct {
 	Umask fs.FileMode // of the tasks
 	// OnReturn is called before a file of this machine is replaced for a task, and with moved after that or a deletion.
@@ -51,6 +51,7 @@ type Tree struct {
 
 	entries map[string]entry
 	omitted map[string]bool // not part of the project
+	values  map[string]bool // not part of it either: what the values of single partitions name, unless ShareValues adds it
 	parents map[string]bool // directories that lead to an entry, as they are spelled
 	dirs    map[string]bool // directories that must exist, even if they are empty
 	targets map[string]bool // files that the command overwrites by redirection
@@ -58,13 +59,11 @@ type Tree struct {
 	streams []fs.FileInfo   // the files that this process prints to
 	history *History
 
-	realDirs map[string]string // see realDir
-	rules    []*rules          // of the projects
-	repeated map[Author]bool
+	realDirs map[string]string              // see realDir
+	rules    []*rules                       // of the projects
 	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
 
-	linkedFiles int // of the directories that links of items lead to
-	linkedBytes int64
+	linked      usage    // of the directories that links of items lead to
 	copiedLinks examples // links that arrive as directories
 
 	roots   []string // the directories of the projects
@@ -74,7 +73,6 @@ type Tree struct {
 	scripts []string        // see Scripts; nil before its first call
 
 	mentions mentions
-	stale    staleSearch
 
 	runsCode, listsParent bool // see RunsCode and ListsParent
 
@@ -90,7 +88,7 @@ type Tree struct {
 func New(history *History) (*Tree, error) {
 	t := &Tree{Umask: usualUmask, started: time.Now(), history: history, OnReturn: func(string, bool) {},
 		entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
-		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, repeated: map[Author]bool{},
+		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, values: map[string]bool{},
 		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},
 		mentions: mentions{patterns: map[string]bool{}}}
 	var err error

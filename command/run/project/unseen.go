@@ -45,6 +45,9 @@ func (t *Tree) Counts() (sent, ignored int, results []string) {
 	return sent, ignored, results
 }
 
+// HasWorkDir reports whether one of the projects is or contains the working directory.
+func (t *Tree) HasWorkDir() bool { return slices.ContainsFunc(t.roots, isAncestor) }
+
 // HidesItems reports whether one of the tasks lacks an item, which may be one that does not run this time.
 func (t *Tree) HidesItems(tasks []Task) bool {
 	for p := range t.omitted {

@@ -62,7 +62,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 		w.special.add(p)
 		return nil
 	}
-	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer == Shared) {
+	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer != Own && w.rules == nil) {
 		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), mode: info.Mode(),
 			layer: w.layer, followed: followed}
 		if w.added = append(w.added, p); info.Mode().IsRegular() {
@@ -97,7 +97,7 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 	if strings.HasPrefix(e.Name(), outdir.StagingPrefix) || isKnown && known.layer == Own && w.rules != nil {
 		return nil
 	}
-	if w.rules != nil && w.omitted[p] {
+	if w.rules != nil && (w.omitted[p] || w.values[p]) {
 		return nil
 	}
 	info, err := e.Info()
@@ -157,30 +157,12 @@ func (w *walker) reserveLinked(p string) bool {
 	if e, known := w.entries[to]; known || to == "" || isAncestor(to) {
 		return known && e.layer != Own
 	}
-	var files int
-	var bytes int64
-	err := filepath.WalkDir(w.local(to), func(name string, e fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		info, err := os.Stat(name)
-		if err != nil {
-			return err
-		}
-		if files++; !info.IsDir() {
-			bytes += info.Size()
-		}
-		below := w.literalPath(name)
-		if w.entries[below].layer == Own || w.omitted[below] || info.IsDir() != e.IsDir() || bytes > maxPrivateBytes ||
-			w.linkedFiles+files > maxFiles || w.linkedBytes+bytes > maxBytes {
-			return errTooMany
-		}
-		return nil
-	})
-	if err == nil {
-		w.linkedFiles, w.linkedBytes = w.linkedFiles+files, w.linkedBytes+bytes
+	room := usage{maxFiles - w.linked.files, min(maxBytes-w.linked.bytes, maxPrivateBytes)}
+	need := w.measure(to, room, func(below string) bool { return w.entries[below].layer == Own || w.omitted[below] })
+	if need.fits(room) {
+		w.linked = w.linked.plus(need)
 	}
-	return err == nil
+	return need.fits(room)
 }
 
 // addLinked adds the directory that a link leads to. It is no part of an item, so all tasks get it.
