@@ -1,20 +1,18 @@
 package project
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/lease"
 )
 
 // scanLifetime is how long one scan of /proc serves, since a task may replace thousands of files.
 const scanLifetime = time.Second
-
-// leasesNeedServer lists the file systems that deny a lease for other reasons than a writer.
-var leasesNeedServer = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC}
 
 // writers finds out whether files are open for writing.
 type writers struct {
@@ -22,16 +20,13 @@ type writers struct {
 	scanned     time.Time
 }
 
-// has reports whether a file is open or mapped for writing. The kernel then denies a read lease. Only the owner gets one, and not on
-// every file system; otherwise the descriptors of the user's processes can show a writer, but not that there is none.
+// has reports whether a file is open or mapped for writing. Without a lease, the descriptors of the user's processes can show a writer,
+// but not that there is none.
 func (w *writers) has(name string) (open, certain bool) {
 	if fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
-		var st unix.Statfs_t
-		local := unix.Fstatfs(fd, &st) == nil && !slices.Contains(leasesNeedServer, uint32(st.Type))
-		_, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_RDLCK) // a writer that comes now causes SIGIO, which Go ignores
-		_ = unix.Close(fd)                                                  // ends the lease
-		if local && (err == nil || errors.Is(err, unix.EAGAIN)) {
-			return err != nil, true
+		open, certain = lease.HasWriter(fd)
+		if _ = unix.Close(fd); certain { // only read
+			return open, true
 		}
 	}
 	return w.hasDescriptor(name), false
