@@ -110,7 +110,8 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 	})
 	if err == nil && len(nodes) == 0 && meta.NextToken == "" && t.temporary == nil { // which may start from zero
 		return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver %s, which `agent run` needs\n"+
-			"enable it in the configuration of a client; `agent node list` shows the nodes", t.neededDrivers())
+			"add %q to drivers in the client block of a node's configuration, and restart its agent (see docs/agent.md#client); "+
+			"`agent node list` shows the nodes", t.neededDrivers(), driver)
 	}
 	t.need = localagent.ShellResources(f.cores, f.memory)
 	t.need.Devices = f.devices()
