@@ -64,13 +64,19 @@ func (j *Journal) scanCode() (change string) {
 		j.notes = append(j.notes, "the directory has too many files to compare all source files; those that the command names are compared")
 	}
 	origins := j.origins()
+	listedKinds := map[uint64]bool{}
+	for path, f := range h.code {
+		if f.Role == roleListed && !f.Generated {
+			listedKinds[kindKey(path)] = true
+		}
+	}
 	var changes []string
 	var ignored examples
 	sources := map[string]fileSet{}
 	for _, path := range slices.Sorted(maps.Keys(roles)) {
 		old := cmp.Or(h.code[path], &codeFile{})
 		files := statFiles([]string{path}, roles[path] == roleWith)
-		j.noteUnfollowed(&files)
+		j.noteLinks(&files)
 		f := &codeFile{Path: path, Role: roles[path], Generated: old.Generated}
 		f.Stamp = files.read(old.Stamp, f.Role == roleSource || f.Role == roleProgram)
 		j.code = append(j.code, f)
@@ -81,7 +87,10 @@ func (j *Journal) scanCode() (change string) {
 			ignored.add(path)
 		case old.Path != "" && old.Stamp.Content == f.Stamp.Content:
 		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
-			f.Generated = true
+			isRead := old.Path == "" && !origins.has(path) && (search.globbed[path] || listedKinds[kindKey(path)] && !origins.explain(path))
+			if f.Generated = !isRead; isRead { // the user may have added it, so later changes count
+				ignored.add(path)
+			}
 		case f.Role == roleListed && old.Path == "" && origins.has(path): // it was an item
 		case f.Role == roleListed && !byUser && h.Runs[len(h.Runs)-1].has(files.changed):
 			ignored.add(path)

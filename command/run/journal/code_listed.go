@@ -23,7 +23,7 @@ const coveringFormat = "items changed in %s that the command names; if each task
 // addListed adds the files of the directory or glob that a word of the command names. Items count only if it surely reads them: their
 // directory is often named as a root or a destination.
 func (s *codeSearch) addListed(word string, readsItems bool) {
-	roots := []string{word}
+	roots, isGlob := []string{word}, readsItems && !isDir(word) // a prefix may be that of outputs
 	if !isDir(word) {
 		if !strings.ContainsAny(word, "*?[") {
 			return
@@ -74,6 +74,7 @@ func (s *codeSearch) addListed(word string, readsItems bool) {
 		if _, known := s.roles[path]; !known && isInput(path) {
 			s.roles[path] = roleListed
 		}
+		s.globbed[path] = s.globbed[path] || isGlob
 	}
 }
 

@@ -73,6 +73,7 @@ type codeSearch struct {
 	functions map[string]string // the bodies of the exported functions of bash that it calls
 	complete  bool              // all directories were searched for source files
 	tooLarge  examples          // directories and globs that are not compared
+	globbed   map[string]bool   // the files that the globs of the command match
 	covering  examples          // those with items that are not compared as code
 
 	unnamed []string        // the names of environmentCode that were not found yet
@@ -92,7 +93,7 @@ type codeSearch struct {
 func newCodeSearch(code Code) *codeSearch {
 	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
 	s.paths, s.used, s.spelled = map[string]bool{}, map[string]bool{}, map[string]bool{}
-	s.programs, s.environments = map[string]string{}, map[string]bool{}
+	s.programs, s.environments, s.globbed = map[string]string{}, map[string]bool{}, map[string]bool{}
 	s.cwd, _ = os.Getwd()                       // without it, absolute paths stay absolute
 	s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
 	if code.OutDir != "" {

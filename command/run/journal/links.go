@@ -5,11 +5,32 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/userfile"
 )
+
+// statTarget is like os.Stat. If the last element of the path is a link, it also returns the path without links.
+func statTarget(path string) (info fs.FileInfo, target string, err error) {
+	name := strings.TrimRight(path, "/") // Lstat would follow the link
+	if info, err = os.Lstat(name); err == nil && info.Mode().Type() == fs.ModeSymlink {
+		target, _ = filepath.EvalSymlinks(name) // Stat reports a link that leads nowhere
+	} else if name == path {
+		return info, "", err
+	}
+	info, err = os.Stat(path)
+	return info, target, err
+}
+
+// addLink adds where a path leads, unless it is no link. Even an identical copy has another real path, and other files beside it.
+func (s *fileSet) addLink(path, target string) {
+	if target != "" {
+		s.addName(path + "\x00" + target)
+		s.targets = append(s.targets, target)
+	}
+}
 
 // addTree adds the files below a directory, and those behind its links to directories, as long as these have at most maxListed entries
 // together. A link that is not followed counts as a file itself, so that another target is a change.
@@ -22,12 +43,14 @@ func (s *fileSet) addTree(root string) {
 		if e.IsDir() {
 			return s.addSubdir(name, name == root+string(filepath.Separator))
 		}
-		switch info, err := os.Stat(name); {
+		switch info, target, err := statTarget(name); {
 		case err != nil:
 			s.addTarget(name)
 		case info.Mode().IsRegular():
 			s.add(name, info)
+			s.addLink(name, target)
 		case info.IsDir():
+			s.addLink(name, target)
 			links.found = nil
 			if links.follow(name, nil); links.budget < 0 {
 				links.found, s.unfollowed = []string{name}, append(s.unfollowed, name)
@@ -70,8 +93,9 @@ func (s *fileSet) addName(name string) {
 
 // addLinked adds a regular file, a directory, or a link.
 func (s *fileSet) addLinked(path string) {
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
+	if info, target, err := statTarget(path); err == nil && info.Mode().IsRegular() {
 		s.add(path, info)
+		s.addLink(path, target)
 	} else if err != nil {
 		s.addTarget(path)
 	} else if link, err := os.Lstat(path); err == nil && link.IsDir() {
@@ -115,8 +139,12 @@ func (w *linkWalk) follow(link string, from []string) {
 	})
 }
 
-// noteUnfollowed notes the links whose files are not compared.
-func (j *Journal) noteUnfollowed(files *fileSet) {
+// noteLinks notes which of the files behind links are compared.
+func (j *Journal) noteLinks(files *fileSet) {
+	j.named.search.markCompared(files.targets...)
+	for i := 0; i < len(files.files) && len(files.targets) > 0; i++ {
+		j.named.search.markCompared(files.files[i].path)
+	}
 	for _, link := range files.unfollowed {
 		j.named.tooLarge.add(link)
 	}

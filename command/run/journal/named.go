@@ -40,12 +40,12 @@ func (n *namedFinder) find(glob string) namedSet {
 	s.several = pattern.HasMeta(glob, 0)
 	var files []string
 	for _, match := range n.expand(glob, &s) {
-		switch info, err := os.Stat(match); {
+		switch info, target, err := statTarget(match); {
 		case err != nil:
 		case info.IsDir():
 			s.several, files = true, n.addTree(files, n.search.clean(match), &s)
 		case info.Mode().IsRegular() && !s.several:
-			s.add(match, info)
+			s.addFile(match, target, info)
 		case isInput(match):
 			files = append(files, match)
 		}
@@ -56,6 +56,7 @@ func (n *namedFinder) find(glob string) namedSet {
 		s.fileSet = statFiles(files, false)
 	}
 	s.all, s.count = s.files, int64(len(s.files))
+	n.search.markCompared(s.targets...)
 	for _, f := range s.files {
 		n.search.markCompared(f.path)
 	}

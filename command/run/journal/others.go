@@ -37,10 +37,14 @@ type otherFile struct {
 // otherKeys identifies a file, and its kind: a program may read all files of a subdirectory that have one extension.
 func otherKeys(path string) []uint64 {
 	keys := []uint64{xxh3.HashString(path)}
-	if dir := filepath.Dir(path); dir != "." {
-		keys = append(keys, xxh3.HashString(dir+"\x00"+filepath.Ext(path)))
+	if filepath.Dir(path) != "." {
+		keys = append(keys, kindKey(path))
 	}
 	return keys
+}
+
+func kindKey(path string) uint64 {
+	return xxh3.HashString(filepath.Dir(path) + "\x00" + filepath.Ext(path))
 }
 
 func (o otherFiles) index() map[uint64]int64 {
@@ -180,7 +184,11 @@ func (j *Journal) mayBeSettings(path string) bool {
 func (s *codeSearch) isSpelled(path string) bool {
 	ext := filepath.Ext(path)
 	return ext != ".log" && !slices.Contains(s.appended, path) && (s.spelled[path] || s.spelled[filepath.Base(path)] ||
-		s.spelled["*"+ext] && slices.Contains([]string{".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}, ext))
+		s.spelled["*"+ext] && isSettings(path))
+}
+
+func isSettings(path string) bool {
+	return slices.Contains([]string{".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}, filepath.Ext(path))
 }
 
 // markCompared notes that changes to files are noticed in another way.

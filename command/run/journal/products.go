@@ -106,8 +106,7 @@ func (j *Journal) newProduct(path string) (p product, ok bool) {
 		return statProduct(path), info.IsDir() || isInput(path)
 	}
 	var files fileSet
-	files.add(path, info)
-	files.addWriteAheadLog(path, info.Size())
+	files.addFile(path, "", info)
 	return product{path, files.stamp.Visible}, isInputFile(info)
 }
 

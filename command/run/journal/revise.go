@@ -174,7 +174,7 @@ func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 		}
 		return true
 	}
-	if r.noteUnfollowed(&files); files.stamp.Visible != m.Stamp.Visible {
+	if r.noteLinks(&files); files.stamp.Visible != m.Stamp.Visible {
 		return false
 	}
 	now := files.read(m.Stamp, m.Modified)

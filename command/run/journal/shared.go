@@ -151,7 +151,7 @@ func (j *Journal) warnDoubled() {
 	paths := slices.Concat(j.named.search.appended, slices.Collect(maps.Keys(s.atRisk)))
 	appended := len(paths)
 	for path, written := range s.written {
-		if written {
+		if written && !isSettings(path) { // nobody collects results there
 			paths = append(paths, path)
 		}
 	}

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"io"
 	"io/fs"
@@ -35,8 +36,9 @@ type fileSet struct {
 	changed int64  // the latest change time
 	stamp   stamp  // without Content
 	modes   uint64 // a hash of the permissions
-	names   uint64 // a hash of the subdirectories and dangling links
+	names   uint64 // a hash of the subdirectories, and of where links lead
 
+	targets    []string // the files and directories that its links lead to
 	unfollowed []string // links to directories with too many files
 }
 
@@ -51,12 +53,12 @@ type setFile struct {
 func statFiles(paths []string, trees bool) fileSet {
 	var s fileSet
 	for _, path := range paths {
-		switch info, err := os.Stat(path); {
+		switch info, target, err := statTarget(path); {
 		case err != nil:
 		case info.Mode().IsRegular():
-			s.add(path, info)
-			s.addWriteAheadLog(path, info.Size())
+			s.addFile(path, target, info)
 		case info.IsDir() && trees:
+			s.addLink(path, target)
 			s.stamp.Visible, s.modes = mix(s.stamp.Visible), mix(s.modes, uint64(info.Mode())) // an empty directory exists too
 			s.addTree(path)
 		}
@@ -79,11 +81,15 @@ func (s *fileSet) add(path string, info fs.FileInfo) {
 	s.stamp.Inode, s.modes = mix(s.stamp.Inode, inode), mix(s.modes, uint64(info.Mode()))
 }
 
-// addWriteAheadLog adds the file in which an open SQLite database has its latest changes. Readers leave an empty one.
-func (s *fileSet) addWriteAheadLog(path string, size int64) {
-	if size == 0 || size%sqlitePage != 0 {
+// addFile adds a regular file, given the results of statTarget. An open SQLite database has its latest changes in a second file beside
+// its real path. Readers leave that empty.
+func (s *fileSet) addFile(path, target string, info fs.FileInfo) {
+	s.add(path, info)
+	s.addLink(path, target)
+	if size := info.Size(); size == 0 || size%sqlitePage != 0 {
 		return
 	}
+	path = cmp.Or(target, path)
 	if info, err := os.Stat(path + "-wal"); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
 		changed := max(s.changed, info.ModTime().UnixNano()) // a reader that is root sets the owner, and so the change time
 		s.add(path+"-wal", info)
