@@ -47,7 +47,7 @@ func (w *writer) adopt(l *output.Line, dir *directory, name string) (sum string,
 	}
 	mode := fs.FileMode(l.Mode)&fs.ModePerm | 0o400
 	if mode == 0o644 {
-		mode = model.Mode().Perm() // as the umask leaves it
+		mode &= model.Mode().Perm() // as the umask leaves it
 	}
 	if st.Mode() != mode && f.Chmod(mode) != nil || linkTo(f, dir, name) != nil {
 		return "", errMustCopy

@@ -82,7 +82,7 @@ func newList(root *os.Root, h header) (*list, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, err := root.OpenFile(listName, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := root.OpenFile(listName, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666)
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestDirectoryModes: directories are as mkdir makes them, so that a group can share a result.
+// TestDirectoryModes: directories and the manifest are as the umask leaves them, so that a group can share a result.
 func TestDirectoryModes(t *testing.T) {
 	defer syscall.Umask(syscall.Umask(0o002))
 	const want = fs.ModeDir | fs.ModeSetgid | 0o775
@@ -24,6 +24,9 @@ func TestDirectoryModes(t *testing.T) {
 	err := filepath.Walk(top, func(name string, info fs.FileInfo, err error) error {
 		if err == nil && info.IsDir() && info.Mode() != want {
 			t.Errorf("%s: got %v, want %v", name, info.Mode(), want)
+		}
+		if err == nil && info.Name() == "manifest.json" && info.Mode() != 0o664 {
+			t.Errorf("%s: got %v, want 0664", name, info.Mode())
 		}
 		return err
 	})

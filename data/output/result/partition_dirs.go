@@ -73,7 +73,7 @@ func (f *partitionDirs) create(x *partitionDir) error {
 	}
 	defer func() { _ = dir.Close() }()
 	for name, content := range x.files {
-		file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|noPoll, 0o644)
+		file, err := dir.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_TRUNC|noPoll, 0o666)
 		if err != nil {
 			return err
 		}
