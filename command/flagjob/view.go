@@ -164,7 +164,9 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 		return
 	}
 	missing, remedy := map[string][]string{}, "name it in a comment of the job's shell: # NAME"
+	hasScript := map[string]bool{} // which may compute a path
 	for _, job := range jobs {
+		hasScript[job.Name] = slices.ContainsFunc(job.Task.Files, isScriptFile)
 		for _, name := range b.dir.unseen(job) {
 			missing[name] = append(missing[name], job.Name)
 		}
@@ -176,7 +178,12 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	for name, jobNames := range missing {
 		if len(jobNames) == len(jobs) {
 			byAll = append(byAll, name)
-		} else if !sentAsScript(jobs, name) {
+			continue
+		}
+		if base := path.Base(name); base[0] != '.' && !settingsName.MatchString(base) { // programs read those without being told to
+			missing[name] = slices.DeleteFunc(jobNames, func(job string) bool { return !hasScript[job] || sentAsScript(jobs, name) })
+		}
+		if len(missing[name]) > 0 {
 			bySome = append(bySome, name)
 		}
 	}
@@ -202,13 +209,22 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	}
 }
 
-// sentAsScript reports whether a file is a script that one of the jobs has. The others are not expected to need it.
-func sentAsScript(jobs []*sheaf.Job, name string) bool {
-	return !settingsName.MatchString(path.Base(name)) && slices.ContainsFunc(jobs, func(job *sheaf.Job) bool {
-		return slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool {
-			return f.Path == name && scriptscan.IsScript(name, string(f.Data))
-		})
-	})
+func isScriptFile(f sheaf.JobFile) bool { return scriptscan.IsScript(f.Path, string(f.Data)) }
+
+// sentAsScript reports whether the jobs have a file, or some of a directory, and only as scripts that are not named like settings. The
+// other jobs are not expected to need them.
+func sentAsScript(jobs []*sheaf.Job, name string) (sent bool) {
+	for _, job := range jobs {
+		for _, f := range job.Task.Files {
+			if f.Path == name || strings.HasSuffix(name, "/") && strings.HasPrefix(f.Path, name) {
+				if !isScriptFile(f) || settingsName.MatchString(path.Base(f.Path)) {
+					return false
+				}
+				sent = true
+			}
+		}
+	}
+	return sent
 }
 
 // namesParent reports whether the command of a job, or a file that it is sent, has a path that goes up.

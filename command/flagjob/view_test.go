@@ -71,7 +71,7 @@ func TestHintUnseen(t *testing.T) {
 		"true":                            "tasks do not see .env, z.yml, d/, a.txt and 1 more" + remedy,
 		"cat d/1 a.txt s.py .env z.yml":   "tasks do not see raw/, d/2" + remedy,
 		"# .env z.yml d/ a.txt s.py raw/": "",
-		"cat .env z.yml|cat .env d a.txt": "tasks do not see s.py\nsome jobs do not see z.yml (b), d/ (a), a.txt (a)" + remedy,
+		"cat .env z.yml|cat .env d a.txt": "tasks do not see s.py\nsome jobs do not see z.yml (b)" + remedy,
 	} {
 		var stderr strings.Builder
 		b := &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "o/out")}
@@ -131,14 +131,16 @@ func TestLinkWarnings(t *testing.T) {
 }
 
 func TestHintUnseenScripts(t *testing.T) {
-	dir := treetest.Write(t, map[string]string{"s.py": "", "tool": "#!/bin/sh", "config.py": "", "a.txt": ""})
+	dir := treetest.Write(t, map[string]string{"s.py": "", "tool": "#!/bin/sh", "config.py": "", "a.txt": "", "lib/m.py": "", "d/1": "",
+		"d/m.py": ""})
 	var stderr strings.Builder
 	b := &Builder{UI: &output.UI{Stderr: &stderr}}
-	jobs := []*sheaf.Job{shellJob(dir, "a", "./tool s.py config.py a.txt"), shellJob(dir, "b", "true")}
+	jobs := []*sheaf.Job{shellJob(dir, "a", "./tool s.py config.py a.txt lib/ d/"), shellJob(dir, "b", "./tool"),
+		shellJob(dir, "c", "true")}
 	for _, job := range jobs {
 		attach(t, b, dir, job)
 	}
-	const want = "some jobs do not see config.py (b), a.txt (b);"
+	const want = "some jobs do not see config.py (b and 1 more), d/ (b), a.txt (b);"
 	if b.HintUnseen(jobs); !strings.HasPrefix(stderr.String(), want) {
 		t.Errorf("got %q, want %q", &stderr, want)
 	}
