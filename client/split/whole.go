@@ -137,6 +137,7 @@ func listWholeInputs(ctx context.Context, job *sheaf.Job, sources source.Config)
 		return stats, nil, err
 	}
 	defer func() { _ = tree.Close() }()
+	tree.SkipClosed = true // a task that needs such a directory gets the error itself
 	for _, in := range job.Inputs {
 		singleJob := *job
 		singleJob.Split = &sheaf.Split{BasePath: in.Mount, Glob: "/", BatchSize: 1}

@@ -52,6 +52,16 @@ func (s *fileSource) restrict(realPath string) (err error) {
 	return s.CheckFile(realPath)
 }
 
+// IsClosed reports whether the tasks of a local pipeline, which have the agent's user, cannot enter a subdirectory. No file in it can
+// then change their results.
+func (s *fileSource) IsClosed(dir string) bool {
+	if !s.config.FollowDirLinks || s.access.user != 0 || dir == "" {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(s.realPath, dir) + "/.")
+	return errors.Is(err, fs.ErrPermission)
+}
+
 // HasUser implements [Restricted].
 func (s *fileSource) HasUser() bool { return s.access.user != 0 }
 

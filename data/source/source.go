@@ -83,6 +83,9 @@ type Scope struct {
 	// called concurrently. The directory itself is always listed.
 	Descend func(dir string) bool
 
+	// SkipClosed lists a subdirectory without content if tasks cannot enter it either. Otherwise it is an error.
+	SkipClosed bool
+
 	// Stamp reports whether an entry, given relative to the root, needs its [sheaf.Entry.Stamp]; nil means that none does. A source
 	// may have to read the file for it. It is called concurrently.
 	Stamp func(path string) bool

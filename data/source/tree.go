@@ -14,6 +14,8 @@ import (
 type Tree struct {
 	// Stamp is [Scope.Stamp] for all walks, with absolute paths.
 	Stamp func(path string) bool
+	// SkipClosed is [Scope.SkipClosed] for all walks.
+	SkipClosed bool
 
 	inputs  []sheaf.Input
 	sources []Source
@@ -99,7 +101,8 @@ func (t *Tree) Walk(ctx context.Context, descend func(dir string) bool, yield fu
 		case !s.mount:
 			err = yield([]sheaf.Entry{{Path: s.path, Input: int32(s.input), Kind: sheaf.EntryDir}})
 		case descend == nil || descend(s.path):
-			err = t.list(ctx, s.input, Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp)}, yield)
+			err = t.list(ctx, s.input, Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp),
+				SkipClosed: t.SkipClosed}, yield)
 		}
 		if err != nil {
 			return err

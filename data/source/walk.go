@@ -29,7 +29,7 @@ const (
 // so the walk always makes progress.
 func walk(ctx context.Context, s *fileSource, scope Scope, yield func([]sheaf.Entry) error) error {
 	w := &walker{source: s, descend: scope.Descend, stamp: scope.Stamp, yield: yield, scratch: make([]byte, direntBufferSize)}
-	w.wake.L = &w.mu
+	w.wake.L, w.skipClosed = &w.mu, scope.SkipClosed
 	w.root = newDirNode(scope.Below)
 	w.unread = append(w.unread, w.root)
 
@@ -68,6 +68,8 @@ type walker struct {
 	stamp   func(string) bool
 	yield   func([]sheaf.Entry) error
 	scratch []byte // of the caller; each reader has its own
+
+	skipClosed bool
 
 	mu        sync.Mutex
 	wake      sync.Cond  // signals work, free read-ahead capacity, or the stop
@@ -117,6 +119,9 @@ func (w *walker) load(n *dirNode, scratch []byte) {
 		n.err, n.dirListing = nil, &dirListing{} // it vanished after its parent was read
 	}
 	if n.err != nil {
+		if w.skipClosed && errors.Is(n.err, fs.ErrPermission) && w.source.IsClosed(n.path) {
+			n.err = nil
+		}
 		n.dirListing = &dirListing{}
 		return
 	}

@@ -28,9 +28,14 @@ func (l *layout) stageDir(input *inputDir, rel string, h *hasher) error {
 	if err != nil {
 		return stageError(input.treePath(rel), err)
 	}
-	return walk(fd, rel, 0, func(_ int, dir string, e os.DirEntry) error {
+	return input.walk(fd, rel, 0, func(_ int, dir string, e os.DirEntry) error {
 		return l.stageEntry(input, joinPath(dir, e.Name()), e, h)
-	}, input.createDir)
+	}, func(dir string, closed bool) error {
+		if err := input.createDir(dir); err != nil || !closed {
+			return err
+		}
+		return os.Chmod(filepath.Join(input.host, dir), 0) // it must not look empty
+	})
 }
 
 func joinPath(dir, name string) string {
@@ -108,7 +113,8 @@ func linkTarget(input *inputDir, rel string) (sheaf.EntryKind, fileState, error)
 
 // walk calls fn for all entries below the directory fd, and enter for each directory before its content. It closes
 // fd.
-func walk(fd int, dir string, depth int, fn func(dirFD int, dir string, e os.DirEntry) error, enter func(dir string) error) error {
+func (input *inputDir) walk(fd int, dir string, depth int, fn func(dirFD int, dir string, e os.DirEntry) error,
+	enter func(dir string, closed bool) error) error {
 	if depth > maxDepth {
 		closeDir(fd)
 		return sheaf.TooLarge.Errorf("directories are nested too deep at %q", dir).WithLimit(fmt.Sprint(maxDepth) + " levels").
@@ -117,12 +123,14 @@ func walk(fd int, dir string, depth int, fn func(dirFD int, dir string, e os.Dir
 	// fd was opened with O_PATH, so reading needs another descriptor.
 	rd, err := unix.Openat(fd, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	closeDir(fd)
-	if err != nil {
+	if errors.Is(err, unix.EACCES) && input.in.isClosed(dir) {
+		return enter(dir, true)
+	} else if err != nil {
 		return &os.PathError{Op: "open", Path: dir, Err: err}
 	}
 	f := os.NewFile(uintptr(rd), dir)
 	defer f.Close()
-	if err := enter(dir); err != nil {
+	if err := enter(dir, false); err != nil {
 		return err
 	}
 	for {
@@ -140,7 +148,7 @@ func walk(fd int, dir string, depth int, fn func(dirFD int, dir string, e os.Dir
 			if err != nil {
 				return stageError(joinPath(dir, e.Name()), err)
 			}
-			if err := walk(next, joinPath(dir, e.Name()), depth+1, fn, enter); err != nil {
+			if err := input.walk(next, joinPath(dir, e.Name()), depth+1, fn, enter); err != nil {
 				return err
 			}
 		}
@@ -204,7 +212,7 @@ func (h *hasher) addTree(ctx context.Context, input *inputDir, rel string) error
 		return stageError(input.treePath(rel), err)
 	}
 	n := 0
-	return walk(fd, rel, 0, func(dirFD int, dir string, e os.DirEntry) error {
+	return input.walk(fd, rel, 0, func(dirFD int, dir string, e os.DirEntry) error {
 		if n++; n%contextCheckInterval == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -230,7 +238,7 @@ func (h *hasher) addTree(ctx context.Context, input *inputDir, rel string) error
 			return unstageableError(path, typeName(e.Type()))
 		}
 		return nil
-	}, func(string) error { return nil })
+	}, func(string, bool) error { return nil })
 }
 
 // check compares the computed identity with that from the split.

@@ -71,6 +71,12 @@ func (in Input) linkedDir(rel string) (host string, ok bool) {
 	return "", false
 }
 
+// isClosed reports whether rel is a directory that is listed without content, because tasks cannot enter it.
+func (in Input) isClosed(rel string) bool {
+	s, ok := in.Source.(interface{ IsClosed(string) bool })
+	return ok && s.IsClosed(rel)
+}
+
 func jobInputs(inputs []Input) (all []sheaf.Input) {
 	for _, in := range inputs {
 		all = append(all, sheaf.Input{Name: in.Name, Mount: in.Mount})
