@@ -14,7 +14,6 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/command/upload"
-	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,6 +35,8 @@ func (e *env) jobPlan() *cobra.Command {
 				return err
 			}
 			b.WarnJob(job)
+			b.HintUnseen([]*sheaf.Job{job})
+			b.HintLinks([]*sheaf.Job{job})
 			if n < 1 {
 				e.ui.WarnIgnored(c, "with a value below 1", "partitions")
 			}
@@ -93,7 +94,7 @@ func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Jo
 	p := &plan.Planner{UI: e.ui, Conn: e.conn}
 	if local {
 		var opts localagent.Options
-		if jobspec.IsShell(&job.Task) { // most likely for `agent run FILE`
+		if job.Task.IsShell() { // most likely for `agent run FILE`
 			opts.Shell = localagent.PipelineShell(0)
 		}
 		return e.withAgent(ctx, job, opts, func(a *localagent.Agent) error {

@@ -28,12 +28,13 @@ const (
 type reuseRule string
 
 const (
-	inTaskKey reuseRule = "part of the task key"
-	inShards  reuseRule = "determines the shards, whose fingerprints and stamps are compared"
-	viaTask   reuseRule = "reaches the task's config, env or files when the run starts"
-	inScope   reuseRule = "only runs with the same value are compared"
-	afterRun  reuseRule = "applies after the partitions, in every run"
-	placement reuseRule = "determines where, when or how often a partition runs, not its output"
+	inTaskKey  reuseRule = "part of the task key"
+	inShards   reuseRule = "determines the shards, whose fingerprints and stamps are compared"
+	viaTask    reuseRule = "reaches the task's config, env or files when the run starts"
+	inScope    reuseRule = "only runs with the same value are compared"
+	afterRun   reuseRule = "applies after the partitions, in every run"
+	placement  reuseRule = "determines where, when or how often a partition runs, not its output"
+	uncompared reuseRule = "is not compared, so that a fresh clone reuses outputs; a run that reuses says so"
 )
 
 // observable returns the part of the rule that the task key shows. All other rules are reasons for leaving the key unchanged.
@@ -128,6 +129,8 @@ var fieldDecisions = map[string]decision{
 	"Task.Files.Template":           {level.Items, viaTask, verbatim, inPoolKey, copied, printed},
 	"Task.Files.Source":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed}, // its value is not in the key
 	"Task.Files.SHA256":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Files.Modified":           {level.Teams, uncompared, verbatim, inPoolKey, copied, printed},
+	"Task.AwaitBackground":          {level.Teams, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Checkpoint":               {level.Pools, placement, verbatim, inPoolKey, copied, printed},
@@ -254,11 +257,12 @@ var sampleUpload = sheaf.UploadURL("default", strings.Repeat("0", 64))
 
 // fieldSamples has values for the fields where an arbitrary string or number has no meaning.
 var fieldSamples = map[string]any{
-	"Task.Files.Source":  sampleUpload,
-	"ScheduledAt":        new(time.Unix(7, 0)),
-	"Split.Combine.Kind": "union",
-	"Split.Combine.Of":   []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "other"}}},
-	"Split.Rows.Packed":  [][]byte{[]byte(`["sample"]`)},
+	"Task.Files.Source":   sampleUpload,
+	"Task.Files.Modified": time.Unix(7, 0).UTC(),
+	"ScheduledAt":         new(time.Unix(7, 0)),
+	"Split.Combine.Kind":  "union",
+	"Split.Combine.Of":    []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "other"}}},
+	"Split.Rows.Packed":   [][]byte{[]byte(`["sample"]`)},
 }
 
 // fieldSetups has the other settings that a field, or all fields of a block, need to take effect.

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -46,6 +47,9 @@ func (b *block) file() sheaf.JobFile {
 	b.boolArg("executable", &f.Executable)
 	b.stringArg("source", &f.Source)
 	b.stringArg("sha256", &f.SHA256)
+	if s, ok := b.rawStringArg("modified"); ok && f.Modified.UnmarshalText([]byte(s)) != nil {
+		b.reportArg("modified", fmt.Sprintf("modified is %s, not a time", quoted(s)), "", `write it as in "2024-05-01T12:00:00Z"`)
+	}
 	b.reportUnknown()
 	return f
 }
@@ -203,6 +207,9 @@ func (w *writer) files(files []sheaf.JobFile) {
 		w.boolArg("executable", f.Executable, false)
 		w.stringArg("source", f.Source, "")
 		w.stringArg("sha256", f.SHA256, "")
+		if !f.Modified.IsZero() {
+			w.stringArg("modified", f.Modified.Format(time.RFC3339Nano), "")
+		}
 		w.close()
 	}
 }

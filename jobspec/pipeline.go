@@ -193,7 +193,9 @@ func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	localResources("task.resources.", &j.Task, func(path string) bool {
 		return isSet(path) || path == memoryPath && j.Retry.MaxMemory > 0 // only a limit can grow
 	})
+	awaitByDefault("task.", &j.Task, isSet)
 	if j.Reduce != nil {
+		awaitByDefault("reduce.task.", &j.Reduce.Task, isSet)
 		localResources("reduce.task.resources.", &j.Reduce.Task, isSet)
 	}
 }

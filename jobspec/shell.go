@@ -13,20 +13,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// The argument shell is a shorthand: it becomes an ordinary exec task that runs bash, so servers and clients do not know it.
+// The argument shell is a shorthand: it becomes an exec task that runs bash. See [sheaf.Task.IsShell].
 
-const (
-	// shellName is $0 of the script. It marks the task for [IsShell].
-	shellName = "sheaf-shell"
-	// valuePrefix begins the names of the variables that have the values of run-time references.
-	valuePrefix = "SHEAF_VALUE_"
-)
-
-// IsShell reports whether a task was written as the argument shell.
-func IsShell(t *sheaf.Task) bool {
-	args, _ := t.Config["args"].([]any)
-	return t.Driver == "exec" && len(args) == 3 && args[2] == shellName
-}
+// valuePrefix begins the names of the variables that have the values of run-time references.
+const valuePrefix = "SHEAF_VALUE_"
 
 // shell reads the argument shell, after the blocks of the job.
 func (b *block) shell(j *sheaf.Job) {
@@ -45,6 +35,7 @@ func (b *block) shell(j *sheaf.Job) {
 			b.positions[path] = e.Range()
 		}
 	}
+	awaitByDefault("task.", t, b.isSet)
 	prelude := shellPrelude(j)
 	template, ok := b.decodeTemplate("shell", e)
 	if !ok {
@@ -59,10 +50,6 @@ func (b *block) shell(j *sheaf.Job) {
 		b.sensitivePaths["task.config.args[1]"] = true
 	}
 	for i, ref := range refs {
-		if t.Env == nil {
-			t.Env = map[string]string{}
-		}
-		t.Env[valueVariable(i)] = "${" + ref + "}"
 		if strings.HasPrefix(ref, "item.") && !b.isSet("split.each") {
 			enableItems(j.Split)
 		}
@@ -71,8 +58,12 @@ func (b *block) shell(j *sheaf.Job) {
 				severalValuesHint(j.Split, ref))
 			return
 		}
+		if t.Env == nil {
+			t.Env = map[string]string{}
+		}
+		t.Env[valueVariable(i)] = "${" + ref + "}"
 	}
-	t.Config["args"] = []any{"-c", sheaf.EscapeTemplate(prelude + script), shellName}
+	t.Config["args"] = []any{"-c", sheaf.EscapeTemplate(prelude + script), sheaf.ShellName}
 }
 
 // severalValuesHint says how a task gets all values of a reference. With rows, INPUT/* has the files of all partitions.
@@ -103,7 +94,8 @@ func enableItems(s *sheaf.Split) {
 }
 
 // shellPrelude sets the default paths of a job's inputs and outputs, and returns the commands that link them into the working
-// directory under their names. Those work with and without mounts. They are on one line, so that line numbers stay.
+// directory under their names. Those work with and without mounts. They are on one line, so that line numbers stay. The client
+// removes the links, once background processes no longer need them.
 func shellPrelude(j *sheaf.Job) string {
 	links := map[string]string{}
 	for i := range j.Inputs {
@@ -115,13 +107,9 @@ func shellPrelude(j *sheaf.Job) string {
 			out.Path, links[out.Name] = cmp.Or(out.Path, "/"+out.Name), "SHEAF_OUTPUT_"
 		}
 	}
-	prelude, names := "set -euo pipefail; ", ""
+	prelude := "set -euo pipefail; "
 	for _, name := range slices.Sorted(maps.Keys(links)) { // valid names need no quotes
-		prelude += fmt.Sprintf(`ln -s "$%s%s" %s; `, links[name], sheaf.VariableName(name), name)
-		names += ` "$sheaf_dir/` + name + `"`
-	}
-	if names != "" { // the links are no files of the task
-		prelude += `sheaf_dir=$PWD; trap 'rm -f` + names + `' EXIT; `
+		prelude += fmt.Sprintf(`ln -sfn "$%s%s" %s; `, links[name], sheaf.VariableName(name), name)
 	}
 	return prelude
 }

@@ -24,6 +24,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.stringArg("kill_signal", &t.KillSignal)
 	b.durationArg("kill_timeout", &t.KillTimeout)
 	b.boolArg("checkpoint", &t.Checkpoint)
+	b.boolArg("await_background", &t.AwaitBackground)
 	b.stringArg("network", &t.Network)
 	b.singleBlock("resources", 0, func(in *block) { in.resources(&t.Resources) })
 	b.reportUnknown()
@@ -57,6 +58,9 @@ func (c *checker) task(path string, t *sheaf.Task) {
 		c.fail(path+".resources.unlimited", fmt.Sprintf("driver %s does not support unlimited", quoted(t.Driver)), "",
 			"use exec, or raise the limits")
 	}
+	if t.AwaitBackground && !canAwait(t) {
+		c.fail(path+".await_background", "await_background needs exec or a container, and no worker", "", "leave it out")
+	}
 	if t.Driver == "wasm" && len(t.Resources.Devices) > 0 {
 		c.fail(path+".resources.devices[0]", "driver \"wasm\" does not support devices", "",
 			"use exec or containerd, or leave out the device block")
@@ -66,6 +70,15 @@ func (c *checker) task(path string, t *sheaf.Task) {
 // runsProcesses reports whether a task is a process of Linux, on the host or in a container.
 func runsProcesses(t *sheaf.Task) bool {
 	return t.Driver == "exec" || t.Driver == "apptainer" || t.Driver == "containerd"
+}
+
+func canAwait(t *sheaf.Task) bool { return runsProcesses(t) && t.Worker == nil }
+
+// awaitByDefault lets a task wait for its background processes, as those of `agent run` do.
+func awaitByDefault(prefix string, t *sheaf.Task, isSet func(path string) bool) {
+	if !isSet(prefix + "await_background") {
+		t.AwaitBackground = canAwait(t)
+	}
 }
 
 // checkpoint checks a task that continues from checkpoints. That of a reduce would outlive the outputs from which it was computed.
@@ -150,6 +163,7 @@ func (w *writer) task(t *sheaf.Task) {
 	w.stringArg("kill_signal", t.KillSignal, defaultKillSignal)
 	w.durationArg("kill_timeout", t.KillTimeout, defaultKillTimeout)
 	w.boolArg("checkpoint", t.Checkpoint, false)
+	w.boolArg("await_background", t.AwaitBackground, false)
 	w.stringArg("network", t.Network, sheaf.NetworkNone)
 	w.resources(t.Resources)
 	w.close()

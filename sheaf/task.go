@@ -1,5 +1,7 @@
 package sheaf
 
+import "time"
+
 // Task is the program that runs for each partition.
 type Task struct {
 	Name   string `json:"name"`   // for people
@@ -19,6 +21,18 @@ type Task struct {
 	Workspace *Workspace `json:"workspace,omitempty"`
 	Worker    *Worker    `json:"worker,omitempty"`
 	Setup     *Setup     `json:"setup,omitempty"`
+
+	// AwaitBackground delays the end of the task until its background processes have exited. Otherwise they are killed.
+	AwaitBackground bool `json:"await_background,omitempty"`
+}
+
+// ShellName is $0 of a script that was written as the argument shell of a jobspec.
+const ShellName = "sheaf-shell"
+
+// IsShell reports whether a task was written as the argument shell. Its script links the inputs and outputs into its working directory.
+func (t *Task) IsShell() bool {
+	args, _ := t.Config["args"].([]any)
+	return t.Driver == "exec" && len(args) == 3 && args[2] == ShellName
 }
 
 // JobFile is a file that is embedded in the job. The task finds it in its working directory.
@@ -30,6 +44,8 @@ type JobFile struct {
 	// Source is the URL of an upload that has the content at Path, instead of Data. SHA256 is then the content's digest, in hex.
 	Source string `json:"source,omitempty"`
 	SHA256 string `json:"sha256,omitempty"` // of the content of Source
+	// Modified is the modification time that the task sees; default: the start of 2000. Reuse does not compare it.
+	Modified time.Time `json:"modified,omitzero"`
 }
 
 // Resources are the resources that one execution needs, or that a node has.

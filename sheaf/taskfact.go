@@ -40,6 +40,9 @@ func TaskFacts(job *Job, image string, partitions int) []TaskFact {
 	if t.Setup != nil {
 		facts = append(facts, TaskFact{"task.setup", t.SetupDigest()})
 	}
+	if t.AwaitBackground {
+		add("task.await_background", true)
+	}
 	if t.Worker != nil {
 		add("task.worker", t.Worker.templates())
 	}

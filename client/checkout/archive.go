@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/drivers/mount"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // archive writes entries without owners. Its format keeps names of any bytes and times in nanoseconds.
@@ -29,15 +30,19 @@ func (a *archive) addDir(name string) error {
 	return a.add(tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: 0o755})
 }
 
-func (a *archive) addBytes(name string, data []byte, executable bool) error {
-	h := tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644, Size: int64(len(data))}
-	if executable {
+func (a *archive) addBytes(name string, data []byte) error {
+	return a.addJobFile(name, sheaf.JobFile{Data: data})
+}
+
+func (a *archive) addJobFile(name string, f sheaf.JobFile) error {
+	h := tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o644, Size: int64(len(f.Data)), ModTime: f.Modified}
+	if f.Executable {
 		h.Mode = 0o755
 	}
 	if err := a.add(h); err != nil {
 		return err
 	}
-	_, err := a.Write(data)
+	_, err := a.Write(f.Data)
 	return err
 }
 

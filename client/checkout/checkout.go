@@ -222,16 +222,16 @@ func writeArchive(a *archive, m *checkout.Manifest, job *sheaf.Job, own *sheaf.S
 	if err != nil {
 		return err
 	}
-	err = errors.Join(a.addBytes(checkout.ManifestName, manifest, false), a.addDir(checkout.WorkDir))
+	err = errors.Join(a.addBytes(checkout.ManifestName, manifest), a.addDir(checkout.WorkDir))
 	for _, mount := range m.Mounts {
 		err = errors.Join(err, a.addDir(checkout.RootDir+mount.Path))
 	}
 	for _, f := range job.Task.Files {
-		err = errors.Join(err, a.addBytes(path.Join(checkout.WorkDir, f.Path), f.Data, f.Executable))
+		err = errors.Join(err, a.addJobFile(path.Join(checkout.WorkDir, f.Path), f))
 	}
 	if hasShardFile(job) {
 		name := path.Join(checkout.RootDir, sandbox.ShardMount, stage.ShardName)
-		err = errors.Join(err, a.addBytes(name, shard.AppendShardFile(nil, own), false))
+		err = errors.Join(err, a.addBytes(name, shard.AppendShardFile(nil, own)))
 	}
 	if err != nil {
 		return err
@@ -241,5 +241,5 @@ func writeArchive(a *archive, m *checkout.Manifest, job *sheaf.Job, own *sheaf.S
 			return err
 		}
 	}
-	return errors.Join(a.addBytes(checkout.EndName, nil, false), a.Close())
+	return errors.Join(a.addBytes(checkout.EndName, nil), a.Close())
 }

@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// fileModTime is the modification time of all files of jobs, so that an output that contains it is the same on every node.
+// fileModTime is the modification time of a job's files that have none, so that an output with it is the same on every node.
 var fileModTime = time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // WriteFiles writes the files of a run's task once for all its executions, and returns their mounts in the working
@@ -60,7 +61,8 @@ func writeFile(to string, f sheaf.JobFile) error {
 		return err
 	}
 	_, err = w.Write(f.Data)
-	err = errors.Join(err, w.Chmod(mode), w.Close(), os.Chtimes(w.Name(), fileModTime, fileModTime))
+	modified := cmp.Or(f.Modified, fileModTime)
+	err = errors.Join(err, w.Chmod(mode), w.Close(), os.Chtimes(w.Name(), modified, modified))
 	if err == nil {
 		err = os.Rename(w.Name(), to)
 	}

@@ -148,6 +148,13 @@ func (w *Worker) collect(x *execution.Execution) {
 				}
 			}
 		}
+		var onlyLinks bool
+		if t.space != nil && h.err == nil && exited && d.job.Task.IsShell() {
+			var err error
+			if onlyLinks, err = t.space.DropLinks(d.job.Inputs, files); err != nil && wanted {
+				h = collectResult{kind: sheaf.FailOutput, err: errors.New(withHint(err))}
+			}
+		}
 		if t.space != nil && h.err == nil {
 			h = collect(ctx, t.space, files, wanted, limit)
 			h.leftovers = wanted && t.space.WroteToInputs()
@@ -185,7 +192,7 @@ func (w *Worker) collect(x *execution.Execution) {
 			if h.note != nil && logs == nil && w.openLogs(x, t) {
 				_, _ = t.logs.Write(true, h.note) // the log is in memory
 			}
-			t.manifest, t.leftovers = h.manifest, t.leftovers || h.leftovers
+			t.manifest, t.leftovers = h.manifest, t.leftovers && !onlyLinks || h.leftovers
 			w.core.Collected(x, h.digest)
 		})
 	})

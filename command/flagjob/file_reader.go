@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/jobspec"
@@ -34,7 +35,7 @@ func readFiles(hostPath, taskPath string, skip ...string) ([]sheaf.JobFile, erro
 		if err != nil {
 			return nil, trimPathError(err)
 		}
-		files[i] = sheaf.JobFile{Path: s.Path, Data: data, Executable: r.executable[i]}
+		files[i] = sheaf.JobFile{Path: s.Path, Data: data, Executable: r.executable[i], Modified: r.modified[i]}
 	}
 	return files, nil
 }
@@ -47,6 +48,7 @@ type fileReader struct {
 	sizes      []jobspec.FileSize
 	hostPaths  []string
 	executable []bool
+	modified   []time.Time
 }
 
 var errTooManyFiles = fmt.Errorf("it has more than %d files or folders: make it an input, as in -input ./data:/in", jobspec.MaxFiles)
@@ -62,6 +64,7 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 		}
 		r.sizes = append(r.sizes, jobspec.FileSize{Path: taskPath, Bytes: info.Size()})
 		r.hostPaths, r.executable = append(r.hostPaths, hostPath), append(r.executable, isExecutable(hostPath, info))
+		r.modified = append(r.modified, time.Unix(0, info.ModTime().UnixNano()).UTC()) // within the years that JSON has
 		return nil
 	case !info.IsDir():
 		return fmt.Errorf("%s is neither a file nor a folder", hostPath)

@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -57,6 +59,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 		}
 	}
 	for _, file := range attached.Files { // these replace files of the jobspec
+		file = b.dated(&j.Task, file)
 		if index := slices.IndexFunc(j.Task.Files, func(other sheaf.JobFile) bool { return other.Path == file.Path }); index >= 0 {
 			file.Template = j.Task.Files[index].Template
 			j.Task.Files[index] = file
@@ -88,6 +91,14 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 		return FormatDiagnostics(err)
 	}
 	return nil
+}
+
+// dated returns a file as a task gets it. Only those of `agent run FILE` and of shell see its time: released agents reject that.
+func (b *Builder) dated(t *sheaf.Task, f sheaf.JobFile) sheaf.JobFile {
+	if !t.IsShell() && (b.dir == nil || !b.dir.local) {
+		f.Modified = time.Time{}
+	}
+	return f
 }
 
 // attachPath adds a file, or all files of a directory. A path under dir stays relative to it; of others the task sees only the last
@@ -154,7 +165,8 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 				return exit.Usagef("file %q of the job is a folder: name its files, or add -file %s", f.Path, f.Path)
 			}
 			files[0].Executable, files[0].Template = files[0].Executable || f.Executable, f.Template
-			t.Files[i] = files[0]
+			t.Files[i] = b.dated(t, files[0])
+			t.Files[i].Modified = cmp.Or(f.Modified, t.Files[i].Modified)
 		}
 		if t.Driver == "exec" {
 			if err := b.attachProgram(t, dir); err != nil {
@@ -222,7 +234,7 @@ func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
 		return exit.Usagef("command %q has Windows line endings, with which its interpreter is not found\nrun: sed -i 's/\\r$//' %s",
 			name, output.ShellQuote(name))
 	}
-	if err := addTaskFile(t, files[0]); err != nil {
+	if err := addTaskFile(t, b.dated(t, files[0])); err != nil {
 		return exit.Usagef("command %q: %v", name, err)
 	}
 	t.Files[slices.IndexFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == taskPath })].Executable = true

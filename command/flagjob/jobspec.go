@@ -104,13 +104,13 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	return jobs, nil
 }
 
-func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(jobTasks(job), jobspec.IsShell) }
+func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(jobTasks(job), (*sheaf.Task).IsShell) }
 
 // readJobFiles adds the files next to a jobspec that its job refers to.
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
 	err := b.attachNamedFiles(job, src.Dir)
 	for _, t := range jobTasks(job) {
-		if err == nil && (opts.Local && t.Driver == "exec" || jobspec.IsShell(t)) {
+		if err == nil && (opts.Local && t.Driver == "exec" || t.IsShell()) {
 			err = b.attachScriptFiles(job, t, src)
 		}
 	}

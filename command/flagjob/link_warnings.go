@@ -2,7 +2,6 @@ package flagjob
 
 import (
 	"fmt"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
-	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -121,21 +119,24 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 	return slices.Compact(warnings)
 }
 
-// HintLinks says how the paths in the shell jobs of `agent run FILE` differ from a shell's. Every run prints it, because linkWarnings
+// HintLinks says how the paths in shell jobs differ from a shell's. Every run prints it, because linkWarnings
 // cannot see into variables and programs.
 func (b *Builder) HintLinks(jobs []*sheaf.Job) {
-	if b.dir == nil || !b.dir.local {
-		return
-	}
 	var links, item string
+	var paths []string
 	for _, job := range jobs {
-		if !jobspec.IsShell(&job.Task) || len(job.Inputs) == 0 {
+		if !job.Task.IsShell() || len(job.Inputs) == 0 {
 			continue
 		}
 		links = "inputs and outputs are links: to search one, write NAME/ or find -L"
-		if splitsInput(job) && slices.Contains(slices.Collect(maps.Values(job.Task.Env)), "${item.path}") {
-			item = "; ${item.path} is a temporary absolute path: in results, use ${item.name}"
+		for _, name := range []string{"item.path", "item.stem", "item.dir"} {
+			if ref := "${" + name + "}"; splitsInput(job) && sheaf.RefersTo(&job.Task, name) && !slices.Contains(paths, ref) {
+				paths = append(paths, ref)
+			}
 		}
+	}
+	if len(paths) > 0 {
+		item = "; " + strings.Join(paths, " or ") + " is a temporary absolute path: in results, use ${item.name}"
 	}
 	if links != "" {
 		b.UI.Hintf("%s%s", links, item)

@@ -16,7 +16,6 @@ import (
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
-	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -79,7 +78,7 @@ func mentionedPaths(t *sheaf.Task) (paths []string) {
 // shellOperands returns the words that the shell of a task gives to programs or redirects, apart from what it prints. After a cd or a mkdir
 // the relative ones may mean anything, and are left out.
 func shellOperands(t *sheaf.Task) (words []string) {
-	if !jobspec.IsShell(t) {
+	if !t.IsShell() {
 		return nil
 	}
 	text := homeVariable.Replace(taskArgv(t)[2])

@@ -128,6 +128,10 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	if s := job.Split; s != nil && s.Columns() == nil && s.GroupBy == "" && s.Combine == nil && sheaf.RefersTo(&job.Task, "item.key") {
 		warnings = append(warnings, "${item.key} is empty: the split has no group_by")
 	}
+	if s := job.Split; s != nil && s.Records != "" && s.GroupBy != "" {
+		warnings = append(warnings, "records does not keep the groups of group_by together: each file is cut by itself, "+
+			"so a task does not get matching pieces\nfor files that belong together, such as paired reads, leave records out")
+	}
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, linkWarnings(job, t)...)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
@@ -34,6 +35,7 @@ type specDir struct {
 	own      []string            // the jobspec, its files of variables, and -o
 	data     []string            // the sources of the inputs of all jobs, and the names of their outputs
 	tables   []string            // the files of the rows of all jobs
+	results  []string            // without -o: the directories that earlier runs were written to
 	withheld map[string][]string // by job: the data that it seems to name, but does not have under that path
 }
 
@@ -64,7 +66,23 @@ func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) 
 	for _, p := range own {
 		d.own = append(d.own, relativeDir(src.Dir, p))
 	}
+	if b.ResultDir == "" {
+		d.results = findResults(src.Dir, jobs)
+	}
 	return d, err
+}
+
+// findResults returns the entries of dir that are result folders, or have one of a job.
+func findResults(dir string, jobs []*sheaf.Job) (names []string) {
+	isResult := func(p string) bool { return resultdir.FilesUnder(p, p) != nil }
+	entries, _ := os.ReadDir(dir) // nor are they reported then
+	for _, e := range entries {
+		p := filepath.Join(dir, e.Name())
+		if e.IsDir() && (isResult(p) || slices.ContainsFunc(jobs, func(j *sheaf.Job) bool { return isResult(filepath.Join(p, j.Name)) })) {
+			names = append(names, e.Name())
+		}
+	}
+	return names
 }
 
 // withholds reports whether a match of a glob stays behind. A secret is sent only if a script spells out its path. A guess also leaves out
@@ -103,7 +121,7 @@ func enclosing(dirs []string, p string) string {
 
 // linkNames returns the names under which a task finds its inputs and outputs in its working directory.
 func linkNames(j *sheaf.Job, t *sheaf.Task) (names []string) {
-	if !jobspec.IsShell(t) {
+	if !t.IsShell() {
 		return nil
 	}
 	for _, in := range j.Inputs {
@@ -117,7 +135,7 @@ func linkNames(j *sheaf.Job, t *sheaf.Task) (names []string) {
 
 // unseen returns the entries that a job's task does not see, and that a user may expect it to. Directories end with a slash.
 func (d *specDir) unseen(job *sheaf.Job) (names []string) {
-	known := slices.Concat(d.own, linkNames(job, &job.Task))
+	known := slices.Concat(d.own, d.results, linkNames(job, &job.Task))
 	for _, p := range d.data {
 		if !slices.Contains(d.withheld[job.Name], p) {
 			known = append(known, p)
@@ -157,46 +175,33 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 	return names
 }
 
-// HintUnseen says which entries next to the jobspec the tasks of `agent run FILE` do not see. Every run prints it, because no search
-// finds computed paths.
+// HintUnseen says which entries next to the jobspec the tasks do not see, for the jobs that are sent what they name. Every run prints it,
+// because no search finds computed paths.
 func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
-	if b.dir == nil || !b.dir.local || b.UI.Quiet {
+	if b.dir == nil || b.UI.Quiet {
 		return
 	}
-	missing, remedy := map[string][]string{}, "name it in a comment of the job's shell: # NAME"
-	hasScript := map[string]bool{} // which may compute a path
-	for _, job := range jobs {
-		hasScript[job.Name] = slices.ContainsFunc(job.Task.Files, isScriptFile)
-		for _, name := range b.dir.unseen(job) {
-			missing[name] = append(missing[name], job.Name)
+	jobs = slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !b.dir.local && !job.Task.IsShell() })
+	unseen, count, remedy := make([][]string, len(jobs)), map[string]int{}, "name it in a comment of the job's shell: # NAME"
+	var byAll, lines []string
+	for i, job := range jobs {
+		unseen[i] = b.dir.unseen(job)
+		for _, name := range unseen[i] {
+			if count[name]++; count[name] == len(jobs) {
+				byAll = append(byAll, name)
+			}
 		}
-		if !jobspec.IsShell(&job.Task) {
+		if !job.Task.IsShell() {
 			remedy = `add file "NAME" {} to the task`
 		}
 	}
-	var byAll, bySome, lines []string
-	for name, jobNames := range missing {
-		if len(jobNames) == len(jobs) {
-			byAll = append(byAll, name)
-			continue
-		}
-		if base := path.Base(name); base[0] != '.' && !settingsName.MatchString(base) { // programs read those without being told to
-			missing[name] = slices.DeleteFunc(jobNames, func(job string) bool { return !hasScript[job] || sentAsScript(jobs, name) })
-		}
-		if len(missing[name]) > 0 {
-			bySome = append(bySome, name)
-		}
-	}
 	if len(byAll) > 0 {
-		lines = append(lines, "tasks do not see "+listUnseen(byAll, func(string) string { return "" }))
+		lines = append(lines, "tasks do not see "+listUnseen(byAll))
 	}
-	if len(bySome) > 0 {
-		lines = append(lines, "some jobs do not see "+listUnseen(bySome, func(name string) string {
-			if others := len(missing[name]) - 1; others > 0 {
-				return fmt.Sprintf(" (%s and %d more)", missing[name][0], others)
-			}
-			return " (" + missing[name][0] + ")"
-		}))
+	for i, job := range jobs {
+		if names := slices.DeleteFunc(unseen[i], func(name string) bool { return count[name] == len(jobs) }); len(names) > 0 {
+			lines = append(lines, fmt.Sprintf("job %q does not see %s", job.Name, listUnseen(names)))
+		}
 	}
 	if len(lines) > 0 {
 		b.UI.Hintf("%s; to send one, %s", strings.Join(lines, "\n"), remedy)
@@ -207,24 +212,6 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	if slices.ContainsFunc(jobs, splitsInput) {
 		b.UI.Hintf("a task sees only its own files of a split input; for others, match them too and use group_by, or add a broadcast input")
 	}
-}
-
-func isScriptFile(f sheaf.JobFile) bool { return scriptscan.IsScript(f.Path, string(f.Data)) }
-
-// sentAsScript reports whether the jobs have a file, or some of a directory, and only as scripts that are not named like settings. The
-// other jobs are not expected to need them.
-func sentAsScript(jobs []*sheaf.Job, name string) (sent bool) {
-	for _, job := range jobs {
-		for _, f := range job.Task.Files {
-			if f.Path == name || strings.HasSuffix(name, "/") && strings.HasPrefix(f.Path, name) {
-				if !isScriptFile(f) || settingsName.MatchString(path.Base(f.Path)) {
-					return false
-				}
-				sent = true
-			}
-		}
-	}
-	return sent
 }
 
 // namesParent reports whether the command of a job, or a file that it is sent, has a path that goes up.
@@ -238,8 +225,8 @@ func splitsInput(job *sheaf.Job) bool {
 		slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return !in.Broadcast })
 }
 
-// listUnseen lists a few names, each with a note, and counts the others. Those that programs read without being told to come first.
-func listUnseen(names []string, note func(name string) string) string {
+// listUnseen lists a few names, and counts the others. Those that programs read without being told to come first.
+func listUnseen(names []string) string {
 	var ranks [4][]string
 	for _, name := range names {
 		rank := 3
@@ -257,7 +244,7 @@ func listUnseen(names []string, note func(name string) string) string {
 	for _, rank := range ranks {
 		slices.Sort(rank)
 		for _, name := range rank[:min(len(rank), maxUnseenNames-len(shown))] {
-			shown = append(shown, output.Escape(output.ShellQuote(name))+note(name))
+			shown = append(shown, output.Escape(output.ShellQuote(name)))
 		}
 	}
 	list := strings.Join(shown, ", ")

@@ -71,7 +71,8 @@ func TestHintUnseen(t *testing.T) {
 		"true":                            "tasks do not see .env, z.yml, d/, a.txt and 1 more" + remedy,
 		"cat d/1 a.txt s.py .env z.yml":   "tasks do not see raw/, d/2" + remedy,
 		"# .env z.yml d/ a.txt s.py raw/": "",
-		"cat .env z.yml|cat .env d a.txt": "tasks do not see s.py\nsome jobs do not see z.yml (b)" + remedy,
+		"cat .env z.yml|cat .env d a.txt": "tasks do not see s.py\njob \"a\" does not see d/, a.txt\n" +
+			`job "b" does not see z.yml` + remedy,
 	} {
 		var stderr strings.Builder
 		b := &Builder{UI: &output.UI{Stderr: &stderr}, ResultDir: filepath.Join(dir, "o/out")}
@@ -140,7 +141,8 @@ func TestHintUnseenScripts(t *testing.T) {
 	for _, job := range jobs {
 		attach(t, b, dir, job)
 	}
-	const want = "some jobs do not see config.py (b and 1 more), d/ (b), a.txt (b);"
+	const want = `job "b" does not see config.py, d/, lib/, a.txt and 1 more
+job "c" does not see config.py, d/, lib/, a.txt and 2 more;`
 	if b.HintUnseen(jobs); !strings.HasPrefix(stderr.String(), want) {
 		t.Errorf("got %q, want %q", &stderr, want)
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
@@ -125,6 +126,12 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
 	}
 	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
+	var once sync.Once
+	opts.Shell.OnBackground = func(note string) { // logs are printed only at the end, which may never come
+		once.Do(func() {
+			l.UI.Hintf("%sif that never ends, stop it in the script, or set await_background = false in the task", note)
+		})
+	}
 	for _, job := range l.all {
 		if dir, err := hostpath.Abs(filepath.Join(l.Dir, job.Name)); err == nil && l.Dir != "" && len(job.Results()) > 0 {
 			opts.Shell.Unfollowed = append(opts.Shell.Unfollowed, dir)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
@@ -95,6 +97,7 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, unfinished[j])
 		} else {
 			progress.PrintOutcome(p.UI, p.UI.Stderr, s, runArgs)
+			p.hintReadOnly(job, s)
 		}
 		if s.Status == sheaf.RunSucceeded {
 			continue
@@ -105,9 +108,21 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		}
 	}
 	if reused {
-		p.UI.Hintf("installed packages and files that a job does not name are not compared; -rerun runs everything again")
+		p.UI.Hintf("installed packages, times of files, and files that a job does not name are not compared; " +
+			"-rerun runs everything again")
 	}
 	return errors.Join(err, outcome)
+}
+
+// hintReadOnly explains the denied access of a job that reads another's output.
+func (p *Pipeline) hintReadOnly(job *sheaf.Job, s sheaf.RunSummary) {
+	isResult := func(in sheaf.Input) bool { _, _, ok := sheaf.CutResult(in.Source); return ok }
+	isDenied := func(g sheaf.ErrorGroup) bool {
+		return strings.Contains(strings.ToLower(g.Example), fs.ErrPermission.Error())
+	}
+	if slices.ContainsFunc(job.Inputs, isResult) && slices.ContainsFunc(s.Failures, isDenied) {
+		p.UI.Hintf("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
+	}
 }
 
 // printLogs prints the stdout of a run's partitions in order, and the stderr of those that were not reused.

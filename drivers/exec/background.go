@@ -38,6 +38,9 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
 		}
 		if !reported && time.Since(begin) > backgroundNoticeDelay {
 			reported = true
+			if shell := t.session.driver.shell(); shell != nil && shell.OnBackground != nil {
+				shell.OnBackground(backgroundNotice(pids))
+			}
 			t.sendLog(e, c, true, []byte(backgroundNotice(pids)))
 		}
 		t.poll(e, c, int(interval.Milliseconds()))

@@ -30,6 +30,8 @@ type Shell struct {
 	BeforeAttempt func(partition int) error
 	// OnSetup, if set, is called when an environment has to be built.
 	OnSetup func()
+	// OnBackground, if set, gets a line about each task that has long been waiting for a background process.
+	OnBackground func(note string)
 	// OnLateOutput, if set, gets what a worker printed after its last reply, and the number of further bytes, which were dropped.
 	OnLateOutput func(stdout, stderr []byte, lost int)
 	// OpenStdin, if set, returns the stdin of an attempt. It is called like BeforeAttempt.

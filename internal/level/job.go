@@ -1,9 +1,21 @@
 package level
 
-import "github.com/sheaf-run/agent/sheaf"
+import (
+	"slices"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	for _, t := range j.Tasks() {
+		if t.AwaitBackground {
+			return Teams, "tasks with shell or await_background"
+		}
+		if slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return !f.Modified.IsZero() }) {
+			return Teams, "files with a modification time"
+		}
+	}
 	if j.Task.Checkpoint || j.Reduce != nil && j.Reduce.Task.Checkpoint {
 		return Pools, "tasks with a checkpoint"
 	}

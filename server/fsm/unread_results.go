@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
@@ -158,7 +159,11 @@ func jobWork(job *sheaf.Job) work {
 		env := map[string]string{}
 		maps.Copy(env, t.Env)
 		delete(env, sheaf.ScheduledAtVariable) // each start of a standing job sets it
-		w.tasks[i] = sheaf.Task{Config: t.Config, Env: env, Files: t.Files, Setup: t.Setup}
+		files := slices.Clone(t.Files)
+		for k := range files {
+			files[k].Modified = time.Time{} // as for reuse
+		}
+		w.tasks[i] = sheaf.Task{Config: t.Config, Env: env, Files: files, Setup: t.Setup}
 	}
 	return w
 }

@@ -1,0 +1,66 @@
+package sandbox
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// DropLinks removes the links to inputs and outputs from the working directory of a shell task whose processes have all ended. A
+// directory in the place of an output's link, as after `rm -rf o; mkdir o`, becomes that output. It reports whether only the files of the
+// job remain.
+func (s *Space) DropLinks(inputs []sheaf.Input, files []sheaf.JobFile) (clean bool, err error) {
+	dir := s.Scratch
+	if i := slices.IndexFunc(s.Outputs, func(o output.Dir) bool { return o.Target == sheaf.WorkingDir }); i >= 0 {
+		dir = s.Outputs[i].Host
+	}
+	for _, in := range inputs {
+		if link := filepath.Join(dir, in.Name); isAbsoluteLink(link) {
+			err = errors.Join(err, os.Remove(link))
+		}
+	}
+	for _, o := range s.Outputs {
+		if o.Target != sheaf.WorkingDir {
+			err = errors.Join(err, dropOutputLink(filepath.Join(dir, o.Name), o))
+		}
+	}
+	entries, readErr := os.ReadDir(dir)
+	return readErr == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		return !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path+"/", e.Name()+"/") })
+	}), err
+}
+
+func dropOutputLink(link string, o output.Dir) error {
+	switch info, err := os.Lstat(link); {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return err
+	case isAbsoluteLink(link):
+		return os.Remove(link)
+	case !info.IsDir():
+		return sheaf.Invalid.Errorf("the task has replaced output %q with a file or a link", o.Name).
+			WithHintf("an output is a directory: write to %s/NAME", o.Name)
+	}
+	err := rmtree.Tree(o.Host)
+	if err == nil {
+		err = os.Rename(link, o.Host)
+	}
+	if err != nil {
+		return fmt.Errorf("keep the directory with which the task has replaced output %q: %w", o.Name, err)
+	}
+	return nil
+}
+
+func isAbsoluteLink(path string) bool {
+	target, err := os.Readlink(path)
+	return err == nil && filepath.IsAbs(target)
+}
