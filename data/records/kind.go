@@ -22,7 +22,8 @@ var kindsBySuffix = map[string]string{
 
 // The beginnings of sequence files. The letters are those of nucleotides and proteins, in one case: prose after a quotation is no match.
 var (
-	fastaPrefix = regexp.MustCompile(`^>.*\n([A-Z*-]+|[ACGTUNacgtun-]+)\r?(\n|$)`)
+	preamble    = regexp.MustCompile(`^([ \t\r]*\n|[#;].*\n)*`) // blank lines and comments
+	fastaPrefix = regexp.MustCompile(`^>.*\n(;.*\n)*([A-Z*-]+|[ACGTUNacgtun-]+)\r?(\n|$)`)
 	fastqPrefix = regexp.MustCompile(`^@.*\n([A-Z.=acgtun]+\r?\n)*[A-Z.=acgtun]+\r?(\n\+|$)`)
 )
 
@@ -41,10 +42,11 @@ func DetectKind(ctx context.Context, s Source) (string, error) {
 		prefix, err = io.ReadAll(io.LimitReader(text, nearCut))
 		return err
 	})
-	switch prefix = bytes.TrimPrefix(prefix, []byte(byteOrderMark)); {
-	case fastaPrefix.Match(prefix):
+	prefix = bytes.TrimPrefix(prefix, []byte(byteOrderMark))
+	switch text := prefix[len(preamble.Find(prefix)):]; {
+	case fastaPrefix.Match(text):
 		return sheaf.RecordsFASTA, err
-	case fastqPrefix.Match(prefix):
+	case fastqPrefix.Match(text):
 		return sheaf.RecordsFASTQ, err
 	case dialect.BinaryFormat(prefix) == dialect.Parquet:
 		return sheaf.RecordsParquet, err

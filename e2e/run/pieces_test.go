@@ -22,6 +22,14 @@ func TestPieces(t *testing.T) {
 			"h\n\"1\n\"\nh\n2\nh\n\"1\n\"\nh\n2\na.000000.csv\na.000001.csv\n1\n"},
 		{"fastq", fastq + `gzip < a.fq | agent run -pipe -max-bytes 1K -- 'grep -c ^@r'` + sum + `
 			gzip a.fq; cp a.fq.gz b.fq.gz; agent run '*.gz' -pipe -j2 -- wc -l`, "300 1\n1800\n1800\n"},
+		{"table of unknown kind", `seq -f %g,1 999 > a.txt; gzip -k a.txt
+			for f in a.txt a.txt.gz '-records lines a.txt'; do agent run $f -pipe -max-bytes 4K -- wc 2>&1 | grep -c 'like a table'; done`,
+			"1\n1\n0\n"},
+		{"preamble", `for p in '\357\273\277' '\r\n' '# a\n\n; b\n'; do { printf "$p"; printf '>r\nAC\nGT\n%.0s' 1 2 3; } |
+			agent run -pipe -max-bytes 14B -- tail -1 | uniq; done
+			for p in '\n' '#\n'; do printf "$p@r\nAC\n+\nII\n" | agent run -pipe -max-bytes 4B -- wc -l 2>&1 |
+				grep -o '^.$\|not FASTQ'; done`,
+			"GT\nGT\nGT\n5\nnot FASTQ\n"},
 		{"resume", `seq 4 > a
 			run() { agent run a -pipe -max-bytes 4B "$@" -- 'echo {/} >> ran; [ {#} = 1 -o "$(printenv OK)" = 1 ] && cat'; }
 			run -j1 2>err; grep -c '^ *a.000001$' err; export OK=1; run -resume; cat ran; seq 5 8 > a; run -resume`,

@@ -1,10 +1,8 @@
 package pieces
 
 import (
-	"context"
 	"strings"
 
-	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,9 +19,7 @@ var binaryFormats = []struct {
 }
 
 // rejectBinary returns an error for content that would be corrupted by a cut at a newline.
-func rejectBinary(ctx context.Context, src records.Source) error {
-	var head headWriter
-	_ = src.Decompress(ctx, &head) // other errors recur when the file is cut
+func rejectBinary(head []byte) error {
 	for _, f := range binaryFormats {
 		if strings.HasPrefix(string(head[min(f.offset, len(head)):]), f.signature) {
 			return sheaf.Invalid.Errorf("%s is a binary format, which cannot be cut at newlines", f.name).

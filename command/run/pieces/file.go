@@ -32,6 +32,7 @@ type file struct {
 	compressed bool
 	kind       string
 	header     int
+	mayBeTable bool // its kind is unknown, and it begins like a table
 
 	pieces   []sheaf.Piece
 	warnings []string
@@ -178,9 +179,12 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 			return err
 		}
 		if f.kind == sheaf.RecordsLines {
-			if err := rejectBinary(ctx, src); err != nil {
+			var head headWriter
+			_ = src.Decompress(ctx, &head) // other errors recur when the file is cut
+			if err := rejectBinary(head); err != nil {
 				return err
 			}
+			f.mayBeTable = looksLikeTable(head)
 		}
 	}
 	if err := f.applyOptions(o); err != nil {

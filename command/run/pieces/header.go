@@ -9,13 +9,12 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/records"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
 	// headBytes is how much of a file is read to judge its first line.
 	headBytes = 64 << 10
-	// tableRows is how many rows must have equally many fields for a stream to look like a table.
+	// tableRows is how many rows must have equally many fields for a file to look like a table.
 	tableRows = 5
 )
 
@@ -44,20 +43,18 @@ func (s *Set) DoubtfulHeader(ctx context.Context) (name, line string) {
 	return "", ""
 }
 
-// TableCutAsLines returns a stream that begins like a table, but is cut as lines because it has no name that tells its kind.
+// TableCutAsLines returns a file or stream that begins like a table, but is cut as lines because no name tells its kind.
 func (s *Set) TableCutAsLines() (name string) {
 	for _, f := range s.files {
-		if s.options.Kind != "" || s.options.Header != nil || f.kind != sheaf.RecordsLines || len(f.pieces) < 2 ||
-			f.info != nil && f.info.Mode().IsRegular() {
-			continue
-		}
-		head := make([]byte, headBytes)
-		n, _ := f.spool.ReadAt(head, 0)                                                                       // its tasks report an error
-		if n > 0 && head[0] != '{' && head[0] != '[' && (isTable(head[:n], ',') || isTable(head[:n], '\t')) { // JSON has commas too
+		if f.mayBeTable && s.options.Header == nil && len(f.pieces) > 1 {
 			return f.name
 		}
 	}
 	return ""
+}
+
+func looksLikeTable(head []byte) bool {
+	return len(head) > 0 && head[0] != '{' && head[0] != '[' && (isTable(head, ',') || isTable(head, '\t')) // JSON has commas too
 }
 
 func isTable(head []byte, separator rune) bool {
