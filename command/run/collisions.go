@@ -1,6 +1,7 @@
 package run
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,11 +11,11 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 )
 
-// watchSharedPaths returns a function that warns about the files which several tasks name and which were written meanwhile. The command
-// alone does not show whether it reads or writes them.
-func (r *Runner) watchSharedPaths() (warn func()) {
+// watchSharedPaths returns a function that has a warning about the files which several tasks name and which were written meanwhile.
+// The command alone does not show whether it reads or writes them.
+func (r *Runner) watchSharedPaths() (warning func() string) {
 	if r.plan == nil || r.plan.Len() == 0 || r.list.Len() < 2 {
-		return func() {}
+		return func() string { return "" }
 	}
 	shared, before := r.command.SharedPaths(r.plan), map[string]uint64{}
 	dirs := map[string]uint64{} // a scratch file leaves a trace only in its directory
@@ -23,7 +24,7 @@ func (r *Runner) watchSharedPaths() (warn func()) {
 			dirs[s.Path] = journal.Version(filepath.Dir(s.Path))
 		}
 	}
-	return func() {
+	return func() string {
 		written := slices.DeleteFunc(shared, func(s cmdline.SharedPath) bool {
 			version, first := before[s.Path]
 			delete(before, s.Path)
@@ -36,9 +37,10 @@ func (r *Runner) watchSharedPaths() (warn func()) {
 		})
 		if len(written) > 0 {
 			s := written[0]
-			r.UI.Warnf("results may be lost: several tasks name %s that the run wrote, such as %q for %q and %q\n"+
+			return fmt.Sprintf("results may be lost: several tasks name %s that the run wrote, such as %q for %q and %q\n"+
 				"give each task its own file, as -o DIR and {out} do, or append with >>",
 				output.Count(len(written), "file"), s.Path, r.list.Name(s.First), r.list.Name(s.Second))
 		}
+		return ""
 	}
 }

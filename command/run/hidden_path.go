@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/data/source/archive"
@@ -211,10 +211,10 @@ func (h *hiddenPath) checkFile(name string) bool {
 	return true
 }
 
-func (h *hiddenPath) warn(ui *output.UI) {
-	for _, warning := range []*string{h.foundNode.Load(), h.found.Load()} {
+func (c *collector) warnHiddenPath() {
+	for _, warning := range []*string{c.hiddenPath.foundNode.Load(), c.hiddenPath.found.Load()} {
 		if warning != nil {
-			ui.Warnf("%s", *warning)
+			c.warnResults(journal.HiddenPathKept, *warning)
 		}
 	}
 }

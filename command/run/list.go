@@ -104,6 +104,17 @@ func isTerminal(stdin io.Reader) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
+// noteSingleRun says what becomes of a pipe or a file as stdin if there are no items: parallel and xargs would run a task for each line.
+func (r *Runner) noteSingleRun() {
+	in, ok := r.UI.Stdin.(*os.File)
+	if !ok || !r.once() || r.remoteFlags.detach { // a detached task gets no stdin
+		return
+	}
+	if info, err := in.Stat(); err == nil && (info.Mode().IsRegular() || info.Mode()&os.ModeNamedPipe != 0) {
+		r.UI.Hintf("the command runs once, with this standard input; for a task per line, add {} to it")
+	}
+}
+
 // warnUnreadStdin warns if data was piped into the command, and neither the command nor its task has read it.
 func (r *Runner) warnUnreadStdin() {
 	in, ok := r.UI.Stdin.(*os.File)

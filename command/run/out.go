@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 )
 
@@ -229,19 +230,32 @@ func (c *collector) warnEmptyOuts() {
 	if c.command.ArchivesOut() { // the search cannot look into every format
 		c.hiddenPath.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenOutFormat, "the command's archive")))
 	}
+	var warning string
 	switch joined := c.findJoinedOut(); {
 	case joined != "":
-		c.UI.Warnf("tasks wrote their results outside -o, such as %q\n%s", joined, joinedOutHint)
+		warning = fmt.Sprintf("tasks wrote their results outside -o, such as %q\n%s", joined, joinedOutHint)
 	case e.empty == 0:
 	case e.empty < e.tasks:
 		c.UI.Hintf("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
 	case c.command.NeedsRelativeOut():
-		c.UI.Warnf("%s succeeded without a file in {out}\n{out} is a relative path here: before a cd, save it with o=$(realpath {out})",
-			output.Count(e.empty, "task"))
+		warning = output.Count(e.empty, "task") + " succeeded without a file in {out}\n" +
+			"{out} is a relative path here: before a cd, save it with o=$(realpath {out})"
 	default:
-		c.UI.Warnf("%s succeeded without a file in {out}\ncheck where the command writes its results: {out} is an absolute path; "+
-			"if the program puts a directory before it, write ./{out}", output.Count(e.empty, "task"))
+		warning = output.Count(e.empty, "task") + " succeeded without a file in {out}\ncheck where the command writes its results: " +
+			"{out} is an absolute path; if the program puts a directory before it, write ./{out}"
 	}
+	c.warnResults(journal.MissingOutputs, warning)
+}
+
+// warnResults prints a warning about the results of this run, unless it is "". The runs that reuse them repeat it.
+func (c *collector) warnResults(kind journal.DoubtKind, warning string) {
+	if warning == "" {
+		return
+	}
+	c.UI.Warn(warning)
+	c.mu.Lock() // after Ctrl-C, a partition may still be recorded
+	defer c.mu.Unlock()
+	c.journal.Repeat(kind, warning)
 }
 
 // warnAppendedOuts warns about files that >> {out} seems to extend, but replaces.

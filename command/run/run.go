@@ -136,6 +136,7 @@ func (r *Runner) run(c *cobra.Command, args []string) error {
 	}
 	r.UI.Warn(r.command.Warnings()...)
 	r.noteUnsetVariables()
+	r.noteSingleRun()
 	r.warnIgnored(c)
 	r.warnFilesTakenAsFlags(args[:dash])
 	if r.outputFlags.dryRun {
@@ -205,7 +206,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		return err
 	}
 	r.warnAppendedOuts()
-	warnShared := r.watchSharedPaths()
+	sharedWarning := r.watchSharedPaths()
 	c := r.newCollector()
 	if err := c.reviseCheckpoints(); err != nil {
 		return err
@@ -224,11 +225,11 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	c.endReplay(ctx)
 	r.warnStalePieces()
 	c.warnEmptyOuts()
-	r.hiddenPath.warn(r.UI)
+	c.warnHiddenPath()
 	if ctx.Err() == nil { // otherwise the collector may still use the journal
 		r.journal.WarnOldTargets()
 		r.noteLeft()
 	}
-	warnShared()
+	c.warnResults(journal.SharedPathWritten, sharedWarning())
 	return c.finish(ctx, err)
 }

@@ -36,7 +36,7 @@ func TestConsumedItems(t *testing.T) {
 		"unfinished":   {line: `for i in 1 2; do agent run 'c/*' -resume -- 'grep -q 2 {} || ! rm {}'; done`, want: `halfway: "c/a"`},
 		"host":         {line: `for h in x y; do HOST=$h agent run c/a -resume -- 'echo $HOST; : {}'; done`, stdout: "x\ny\n"},
 		"display": {line: `for d in x y; do DISPLAY=$d agent run c/a -resume -- ': $DISPLAY {}'; done`,
-			want: "$DISPLAY has changed"},
+			want: `-env NAME: "DISPLAY"`},
 		"outside":  {line: "mkdir ../ext; " + outside + "rm ../ext/a.x; " + outside, want: `a.x"`},
 		"brackets": {line: `mkdir 'x [raw]'; agent run 'x [raw]/*' -- echo; true`, want: `'x \[raw]/*'`},
 		"sourced": {line: `mkdir ../bin ../l; printf '#!/bin/sh\n. "$(dirname "$0")/../l/c.sh"\n' >../bin/s; chmod +x ../bin/s; ` +

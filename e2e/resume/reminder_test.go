@@ -49,11 +49,9 @@ func TestQuietChanges(t *testing.T) {
 		"only a word": {line: joined(`print("lib")`), want: "0 to run"},
 		"edited during the run": {line: "echo 1 >k.yaml; echo 'sed -i.bak s/1/2/ k.yaml' >s.sh; " + script + script,
 			want: `by tasks or by you; if tasks read your edits, run without -resume: "k.yaml"` + "\n"},
-		"named once": {line: "echo 1 >k.yaml; echo 'sed -i.bak s/1/2/ k.yaml' >s.sh; { " + script + script + "} 2>/dev/null; " + script,
-			want: "0 to run", absent: "by you"},
 		"logs": {line: "touch x.log all; echo 'echo >x.log; echo >>all; echo >new' >s.sh; " + script + script,
 			want: "0 to run", absent: "by you"},
-		"only read": {line: `echo 1 >k; r() { agent run c/a -resume -- 'touch k; : {}'; }; r; echo 2 >k; r`,
+		"changed in both runs": {line: `echo 1 >k; r() { agent run c/a -resume -- 'touch k; : {}'; }; r; echo 2 >k; r`,
 			want: "if they add to them", absent: "that they add to"},
 		"read-only output": {line: "chmod 555 c; " + copied + "echo 3 >c/a; " + copied +
 			"cat o/*/a; ls -ld o/* | cut -c-10; chmod -R u+w c o", stdout: "3\ndr-xr-xr-x\n"},

@@ -149,7 +149,7 @@ func TestSteps(t *testing.T) {
 		"files that the command does not name": {
 			{line: `echo >conf; echo >old; ` + derived, calls: all},
 			{line: `echo 1 | tee conf new >a.meta; ` + derived, calls: "a.txt", stderr: "2 other files changed"},
-			{line: derived, stderr: `without -resume: "conf"` + "\n"},
+			{line: derived, stderr: `without -resume: "conf", "new"` + "\n"},
 			{line: strings.Replace(derived, " -resume", "", 1), calls: all},
 			{line: derived + ` 2>&1 | grep -c 'other file'`, stdout: "0\n", code: 1},
 		},
@@ -220,8 +220,8 @@ func TestSteps(t *testing.T) {
 		"a file that tasks append to": {
 			{line: appending, calls: all},
 			{line: `rm err; ` + appending + ` 2>&1 | grep -c '"err"'`, stdout: "0\n", code: 1},
-			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `-only-failed: "all"`},
-			{line: `echo >all; ` + appending, stderr: `-only-failed: "all"`},
+			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `/calls", "all"`},
+			{line: `echo >all; ` + appending, stderr: `/calls", "all"`},
 		},
 		"a task is killed after it changed the file of its row": {
 			{line: `(agent run -sweep f=a.txt -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'); touch ok`},
@@ -250,7 +250,7 @@ func TestSteps(t *testing.T) {
 		},
 		"an item changes during its task": {
 			{line: `agent run a.txt -- './task {}; sed -i p {}'`, calls: "a.txt", stderr: "1 finished item changed"},
-			{line: `agent run a.txt -resume -- './task {}; sed -i p {}' 2>&1 | grep -c changed`, stdout: "0\n", code: 1},
+			{line: `agent run a.txt -resume -- './task {}; sed -i p {}'`, stderr: "1 finished item changed"},
 			{line: `touch a.txt; agent run a.txt -resume -- './task {}; sed -i p {}'`, calls: "a.txt"},
 		},
 		"code edited during a run and restored": {

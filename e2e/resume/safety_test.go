@@ -53,7 +53,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		},
 		"two tasks write one file": {
 			{line: `mkdir x res; cp a.txt x; agent run '**/*.txt' -- 'cat {} >res/{/}'`, stderr: `"res/a.txt" for "a.txt" and "x/a.txt"`},
-			{line: `agent run a.txt x/a.txt -- cp -p {} res/{/.}.up`, stderr: `"res/a.up"`},
+			{line: `agent run a.txt x/a.txt -j 1 -- cp -p {} res/{/.}.up`, stderr: `"res/a.up"`},
 			{line: `agent run '*.txt' -- 'cat {} >all'`, stderr: `"all"`},
 			{line: `agent run a.txt x/a.txt -- 'cat {} res/{/} >>res/{/}.all 2>>err; echo {} >/dev/null'` + countWarnings,
 				stdout: "0\n", code: 1},
@@ -88,7 +88,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		"a task appends again": {
 			{line: `agent run a.txt -retries 1` + retried, code: 3, stderr: `to be sure: "all"`},
 			{line: `touch ok; agent run a.txt -only-failed` + retried, stderr: `to be sure: "all"`},
-			{line: `agent run a.txt b.txt -resume` + retried + silent, stdout: "0\n", code: 1},
+			{line: `agent run a.txt b.txt -resume` + retried, stderr: `ran again; reset and run everything to be sure: "all"`},
 			{line: `echo 'echo 1 >>x; false' | agent run -- {}`, code: 3},
 			{line: `agent run -only-failed -- {}`, code: 3, stderr: `to be sure: "x"`},
 		},

@@ -29,16 +29,15 @@ func fileSize(path string) uint64 {
 	return 0
 }
 
-// scanAppended notes the sizes of the files that tasks append to, and returns those that have shrunk since the earlier run.
-func (j *Journal) scanAppended() (truncated examples) {
+// scanAppended notes the sizes of the files that tasks append to, and doubts those that have shrunk since the earlier run.
+func (j *Journal) scanAppended() {
 	for _, path := range j.named.search.appended {
 		f := &codeFile{Path: appendedPrefix + path, Role: roleAppended, Generated: true, Stamp: stamp{Content: fileSize(path)}}
 		j.code, j.appended = append(j.code, f), append(j.appended, f)
 		if old := j.earlier.code[f.Path]; old != nil && f.Stamp.Content < old.Stamp.Content {
-			truncated.add(path)
+			j.doubtEarlier(truncatedTarget, path)
 		}
 	}
-	return truncated
 }
 
 // watchAppended records the sizes of those files at the end of the run, and when they first have content, in case it is killed.

@@ -129,8 +129,14 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 func (c *Checkpoints) Save() error {
 	notes := c.removed.appendTo(nil, "discarded the checkpoint of %s whose other files have changed", "task")
 	if c.anyKept && c.j.finished == 0 { // otherwise Start has named them
-		others := c.j.uncomparedChanges()
-		notes = others.appendTo(notes, checkpointOthersFormat, "other file")
+		notes = append(notes, c.j.describeOthers(c.j.since, checkpointOthersFormat)...)
+		var ignored examples
+		for _, s := range c.j.sortedDoubts() {
+			if s.Kind == ignoredCode {
+				ignored.add(s.Name)
+			}
+		}
+		notes = ignored.appendTo(notes, ignoredFormat, "file")
 	}
 	for _, note := range c.doubtful.appendTo(notes, "checkpoints are kept although %s changed during their run; touch any that you edited",
 		"file") {

@@ -42,7 +42,7 @@ const (
 const columnsPath = "\x00columns"
 
 // ignoredFormat is the note about files that are taken for logs.
-const ignoredFormat = "ignoring changes to %s during the earlier run; if you made them, run without -resume"
+const ignoredFormat = "ignoring changes to %s during an earlier run; if you made them, run without -resume"
 
 // codeFile is a part of the code, as it was when a run began.
 type codeFile struct {
@@ -71,7 +71,6 @@ func (j *Journal) scanCode() (change string) {
 		}
 	}
 	var changes []string
-	var ignored examples
 	sources := map[string]fileSet{}
 	for _, path := range slices.Sorted(maps.Keys(roles)) {
 		old := cmp.Or(h.code[path], &codeFile{})
@@ -84,16 +83,16 @@ func (j *Journal) scanCode() (change string) {
 		switch mayBeOutput := f.Role == roleSource || f.Role == roleData || f.Role == roleListed; {
 		case h.file == nil, (f.Role == roleData || f.Role == roleListed) && f.Generated:
 		case old.Written && !byUser && (old.Stamp == stamp{} || old.Stamp.Content == f.Stamp.Content):
-			ignored.add(path)
+			j.doubtEarlier(ignoredCode, path)
 		case old.Path != "" && old.Stamp.Content == f.Stamp.Content:
 		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
 			isRead := old.Path == "" && !origins.has(path) && (search.globbed[path] || listedKinds[kindKey(path)] && !origins.explain(path))
 			if f.Generated = !isRead; isRead { // the user may have added it, so later changes count
-				ignored.add(path)
+				j.doubtEarlier(ignoredCode, path)
 			}
 		case f.Role == roleListed && old.Path == "" && origins.has(path): // it was an item
 		case f.Role == roleListed && !byUser && h.Runs[len(h.Runs)-1].has(files.changed):
-			ignored.add(path)
+			j.doubtEarlier(ignoredCode, path)
 		case old.Path != "":
 			changes = append(changes, strconv.Quote(path)+" was modified")
 		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start: // an older file was an item, or beyond the limits
@@ -142,7 +141,6 @@ func (j *Journal) scanCode() (change string) {
 			changes = append(changes, strconv.Quote(path)+" is no longer used")
 		}
 	}
-	j.notes = ignored.appendTo(j.notes, ignoredFormat, "file")
 	switch program := j.scanPrograms(search); len(changes) {
 	case 0:
 		return program

@@ -64,6 +64,7 @@ func (j *Journal) checkSources(ended bool) {
 		}
 		if check.Edited = append(check.Edited, f.path); slices.Contains(w.earlier, f.path) {
 			w.rewritten.add(f.path)
+			j.addDoubt(subject{Kind: rewrittenSource, Name: f.path}, j.started)
 		} else {
 			w.edited.add(f.path)
 		}

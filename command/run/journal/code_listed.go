@@ -68,7 +68,7 @@ func (s *codeSearch) addListed(word string, readsItems bool) {
 	if readsItems && len(items) <= maxListed {
 		found = append(found, items...)
 	} else if len(items) > 0 {
-		s.covering.add(word)
+		s.covering = append(s.covering, word)
 	}
 	for _, path := range found {
 		if _, known := s.roles[path]; !known && isInput(path) {

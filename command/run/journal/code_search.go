@@ -74,7 +74,7 @@ type codeSearch struct {
 	complete  bool              // all directories were searched for source files
 	tooLarge  examples          // directories and globs that are not compared
 	globbed   map[string]bool   // the files that the globs of the command match
-	covering  examples          // those with items that are not compared as code
+	covering  []string          // those with items that are not compared as code
 
 	unnamed []string        // the names of environmentCode that were not found yet
 	readers map[string]bool // the source files that were searched for them
@@ -83,11 +83,10 @@ type codeSearch struct {
 	budget  int             // what is left of maxEntries
 
 	listOthers bool
-	others     []string          // files that are neither items nor source files
-	hidden     []string          // hidden directories, which have other files but no code
-	changed    map[string]string // those of them that have changed unnoticed, by realPath
-	during     examples          // those that used scripts name, and that changed during the earlier run
-	realDirs   map[string]string // caches realPath
+	others     []string               // files that are neither items nor source files
+	hidden     []string               // hidden directories, which have other files but no code
+	changed    map[string]otherChange // those of them that have changed unnoticed, by realPath
+	realDirs   map[string]string      // caches realPath
 }
 
 func newCodeSearch(code Code) *codeSearch {

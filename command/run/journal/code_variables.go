@@ -57,7 +57,7 @@ func (j *Journal) scanInherited() (changes []string) {
 			if names[name] {
 				changes = append(changes, "$"+name+" is different")
 			} else {
-				j.notes = append(j.notes, "$"+name+" has changed since the earlier run; if results depend on it, add -env "+name)
+				j.doubtEarlier(loginVariable, name)
 			}
 		}
 	}

@@ -30,6 +30,7 @@ const (
 	kindPaths   // otherPaths; it replaces an earlier one
 	kindReturns // returns
 	kindBatches // unfinishedBatches
+	kindDoubt   // a doubt
 )
 
 var (
@@ -193,6 +194,15 @@ func (*unfinishedBatches) kind() byte { return kindBatches }
 
 func (b *unfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
 
+func (*doubt) kind() byte { return kindDoubt }
+
+func (d *doubt) fields(c *codec) {
+	c.int((*int64)(&d.Kind))
+	c.string(&d.Name)
+	c.string(&d.Item)
+	c.int(&d.Run)
+}
+
 func (*returns) kind() byte { return kindReturns }
 
 func (r *returns) fields(c *codec) {
@@ -222,7 +232,7 @@ func (w *writtenFiles) fields(c *codec) {
 func (o *otherFiles) fields(c *codec) {
 	list(c, (*[]otherFile)(o), func(f *otherFile) {
 		c.hash(&f.Key)
-		c.int(&f.Since)
+		c.int(&f.Own)
 	})
 }
 
@@ -354,6 +364,8 @@ func decodeEntry(body []byte) entry {
 		e = new(returns)
 	case kindBatches:
 		e = new(unfinishedBatches)
+	case kindDoubt:
+		e = new(doubt)
 	case kindWritten:
 		e = new(writtenFiles)
 	default:

@@ -64,10 +64,12 @@ type Journal struct {
 	spent    map[string]bool // those of them whose tasks have deleted all their items
 	notes    []string        // follow the first line
 	warnings []string
-	modified examples // items that changed during the run in which they succeeded, and are not yet reported
+	doubts   map[subject]int64 // with the Run of each
+	modified examples          // items that changed during the run in which they succeeded, and are not yet reported
 
 	plan       Plan
-	states     []State         // by item
+	states     []State // by item
+	reused     reuse
 	finished   int             // successes that count
 	batches    [][]int32       // all of them, by their first items
 	search     *codeSearch     // see findCode
@@ -121,6 +123,7 @@ type history struct {
 	otherPaths  otherPaths
 	written     map[int64]*writtenFiles // by run
 	copies      *copies
+	doubts      []doubt
 
 	successes, checked int      // all, and those that are known to have run with unchanged source files
 	edited             []string // the source files that changed during the run
@@ -144,6 +147,10 @@ func Open(dir string, opts Options) (*Journal, error) {
 	}
 	if j.earlier.file == nil && opts.Mode == OnlyFailed {
 		return nil, noEarlierRun()
+	}
+	j.doubts = make(map[subject]int64, len(j.earlier.doubts))
+	for _, d := range j.earlier.doubts {
+		j.doubts[d.subject] = d.Run
 	}
 	return j, nil
 }
@@ -185,6 +192,8 @@ func (h *history) load(path string) error {
 				h.batches = *e
 			case *otherPaths:
 				h.otherPaths = *e
+			case *doubt:
+				h.doubts = append(h.doubts, *e)
 			case *writtenFiles:
 				h.written[e.Run] = e
 			case *returns:

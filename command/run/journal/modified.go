@@ -13,8 +13,8 @@ import (
 // dirChanges collects the files in directory items that changed during the run. A name that changed in all of them is an output.
 type dirChanges struct {
 	items int
-	files map[string][]string // paths by their name within the item, with {} for the item's own name
-	count int                 // of the paths; no items are added beyond maxOthers
+	files map[string][]subject // by their name within the item, with {} for the item's own name
+	count int                  // of the files; no items are added beyond maxOthers
 }
 
 // aliases finds the changed items that are one file under several names.
@@ -49,20 +49,20 @@ func (j *Journal) noteAlias(item int) {
 // noteChanged notes an item that changed during the run, unless the command shows that it writes there.
 func (j *Journal) noteChanged(item int, files *fileSet) {
 	j.noteAlias(item)
-	s, targets := j.named.search, j.targets(item)
+	s := j.named.search
 	name := s.clean(j.plan.Name(item))
 	if !isDir(name) {
-		if _, isTarget := targets[name]; !isTarget && !j.editsItems {
+		if !j.isTarget(item, name) && !j.editsItems {
 			j.modified.add(j.plan.Name(item))
 		}
 		return
 	}
-	d := &j.dirChanges
+	d, targets := &j.dirChanges, j.targets(item)
 	if d.count >= maxOthers {
 		return
 	}
 	if d.items++; d.files == nil {
-		d.files = map[string][]string{}
+		d.files = map[string][]subject{}
 	}
 	for _, f := range files.files {
 		if f.changed <= j.started {
@@ -75,7 +75,24 @@ func (j *Journal) noteChanged(item int, files *fileSet) {
 			continue
 		}
 		key := strings.ReplaceAll("/"+inside, "/"+filepath.Base(name)+".", "/{}.")
-		d.files[key], d.count = append(d.files[key], path), d.count+1
+		d.files[key], d.count = append(d.files[key], subject{changedInItem, path, j.plan.Name(item)}), d.count+1
+	}
+}
+
+// isTarget reports whether the task of an item redirects output to a file.
+func (j *Journal) isTarget(item int, path string) bool {
+	_, found := j.targets(item)[j.named.search.clean(path)]
+	return found
+}
+
+// noteEdited is noteChanged for an item that is reused. The doubts about the files of a directory are recorded, unless its run was killed.
+func (r *revision) noteEdited(item int, run int64) {
+	switch name := r.plan.Name(item); {
+	case r.copies.runs[run], r.isTarget(item, name):
+	case !isDir(name):
+		r.modified.add(name)
+	case !r.earlier.ended && run == r.earlierRuns[len(r.earlierRuns)-1].Start:
+		r.killedDirs = append(r.killedDirs, name)
 	}
 }
 
@@ -89,13 +106,13 @@ func (j *Journal) noteRow(item int, files *fileSet) {
 		return
 	}
 	if d.files == nil {
-		d.files = map[string][]string{}
+		d.files = map[string][]subject{}
 	}
 	targets, values := j.targets(item), j.plan.Paths(item)
 	for _, f := range files.files {
 		path, column := j.named.search.clean(f.path), strconv.Itoa(slices.Index(values, f.path))
 		if _, isTarget := targets[path]; f.changed > j.started && !isTarget {
-			d.files[column], d.count = append(d.files[column], path), d.count+1
+			d.files[column], d.count = append(d.files[column], subject{changedInItem, path, j.plan.Name(item)}), d.count+1
 		}
 	}
 }
@@ -105,14 +122,20 @@ func (j *Journal) NoteModified() {
 	var files examples
 	d := &j.dirChanges
 	for _, key := range slices.Sorted(maps.Keys(d.files)) {
-		if paths := d.files[key]; len(paths) == 1 || len(paths) < d.items {
-			for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
-				files.add(path)
+		changed, output := d.files[key], subject{Kind: usualOutput, Name: key}
+		if len(changed) > 1 && len(changed) >= d.items || j.doubts[output] != 0 {
+			j.addDoubt(output, j.started)
+			continue
+		}
+		slices.SortFunc(changed, func(a, b subject) int { return strings.Compare(a.Name, b.Name) })
+		for i, s := range changed {
+			if j.addDoubt(s, j.started); i == 0 || s.Name != changed[i-1].Name {
+				files.add(s.Name)
 			}
 		}
 	}
 	notes := j.modified.appendTo(nil, "%s changed during the run; if not by their tasks, touch them and use -resume", "finished item")
-	notes = files.appendTo(notes, "%s in finished items changed during the run; if not by their tasks, touch them and use -resume", "file")
+	notes = files.appendTo(notes, changedInItemFormat, "file")
 	notes = j.overtaken.appendTo(notes, "files of %s changed after the submission; -resume repeats their tasks", "item")
 	for _, note := range notes {
 		j.opts.Notify(note)

@@ -231,7 +231,9 @@ func (r *revision) hasSameNamed(m *member, item int, earlier *success) bool {
 		case old.Written && m.Modified && (!byUser || !s.several): // an output is not worth modifying the item twice
 		case old.Written && mayShare && !byUser && s.count >= old.Count &&
 			slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
-			r.shared.add(unescape(glob)) // later tasks wrote to it too, as to a log
+			if old.Edited = !r.isTarget(item, unescape(glob)); old.Edited { // later tasks wrote to it too, as to a log
+				r.shared.add(unescape(glob))
+			}
 		case isDir(unescape(glob)):
 			r.derived.add(filepath.Join(unescape(glob), "*"))
 			return false

@@ -1,11 +1,11 @@
 package journal
 
 import (
-	"cmp"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -14,33 +14,51 @@ import (
 const (
 	// maxOthers bounds the files that are checked for changes although the command does not name them. The nearest come first.
 	maxOthers = 20_000
-	// maxStreamChecks is how many of them are checked for being the stdout or stderr of the run.
-	maxStreamChecks = 1000
 	// pipelineStart is how long before this process the other commands of its pipeline may have emptied their output files.
 	pipelineStart = 5 * time.Second
 	// othersFormat is the note about changed files that are not compared.
 	othersFormat = "%s changed since the finished items ran; if tasks read them, add -with PATH or run without -resume"
-	// duringFormat is the note about files that scripts name, and that changed while tasks ran.
-	duringFormat = "%s changed during the earlier run, by tasks or by you; if tasks read your edits, run without -resume"
+	// duringFormat is the note about those that changed while tasks ran.
+	duringFormat = "%s changed during an earlier run, by tasks or by you; if tasks read your edits, run without -resume"
 	// checkpointOthersFormat replaces othersFormat if no item has finished.
 	checkpointOthersFormat = "%s changed since tasks wrote their checkpoints; if tasks read them, add -with PATH or run without -resume"
 )
 
-// otherFiles lists the files, neither items nor code, that existed when tasks ran. Later ones are named only once.
+// otherFiles lists the files, neither items nor code, that existed when a run began.
 type otherFiles []otherFile
 
+// otherFile says whose changes to a file are expected. If Own is 0, it was there before the runs, or the user changed it last. Otherwise
+// the command writes it: changes during runs are its own, and so are all up to that time.
 type otherFile struct {
-	Key   uint64 // see otherKeys
-	Since int64  // the start of the first run whose tasks could read it; 0 if it is only known not to be new
+	Key uint64 // a hash of its path
+	Own int64
 }
 
-// otherKeys identifies a file, and its kind: a program may read all files of a subdirectory that have one extension.
-func otherKeys(path string) []uint64 {
-	keys := []uint64{xxh3.HashString(path)}
-	if filepath.Dir(path) != "." {
-		keys = append(keys, kindKey(path))
+// otherChange is the last change of such a file.
+type otherChange struct {
+	path   string
+	at     int64
+	during bool // a run whose tasks may have made it
+}
+
+// otherState is the present state of such a file.
+type otherState struct {
+	changed  int64 // of the file, or of the link that leads to it; 0 if neither counts
+	isStream bool  // this process reads or writes it
+	emptied  bool  // just now, as by a later command of the pipeline
+}
+
+func statOther(path string, stdin os.FileInfo) (s otherState) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return s
 	}
-	return keys
+	if s.changed = linkChanged(path); !info.IsDir() {
+		_, changed := inodeState(info)
+		s.changed, s.isStream = max(s.changed, changed), !isInputFile(info) || os.SameFile(info, stdin)
+		s.emptied = info.Size() == 0 && changed == s.changed && time.Since(time.Unix(0, changed)) <= pipelineStart
+	}
+	return s
 }
 
 func kindKey(path string) uint64 {
@@ -48,30 +66,38 @@ func kindKey(path string) uint64 {
 }
 
 func (o otherFiles) index() map[uint64]int64 {
-	since := make(map[uint64]int64, len(o))
+	own := make(map[uint64]int64, len(o))
 	for _, f := range o {
-		since[f.Key] = f.Since
+		own[f.Key] = f.Own
 	}
-	return since
+	return own
+}
+
+// mayBeByTasks reports whether a file changed during an earlier run, and that is not known to be the user's doing.
+func (j *Journal) mayBeByTasks(path string, changed int64) bool {
+	return slices.ContainsFunc(j.earlierRuns, func(p period) bool { return p.has(changed) }) && !j.byUser(path, changed)
 }
 
 // listOthers returns the other files that the finished and the pending tasks may read.
 func (r *revision) listOthers() *otherFiles {
 	var files otherFiles
-	earlier, added, runs := r.earlier.others.index(), map[uint64]bool{}, slices.Contains(r.states, Pending)
-	for i, path := range r.named.search.others {
-		isStream := i < maxStreamChecks && !isInput(path) && !isDir(path)
-		for k, key := range otherKeys(path) {
-			since := earlier[key]
-			if isStream {
-				since = 0
-			} else if since == 0 && runs || since != 0 && r.startsOver {
-				since = r.started
-			}
-			if (since != 0 || k == 0) && !added[key] {
-				files, added[key] = append(files, otherFile{key, since}), true
-			}
+	earlier := r.earlier.others.index()
+	stdin, _ := os.Stdin.Stat() // it may be the list; SameFile accepts nil
+	for _, path := range r.named.search.others {
+		key, now := xxh3.HashString(path), statOther(path, stdin)
+		own, known := earlier[key]
+		switch {
+		case now.isStream:
+			own = anyChange
+		case own == anyChange:
+			own = now.changed
+		case now.changed <= own:
+		case now.emptied, (own != 0 || !known) && r.mayBeByTasks(path, now.changed):
+			own = 1
+		default:
+			own = 0
 		}
+		files = append(files, otherFile{key, own})
 	}
 	return &files
 }
@@ -83,7 +109,7 @@ type otherPaths []string
 func (r *revision) listOtherPaths() *otherPaths {
 	s, seen := r.named.search, map[string]bool{}
 	var paths otherPaths
-	if !r.startsOver {
+	if r.opts.Mode != All && !r.outdatedAll {
 		paths = r.earlier.otherPaths
 	}
 	if !slices.Contains(r.states, Pending) {
@@ -119,43 +145,32 @@ func (j *Journal) forgetDeletedOthers() {
 	}
 }
 
-// findChangedOthers notes which of the other files have changed or disappeared since tasks could first read them, not by tasks.
+// findChangedOthers notes which of the other files have changed or disappeared, unless that was the command's doing.
 // No search finds all that a program reads, so only the user can tell whether they matter.
 func (j *Journal) findChangedOthers() {
 	s, h := j.named.search, &j.earlier
 	stdin, _ := os.Stdin.Stat() // it may be the list; SameFile accepts nil
-	s.changed, s.realDirs = map[string]string{}, map[string]string{}
-	known, last := h.others.index(), h.Runs[len(h.Runs)-1]
+	s.changed, s.realDirs = map[string]otherChange{}, map[string]string{}
+	earlier, origins := h.others.index(), j.origins()
 	for _, path := range s.others {
-		var since int64
-		for _, key := range otherKeys(path) {
-			since = cmp.Or(since, known[key])
-		}
-		if _, seen := known[xxh3.HashString(path)]; since == 0 && seen {
+		own, known := earlier[xxh3.HashString(path)]
+		now := statOther(path, stdin)
+		if _, isCode := s.roles[path]; isCode || now.isStream || now.emptied || now.changed <= max(own, h.Runs[0].Start) {
 			continue
 		}
-		since = cmp.Or(since, last.End) // it is new
-		info, err := os.Stat(path)
-		if _, isCode := s.roles[path]; isCode || err != nil {
-			continue
-		}
-		isUnseen := func(changed int64) bool {
-			inRun := slices.ContainsFunc(h.Runs, func(p period) bool { return p.has(changed) })
-			return changed > since && (!inRun || j.byUser(path, changed))
-		}
-		_, changed := inodeState(info)
-		isFile := isInputFile(info) && !os.SameFile(info, stdin)
-		switch linked := linkChanged(path); {
-		case isFile && isUnseen(changed) && (info.Size() > 0 || time.Since(time.Unix(0, changed)) > pipelineStart),
-			(isFile || info.IsDir()) && isUnseen(linked):
-			s.changed[s.realPath(path)] = path
-		case isFile && known[xxh3.HashString(path)] != 0 && (last.has(changed) || last.has(linked)) && j.mayBeSettings(path):
-			s.during.add(path)
+		during := j.mayBeByTasks(path, now.changed)
+		mayBeInput := known && own == 0 && filepath.Ext(path) != ".log"
+		if !during || mayBeInput && now.changed > j.copies.returnedAt(path) && !origins.explain(path) {
+			s.changed[s.realPath(path)] = otherChange{path, now.changed, during}
 		}
 	}
 	for _, path := range h.otherPaths {
 		if isGone(path) {
-			s.changed[s.realPath(path)] = path
+			c := otherChange{path: path, at: anyChange}
+			if dir, err := os.Stat(filepath.Dir(path)); err == nil { // the deletion was no later
+				_, c.at = inodeState(dir)
+			}
+			s.changed[s.realPath(path)] = c
 		}
 	}
 	s.markCompared(j.opts.Code.Rows)
@@ -170,31 +185,24 @@ func linkChanged(path string) (changed int64) {
 	return changed
 }
 
-// mayBeSettings reports whether a used script names a file that changed during the earlier run, and nothing shows that tasks wrote it.
-func (j *Journal) mayBeSettings(path string) bool {
-	s, runs := j.named.search, j.earlier.Runs
-	if !s.isSpelled(path) || j.plan.Items == 0 || j.copies.runs[runs[len(runs)-1].Start] {
-		return false
-	}
-	_, isTarget := j.targets(0)[path]
-	return !isTarget
-}
-
 // isSpelled reports whether a used script names a file that is no log. That of a configuration may be built, as in f"{name}.yaml".
 func (s *codeSearch) isSpelled(path string) bool {
 	ext := filepath.Ext(path)
 	return ext != ".log" && !slices.Contains(s.appended, path) && (s.spelled[path] || s.spelled[filepath.Base(path)] ||
-		s.spelled["*"+ext] && isSettings(path))
-}
-
-func isSettings(path string) bool {
-	return slices.Contains([]string{".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}, filepath.Ext(path))
+		s.spelled["*"+ext] && slices.Contains([]string{".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}, ext))
 }
 
 // markCompared notes that changes to files are noticed in another way.
 func (s *codeSearch) markCompared(paths ...string) {
 	for i := 0; i < len(paths) && len(s.changed) > 0; i++ {
 		delete(s.changed, s.realPath(paths[i]))
+	}
+}
+
+// markWritten is markCompared for a change during a run only, or for one outside of runs only.
+func (s *codeSearch) markWritten(path string, during bool) {
+	if len(s.changed) > 0 && s.changed[s.realPath(path)].during == during {
+		s.markCompared(path)
 	}
 }
 
@@ -214,27 +222,33 @@ func (s *codeSearch) realPath(path string) string {
 	return filepath.Join(resolved, name)
 }
 
-// changedOthers returns the changed files that belong to no item, if any item is skipped.
-func (r *revision) changedOthers() (found examples) {
-	if r.finished == 0 {
-		return found
-	}
-	return r.uncomparedChanges()
-}
-
-// uncomparedChanges returns the changed files that belong to no item.
-func (j *Journal) uncomparedChanges() (found examples) {
-	s := j.named.search
+// describeOthers returns the notes about the files that belong to no item, and that have changed since a time.
+func (j *Journal) describeOthers(since int64, format string) []string {
+	s, anyDuring := j.named.search, false
+	maps.DeleteFunc(s.changed, func(_ string, c otherChange) bool {
+		anyDuring = anyDuring || c.during && c.at > since
+		return c.at <= since
+	})
 	for i := 0; i < j.plan.Items && len(s.changed) > 0; i++ {
-		if s.markCompared(j.plan.Paths(i)...); j.states[i] == Pending { // the revision has compared those of the others
+		if s.markCompared(j.plan.Paths(i)...); j.states[i] == Pending || j.opts.Mode == OnlyFailed { // else the revision has compared them
 			for _, glob := range j.namedGlobs(i) {
 				j.named.find(glob)
 				s.markCompared(unescape(glob)) // it may be gone
 			}
 		}
+		if anyDuring {
+			for path := range j.targets(i) {
+				s.markWritten(path, true)
+			}
+		}
 	}
-	for _, path := range slices.Sorted(maps.Values(s.changed)) {
-		found.add(path)
+	var between, during examples
+	for _, c := range slices.SortedFunc(maps.Values(s.changed), func(a, b otherChange) int { return strings.Compare(a.path, b.path) }) {
+		if c.during {
+			during.add(c.path)
+		} else {
+			between.add(c.path)
+		}
 	}
-	return found
+	return during.appendTo(between.appendTo(nil, format, "other file"), duringFormat, "file")
 }

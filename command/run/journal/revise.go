@@ -85,8 +85,8 @@ func (r *revision) revise(s *success) {
 			}
 			if m.isEdited() && (s.Outdated || m.otherModes) && r.opts.Mode == Resume {
 				r.held.add(m.Name)
-			} else if m.isEdited() && !r.earlier.ended { // otherwise that run has reported it
-				r.modified.add(m.Name)
+			} else if m.isEdited() {
+				r.noteEdited(items[i], s.Run)
 			}
 		} else {
 			dropped = append(dropped, m)
@@ -106,6 +106,7 @@ func (r *revision) revise(s *success) {
 	r.written.note(s, true)
 	s.Members, s.Unlisted = kept, s.Unlisted && r.opts.Mode == OnlyFailed
 	r.finished++
+	r.noteReuse(s)
 	r.carryOutputs(s)
 	r.addOutputs(s.Outputs)
 	for _, name := range s.Outputs {
@@ -120,14 +121,18 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	// Other code is no reason to edit a file twice: its original is gone. In a directory, tasks more likely add their outputs.
 	inPlace := s.Outdated && len(s.Outputs) == 0 &&
 		slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
-	valid := r.opts.Mode == OnlyFailed || (!s.Outdated || inPlace) && r.hasOutputs(s)
+	valid := (!s.Outdated || inPlace) && r.hasOutputs(s) || r.opts.Mode == OnlyFailed // which only reports changes
 	if valid && r.opts.Mode == Resume && !r.plan.Batches && !s.modifiedItems() && r.plan.Key(r.unit(slices.Max(items))) != "" {
 		// With another {#}, the command names the files of another item.
 		valid = !slices.Contains(items, -1) && r.isSameUnit(s, items)
 	}
+	keepsChanged := r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 // pieces of two versions of a file must not be mixed
 	for i := range s.Members {
 		m := &s.Members[i]
 		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(s, m, items[i])
+		if keepsChanged && items[i] >= 0 && !done[i] {
+			done[i], r.changedItems = true, r.changedItems+1
+		}
 		consumed[i] = items[i] >= 0 && r.staysConsumed(m)
 	}
 	valid = slices.Contains(done, true) && r.stillCounts(s, items, done)
@@ -168,12 +173,6 @@ func (r *revision) hasOutputs(s *success) bool {
 // isUnchanged compares an item with its state after its task, and refreshes the stamp.
 func (r *revision) isUnchanged(s *success, m *member, item int) bool {
 	files := statFiles(r.plan.Paths(item), r.plan.Files)
-	if r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 { // pieces of two versions of a file must not be mixed
-		if files.stamp.Visible != m.Stamp.Visible {
-			r.changedItems++
-		}
-		return true
-	}
 	if r.noteLinks(&files); files.stamp.Visible != m.Stamp.Visible {
 		return false
 	}

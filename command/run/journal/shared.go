@@ -2,11 +2,13 @@ package journal
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 )
 
 // A task that runs again may add its result a second time to a file that it does not replace: a target of >>, or a file such as a
 // database, which the command names for all tasks and which they write. Nothing can undo the first time, so the user gets a warning.
+// For the second kind it comes when the repeated tasks have ended, and only if the file has changed again: the user may have edited it.
 
 const (
 	// sharedPrefix precedes the path of a file of the second kind. Stamp.Content is 1 while tasks write it.
@@ -22,6 +24,7 @@ const (
 type sharedFiles struct {
 	written    map[string]bool // those that the command names without a redirection
 	atRisk     map[string]bool // those that a repeated task adds to; true once they are reported
+	suspects   []string        // those of written that had content when a task ran again
 	repeats    bool            // a task has run again since the last warning
 	hasSuccess bool            // in this run
 }
@@ -88,6 +91,9 @@ func (j *Journal) recordShared() {
 		}
 	}
 	j.warnDoubled()
+	j.warnOnce(slices.DeleteFunc(j.sharing.suspects, func(path string) bool {
+		return statFiles([]string{path}, false).changed <= j.started || !j.mayHaveWritten(path)
+	}), maybeDoubledFormat)
 }
 
 // NoteRetry notes that the task of some units had several attempts.
@@ -142,34 +148,35 @@ func (r *revision) mayHaveResults(item int) bool {
 	return !r.earlier.onlyFinishedWrote() || r.earlier.Runs[len(r.earlier.Runs)-1].has(statFiles(r.plan.Paths(item), r.plan.Files).changed)
 }
 
-// warnDoubled names each file once in a run.
+// warnDoubled warns about the targets of >> if tasks have run again, and notes the other files that they may add to.
 func (j *Journal) warnDoubled() {
 	s := &j.sharing
 	if !s.repeats {
 		return
 	}
-	paths := slices.Concat(j.named.search.appended, slices.Collect(maps.Keys(s.atRisk)))
-	appended := len(paths)
 	for path, written := range s.written {
-		if written && !isSettings(path) { // nobody collects results there
-			paths = append(paths, path)
-		}
-	}
-	slices.Sort(paths[:appended])
-	slices.Sort(paths[appended:])
-	var files, doubtful examples
-	for i, path := range paths {
-		if s.atRisk[path] || fileSize(path) == 0 {
-			continue
-		}
-		if s.atRisk[path] = true; i < appended {
-			files.add(path)
-		} else {
-			doubtful.add(path)
+		if written && fileSize(path) > 0 {
+			s.suspects = append(s.suspects, path)
 		}
 	}
 	s.repeats = false
-	for _, warning := range doubtful.appendTo(files.appendTo(nil, doubledFormat, "file"), maybeDoubledFormat, "file") {
+	j.warnOnce(slices.Concat(j.named.search.appended, slices.Collect(maps.Keys(s.atRisk))), doubledFormat)
+}
+
+// warnOnce names each file once in a run.
+func (j *Journal) warnOnce(paths []string, format string) {
+	var files examples
+	slices.Sort(paths)
+	for _, path := range paths {
+		if j.sharing.atRisk[path] || fileSize(path) == 0 {
+			continue
+		}
+		j.sharing.atRisk[path] = true
+		if files.add(path); filepath.Ext(path) != ".log" {
+			j.addDoubt(subject{Kind: doubledResults, Name: path}, j.started)
+		}
+	}
+	for _, warning := range files.appendTo(nil, format, "file") {
 		j.opts.Warn(warning)
 	}
 }

@@ -102,7 +102,7 @@ func (j *Journal) label(name string) string {
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
 	j.plan, j.states = plan, make([]State, plan.Items)
-	j.earlierRuns = j.earlier.Runs
+	j.earlierRuns, j.reused = j.earlier.Runs, j.newReuse()
 	r := revision{Journal: j, products: j.earlier.loadProducts(), userChanges: map[string]int64{}}
 	r.indexItems()
 	if plan.Batches {
@@ -121,10 +121,10 @@ func (j *Journal) Start(plan Plan) error {
 	r.outdated, r.otherSize = r.changed != "", j.scanBatchSize()
 	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
 	j.listOutside()
-	r.truncated = j.scanAppended()
+	j.scanAppended()
 	j.scanShared()
 	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
-	if j.opts.Mode == Resume && !j.startsOver {
+	if j.opts.Mode != All && !j.outdatedAll {
 		j.findChangedOthers()
 	}
 	r.findDependents()
@@ -166,7 +166,8 @@ type revision struct {
 	lostStdout, cannotRunAgain   examples
 	overwritten, shared, derived examples
 	staleStdout, resized         examples
-	truncated, missing           examples
+	missing                      examples
+	killedDirs                   []string             // see noteEdited
 	held, twice                  examples             // items that their tasks have changed, and that do not and do run again
 	products                     map[string][]product // by item
 	dependents                   map[int]string       // by item: a file of it that an earlier command will write
@@ -350,6 +351,7 @@ func (r *revision) write() (err error) {
 	r.reviseAll()
 	r.formBatches()
 	r.reviseWritten()
+	r.carryDoubts()
 	r.put(r.listOthers())
 	r.put(r.listOtherPaths())
 	r.put(&codeCheck{Valid: true})
@@ -399,28 +401,35 @@ func (r *revision) report() {
 		line += ": the code changed (" + change + ")"
 	}
 	r.opts.Notify(line)
-	if r.opts.Mode == Resume && counts[Done] > 0 {
+	if counts[Done] > 0 {
 		r.opts.Notify("installed packages and most files that the command does not name are not compared; -with PATH adds one")
 	}
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
-	r.notes = r.overwritten.appendTo(r.notes, "repeating %s whose output has changed since", "task")
+	verb, remedy := "repeating", "run without -resume"
+	if r.opts.Mode == OnlyFailed {
+		verb, remedy = "-resume would repeat", "use -resume"
+	}
+	r.notes = r.overwritten.appendTo(r.notes, verb+" %s whose output has changed since", "task")
 	r.notes = r.resized.appendTo(r.notes, resizedFormat, "task")
-	r.notes = r.derived.appendTo(r.notes, "repeating %s whose other files have changed", "item")
-	r.notes = r.shared.appendTo(r.notes, ignoredFormat, "file")
-	others := r.changedOthers()
-	r.notes = others.appendTo(r.notes, othersFormat, "other file")
+	r.notes = r.derived.appendTo(r.notes, verb+" %s whose other files have changed", "item")
 	if r.finished > 0 {
-		r.notes = r.named.search.during.appendTo(r.notes, duringFormat, "file")
+		r.notes = append(r.notes, r.describeOthers(r.reused.oldest, othersFormat)...)
 	}
 	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
-	if r.finished > 0 && r.named.search.covering.count > 0 && r.hasChangedItem() {
-		r.notes = r.named.search.covering.appendTo(r.notes, coveringFormat, "path")
+	if r.finished > 0 && len(r.named.search.covering) > 0 && r.hasChangedItem() {
+		for _, path := range r.named.search.covering {
+			r.doubtEarlier(coveredItems, path)
+		}
 	}
 	for _, note := range r.notes {
 		r.opts.Notify(note)
 	}
 	if r.editsItems = r.keptEdits > 1 && r.keptEdits == r.keptMembers; r.editsItems {
-		r.modified = examples{}
+		r.modified, r.killedDirs = examples{}, nil
+	}
+	for _, dir := range r.killedDirs {
+		r.reused.items[dir] = r.earlierRuns[len(r.earlierRuns)-1].Start
+		r.addDoubt(subject{changedInItem, dir, dir}, r.reused.items[dir])
 	}
 	r.NoteModified()
 	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted or emptied", "item")
@@ -429,18 +438,12 @@ func (r *revision) report() {
 	r.warnings = r.twice.appendTo(r.warnings, "repeating %s that their tasks have already changed", "item")
 	r.warnings = r.staleStdout.appendTo(r.warnings, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
-	remedy := "run without -resume"
-	if r.opts.Mode == OnlyFailed {
-		remedy = "use -resume"
-	}
 	r.warnings = r.missing.appendTo(r.warnings, "cannot find %s of finished items; to write them again, "+remedy, "output")
-	if r.finished > 0 {
-		r.warnings = r.truncated.appendTo(r.warnings, truncatedFormat, "file")
-	}
 	for _, warning := range r.warnings {
 		r.opts.Warn(warning)
 	}
 	r.warnRepeated()
+	r.stateDoubts()
 	r.warnFiles(r.suspects(), "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
 		"modified", "to list them: xargs -0 ls -d")
 }

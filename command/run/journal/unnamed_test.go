@@ -191,12 +191,17 @@ func TestInputAddedDuringARun(t *testing.T) {
 
 // TestEditedSettingsAreNoResults: a warning advised resetting a configuration that the user had edited during the run.
 func TestEditedSettingsAreNoResults(t *testing.T) {
-	for name, warns := range map[string]bool{"cfg.yaml": false, "x.db": true} {
+	for name, warns := range map[string]bool{"cfg.json": false, "x.db": true} {
 		f := newFixture(t, "tool", name)
 		f.write(name, "old")
 		f.run(All, func(string) { f.write(name, "newer") })
 		f.write("b.txt", "changed")
-		if f.wantResume("b.txt ", "ignoring changes"); strings.Contains(f.messages, "results twice") != warns {
+		f.run(Resume, func(string) {
+			if warns {
+				f.write(name, "tasks add to it")
+			}
+		})
+		if !strings.Contains(f.messages, "ignoring changes") || strings.Contains(f.messages, "results twice") != warns {
 			t.Errorf("%s: got %q, want a warning: %t", name, f.messages, warns)
 		}
 	}

@@ -125,7 +125,7 @@ func (r *revision) reviseWritten() {
 				f.By = killed.Start
 			}
 			f.seen = now.stamp.Visible
-			r.named.search.markCompared(f.Path)
+			r.named.search.markWritten(f.Path, false)
 		}
 		if r.put(w); items.done {
 			watch.compared, partial = append(watch.compared, w), partial || w.Partial

@@ -1,0 +1,152 @@
+package journal
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"strings"
+)
+
+// Every run that reuses a finished item states the doubts about it, until the item has run again. Most follow from the files each time.
+// Those that only one run can observe are recorded.
+
+// DoubtKind selects the message of a doubt. Journals store these numbers.
+type DoubtKind int64
+
+// The kinds. The exported ones are warnings about the results of one run, which Repeat records.
+const (
+	ignoredCode     DoubtKind = iota // a file that the command names changed during a run
+	coveredItems                     // items changed in a directory that the command names
+	loginVariable                    // a variable that the command spells out, but that is no code, has changed
+	changedInItem                    // a file of a directory or a row changed during its run
+	truncatedTarget                  // a target of >> has shrunk
+	doubledResults                   // tasks that ran again may have added to a file twice
+	rewrittenSource                  // a source file changed during two runs in a row
+	usualOutput                      // no doubt, but its opposite: a name that changed in all items; see dirChanges
+
+	MissingOutputs
+	HiddenPathKept
+	SharedPathWritten
+)
+
+const changedInItemFormat = "%s in finished items changed during the run; if not by their tasks, touch them and use -resume"
+
+var doubtMessages = []struct {
+	format, noun string
+	warns        bool
+}{
+	ignoredCode:     {ignoredFormat, "file", false},
+	coveredItems:    {coveringFormat, "path", false},
+	loginVariable:   {"%s of the command changed since finished items ran; if results depend on them, add -env NAME", "variable", false},
+	changedInItem:   {changedInItemFormat, "file", false},
+	truncatedTarget: {truncatedFormat, "file", true},
+	doubledResults:  {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
+	rewrittenSource: {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
+}
+
+// subject is what a doubt is about.
+type subject struct {
+	Kind DoubtKind
+	Name string // a path, a variable, or the warning of Repeat
+	Item string // unless it is "", only this item is in doubt
+}
+
+// doubt concerns the successes of a run and, unless Repeat recorded it, of all runs before that.
+type doubt struct {
+	subject
+	Run int64 // its start
+}
+
+// addDoubt records a doubt about the successes up to a run. Before the new journal exists, carryDoubts does that.
+func (j *Journal) addDoubt(s subject, run int64) {
+	if j.doubts[s] < run {
+		j.doubts[s] = run
+		j.append(&doubt{s, run})
+	}
+}
+
+// doubtEarlier records a doubt about all successes of earlier runs.
+func (j *Journal) doubtEarlier(kind DoubtKind, name string) {
+	j.addDoubt(subject{Kind: kind, Name: name}, j.earlierRuns[len(j.earlierRuns)-1].Start)
+}
+
+// Repeat records a warning about the results of this run, for the runs that reuse any of them. j may be nil.
+func (j *Journal) Repeat(kind DoubtKind, warning string) {
+	if j != nil {
+		j.addDoubt(subject{Kind: kind, Name: warning}, j.started)
+	}
+}
+
+// reuse says how old the successes are that this run reuses, by the starts of their runs.
+type reuse struct {
+	oldest int64            // math.MaxInt64 if there are none
+	items  map[string]int64 // those that doubts name; likewise
+}
+
+func (j *Journal) newReuse() reuse {
+	u := reuse{math.MaxInt64, map[string]int64{}}
+	for s := range j.doubts {
+		u.items[s.Item] = math.MaxInt64
+	}
+	return u
+}
+
+// noteReuse notes a success whose members are all reused.
+func (r *revision) noteReuse(s *success) {
+	if r.reused.oldest = min(r.reused.oldest, s.Run); s.Continued { // its checkpoint is older
+		r.reused.oldest = min(r.reused.oldest, r.earlier.Since)
+	}
+	for _, m := range s.Members {
+		if run, ok := r.reused.items[m.Name]; ok {
+			r.reused.items[m.Name] = min(run, s.Run)
+		}
+	}
+}
+
+// carryDoubts keeps the doubts about the successes that are kept, also for items that this run does not list.
+func (r *revision) carryDoubts() {
+	oldest := r.reused.oldest
+	for run := range r.written.runs {
+		oldest = min(oldest, run)
+	}
+	for s, run := range r.doubts {
+		if oldest <= run || s.Kind == ignoredCode && !r.startsOver && r.finished == 0 { // checkpoints may be reused
+			r.put(&doubt{s, run})
+		} else {
+			delete(r.doubts, s)
+		}
+	}
+}
+
+func (j *Journal) sortedDoubts() []subject {
+	return slices.SortedFunc(maps.Keys(j.doubts), func(a, b subject) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// stateDoubts prints a line for each kind of doubt about reused items.
+func (r *revision) stateDoubts() {
+	found, repeated := make([]examples, len(doubtMessages)), map[DoubtKind]string{}
+	found[ignoredCode] = r.shared
+	for _, s := range r.sortedDoubts() {
+		switch run := r.doubts[s]; {
+		case s.Kind > usualOutput && r.written.runs[run].done:
+			repeated[s.Kind] = s.Name
+		case s.Kind < 0, s.Kind >= usualOutput, r.reused.oldest > run, s.Item != "" && r.reused.items[s.Item] > run:
+		case s.Kind == doubledResults && (r.sharing.atRisk[s.Name] || fileSize(s.Name) == 0): // it was just named, or is reset
+		default:
+			found[s.Kind].add(s.Name)
+		}
+	}
+	for kind, m := range doubtMessages {
+		for _, line := range found[kind].appendTo(nil, m.format, m.noun) {
+			if m.warns {
+				r.opts.Warn(line)
+			} else {
+				r.opts.Notify(line)
+			}
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(repeated)) {
+		line, _, _ := strings.Cut(repeated[kind], "\n")
+		r.opts.Warn("when finished items ran: " + line)
+	}
+}

@@ -1,0 +1,60 @@
+package resume
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestDoubts: every run that reuses an item states the doubts about it, with -resume as with -only-failed, until the item has run again.
+func TestDoubts(t *testing.T) {
+	// A task makes the change that the user would make during the run. No script spells out the files.
+	const task = `eval "$(cat ../edit.log)"; : >../edit.log`
+	const script = `'c/*' -- sh s.sh`
+	for name, c := range map[string]struct{ before, run, during, after, want, renew string }{
+		"edited file":   {before: "echo 1 >k", run: script, after: "echo 2 >k", want: `-resume: "k"`},
+		"new file":      {run: script, after: "echo 2 >k", want: `-resume: "k"`},
+		"deleted file":  {before: "echo 1 >k", run: script, after: "rm k", want: `-resume: "k"`},
+		"edited during": {before: "echo 1 >.env", run: script, during: "echo 2 >.env", want: `edits, run without -resume: ".env"`},
+		"named file":    {before: "echo 1 >k", run: script + " k {}", during: "echo 2 >k", want: `made them, run without -resume: "k"`},
+		"derived file":  {before: "echo 1 >c.a", run: script + " c.{/} {}", during: "echo 2 >c.a", want: `without -resume: "c.a"`},
+		"item":          {run: script, during: "echo 3 >c/a", want: `use -resume: "c/a"`, renew: "touch c/a"},
+		"file in an item": {before: "mkdir -p d/{a,b}; echo >d/a/x", run: `'d/*/' -- sh s.sh`, during: "echo 3 >d/a/x",
+			want: `"d/a/x"`, renew: "touch d/a/x"},
+		"truncated":          {run: `'c/*' -- 'cat {} >>all'`, after: "rm all", want: "deleted or shorter", renew: "-"},
+		"doubled":            {run: `'c/*' -- 'cat {} >>all'`, after: "touch c/a; r -resume", want: "results twice", renew: "rm all; r"},
+		"login variable":     {run: `'c/*' -- 'echo $SSH_TTY {}'`, after: "export SSH_TTY=x", want: `-env NAME: "SSH_TTY"`, renew: "r"},
+		"directory of items": {run: script + " c {}", after: "echo 3 >c/a; r -resume", want: "if each task reads them all", renew: "r"},
+		"no output":          {run: `'c/*' -o o -- true {} {out}`, want: "without a file", renew: "-"},
+		"one output":         {run: `'c/*' -- 'cat {} >all'`, want: "results may be lost", renew: "-"},
+
+		"untouched": {run: script},
+		"outputs": {before: "echo 1 | tee x.log a.sum >all.a", run: `'c/*' -- 'sh s.sh; cat {} >all.{/}'`,
+			during: "echo 2 | tee x.log a.sum >new", after: "echo 'echo 3 >new' >../edit.log; r"},
+		"all items":   {run: `'c/*' -- sed -i s/1/2/`},
+		"in all dirs": {before: "mkdir -p d/{a,b}", run: `'d/*/' -- cp c/a {}/res`, after: "touch d/a/x; r -resume", renew: "-"},
+		"streams":     {run: script, after: "r -resume >out1 2>err1; r -resume >out2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n", "s.sh": task})
+			// sed removes the two lines that every such run prints.
+			line := `r() { "$0" run -j 1 "$@" ` + c.run + `; }; notes() { r "$@" 2>&1 >/dev/null | sed '1d; 2{/not compared/d}'; echo ==; }
+				` + c.before + "\necho '" + c.during + "' >../edit.log; r >/dev/null\n{ :\n" + c.after + "\n} >/dev/null\n" +
+				"notes -resume; notes -only-failed; notes -resume\n"
+			if c.renew == "" {
+				c.renew = "touch c/*"
+			}
+			if c.renew != "-" {
+				line += "{ " + c.renew + "; r -resume; } >/dev/null; notes -resume"
+			}
+			for i, got := range strings.Split(strings.TrimSuffix(p.mustRun(line).Stdout, "==\n"), "==\n") {
+				if i == 3 {
+					c.want = ""
+				}
+				if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+					t.Errorf("reuse %d: got %q, want %q", i+1, got, c.want)
+				}
+			}
+		})
+	}
+}
