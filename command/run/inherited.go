@@ -1,6 +1,7 @@
 package run
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -89,8 +90,8 @@ func (t *clusterTarget) warnOwnPrograms(texts []string) {
 		for _, p := range programs {
 			if file, _ := exec.LookPath(p.Name()); file == filepath.Join(dir, p.Name()) && slices.Contains(words, p.Name()) {
 				t.updateConditions(func(c *conditions) { c.Variables = append(c.Variables, "PATH") })
-				t.UI.Warnf("%q is %q in your PATH, but tasks look for it among the programs of their node\n%s",
-					p.Name(), filepath.Join(relative, p.Name()), remedy)
+				t.warnLack(fmt.Sprintf("%q is %q in your PATH, but tasks look for it among the programs of their node\n%s",
+					p.Name(), filepath.Join(relative, p.Name()), remedy))
 				return
 			}
 		}

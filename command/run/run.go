@@ -231,5 +231,6 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		r.noteLeft()
 	}
 	c.warnResults(journal.SharedPathWritten, sharedWarning())
+	defer r.recordReturnWarnings()
 	return c.finish(ctx, err)
 }

@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"maps"
 	"path"
@@ -14,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
@@ -38,6 +40,8 @@ type uploads struct {
 	keeper   *upload.Keeper
 	receiver *project.Receiver
 	tasks    []project.Task // by partition; empty for a command without items
+
+	relativeItem string // the name of an item that tasks do not get as it was typed
 
 	remoteOut string // the directory that stands for -o in a task
 	localOut  string // -o, if remoteOut is beside it
@@ -81,10 +85,10 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		return nil, err
 	}
 	if !t.workerFlags.feed { // a program makes many requests
-		t.UI.Hintf("%s", t.describeView())
+		t.noteLimit(t.describeView())
 	}
 	t.noteVariables("")
-	t.UI.Warn(t.tree.Warnings()...)
+	t.warnLack(t.tree.Warnings()...)
 	t.recordUnseen()
 	t.receiver, t.deleted = t.tree.NewReceiver(), map[string]int{}
 	t.receiver.InTurn = t.taskFlags.jobs == 1 && len(t.tasks) > 1
@@ -283,6 +287,9 @@ func (t *uploads) completeOwn(own [][]string) {
 func (t *uploads) selectOwn(member int, names []cmdline.Name) (own []string, err error) {
 	item := t.itemPath(member)
 	if item != "" {
+		if t.relativeItem == "" && item != filepath.ToSlash(t.list.Values(member)[0]) {
+			t.relativeItem = item
+		}
 		if own, err = t.tree.AddItem(item); err != nil {
 			return nil, err
 		}
@@ -338,18 +345,35 @@ func (t *uploads) close() {
 		if err := t.receiver.Finish(); err != nil {
 			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 		}
-		t.UI.Warn(t.receiver.Warnings()...)
+	}
+	t.UI.Warn(t.returnWarnings()...)
+}
+
+// returnWarnings describes what tasks have done to their files and has not come back as it was.
+func (t *uploads) returnWarnings() (list []string) {
+	if t.receiver != nil {
+		list = t.receiver.Warnings()
 	}
 	if t.nearPiece {
-		t.UI.Warnf("the command wrote files next to its temporary pieces, in %s\nadd -o DIR, and name the output with {out}",
-			remotePiecesDir)
+		list = append(list, "the command wrote files next to its temporary pieces, in "+remotePiecesDir+
+			"\nadd -o DIR, and name the output with {out}")
 	}
 	if len(t.deleted) > 0 {
 		count := 0
 		for _, n := range t.deleted {
 			count += n
 		}
-		t.UI.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q",
-			output.Count(max(count, 1), "file"), t.oneDelete)
+		list = append(list, fmt.Sprintf("deletions do not come back: tasks deleted %s that you still have, such as %q",
+			output.Count(max(count, 1), "file"), t.oneDelete))
+	}
+	return list
+}
+
+// recordReturnWarnings has the runs that reuse results of this one repeat returnWarnings. The collector must have finished.
+func (r *Runner) recordReturnWarnings() {
+	if u := r.sender(); u != nil {
+		for _, w := range u.returnWarnings() {
+			r.journal.Repeat(journal.NotReturned, w)
+		}
 	}
 }

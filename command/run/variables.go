@@ -34,7 +34,7 @@ func (r *Runner) noteUnsetVariables() {
 // noteVariables says what remote tasks inherit, because no search finds what libraries read. more continues the line.
 func (r *Runner) noteVariables(more string) {
 	if !r.inheritsVariables() && !r.workerFlags.feed {
-		r.UI.Hintf("tasks inherit only LANG, LC_* and TZ from your environment (-env NAME adds others)%s", more)
+		r.noteLimit("tasks inherit only LANG, LC_* and TZ from your environment (-env NAME adds others)" + more)
 	}
 }
 
@@ -61,8 +61,8 @@ func (r *Runner) warnCommandVariables(job *sheaf.Job) {
 	}
 	for _, name := range r.taskFlags.envText {
 		if relative := argument(name); relative != name && name != "PATH" {
-			r.UI.Warnf("-env %s sends an absolute path in your directory, which means the files of the node\nwrite -env %s instead",
-				output.Escape(name), relative)
+			r.warnLack(fmt.Sprintf("-env %s sends an absolute path in your directory, which means the files of the node\n"+
+				"write -env %s instead", output.Escape(name), relative))
 		}
 	}
 	r.warnVariables(missingVariables(r.command.Typed(), scripts, job.Task.Env), argument)
@@ -107,8 +107,8 @@ func (r *Runner) warnVariables(names []string, argument func(name string) string
 	for i, name := range names {
 		arguments[i] = argument(name)
 	}
-	r.UI.Warnf("tasks do not get variables that you have set and that they may read: %s%s\nto send your values, add -env %s",
-		strings.Join(names, ", "), more, strings.Join(arguments, " -env "))
+	r.warnLack(fmt.Sprintf("tasks do not get variables that you have set and that they may read: %s%s\nto send your values, add -env %s",
+		strings.Join(names, ", "), more, strings.Join(arguments, " -env ")))
 }
 
 // missingVariables returns the caller's variables that env does not have, and that a command, its scripts or their tools may read.

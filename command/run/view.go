@@ -9,7 +9,25 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
 )
+
+// maxNamedToolDirs is how many environments, caches and the like describeView lists.
+const maxNamedToolDirs = 5
+
+// noteLimit prints a hint about what remote tasks have. A run that only reuses their results repeats it.
+func (r *Runner) noteLimit(line string) {
+	r.UI.Hintf("%s", line)
+	r.journal.Repeat(journal.TasksSaw, line)
+}
+
+// warnLack is noteLimit for warnings.
+func (r *Runner) warnLack(warnings ...string) {
+	for _, w := range warnings {
+		r.UI.Warn(w)
+		r.journal.Repeat(journal.TasksLacked, w)
+	}
+}
 
 // describeView returns a line about what tasks see. Every run prints it, because no search of scripts finds computed paths.
 func (t *uploads) describeView() string {
@@ -24,7 +42,7 @@ func (t *uploads) describeView() string {
 		}
 	}
 	if p := t.tree.HiddenValue(t.tasks); p != "" {
-		missing = append(missing, fmt.Sprintf("files of other tasks' values such as %q", p))
+		missing = append(missing, fmt.Sprintf("other tasks' files such as %q", p))
 	}
 	if !t.tree.HasWorkDir() {
 		missing = append(missing, "the rest of this directory")
@@ -40,6 +58,13 @@ func (t *uploads) describeView() string {
 	if ignored > 0 {
 		missing = append(missing, output.Count(ignored, "ignored file"))
 	}
+	if dirs := t.tree.ToolDirs(); len(dirs) > maxNamedToolDirs {
+		missing = append(missing, fmt.Sprintf("%d directories of tools such as %s/", len(dirs), output.Escape(dirs[len(dirs)-1])))
+	} else {
+		for _, dir := range dirs {
+			missing = append(missing, output.Escape(dir)+"/")
+		}
+	}
 	switch last := len(missing) - 1; {
 	case last < 0:
 		line += " (-with PATH adds others)"
@@ -49,9 +74,9 @@ func (t *uploads) describeView() string {
 		line += fmt.Sprintf(", not %s or %s (-with PATH adds them)", strings.Join(missing[:last], ", "), missing[last])
 	}
 	if len(t.tasks) > 1 && len(missing) > 0 {
-		line += ", nor each other's files"
+		line += ", nor what other tasks write"
 	} else if len(t.tasks) > 1 {
-		line += ", not each other's files"
+		line += ", not what other tasks write"
 	}
 	return line + "; " + t.describeOutside()
 }
@@ -72,5 +97,8 @@ func (t *uploads) describeOutside() string {
 	if copies {
 		text += "; items that are links arrive as copies"
 	}
-	return text + "; ~ is the node's"
+	if t.relativeItem != "" {
+		text += fmt.Sprintf("; {} becomes relative, such as %q", t.relativeItem)
+	}
+	return text + "; programs and ~ are the node's"
 }

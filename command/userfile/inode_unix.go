@@ -14,3 +14,11 @@ func Inode(info fs.FileInfo) uint64 {
 	}
 	return 0
 }
+
+// Links returns how many names a file has.
+func Links(info fs.FileInfo) int {
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return int(stat.Nlink)
+	}
+	return 1
+}

@@ -20,7 +20,7 @@ func (s *site) testEarlierResults(t *testing.T) {
 		{"own, too large", `for i in 1 2; do remote -sweep x=a -- sh count.sh {x}; done`, `wrote them anew: "v/0.pt"`},
 		{"large values, finished", `truncate -s 101M big; echo 1 | tee x.ini >y.ini; printf 'f,c\nbig,x.ini\n' >t.csv
 			run() { remote -rows t.csv -resume -- 'cat ?.ini >/dev/null; : {f} {c}'; }; run 2>&-; echo a,y.ini >>t.csv; run`,
-			`not files of other tasks' values such as "big"`},
+			`not other tasks' files such as "big"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

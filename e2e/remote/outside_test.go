@@ -7,11 +7,15 @@ func (s *site) testNotices(t *testing.T) {
 	const view = `r() { remote "$@" -- true {} 2>&1 | grep -o 'nothing .*outside.*\|ignored files: [^;]*'; }; `
 	for _, c := range []struct{ name, script, want string }{
 		{"repository", view + `git init -q --template=; mkdir -p a/b; cd a/b; touch i; r i; r i -project ../..`,
-			"nothing outside this directory (-project ../.. sends the repository); ~ is the node's\n" +
-				"nothing outside this directory; ~ is the node's\n"},
+			"nothing outside this directory (-project ../.. sends the repository); programs and ~ are the node's\n" +
+				"nothing outside this directory; programs and ~ are the node's\n"},
 		{"items elsewhere", view + `touch ../i; r ../i; ln -s ../i l; r l`,
-			"nothing else outside this directory, even beside the items; ~ is the node's\n" +
-				"nothing outside this directory; items that are links arrive as copies; ~ is the node's\n"},
+			"nothing else outside this directory, even beside the items; programs and ~ are the node's\n" +
+				"nothing outside this directory; items that are links arrive as copies; programs and ~ are the node's\n"},
+		{"reused", `echo local.ini > .gitignore; touch a b local.ini; export MODE=1
+			r() { remote "$@" -resume -- 'echo $MODE; rm {}' 2>&1 | grep -o 'items ran: [a-z]* [a-z]* [a-z]*' | cut -c12- | xargs -d'\n'; }
+			r a; r a; r a b`,
+			"\ndeletions do not tasks do not tasks do not tasks inherit only tasks see \ndeletions do not\n"},
 		{"tagged", view + `mkdir c .mypy_cache; touch i {c,.mypy_cache}/CACHEDIR.TAG; r i | grep ignored; r i -with c | grep -c ignored`,
 			"ignored files: \"c\"\n0\n"},
 		{"directory of a worker", worker + `echo 3 > c

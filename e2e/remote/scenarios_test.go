@@ -216,10 +216,15 @@ END
 	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
 		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
 		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
-			"nor each other's files; nothing outside this directory; ~ is the node's\nscripts name: \"o/*\"\n"},
+			"nor what other tasks write; nothing outside this directory; programs and ~ are the node's\nscripts name: \"o/*\"\n"},
 	{name: "view of a sweep", script: `touch a.ini b.ini; truncate -s 9M a.bam b.bam
 		for ext in ini bam; do remote -sweep c=a,b -- "ls {c}.$ext" 2>&1 | grep -o 'tasks see[^(]*'; done`,
-		want: "tasks see 4 project files \ntasks see 2 project files, not files of other tasks' values such as \"a.bam\" \n"},
+		want: "tasks see 4 project files \ntasks see 2 project files, not other tasks' files such as \"a.bam\" \n"},
+	{name: "view of tools and neighbours", script: `mkdir -p app/node_modules __pycache__ d; touch d/{a,b}.{jpg,txt}; echo d > .gitignore
+		remote "$PWD/d/*.jpg" -- true 2>&1 | grep -o 'other tasks. files[^(]*\|{} becomes[^;]*'`,
+		want: "other tasks' files such as \"d/a.txt\" or app/node_modules/ \n{} becomes relative, such as \"d/a.jpg\"\n"},
+	{name: "hard link", script: `touch a c; ln a b; ln c d; remote a c -- '[ {} = a ] && echo >> {} || sed -i s/x/y/ {}' 2>&1 |
+		grep -o 'old content.*'`, want: "old content: \"a\"\n"},
 	{name: "base config", script: `mkdir c; touch c/base.ini c/big.ini; echo 'cd c; cat "base.ini" 2> /dev/null; true' > s.sh
 		echo base > c/base.ini; remote -sweep c=base,big -- sh s.sh c/{c}.ini
 		remote 'c/*' -- sh s.sh 2>&1 | grep -o 'scripts name.*'; remote 'c/*' -with c/base.ini -- sh s.sh 2>&1 | grep -c 'scripts name'`,
@@ -459,7 +464,7 @@ func TestNoExec(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: `drivers = ["wasm"]`})
 	if got := c.Servers[0].Run("run", "-on", "cluster", "--", "true"); got.Code != 5 ||
-		!strings.Contains(got.Stderr, "offers the driver exec") {
+		!strings.Contains(got.Stderr, "offers the driver exec") || !strings.Contains(got.Stderr, "docs/agent.md#client") {
 		t.Errorf("got %+v, want exit code 5 and the missing driver", got)
 	}
 }

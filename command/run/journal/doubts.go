@@ -1,8 +1,10 @@
 package journal
 
 import (
+	"cmp"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,6 +29,11 @@ const (
 	MissingOutputs
 	HiddenPathKept
 	SharedPathWritten
+	NotReturned // what tasks did to their copies of the files, and that is missing here
+
+	// A run with tasks says these by itself, so only one without any repeats them.
+	TasksLacked
+	TasksSaw // a note, not a warning
 )
 
 const changedInItemFormat = "%s in finished items changed during the run; if not by their tasks, touch them and use -resume"
@@ -124,12 +131,12 @@ func (j *Journal) sortedDoubts() []subject {
 
 // stateDoubts prints a line for each kind of doubt about reused items.
 func (r *revision) stateDoubts() {
-	found, repeated := make([]examples, len(doubtMessages)), map[DoubtKind]string{}
+	found, repeated := make([]examples, len(doubtMessages)), []subject(nil)
 	found[ignoredCode] = r.shared
 	for _, s := range r.sortedDoubts() {
 		switch run := r.doubts[s]; {
 		case s.Kind > usualOutput && r.written.runs[run].done:
-			repeated[s.Kind] = s.Name
+			repeated = append(repeated, s)
 		case s.Kind < 0, s.Kind >= usualOutput, r.reused.oldest > run, s.Item != "" && r.reused.items[s.Item] > run:
 		case s.Kind == doubledResults && (r.sharing.atRisk[s.Name] || fileSize(s.Name) == 0): // it was just named, or is reset
 		default:
@@ -145,8 +152,26 @@ func (r *revision) stateDoubts() {
 			}
 		}
 	}
-	for _, kind := range slices.Sorted(maps.Keys(repeated)) {
-		line, _, _ := strings.Cut(repeated[kind], "\n")
-		r.opts.Warn("when finished items ran: " + line)
+	r.repeatWarnings(repeated)
+}
+
+// repeatWarnings prints the first lines of what Repeat has recorded. Of those that differ only in numbers and names, it prints one.
+func (r *revision) repeatWarnings(list []subject) {
+	slices.SortStableFunc(list, func(a, b subject) int { return cmp.Compare(a.Kind, b.Kind) })
+	said, hasTasks := map[string]bool{}, slices.Contains(r.states, Pending)
+	for _, s := range list {
+		line, _, _ := strings.Cut(s.Name, "\n")
+		wording := particulars.ReplaceAllString(line, "")
+		if said[wording] || s.Kind >= TasksLacked && hasTasks {
+			continue
+		}
+		if said[wording] = true; s.Kind == TasksSaw {
+			r.opts.Notify("when finished items ran: " + line)
+		} else {
+			r.opts.Warn("when finished items ran: " + line)
+		}
 	}
 }
+
+// particulars matches the quoted names of a message, and its numbers with their nouns.
+var particulars = regexp.MustCompile(`"(\\.|[^"])*"(, )?|( and )?\d[\d,]*( \w+)?`)

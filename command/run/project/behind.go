@@ -104,8 +104,10 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	group, name := cmp.Or(w.groups[path.Dir(p)], p), w.local(p)
 	switch {
 	case info.IsDir() && isToolDir(name):
-		if !slices.Contains(toolDirs, info.Name()) && !pysite.IsEnvironment(name) { // only its tag says that it is a cache
-			w.noteBehind(p, group, info)
+		if !slices.Contains(toolDirs, info.Name()) && !pysite.IsEnvironment(name) && !sheaf.IsCache(info.Name()) {
+			w.noteBehind(p, group, info) // only its tag says that it is a cache
+		} else if info.Name() != "__pycache__" && !w.rules.forbids(name, true) {
+			w.leftToolDirs = append(w.leftToolDirs, p)
 		}
 	case info.IsDir() && !isSecret(name, info):
 		w.ignoredDirs, w.groups[p] = append(w.ignoredDirs, p), group
@@ -190,7 +192,7 @@ func (t *Tree) AddSiblings(item string, limit int) (own []string) {
 		}
 		if canOpen(t.local(p), os.O_RDONLY) {
 			added, _ := t.AddItem(p) // it has just been found
-			own = append(own, added...)
+			own, t.values[p] = append(own, added...), true
 		}
 	}
 	return own

@@ -20,6 +20,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/userfile"
 )
 
 // Returned is a file, link or empty directory that a task has created or changed.
@@ -103,7 +104,7 @@ type Receiver struct {
 	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	dropped, merged, unseen, special examples
 	rewritten, replacedOut, restored examples
-	passedOn                         examples
+	passedOn, unlinked               examples
 	kept                             map[string]bool
 
 	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
@@ -314,6 +315,9 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 			}
 		}
 		written := t.local(cmp.Or(f.destination, f.Path))
+		if old, err := os.Lstat(written); err == nil && f.Staged != "" && !f.Replaced && userfile.Links(old) > 1 {
+			r.unlinked.add(f.Path)
+		}
 		t.OnReturn(written, false)
 		if err := t.replace(f); err != nil {
 			return fmt.Errorf("move %q into place: %w", f.Path, err)
@@ -456,6 +460,7 @@ func (r *Receiver) Warnings() []string {
 		"if tasks build on each other, run the steps in one task, or use -shared-fs")
 	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
 		"if tasks read such files, send them with -with PATH")
+	list = r.unlinked.appendTo(list, "tasks wrote to files with hard links, whose other names keep the old content: %s")
 	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")
 	list = r.special.appendTo(list, "sockets and pipes that tasks created do not come back: %s")
 	var kept examples

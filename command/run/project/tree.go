@@ -79,7 +79,8 @@ type Tree struct {
 	unseen       []string // a path for each word of unseenByScripts, and for each file of unseenByData
 	unseenByData examples
 
-	journals []string // ignored files with the name of a journal
+	leftToolDirs []string // see ToolDirs
+	journals     []string // ignored files with the name of a journal
 
 	leftResults, unseenByScripts, usedToolDirs, secrets, links, special, environments, absolute examples // what stays behind
 }

@@ -45,6 +45,11 @@ func (t *Tree) Counts() (sent, ignored int, results []string) {
 	return sent, ignored, results
 }
 
+// ToolDirs returns the directories of version control, the environments and the caches that stay behind, except for Python's bytecode.
+func (t *Tree) ToolDirs() []string {
+	return slices.DeleteFunc(slices.Clone(t.leftToolDirs), t.SendsToAll)
+}
+
 // HasWorkDir reports whether one of the projects is or contains the working directory.
 func (t *Tree) HasWorkDir() bool { return slices.ContainsFunc(t.roots, isAncestor) }
 

@@ -53,7 +53,7 @@ func (t *Tree) ShareValues() error {
 	return nil
 }
 
-// HiddenValue returns a path that the values of a partition name and that one of the tasks lacks, or "".
+// HiddenValue returns a path of AddOwn, NoteOwn or AddSiblings that one of the tasks lacks, or "".
 func (t *Tree) HiddenValue(tasks []Task) (first string) {
 	for p := range t.values {
 		if e, sent := t.entries[t.realDir(p)]; !sent || e.layer == Own && len(tasks) > 1 {
