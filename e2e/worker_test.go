@@ -216,6 +216,55 @@ job "cards" {
 	}
 }
 
+// TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same, and not with -rerun.
+func TestIdleWorkerWithOldCode(t *testing.T) {
+	a := startCombined(t, execOnly, `file_root "/" {}`)
+	for _, reuse := range []bool{false, true} {
+		dir := t.TempDir()
+		job := jobspec(t, fmt.Sprintf(`
+job "idle" {
+  reuse = %t
+  input "in" {
+    source = "%s/in"
+    mount  = "/in"
+  }
+  split {
+    glob = "/*"
+  }
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["%[2]s/worker.sh"]
+    }
+    worker {}
+  }
+}`, reuse, dir))
+		// run expects the version of the code, and the number of requests that the process has had.
+		run := func(want string, flags ...string) {
+			t.Helper()
+			write(t, dir+"/in/item", want)
+			out := filepath.Join(t.TempDir(), "out")
+			a.MustRun(append([]string{"job", "run", "-o", out, job}, flags...)...)
+			if got := read(t, out, "stdout"); got != want+"\n" {
+				t.Errorf("reuse %t, flags %q: got %q, want %q", reuse, flags, got, want)
+			}
+		}
+		for _, version := range []string{"old", "newer"} {
+			write(t, dir+"/worker.sh", `echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
+while read -r line; do
+  id=${line#*:}; n=$((n + 1)); echo `+version+` $n
+  echo "{\"id\":${id%%,*},\"exit_code\":0}" >"$SHEAF_WORKER_OUT"
+done <"$SHEAF_WORKER_IN"`)
+			run(version + " 1")
+			run(version + " 2")
+		}
+		if reuse {
+			run("newer 1", "-rerun")
+		}
+	}
+}
+
 // TestWorkerLosesItsDriver: its partition runs again without a charge, and no partition counts twice.
 func TestWorkerLosesItsDriver(t *testing.T) {
 	dir := t.TempDir()

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/client/split"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -37,8 +39,9 @@ type runData struct {
 	store          *store.Run
 	inputs         *inputs // nil before the first staging
 	handle         string
-	digest         string // digest of the prepared image or module
-	warning        string // the driver's warning about it
+	digest         string            // digest of the prepared image or module
+	warning        string            // the driver's warning about it
+	programs       [sha256.Size]byte // of its workers, see [split.ProgramVersion]; from the last preparation
 	preparing      bool
 	digestWaiters  []func(error) // splits that wait for digest
 	prepareCalls   int           // number of prepare calls; only the response to the latest counts
@@ -92,6 +95,9 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	d := runState(r)
 	if d.spec.GetGeneration() != spec.GetGeneration() {
 		d.failedStarts = failedStarts{}
+	}
+	if d.spec == nil && (spec.GetRerun() || spec.GetShare() && job.Reuse) { // only the home of a share knows of -rerun
+		w.retireProcesses(job)
 	}
 	d.spec, d.job, d.specSaved = spec, job, false
 	d.driverState = w.driverStates[job.Task.Driver]
@@ -184,6 +190,10 @@ func (w *Worker) prepare(r *execution.Run) {
 		if err == nil {
 			environment, err = w.acquireEnvironment(ctx, r, job, user, files)
 		}
+		var programs [sha256.Size]byte
+		if err == nil && job.Task.Worker != nil {
+			programs, err = split.ProgramVersion(ctx, job, w.cfg.Sources.For(job.Namespace))
+		}
 		var resp *driverpb.PrepareResponse
 		if err == nil {
 			req.RegistryCredentials = loaded.set.Registry(&job.Task)
@@ -205,7 +215,7 @@ func (w *Worker) prepare(r *execution.Run) {
 				d.environment.Release()
 				d.environment = environment
 			}
-			d.preparing = false
+			d.preparing, d.programs = false, programs
 			w.prepared(r, resp, err)
 		})
 	})

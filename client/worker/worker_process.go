@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"path"
@@ -33,14 +34,15 @@ const (
 
 // workerProcess is the process of a worker. It is an execution of the driver, but not of the core. Its goroutine runs the protocol.
 type workerProcess struct {
-	slot   *workerSlot
-	run    *execution.Run // for which it was started
-	driver *driver.Driver
-	digest string
-	start  *driverpb.Start
-	mounts []*driverpb.Mount // without the one for the protocol
-	env    map[string]bool   // NAME=value
-	conn   *workerproc.Conn
+	slot     *workerSlot
+	run      *execution.Run // for which it was started
+	driver   *driver.Driver
+	digest   string
+	programs [sha256.Size]byte // of its run, so from before it started
+	start    *driverpb.Start
+	mounts   []*driverpb.Mount // without the one for the protocol
+	env      map[string]bool   // NAME=value
+	conn     *workerproc.Conn
 
 	requests chan *workerRequest // has space for one; closed by endRequests
 	started  chan string         // gets its cgroup, or ""
@@ -65,7 +67,8 @@ func (w *Worker) startProcess(slot *workerSlot, x *execution.Execution, s *drive
 	d, dir := runState(x.Run), slot.space.Dir
 	w.processCount++
 	p := &workerProcess{slot: slot, run: x.Run, driver: d.driverState.driver, digest: d.digest, start: s, mounts: s.Mounts,
-		env: map[string]bool{}, requests: make(chan *workerRequest, 1), started: make(chan string, 1), gone: make(chan struct{})}
+		programs: d.programs, env: map[string]bool{}, requests: make(chan *workerRequest, 1), started: make(chan string, 1),
+		gone: make(chan struct{})}
 	if err = slot.space.Create(ensureTask(x).space, s.Mounts); err == nil {
 		err = slot.space.Chown(ensureTask(x).space, d.user)
 	}

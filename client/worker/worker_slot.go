@@ -91,8 +91,8 @@ func (w *Worker) startInWorker(x *execution.Execution, s *driverpb.Start) {
 // matches reports whether the process has been started as s would start it, apart from what requests carry.
 func (p *workerProcess) matches(x *execution.Execution, s *driverpb.Start) bool {
 	d := runState(x.Run)
-	return (p.run == x.Run || p.slot.reservation.OutlivesRun) && p.digest == d.digest && bytes.Equal(p.start.ConfigJson, s.ConfigJson) &&
-		p.start.MemoryBytes == s.MemoryBytes &&
+	return (p.run == x.Run || p.slot.reservation.OutlivesRun && p.programs == d.programs) && p.digest == d.digest &&
+		bytes.Equal(p.start.ConfigJson, s.ConfigJson) && p.start.MemoryBytes == s.MemoryBytes &&
 		!slices.ContainsFunc(s.Env, func(v string) bool { return !p.env[v] && !d.task.Varies(v) }) &&
 		slices.EqualFunc(p.mounts, s.Mounts, func(a, b *driverpb.Mount) bool {
 			jobFile := a.Target != sheaf.WorkingDir && !strings.HasPrefix(a.Target, "/") // each run has its copy
@@ -250,6 +250,15 @@ func (w *Worker) loseProcesses(e *driverState) {
 			p.lost = true
 			p.endRequests()
 			p.setExited(&driverpb.Exited{ExitCode: -1})
+		}
+	}
+}
+
+// retireProcesses keeps the current processes of a job from serving any run but their own.
+func (w *Worker) retireProcesses(job *sheaf.Job) {
+	for _, p := range w.processes {
+		if j := runState(p.run).job; j.Namespace == job.Namespace && j.Name == job.Name {
+			p.slot.reservation.OutlivesRun = false
 		}
 	}
 }

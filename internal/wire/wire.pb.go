@@ -2770,6 +2770,7 @@ type RunSpec struct {
 	FirstPartition uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // number of the first partition that the split makes: it continues a manifest
 	Level          uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                         // of the cluster's log; 0 from servers that support less than level 4
 	Paused         bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                       // for a region: it must start nothing more of the run
+	Rerun          bool   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"`                                         // it was submitted with -rerun, so workers of earlier runs must not serve it
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2905,6 +2906,13 @@ func (x *RunSpec) GetLevel() uint32 {
 func (x *RunSpec) GetPaused() bool {
 	if x != nil {
 		return x.Paused
+	}
+	return false
+}
+
+func (x *RunSpec) GetRerun() bool {
+	if x != nil {
+		return x.Rerun
 	}
 	return false
 }
@@ -7877,7 +7885,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\xc5\x03\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\xdb\x03\n" +
 	"\aRunSpec\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -7898,7 +7906,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x05share\x18\f \x01(\bR\x05share\x12'\n" +
 	"\x0ffirst_partition\x18\r \x01(\rR\x0efirstPartition\x12\x14\n" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x16\n" +
-	"\x06paused\x18\x0f \x01(\bR\x06paused\"\x86\x01\n" +
+	"\x06paused\x18\x0f \x01(\bR\x06paused\x12\x14\n" +
+	"\x05rerun\x18\x10 \x01(\bR\x05rerun\"\x86\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +

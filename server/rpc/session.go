@@ -490,7 +490,7 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	s.knownRuns[run] = true
 	spec := &wire.RunSpec{
 		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image,
-		Priority:     uint32(r.Priority()),
+		Priority: uint32(r.Priority()), Rerun: r.Rerun,
 		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(), Level: snap.Level(),
 	}
 	if s.region != "" {
