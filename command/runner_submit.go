@@ -107,6 +107,7 @@ func (r *runner) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if r.conn.Config().Region != selectedRegion {
 		r.warnDuplicateStanding(c.Context(), job)
 	}
+	r.warnUploads(job)
 	if r.now {
 		return r.startStanding(c.Context(), client, standing)
 	}
@@ -157,8 +158,18 @@ func (r *runner) startStanding(ctx context.Context, client *api.Client, standing
 	}
 	if run, _, err := client.Run(ctx, string(id), api.Read{}); err == nil { // following the run reports errors
 		r.hintStartValues(&run.Job)
+		if !r.now {
+			r.warnUploads(&run.Job)
+		}
 	}
 	return r.follow(ctx, client, reply)
+}
+
+// warnUploads warns if a standing job has uploads.
+func (r *runner) warnUploads(job *sheaf.Job) {
+	if warning := describeUploads(job); warning != "" {
+		r.ui.Warn(warning)
+	}
 }
 
 // hintStartValues shows the values of a start that its user has not typed.

@@ -137,6 +137,9 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	if line := describeWatch(job, time.Now()); line != "" {
 		ui.Println(line)
 	}
+	if line := describeUploads(job.Job); line != "" {
+		ui.Println(line)
+	}
 	if job.Run != nil {
 		ui.Printf("latest run: %s %s%s\n", job.Run.ID, output.RunStatus(*job.Run), describeStartCause(job.StartedBy))
 	}
@@ -150,6 +153,32 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 		ui.Println("warning:", output.Escape(job.Undelivered))
 	}
 	return nil
+}
+
+// describeUploads points out that the uploads of a standing job do not follow their files. It returns "" without uploads or a job.
+func describeUploads(job *sheaf.Job) string {
+	if job == nil {
+		return ""
+	}
+	var uploads []string
+	note := func(source, name string) {
+		if _, _, ok := sheaf.CutUpload(source); ok {
+			uploads = append(uploads, name)
+		}
+	}
+	for _, in := range job.Inputs {
+		note(in.Source, fmt.Sprintf("input %q", in.Name))
+	}
+	for _, t := range job.Tasks() {
+		for _, f := range sheaf.TaskFiles(t) {
+			note(f.URL, fmt.Sprintf("the %s of task %q", f.Argument, t.Name))
+		}
+	}
+	if uploads == nil {
+		return ""
+	}
+	return "every run reads " + strings.Join(uploads, ", ") + " as uploaded, without later changes\n" +
+		"to send changes, submit the job again; to follow them, use a source that the clients can read"
 }
 
 // describeSchedule describes when a standing job starts: on schedule, when data change, or both.

@@ -52,6 +52,17 @@ func TestStandingSettings(t *testing.T) {
 	wantOutput(t, "parameters: unit=EUR", "job", "run", "-now", daily)
 }
 
+// TestStandingUpload: its runs read the files of the submission, which a user may not expect.
+func TestStandingUpload(t *testing.T) {
+	startDev(t)
+	dir := filepath.Dir(writeFile(t, filepath.Join(t.TempDir(), "data"), "old"))
+	blocks := fmt.Sprintf("input \"in\" {\nsource = %q\nmount = \"/in\"\nupload = true\n}\nperiodic {\ncron = \"0 3 29 2 *\"\n}", dir)
+	job := scriptJob(t, "sent", blocks, "true")
+	for _, args := range [][]string{{"job", "run", job}, {"standing", "status", "sent"}, {"standing", "start", "sent"}} {
+		wantOutput(t, `every run reads input "in" as uploaded`, args...)
+	}
+}
+
 // TestMarkerFile: a trigger with a marker starts a run when the marker is written, and not for other files.
 func TestMarkerFile(t *testing.T) {
 	startDev(t)
