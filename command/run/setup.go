@@ -71,10 +71,29 @@ func (r *Runner) loadSetup(flags *pflag.FlagSet, command []string) error {
 	if err != nil {
 		return exit.Usagef("%s: %s", f.name(), output.WithHint(err))
 	}
+	r.reportPreset(p)
 	if program := filepath.ToSlash(command[0]); strings.Contains(program, "/") && strings.HasPrefix(filepath.Base(program), "python") {
 		r.UI.Warnf("%s does not see the packages of %s\nwrite python instead", output.Escape(command[0]), f.name())
 	}
 	return nil
+}
+
+// reportPreset reports where the packages come from.
+func (r *Runner) reportPreset(p *preset.Preset) {
+	hint := r.setupFlags.name() + " installs from " + output.Escape(p.List)
+	if len(p.Unused) > 0 {
+		hint += " (not from " + strings.Join(p.Unused, ", ") + ")"
+	}
+	if !p.Locked {
+		hint += "; the installed versions are kept until that changes, if only in a comment"
+	}
+	r.UI.Hintf("%s", hint)
+	if r.taskFlags.on != localName && !r.remoteFlags.sharedFS {
+		for _, name := range p.InPlace {
+			r.UI.Warnf("%s does not send %q, so the nodes need it at that path\nto send it, give it a relative path in the project",
+				r.setupFlags.name(), name)
+		}
+	}
 }
 
 // load reads the files of a preset. The installer may be among the paths of -with.

@@ -3,7 +3,12 @@ package preset
 import (
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"regexp"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/sheaf-run/agent/command/output"
 )
@@ -24,6 +29,9 @@ grep -E '^[A-Za-z][A-Za-z0-9_]*=' .sheaf-variables |
 echo PYTHONNOUSERSITE=1 >> "$SHEAF_SETUP_DIR/sheaf.env"
 `
 
+// condaLock matches the names by which micromamba recognizes the format of conda-lock.
+var condaLock = regexp.MustCompile(`-lock\.ya?ml$`)
+
 // Conda returns the preset for a file that micromamba can create an environment from.
 func Conda(file string) (*Preset, error) {
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
@@ -31,5 +39,41 @@ func Conda(file string) (*Preset, error) {
 	}
 	name := filepath.Base(file)
 	p := &Preset{Installer: "micromamba", dir: filepath.Dir(file), script: fmt.Sprintf(condaScript, output.ShellQuote("./"+name))}
-	return p, p.addList(name, true)
+	text, _ := p.read(name) // addList reports the error
+	p.List, p.Locked = file, condaLock.MatchString(name) || strings.Contains(text, "@EXPLICIT")
+	var environment struct{ Channels []string }
+	_ = yaml.Unmarshal([]byte(text), &environment) // other formats have no channels, and micromamba reports errors
+	p.channels = environment.Channels
+	if err := p.addList(name, true); err != nil {
+		return nil, err
+	}
+	for _, channel := range p.channels {
+		if err := p.addChannel(channel); err != nil {
+			return nil, fmt.Errorf("channel %q of %s: %w", channel, file, err)
+		}
+	}
+	p.noteUnused("environment.yml", "environment.yaml", "conda-lock.yml", "pixi.lock")
+	return p, nil
+}
+
+// addChannel adds the packages of a channel with a relative path, and watches those of one with an absolute path.
+func (p *Preset) addChannel(channel string) error {
+	dir := localPath(channel)
+	if path.IsAbs(dir) && exists(dir) {
+		p.watch(dir)
+		platforms, _ := os.ReadDir(dir) // micromamba reports errors
+		for _, platform := range platforms {
+			p.addListing(path.Join(dir, platform.Name()))
+		}
+	}
+	if !localDirectory.MatchString(dir) {
+		return nil
+	}
+	platforms, err := os.ReadDir(filepath.Join(p.dir, dir))
+	for _, platform := range platforms {
+		if err == nil && exists(filepath.Join(p.dir, dir, platform.Name(), "repodata.json")) {
+			_, err = p.add(path.Join(dir, platform.Name()))
+		}
+	}
+	return err
 }

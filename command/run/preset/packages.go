@@ -62,7 +62,7 @@ func (p *Preset) addPackage(dir, requirement string) (string, error) {
 		return requirement, nil
 	case filepath.IsLocal(name):
 		_, err := (&Preset{dir: dir}).add(name)
-		if name = path.Clean(name); err == nil && !slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == name }) {
+		if name = path.Clean(name); err == nil && !p.has(name) {
 			p.Files = append(p.Files, File{Path: name, From: from})
 		}
 		return requirement, err
@@ -72,11 +72,19 @@ func (p *Preset) addPackage(dir, requirement string) (string, error) {
 
 // watch makes the build depend on a file or a directory of packages that the installer reads in place, if this machine has it.
 func (p *Preset) watch(name string) {
+	if exists(name) && !slices.Contains(p.InPlace, name) {
+		p.InPlace = append(p.InPlace, name)
+	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
 		p.addCopy(name)
 		return
 	}
-	var listing []byte // a directory of packages may be too large to send
+	p.addListing(name)
+}
+
+// addListing adds the names, sizes and times of the packages in a directory, which may be too large to send.
+func (p *Preset) addListing(name string) {
+	var listing []byte
 	entries, _ := os.ReadDir(name)
 	for _, e := range entries {
 		if info, err := os.Stat(filepath.Join(name, e.Name())); err == nil && packageFile.MatchString(e.Name()) {

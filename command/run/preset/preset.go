@@ -30,9 +30,14 @@ const (
 type Preset struct {
 	Installer string // the program's name
 	Files     []File
+	List      string   // the file that lists the packages
+	Locked    bool     // List is a lock file
+	Unused    []string // other lists in its directory
+	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node
 
-	dir    string // has the package lists
-	script string
+	dir      string // has the package lists
+	script   string
+	channels []string // of conda
 }
 
 // File is a file that the installer needs.
@@ -62,13 +67,33 @@ func (p *Preset) Command(installer string, inPlace bool) (string, error) {
 `, p.Installer) + p.script, nil
 }
 
+// noteUnused notes those of the lists that exist and are not sent.
+func (p *Preset) noteUnused(names ...string) {
+	for _, name := range names {
+		if exists(filepath.Join(p.dir, name)) && !p.has(name) {
+			p.Unused = append(p.Unused, name)
+		}
+	}
+}
+
+func (p *Preset) has(name string) bool {
+	return slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == name })
+}
+
+func shellWords(words []string) string {
+	for i, word := range words {
+		words[i] = output.ShellQuote(word)
+	}
+	return strings.Join(words, " ")
+}
+
 // add adds a file of p.dir, or the files of a directory. It reports false if it was added before.
 func (p *Preset) add(name string) (added bool, err error) {
 	from := filepath.Join(p.dir, filepath.FromSlash(name))
 	if !filepath.IsLocal(filepath.FromSlash(name)) {
 		return false, sheaf.Invalid.Errorf("%q is outside of the directory %q", name, p.dir).WithHint("copy it there")
 	}
-	if name = path.Clean(name); slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == name }) {
+	if name = path.Clean(name); p.has(name) {
 		return false, nil
 	}
 	info, err := os.Stat(from)
@@ -86,8 +111,8 @@ func (p *Preset) add(name string) (added bool, err error) {
 	return true, nil
 }
 
-// packageFile matches the name of a wheel or a source distribution.
-var packageFile = regexp.MustCompile(`\.(whl|tar\.gz|zip)$`)
+// packageFile matches the name of a wheel, a source distribution, or a package or the index of a conda channel.
+var packageFile = regexp.MustCompile(`\.(whl|tar\.gz|zip|conda|tar\.bz2)$|^repodata\.json`)
 
 // addPackages adds the packages in a directory.
 func (p *Preset) addPackages(name, from string) error {
@@ -112,7 +137,10 @@ func (p *Preset) addOptional(names ...string) error {
 
 // read returns the text of a package list.
 func (p *Preset) read(name string) (string, error) {
-	from := filepath.Join(p.dir, filepath.FromSlash(name))
+	from := filepath.FromSlash(name)
+	if !filepath.IsAbs(from) {
+		from = filepath.Join(p.dir, from)
+	}
 	data, err := userfile.ReadFile(from, maxListBytes+1)
 	if err == nil && len(data) > maxListBytes {
 		err = fmt.Errorf("%q is larger than the limit of %d MiB", from, maxListBytes>>20)
@@ -147,6 +175,7 @@ func (p *Preset) addList(name string, yaml bool) error {
 		if yaml {
 			line, ok = strings.CutPrefix(line, "- ")
 			line = strings.Trim(line, ` "'`)
+			ok = ok && !slices.Contains(p.channels, line)
 		}
 		if !ok {
 			continue

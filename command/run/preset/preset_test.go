@@ -61,6 +61,10 @@ func TestFiles(t *testing.T) {
 			"[script.py script.py.lock]"},
 		{files{"main.py": "# /// script\nprint(1)\n# ///\n"}, "found no uv.lock"},
 		{files{"e/env.yml": "dependencies:\n  - python\n  - pip:\n    - \"-r pip.txt\"\n", "e/pip.txt": ""}, "[env.yml pip.txt]"},
+		{files{"e/env.yml": "channels:\n  - ./c\n  - bioconda\n", "e/c/noarch/repodata.json": "", "e/c/noarch/a.conda": "", "e/c/x": ""},
+			"[env.yml c/noarch/a.conda c/noarch/repodata.json]"},
+		{files{"e/env.yml": "channels: [./none]"}, `channel "./none" of`},
+		{files{"e/env.yml": "channels: ['file://DIR/c']", "c/noarch/repodata.json": ""}, "[env.yml .sheaf-files/1]"},
 	} {
 		dir := project(t, c.files)
 		p, err := Python(dir, []string{"python main.py {} | sort"})

@@ -7,7 +7,6 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -46,19 +45,24 @@ func Python(dir string, command []string) (*Preset, error) {
 		err = p.useLock()
 	case exists(filepath.Join(dir, "requirements.txt")):
 		p.script = "uv venv --quiet \"$SHEAF_SETUP_DIR\"\nuv pip install --quiet --python \"$SHEAF_SETUP_DIR\" -r requirements.txt\n"
-		err = p.addList("requirements.txt", false)
+		p.List, err = "requirements.txt", p.addList("requirements.txt", false)
 	case exists(filepath.Join(dir, "pyproject.toml")):
 		err = sheaf.Invalid.New("pyproject.toml has no uv.lock").WithHint("run: uv lock")
 	default:
 		err = sheaf.Invalid.New("found no uv.lock, no requirements.txt, and no script with a `# /// script` header in the command").
 			WithHint("to list the packages of your environment, run: pip freeze > requirements.txt")
 	}
-	if err == nil && !slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == "uv.lock" }) { // that has the locations
+	if err == nil && !p.has("uv.lock") { // that has the locations
 		err = p.addFindLinks()
 	}
 	if err != nil {
 		return nil, err
 	}
+	var d declaration
+	if p.List != "uv.lock" && p.decodeFile("pyproject.toml", &d) && len(d.Project.Dependencies) > 0 { // many have only settings
+		p.Unused = append(p.Unused, "pyproject.toml")
+	}
+	p.noteUnused("uv.lock", "requirements.txt", "poetry.lock", "pdm.lock", "Pipfile.lock", "pylock.toml", "pixi.lock")
 	p.script = uvSettings + p.script + activate
 	return p, p.addOptional(".python-version", "uv.toml")
 }
@@ -106,6 +110,7 @@ func findScript(dir string, command []string) (script, header string) {
 
 // useScript sends only the header of a script, so that editing its code builds nothing.
 func (p *Preset) useScript(script, header string) (err error) {
+	original := header
 	header = quotedString.ReplaceAllStringFunc(header, func(quoted string) string {
 		sent, addErr := p.addPackage(filepath.Dir(script), quoted[1:len(quoted)-1])
 		if addErr != nil {
@@ -115,7 +120,9 @@ func (p *Preset) useScript(script, header string) (err error) {
 	})
 	p.Files = append(p.Files, File{Path: "script.py", Content: []byte(header)})
 	p.script = "uv sync --quiet --active --script script.py"
+	p.List = "the header of " + script
 	if exists(script + ".lock") {
+		p.List, p.Locked, err = script+".lock", true, cmp.Or(err, p.checkScriptLock(script, original))
 		p.Files = append(p.Files, File{Path: "script.py.lock", From: script + ".lock"})
 		p.script += " --frozen"
 	}
@@ -134,7 +141,10 @@ func (p *Preset) useLock() error {
 	if err != nil {
 		return err
 	}
-	p.script = "uv sync --quiet --frozen"
+	if err := p.checkProjectLock(lock); err != nil {
+		return err
+	}
+	p.List, p.Locked, p.script = "uv.lock", true, "uv sync --quiet --frozen"
 	var modulePath []string
 	for _, m := range lockedSource.FindAllStringSubmatch(lock, -1) {
 		switch name, kind, location := m[1], m[2], m[3]; {
