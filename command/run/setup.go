@@ -88,7 +88,7 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 		hint += "; the installed versions are kept until that changes, if only in a comment"
 	}
 	r.UI.Hintf("%s", hint)
-	if r.taskFlags.on != localName && !r.remoteFlags.sharedFS {
+	if r.uploadsFiles() {
 		for _, name := range p.InPlace {
 			r.UI.Warnf("%s does not send %q, so the nodes need it at that path\nto send it, give it a relative path in the project",
 				r.setupFlags.name(), name)
