@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
@@ -35,19 +36,21 @@ type collector struct {
 	replayBuffer           []byte
 
 	// After Ctrl-C, finish may run while follow is blocked on stdout. So mu is never held during a write to the console.
-	mu           sync.Mutex
-	finished     bool
-	counts       sheaf.PartitionCounts
-	failures     failures
-	attempts     attempts
-	repeats      repeats
-	started      time.Time
-	conflict     string        // how to avoid that two tasks write one path, if they have
-	commitErrors map[int]error // of partitions that are not printed yet
-	stdoutErr    error
-	table        *resultTable // nil without results.csv
-	last         api.Ended    // the last partition that has ended
-	summary      sheaf.RunSummary
+	mu       sync.Mutex
+	finished bool
+
+	recordedWarnings int // see recordWarnings
+	counts           sheaf.PartitionCounts
+	failures         failures
+	attempts         attempts
+	repeats          repeats
+	started          time.Time
+	conflict         string        // how to avoid that two tasks write one path, if they have
+	commitErrors     map[int]error // of partitions that are not printed yet
+	stdoutErr        error
+	table            *resultTable // nil without results.csv
+	last             api.Ended    // the last partition that has ended
+	summary          sheaf.RunSummary
 }
 
 func (r *Runner) newCollector() *collector {
@@ -140,6 +143,7 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 		}
 	} else {
 		c.counts.Succeeded++
+		c.recordWarnings(false)
 		if s.isStale == nil || !s.isStale(e.Partition) {
 			c.record(ctx, e, outputs)
 		}
@@ -147,6 +151,29 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 	}
 	c.console.setCounts(c.counts)
 	return nil
+}
+
+// recordWarnings has the runs that reuse results of this one repeat the warnings about them. Each kind is recorded before the success that
+// it concerns, so that it survives kill -9, and again with the final numbers.
+func (c *collector) recordWarnings(ended bool) {
+	var returns, paths []string
+	if u := c.sender(); u != nil {
+		returns = u.returnWarnings(ended)
+	}
+	for _, warning := range []*string{c.hiddenPath.foundNode.Load(), c.hiddenPath.found.Load()} {
+		if warning != nil {
+			paths = append(paths, *warning)
+		}
+	}
+	if count := len(returns) + len(paths); ended || count > c.recordedWarnings {
+		c.recordedWarnings = count
+		for _, w := range returns {
+			c.journal.Repeat(journal.NotReturned, w)
+		}
+		for _, w := range paths {
+			c.journal.Repeat(journal.HiddenPathKept, w)
+		}
+	}
 }
 
 // commit moves the files of a successful partition into place, and returns the names of those below -o.

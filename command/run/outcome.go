@@ -47,6 +47,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.finished = true
+	c.recordWarnings(true)
 	interrupted := ctx.Err() != nil && (runErr != nil || c.unfinished() > 0 || c.once() && c.counts.Failed > 0)
 	if runErr != nil && !interrupted && c.counts.Succeeded+c.counts.Failed == 0 && !c.hasCheckpoints() {
 		return runErr
@@ -56,8 +57,14 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	}
 	if c.table != nil {
 		runErr = errors.Join(runErr, c.writeResults(c.table))
+		if u := c.sender(); u != nil && u.tree != nil {
+			u.tree.NoteResult(c.out.Path(resultsName))
+		}
 	}
 	c.UI.WarnEscaped(c.runWarnings()...)
+	if c.counts.Failed > 0 && c.sender() != nil {
+		c.UI.Hintf("files that failed tasks wrote do not come back; to get their reports or logs, have them printed")
+	}
 	c.warnAttempts()
 	c.warnRepeats(c.repeats, func(partition int) []string { return c.changedItems(partition, c.started) })
 	if !c.once() {

@@ -231,6 +231,5 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		r.noteLeft()
 	}
 	c.warnResults(journal.SharedPathWritten, sharedWarning())
-	defer r.recordReturnWarnings()
 	return c.finish(ctx, err)
 }

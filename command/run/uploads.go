@@ -15,7 +15,6 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
@@ -346,13 +345,16 @@ func (t *uploads) close() {
 			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 		}
 	}
-	t.UI.Warn(t.returnWarnings()...)
+	t.UI.Warn(t.returnWarnings(true)...)
 }
 
-// returnWarnings describes what tasks have done to their files and has not come back as it was.
-func (t *uploads) returnWarnings() (list []string) {
-	if t.receiver != nil {
-		list = t.receiver.Warnings()
+// returnWarnings describes what tasks have done to their files and has not come back as it was. Unless the run has ended, it is cheap.
+func (t *uploads) returnWarnings(ended bool) (list []string) {
+	if t.receiver == nil {
+		return nil
+	}
+	if list = t.receiver.Warnings(); ended {
+		list = append(list, t.receiver.KeptWarnings()...)
 	}
 	if t.nearPiece {
 		list = append(list, "the command wrote files next to its temporary pieces, in "+remotePiecesDir+
@@ -367,13 +369,4 @@ func (t *uploads) returnWarnings() (list []string) {
 			output.Count(max(count, 1), "file"), t.oneDelete))
 	}
 	return list
-}
-
-// recordReturnWarnings has the runs that reuse results of this one repeat returnWarnings. The collector must have finished.
-func (r *Runner) recordReturnWarnings() {
-	if u := r.sender(); u != nil {
-		for _, w := range u.returnWarnings() {
-			r.journal.Repeat(journal.NotReturned, w)
-		}
-	}
 }

@@ -78,6 +78,9 @@ func (t *uploads) describeView() string {
 	} else if len(t.tasks) > 1 {
 		line += ", not what other tasks write"
 	}
+	if p := t.tree.ReadOnly(); p != "" {
+		line += fmt.Sprintf("; files of large paths, such as %q, are read-only, also in what cp and tar make of them", p)
+	}
 	return line + "; " + t.describeOutside()
 }
 

@@ -15,7 +15,14 @@ func (s *site) testNotices(t *testing.T) {
 		{"reused", `echo local.ini > .gitignore; touch a b local.ini; export MODE=1
 			r() { remote "$@" -resume -- 'echo $MODE; rm {}' 2>&1 | grep -o 'items ran: [a-z]* [a-z]* [a-z]*' | cut -c12- | xargs -d'\n'; }
 			r a; r a; r a b`,
-			"\ndeletions do not tasks do not tasks do not tasks inherit only tasks see \ndeletions do not\n"},
+			"\ndeletions do not tasks do not tasks do not tasks see  tasks inherit only\ndeletions do not\n"},
+		{"killed", `set -m; touch a b; args=(a b -j 1 -resume -env SIGNALS --)
+			args+=('if [ {} = a ]; then realpath {} > path; rm {}; echo a; else ` + gate + `; fi')
+			agent run -on cluster "${args[@]}" > out & await '[ -s out ]'; kill -KILL %1; wait; touch $SIGNALS/go
+			remote "${args[@]}" 2>&1 | grep -o 'items ran: [^ ]*'`, "items ran: \"path\"\nitems ran: deletions\n"},
+		{"read-only, failed, table", `truncate -s 17M big; echo o > .gitignore; remote -sweep x=1 -o o -- false big 2>&1 |
+			grep -o '"big", are read-only\|failed tasks wrote'; remote -- true 2>&1 | grep -c ignored`,
+			"\"big\", are read-only\nfailed tasks wrote\n0\n"},
 		{"tagged", view + `mkdir c .mypy_cache; touch i {c,.mypy_cache}/CACHEDIR.TAG; r i | grep ignored; r i -with c | grep -c ignored`,
 			"ignored files: \"c\"\n0\n"},
 		{"directory of a worker", worker + `echo 3 > c

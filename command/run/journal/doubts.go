@@ -157,7 +157,10 @@ func (r *revision) stateDoubts() {
 
 // repeatWarnings prints the first lines of what Repeat has recorded. Of those that differ only in numbers and names, it prints one.
 func (r *revision) repeatWarnings(list []subject) {
-	slices.SortStableFunc(list, func(a, b subject) int { return cmp.Compare(a.Kind, b.Kind) })
+	slices.SortStableFunc(list, func(a, b subject) int { // the latest run first, and its highest count
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(r.doubts[b], r.doubts[a]), cmp.Compare(len(b.Name), len(a.Name)),
+			cmp.Compare(b.Name, a.Name))
+	})
 	said, hasTasks := map[string]bool{}, slices.Contains(r.states, Pending)
 	for _, s := range list {
 		line, _, _ := strings.Cut(s.Name, "\n")

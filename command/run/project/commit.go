@@ -463,13 +463,17 @@ func (r *Receiver) Warnings() []string {
 	list = r.unlinked.appendTo(list, "tasks wrote to files with hard links, whose other names keep the old content: %s")
 	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")
 	list = r.special.appendTo(list, "sockets and pipes that tasks created do not come back: %s")
+	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
+}
+
+// KeptWarnings describes the files of NoteKept.
+func (r *Receiver) KeptWarnings() []string {
 	var kept examples
 	for _, p := range slices.Sorted(maps.Keys(r.kept)) {
 		if info, err := os.Stat(r.tree.local(p)); err != nil || !info.IsDir() { // another task may have returned files there
 			kept.add(p)
 		}
 	}
-	list = kept.appendTo(list, "what a worker wrote before it was ready does not come back, such as %s\n"+
+	return kept.appendTo(nil, "what a worker wrote before it was ready does not come back, such as %s\n"+
 		"write results to {out} or to a new file for each item, and logs to stderr")
-	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
 }

@@ -1,6 +1,7 @@
 package project
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path"
@@ -48,6 +49,16 @@ func (t *Tree) Counts() (sent, ignored int, results []string) {
 // ToolDirs returns the directories of version control, the environments and the caches that stay behind, except for Python's bytecode.
 func (t *Tree) ToolDirs() []string {
 	return slices.DeleteFunc(slices.Clone(t.leftToolDirs), t.SendsToAll)
+}
+
+// ReadOnly returns a file that tasks cannot write to although the user can, or "".
+func (t *Tree) ReadOnly() (first string) {
+	for p, e := range t.entries {
+		if e.layer == Shared && e.mode.IsRegular() && e.mode&0o200 != 0 {
+			first = min(p, cmp.Or(first, p))
+		}
+	}
+	return first
 }
 
 // HasWorkDir reports whether one of the projects is or contains the working directory.
