@@ -38,7 +38,8 @@ const (
 	// maxProgramWarnings keeps the warnings about one job readable.
 	maxProgramWarnings = 5
 	// untrackedWarning is the format of the warning about a path that is not compared.
-	untrackedWarning = "reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job"
+	untrackedWarning = "reuse does not notice changes to %q; if the task reads it, make it an input or a file of the job; " +
+		"if it writes there, set reuse = false"
 	// wordCharacter matches a character that does not end a path in a shell or an option.
 	wordCharacter = "[^ \t\r\n;|&()<>'\"`=:,!]"
 )

@@ -24,6 +24,8 @@ type Builder struct {
 	Drivers func(context.Context) map[string]sheaf.ConfigSchema
 	// ResultDir is the directory of -o. An earlier result in it is not sent with the job.
 	ResultDir string
+	// LinkEnvironments means that exec tasks find the environments next to their jobspec as links, so no files of them are sent.
+	LinkEnvironments bool
 	// Local means that the job runs on this machine, so a missing program is an error.
 	Local bool
 	// Params holds the values of -param. They apply to one run, so the caller applies them.

@@ -119,28 +119,40 @@ func linkWarnings(job *sheaf.Job, t *sheaf.Task) (warnings []string) {
 	return slices.Compact(warnings)
 }
 
-// HintLinks says how the paths in shell jobs differ from a shell's. Every run prints it, because linkWarnings
-// cannot see into variables and programs.
+// HintLinks prints the [PathAdvice] for jobs whose runs are not followed as a pipeline.
 func (b *Builder) HintLinks(jobs []*sheaf.Job) {
-	var links, item string
+	if clauses := PathAdvice(jobs, false); len(clauses) > 0 {
+		b.UI.Hintf("%s", strings.Join(clauses, "; "))
+	}
+}
+
+// PathAdvice says how the paths in shell jobs differ from a shell's, because linkWarnings cannot see into variables and programs. local
+// means `agent run FILE`.
+func PathAdvice(jobs []*sheaf.Job, local bool) (clauses []string) {
+	var links, split bool
 	var paths []string
 	for _, job := range jobs {
+		split = split || splitsInput(job) && (local || job.Task.IsShell())
 		if !job.Task.IsShell() || len(job.Inputs) == 0 {
 			continue
 		}
-		links = "inputs and outputs are links: to search one, write NAME/ or find -L"
+		links = true
 		for _, name := range []string{"item.path", "item.stem", "item.dir"} {
 			if ref := "${" + name + "}"; splitsInput(job) && sheaf.RefersTo(&job.Task, name) && !slices.Contains(paths, ref) {
 				paths = append(paths, ref)
 			}
 		}
 	}
+	if links {
+		clauses = append(clauses, "inputs and outputs are links (search NAME/, or find -L)")
+	}
 	if len(paths) > 0 {
-		item = "; " + strings.Join(paths, " or ") + " is a temporary absolute path: in results, use ${item.name}"
+		clauses = append(clauses, strings.Join(paths, " or ")+" is a temporary path (in results, use ${item.name})")
 	}
-	if links != "" {
-		b.UI.Hintf("%s%s", links, item)
+	if split {
+		clauses = append(clauses, "a task sees only its own files of a split input (use group_by or broadcast)")
 	}
+	return clauses
 }
 
 func isInput(r *syntax.Redirect) bool { return strings.HasPrefix(r.Op.String(), "<") }

@@ -13,6 +13,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
@@ -39,12 +40,37 @@ func (b *Builder) CheckNamedPaths(jobs []*sheaf.Job) error {
 					job.Name, job.Split.Rows.File, writer.Name, writer.Name, out)
 			}
 		}
+		if err := b.checkInputs(jobs, job); err != nil {
+			return err
+		}
 		paths := mentionedPaths(&job.Task)
 		if err := b.checkEarlierResult(jobs, job, paths); err != nil {
 			return err
 		}
 		b.warnCovered(job, paths)
 		b.warnOwnFiles(job, paths)
+	}
+	return nil
+}
+
+// checkInputs rejects an input that is another job's output in -o, or that is missing and has the path of one in any folder.
+func (b *Builder) checkInputs(jobs []*sheaf.Job, job *sheaf.Job) error {
+	for _, in := range job.Inputs {
+		if !strings.HasPrefix(in.Source, "file:") {
+			continue
+		}
+		source := upload.LocalPath(in.Source)
+		inResultDir, _ := b.resultOf(jobs, source)
+		_, err := os.Stat(source)
+		for _, writer := range b.dir.jobs {
+			for _, out := range writer.Results() {
+				if writer.Name != job.Name && (writer == inResultDir || b.dir.local && os.IsNotExist(err)) &&
+					strings.Contains(filepath.ToSlash(source)+"/", "/"+writer.Name+"/"+out.Name+"/") {
+					return exit.Usagef("job %q cannot read input %q from %q: -o gets the outputs of job %q only at the end\n"+
+						"write source = \"job://%s/%s\"", job.Name, in.Name, source, writer.Name, writer.Name, out.Name)
+				}
+			}
+		}
 	}
 	return nil
 }

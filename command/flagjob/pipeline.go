@@ -63,6 +63,7 @@ var (
 // task finds them under their relative paths, and reuse compares them.
 func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Source) error {
 	skip := append(linkNames(j, t), filepath.Base(src.Name)) // editing one job must not affect the others
+	skip = append(skip, b.dir.linked...)
 	args, _ := t.Config["args"].([]any)
 	refs := references{root: src.Dir}
 	refs.addCode(".", strings.Join(taskArgv(t), " "), callChain)

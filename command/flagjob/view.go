@@ -1,7 +1,9 @@
 package flagjob
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"net/url"
 	"os"
 	"path"
@@ -13,18 +15,24 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxUnseenNames is how many names a line about unseen files lists.
-const maxUnseenNames = 4
+const (
+	// maxUnseenNames is how many names the line about unseen files lists.
+	maxUnseenNames = 4
+	// maxResultEntries is how many entries of a directory are checked for the result folder of a job.
+	maxResultEntries = 100
+)
 
 var (
 	settingsName = regexp.MustCompile(`(?i)conf|settings|param|rc$|\.(env|ini|cfg|toml|ya?ml|json|properties)$`)
-	// toolFile matches the files of version control and of file managers.
-	toolFile = regexp.MustCompile(`^\.(git(|ignore|attributes|modules|keep|hub|lab-ci\.yml)|hgignore|sheafignore|DS_Store)$`)
+	// toolFile matches jobspecs, and the files of version control and of file managers.
+	toolFile = regexp.MustCompile(`\.hcl$|^\.(git(|ignore|attributes|modules|keep|hub|lab-ci\.yml)|hgignore|sheafignore|DS_Store)$`)
 )
 
 // specDir is the directory of a jobspec. Its paths are slash-separated and relative to it.
@@ -34,14 +42,15 @@ type specDir struct {
 	local    bool                // the jobs are those of `agent run FILE`
 	own      []string            // the jobspec, its files of variables, and -o
 	data     []string            // the sources of the inputs of all jobs, and the names of their outputs
-	tables   []string            // the files of the rows of all jobs
-	results  []string            // without -o: the directories that earlier runs were written to
+	programs []string            // the images and modules of all jobs
+	jobs     []*sheaf.Job        // all of the file
+	linked   []string            // the environments that exec tasks find as links
 	withheld map[string][]string // by job: the data that it seems to name, but does not have under that path
 }
 
 func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) (*specDir, error) {
 	filter, err := project.NewFilter(src.Dir)
-	d := &specDir{Filter: filter, path: src.Dir, local: local, withheld: map[string][]string{}}
+	d := &specDir{Filter: filter, path: src.Dir, local: local, jobs: jobs, withheld: map[string][]string{}}
 	own := append([]string{filepath.Join(src.Dir, filepath.Base(src.Name)), b.ResultDir}, b.vars.files...)
 	for _, job := range jobs {
 		if b.ResultDir != "" { // it may be this directory
@@ -52,12 +61,8 @@ func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) 
 				d.data = append(d.data, relativeDir(src.Dir, filepath.FromSlash(source.Path)))
 			}
 		}
-		if job.Split != nil && job.Split.Rows != nil && job.Split.Rows.File != "" {
-			table := job.Split.Rows.File
-			if !filepath.IsAbs(table) {
-				table = filepath.Join(src.Dir, table)
-			}
-			d.tables = append(d.tables, relativeDir(src.Dir, table))
+		for _, program := range upload.LocalPrograms(job) {
+			d.programs = append(d.programs, relativeDir(src.Dir, upload.LocalPath(program)))
 		}
 		for _, out := range job.Outputs {
 			d.data = append(d.data, out.Name)
@@ -66,23 +71,51 @@ func (b *Builder) newSpecDir(src jobspec.Source, jobs []*sheaf.Job, local bool) 
 	for _, p := range own {
 		d.own = append(d.own, relativeDir(src.Dir, p))
 	}
-	if b.ResultDir == "" {
-		d.results = findResults(src.Dir, jobs)
+	if b.LinkEnvironments {
+		entries, _ := os.ReadDir(src.Dir) // a shell would not find them either
+		for _, e := range entries {
+			if d.isEnvironment(e.Name()) {
+				d.linked = append(d.linked, e.Name())
+			}
+		}
 	}
 	return d, err
 }
 
-// findResults returns the entries of dir that are result folders, or have one of a job.
-func findResults(dir string, jobs []*sheaf.Job) (names []string) {
-	isResult := func(p string) bool { return resultdir.FilesUnder(p, p) != nil }
-	entries, _ := os.ReadDir(dir) // nor are they reported then
-	for _, e := range entries {
-		p := filepath.Join(dir, e.Name())
-		if e.IsDir() && (isResult(p) || slices.ContainsFunc(jobs, func(j *sheaf.Job) bool { return isResult(filepath.Join(p, j.Name)) })) {
-			names = append(names, e.Name())
-		}
+// Environments returns the absolute paths of the environments that [Builder.LinkEnvironments] has found.
+func (b *Builder) Environments() (dirs []string) {
+	for _, name := range b.dir.linked {
+		dirs = append(dirs, filepath.Join(b.dir.path, name))
 	}
-	return names
+	return dirs
+}
+
+func (d *specDir) isEnvironment(p string) bool {
+	return path.Base(p) == "node_modules" || pysite.IsEnvironment(filepath.Join(d.path, p))
+}
+
+// hasResults reports whether a directory is a result folder, or has that of a job.
+func (d *specDir) hasResults(p string) bool {
+	isResult := func(p string) bool { return resultdir.FilesUnder(p, p) != nil }
+	dir, err := os.Open(filepath.Join(d.path, p))
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	entries, _ := dir.ReadDir(maxResultEntries) // it is then named
+	return isResult(dir.Name()) ||
+		slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.IsDir() && isResult(filepath.Join(dir.Name(), e.Name())) })
+}
+
+// table returns the file of a job's rows, or "".
+func (d *specDir) table(job *sheaf.Job) string {
+	if job.Split == nil || job.Split.Rows == nil || job.Split.Rows.File == "" {
+		return ""
+	}
+	if file := job.Split.Rows.File; filepath.IsAbs(file) {
+		return relativeDir(d.path, file)
+	}
+	return relativeDir(d.path, filepath.Join(d.path, job.Split.Rows.File))
 }
 
 // withholds reports whether a match of a glob stays behind. A secret is sent only if a script spells out its path. A guess also leaves out
@@ -135,7 +168,7 @@ func linkNames(j *sheaf.Job, t *sheaf.Task) (names []string) {
 
 // unseen returns the entries that a job's task does not see, and that a user may expect it to. Directories end with a slash.
 func (d *specDir) unseen(job *sheaf.Job) (names []string) {
-	known := slices.Concat(d.own, d.results, linkNames(job, &job.Task))
+	known := slices.Concat(d.own, d.programs, linkNames(job, &job.Task))
 	for _, p := range d.data {
 		if !slices.Contains(d.withheld[job.Name], p) {
 			known = append(known, p)
@@ -144,7 +177,12 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 	for _, f := range job.Task.Files {
 		known = append(known, f.Path)
 	}
-	known = append(known, d.tables...)
+	for _, env := range d.linked {
+		covered := slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path, env+"/") })
+		if job.Task.Driver == "exec" && !covered {
+			known = append(known, env)
+		}
+	}
 	whole, partial := map[string]bool{}, map[string]bool{}
 	for _, p := range known {
 		for whole[p] = true; path.Dir(p) != p; p = path.Dir(p) {
@@ -161,7 +199,10 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 				isDir = err == nil && info.IsDir()
 			}
 			switch {
-			case whole[p] || toolFile.MatchString(e.Name()) || d.Ignores(p, isDir):
+			case whole[p]:
+			case isDir && d.isEnvironment(p):
+				names = append(names, p+"/")
+			case toolFile.MatchString(e.Name()) || d.Ignores(p, isDir):
 			case isDir && partial[p]:
 				list(p)
 			case isDir:
@@ -175,42 +216,34 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 	return names
 }
 
-// HintUnseen says which entries next to the jobspec the tasks do not see, for the jobs that are sent what they name. Every run prints it,
-// because no search finds computed paths.
+// HintUnseen says in one line what the tasks do not see. Every run prints it, also if all is reused: no search finds computed paths.
 func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
-	if b.dir == nil || b.UI.Quiet {
+	if b.UI.Quiet {
 		return
 	}
-	jobs = slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !b.dir.local && !job.Task.IsShell() })
-	unseen, count, remedy := make([][]string, len(jobs)), map[string]int{}, "name it in a comment of the job's shell: # NAME"
-	var byAll, lines []string
-	for i, job := range jobs {
-		unseen[i] = b.dir.unseen(job)
-		for _, name := range unseen[i] {
-			if count[name]++; count[name] == len(jobs) {
-				byAll = append(byAll, name)
-			}
+	var clauses []string
+	sent := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { // those that are sent what they name
+		return b.dir == nil || !b.dir.local && !job.Task.IsShell() || job.Task.Config[sheaf.WorkDirArgument] != nil
+	})
+	if len(sent) > 0 {
+		linked, remedy := "", "write # NAME in the job's shell"
+		for _, env := range b.dir.linked {
+			linked += ", " + quoteName(env+"/")
 		}
-		if !job.Task.IsShell() {
+		if slices.ContainsFunc(sent, func(job *sheaf.Job) bool { return !job.Task.IsShell() }) {
 			remedy = `add file "NAME" {} to the task`
 		}
+		clauses = append(clauses, fmt.Sprintf("tasks see only their inputs%s and the files that their job names%s; to send one, %s",
+			linked, b.dir.listUnseen(sent), remedy))
 	}
-	if len(byAll) > 0 {
-		lines = append(lines, "tasks do not see "+listUnseen(byAll))
+	if slices.ContainsFunc(sent, namesParent) {
+		clauses = append(clauses, "nothing above the jobspec's directory is sent (for ../, write an absolute path)")
 	}
-	for i, job := range jobs {
-		if names := slices.DeleteFunc(unseen[i], func(name string) bool { return count[name] == len(jobs) }); len(names) > 0 {
-			lines = append(lines, fmt.Sprintf("job %q does not see %s", job.Name, listUnseen(names)))
-		}
+	if slices.ContainsFunc(jobs, splitsResultByDirs) {
+		clauses = append(clauses, "empty directories of outputs are not kept, so they get no task (write a file into each)")
 	}
-	if len(lines) > 0 {
-		b.UI.Hintf("%s; to send one, %s", strings.Join(lines, "\n"), remedy)
-	}
-	if slices.ContainsFunc(jobs, namesParent) {
-		b.UI.Hintf("tasks see nothing above the jobspec's directory; for a file in ../, write its absolute path or make it an input")
-	}
-	if slices.ContainsFunc(jobs, splitsInput) {
-		b.UI.Hintf("a task sees only its own files of a split input; for others, match them too and use group_by, or add a broadcast input")
+	if len(clauses) > 0 {
+		b.UI.Hintf("%s", strings.Join(clauses, "; "))
 	}
 }
 
@@ -225,31 +258,74 @@ func splitsInput(job *sheaf.Job) bool {
 		slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return !in.Broadcast })
 }
 
-// listUnseen lists a few names, and counts the others. Those that programs read without being told to come first.
-func listUnseen(names []string) string {
-	var ranks [4][]string
-	for _, name := range names {
-		rank := 3
-		switch base := path.Base(name); {
-		case base[0] == '.':
-			rank = 0
-		case settingsName.MatchString(base):
-			rank = 1
-		case strings.HasSuffix(name, "/"):
-			rank = 2
-		}
-		ranks[rank] = append(ranks[rank], name)
+// splitsResultByDirs reports whether the items of a job may be directories of another job's output. A name with an extension counts as a
+// file's.
+func splitsResultByDirs(job *sheaf.Job) bool {
+	isResult := func(in sheaf.Input) bool { _, _, ok := sheaf.CutResult(in.Source); return ok && !in.Broadcast }
+	if !splitsInput(job) || job.Split.Match == sheaf.MatchFiles || !slices.ContainsFunc(job.Inputs, isResult) {
+		return false
 	}
+	glob := job.Split.Glob
+	return job.Split.Match == sheaf.MatchDirs || strings.HasSuffix(glob, "/") || path.Ext(glob) == "" && !strings.Contains(glob, "**")
+}
+
+// listUnseen returns examples of what the jobs do not see, and counts the others. Of the names that another job has, it gives one.
+func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
+	missing := map[string][]string{} // the jobs, by name
+	var tables []string
+	for _, job := range jobs {
+		tables = append(tables, d.table(job))
+		for _, name := range d.unseen(job) {
+			missing[name] = append(missing[name], job.Name)
+		}
+	}
+	for _, other := range d.jobs { // those that -only leaves out
+		if slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return job.Name == other.Name }) {
+			continue
+		}
+		for _, f := range other.Task.Files {
+			delete(missing, f.Path)
+		}
+		if table := d.table(other); !slices.Contains(tables, table) {
+			delete(missing, table)
+		}
+	}
+	ranks := map[string]int{}
+	for name, without := range missing {
+		if strings.HasSuffix(name, "/") && d.hasResults(name) {
+			continue
+		}
+		if ranks[name] = d.rank(name, tables); len(without) < len(jobs) {
+			ranks[name] += numRanks
+		}
+	}
+	names := slices.SortedFunc(maps.Keys(ranks), func(a, b string) int { return cmp.Or(ranks[a]-ranks[b], strings.Compare(a, b)) })
 	var shown []string
-	for _, rank := range ranks {
-		slices.Sort(rank)
-		for _, name := range rank[:min(len(rank), maxUnseenNames-len(shown))] {
-			shown = append(shown, output.Escape(output.ShellQuote(name)))
+	for _, name := range names[:min(len(names), maxUnseenNames)] {
+		if ranks[name] >= numRanks {
+			shown = append(shown, fmt.Sprintf("%s (job %q)", quoteName(name), missing[name][0]))
+			break
 		}
+		shown = append(shown, quoteName(name))
 	}
-	list := strings.Join(shown, ", ")
+	if len(shown) == 0 {
+		return ""
+	}
+	list := ", not " + strings.Join(shown, ", ")
 	if more := len(names) - len(shown); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
 	return list
 }
+
+// numRanks is the number of results of [specDir.rank].
+const numRanks = 6
+
+// rank orders unseen names. Those that programs read without being told to come first.
+func (d *specDir) rank(name string, tables []string) int {
+	base, isDir := path.Base(name), strings.HasSuffix(name, "/")
+	return slices.Index([]bool{isDir && d.isEnvironment(name), base[0] == '.', settingsName.MatchString(base),
+		slices.Contains(tables, name), isDir, true}, true)
+}
+
+func quoteName(name string) string { return output.Escape(output.ShellQuote(name)) }

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
@@ -19,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,14 +43,17 @@ type Local struct {
 	file string       // identifies the state
 	all  []*sheaf.Job // of the file
 	jobs []*sheaf.Job // to run
+
+	environments []string // next to the file
 }
 
 // Load reads the file, and selects the jobs of -only.
 func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only []string) (err error) {
-	l.file, b.ResultDir = file, l.Dir
+	l.file, b.ResultDir, b.LinkEnvironments = file, l.Dir, true
 	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
 		return err
 	}
+	l.environments = b.Environments()
 	if l.jobs, err = Prepare(b, l.all, only); err != nil || len(l.Env) == 0 {
 		return err
 	}
@@ -98,11 +104,29 @@ func (l *Local) Run(ctx context.Context) error {
 			return err
 		}
 		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
+		l.warnEditable(runs)
 		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }) {
 			l.UI.Hintf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
 		return err
 	})
+}
+
+// warnEditable names the editable installs of the linked environments if partitions were reused, unless a run has named them.
+func (l *Local) warnEditable(runs []sheaf.RunSummary) {
+	if !slices.ContainsFunc(runs, func(s sheaf.RunSummary) bool { return s.Partitions.Reused > 0 }) {
+		return
+	}
+	for _, env := range l.environments {
+		for _, dir := range pysite.EnvironmentDirs(filepath.Join(env, "bin", "python")) {
+			names := func(s sheaf.RunSummary) bool {
+				return strings.Contains(strings.Join(s.Warnings, ""), strconv.Quote(dir))
+			}
+			if !slices.ContainsFunc(runs, names) {
+				l.UI.Warnf("reuse does not notice changes to %q, which is installed in %q; after one, add -rerun", dir, filepath.Base(env))
+			}
+		}
+	}
 }
 
 // Plan prints what Run would run.
@@ -126,6 +150,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
 	}
 	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
+	opts.Shell.Environments = l.environments
 	var once sync.Once
 	opts.Shell.OnBackground = func(note string) { // logs are printed only at the end, which may never come
 		once.Do(func() {

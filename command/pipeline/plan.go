@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/jobspec"
@@ -32,6 +33,7 @@ type jobPlan struct {
 
 // Plan draws the graph of the jobs, and prints what each would run.
 func (p *Pipeline) Plan(ctx context.Context) error {
+	p.hint(flagjob.PathAdvice(p.Jobs, p.Local))
 	var plans []jobPlan
 	var names []string
 	for _, job := range p.Jobs {

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/download"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/resultdir"
@@ -81,12 +82,12 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		for _, s := range runs {
 			progress.WarnIfQuiet(p.UI, s)
 		}
+		p.advise(runs)
 		return errors.Join(err, printErr, outcome)
 	}
-	reused := false
 	for i, s := range runs {
 		job, runArgs := p.Jobs[i], ""
-		reused = reused || s.Partitions.Reused > 0 && job.Task.Driver == "exec"
+		s.LeftFiles = false // advise reports it
 		if !p.Local {
 			runArgs = conn.RunArgs(s.ID)
 		} else {
@@ -107,11 +108,44 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
 		}
 	}
-	if reused {
-		p.UI.Hintf("installed packages, times of files, and files that a job does not name are not compared; " +
-			"-rerun runs everything again")
-	}
+	p.advise(runs)
 	return errors.Join(err, outcome)
+}
+
+// advise prints a line about the tasks that ran, and one about those that were reused.
+func (p *Pipeline) advise(runs []sheaf.RunSummary) {
+	var ran []*sheaf.Job
+	var left []string
+	var reused, reusedExec bool
+	for i, s := range runs {
+		if s.Partitions.Succeeded+s.Partitions.Failed > 0 {
+			ran = append(ran, p.Jobs[i])
+		}
+		if s.LeftFiles && s.Status == sheaf.RunSucceeded {
+			left = append(left, s.Name)
+		}
+		if s.Partitions.Reused > 0 {
+			reused, reusedExec = true, reusedExec || p.Jobs[i].Task.Driver == "exec"
+		}
+	}
+	clauses := flagjob.PathAdvice(ran, p.Local)
+	if len(left) > 0 {
+		clauses = append(clauses, "files left in the working directory or inputs of "+strings.Join(left, ", ")+
+			" are not kept (write to an output)")
+	}
+	p.hint(clauses)
+	if reusedExec {
+		p.UI.Hintf("%s; installed packages, times of files, and files that a job does not name are not compared; "+
+			"-rerun runs everything again", progress.ReusedWrites)
+	} else if reused {
+		p.UI.Hintf("%s", progress.ReusedWrites)
+	}
+}
+
+func (p *Pipeline) hint(clauses []string) {
+	if len(clauses) > 0 {
+		p.UI.Hintf("%s", strings.Join(clauses, "; "))
+	}
 }
 
 // hintReadOnly explains the denied access of a job that reads another's output.

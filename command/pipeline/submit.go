@@ -52,7 +52,6 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 		b.WarnJob(job)
 	}
 	b.HintUnseen(jobs)
-	b.HintLinks(jobs)
 	return b.Params.ApplyAll(jobs)
 }
 

@@ -25,6 +25,9 @@ func WarnIfQuiet(ui *output.UI, s sheaf.RunSummary) {
 	}
 }
 
+// ReusedWrites is what every run that reuses partitions says about their side effects.
+const ReusedWrites = "reused partitions do not repeat writes outside their outputs (set reuse = false)"
+
 // PrintOutcome prints how a run ended, with the root cause first. runArgs names the run in suggested commands; it is "" if the run
 // ends with this command, and nothing is suggested then.
 func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string) {

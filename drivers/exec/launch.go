@@ -40,6 +40,8 @@ type child struct {
 	command     *Command // nil without a Runtime
 	sampler     *sampler // nil with cgroups, and outside a local agent
 
+	environments []string // linked into dir
+
 	finished chan struct{} // releases the thread that forked it; nil if that is the slot's
 }
 
@@ -67,6 +69,7 @@ func (t *slot) execute(e *execution) bool {
 		startTime = c.startTime
 		t.follow(e, c, x)
 		c.finish(x)
+		c.unlinkEnvironments()
 		reusable = !c.orphansLeft
 	}
 	if err := feed.stop(); err != nil {
@@ -210,6 +213,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	}
 	if err != nil {
 		unprotect(e)
+		c.unlinkEnvironments()
 		closeFD(out[0])
 		closeFD(errs[0])
 		c.closeWriters()
@@ -239,6 +243,10 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 	}
 	if c.inPlace {
 		find = lookPathInPlace
+	} else if shell != nil && c.dir != "/" && !isSetup(start.GetEnv()) {
+		if err := c.linkEnvironments(shell.Environments); err != nil {
+			return err
+		}
 	}
 	var path string
 	attr.Env, path = environment(override(start.GetEnv(), start.GetDevices().GetEnv()), defaults)
@@ -246,6 +254,11 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 		attr.Env = override(attr.Env, []string{"PWD=" + c.dir})
 	}
 	program, err := find(cfg.Command, c.dir, path)
+	if len(c.environments) > 0 && filepath.Base(cfg.Command) == cfg.Command { // a relative entry of PATH may lead into one
+		if first, notFound := lookPathInPlace(cfg.Command, c.dir, path); notFound == nil {
+			program, err = first, nil
+		}
+	}
 	if err != nil && shell != nil { // the caller's variables are never shown
 		return fmt.Errorf("command %q is not in PATH", cfg.Command)
 	}

@@ -30,14 +30,14 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		}
 		return out
 	}
-	run("", "", "got a 0.", "tasks do not see .toolrc, more/;", "add -L to find")
+	run("", "", "got a 0.", "names, not .toolrc, more/;", "add -L to find")
 	p.ran()
 	p.write("conf/unrelated", "")
-	run("", "", "got a 0.", "tasks do not see .toolrc, more/, conf/unrelated;")
+	run("", "", "got a 0.", "names, not .toolrc, more/, conf/unrelated;")
 	if got := p.ran(); len(got) > 0 {
 		t.Errorf("got runs of %q after an unrelated edit, want none", got)
 	}
-	if out := run("-L", "# .toolrc more/ conf/", "got abc 1."); strings.Contains(out, "not see") {
+	if out := run("-L", "# .toolrc more/ conf/", "got abc 1."); strings.Contains(out, ", not ") {
 		t.Errorf("got\n%s\nwant no unseen files", out)
 	}
 }

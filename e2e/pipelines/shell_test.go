@@ -64,7 +64,7 @@ func TestHabitsOfAShell(t *testing.T) {
 				t.Errorf("%s: %s: got %q, want %q", dir, name, got[name], want)
 			}
 		}
-		if !strings.Contains(log, "tasks do not see .Renviron") || strings.Contains(log, "are not kept") {
+		if !strings.Contains(log, "names, not .Renviron") || strings.Contains(log, "are not kept") {
 			t.Errorf("%s: got\n%s\nwant a line about .Renviron, and none about files that are not kept", dir, log)
 		}
 	}

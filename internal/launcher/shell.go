@@ -21,6 +21,8 @@ type Shell struct {
 	FollowDirLinks bool
 	// Unfollowed has the absolute paths of results and state, which no link in an input may lead into or above.
 	Unfollowed []string
+	// Environments has the absolute paths of directories that exec tasks find in their own working directory, as links.
+	Environments []string
 	// Stdin, if set, is the stdin of tasks. They then stay in the caller's process group, so that they can use its terminal.
 	// It suits only a job with one task.
 	Stdin *os.File
