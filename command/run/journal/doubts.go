@@ -161,14 +161,14 @@ func (r *revision) repeatWarnings(list []subject) {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(r.doubts[b], r.doubts[a]), cmp.Compare(len(b.Name), len(a.Name)),
 			cmp.Compare(b.Name, a.Name))
 	})
-	said, hasTasks := map[string]bool{}, slices.Contains(r.states, Pending)
+	printed, hasTasks := map[string]bool{}, slices.Contains(r.states, Pending)
 	for _, s := range list {
 		line, _, _ := strings.Cut(s.Name, "\n")
 		wording := particulars.ReplaceAllString(line, "")
-		if said[wording] || s.Kind >= TasksLacked && hasTasks {
+		if printed[wording] || s.Kind >= TasksLacked && hasTasks {
 			continue
 		}
-		if said[wording] = true; s.Kind == TasksSaw {
+		if printed[wording] = true; s.Kind == TasksSaw {
 			r.opts.Notify("when finished items ran: " + line)
 		} else {
 			r.opts.Warn("when finished items ran: " + line)
