@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/data/source/archive"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
@@ -38,6 +39,8 @@ const (
 	hiddenLinkFormat = "%q is a link to the temporary path of {out}, which no longer exists\nlink to the real path below -o instead"
 	nodePathFormat   = "%s contains the directory of a task on its node, which does not exist for you\n" +
 		"if that matters, write relative paths, as {} is, instead of those from realpath or $PWD"
+	climbFormat = "%s seems to have a relative path with too many ../, because {out} is in a hidden directory while its task runs\n" +
+		"compute such paths from the real path below -o instead"
 	joinedOutHint = "{out} is an absolute path, but the program puts a directory before it: write ./{out}, which is relative if -o is"
 )
 
@@ -52,6 +55,8 @@ var (
 // its node.
 type hiddenPath struct {
 	out, node        bool // which of them to search for
+	outDir           string
+	depth            int // of the tasks' directories below outDir; 0 if they are not there
 	started          time.Time
 	tasks, returns   searchedTasks
 	chunks           atomic.Int64
@@ -95,8 +100,26 @@ func hasHiddenName(data []byte) bool {
 	return bytes.Contains(data, []byte(remoteOutDir)) || bytes.Contains(data, []byte(outdir.TaskSuffix))
 }
 
+// locateOut has the search look for relative paths that begin in the hidden directory. That of tasks on copies is no deeper than -o.
+func (r *Runner) locateOut() {
+	if h := r.hiddenPath; h.out && r.out != nil && !r.uploadsFiles() {
+		h.outDir = filepath.Dir(r.out.Hidden(""))
+		h.depth = strings.Count(filepath.ToSlash(strings.TrimPrefix(r.out.AbsStaging(0), h.outDir)), "/")
+	}
+}
+
+// climbs reports whether data has enough ../ in a row to leave the hidden directory, and more than lead from dir to the working directory.
+func (h *hiddenPath) climbs(data []byte, dir string) bool {
+	has := func(levels int) bool { return bytes.Contains(data, []byte(strings.Repeat("../", levels-1)+"..")) }
+	if h.depth == 0 || !has(h.depth) {
+		return false
+	}
+	back, _ := filepath.Rel(userfile.RealPath(dir), userfile.RealPath(".")) // otherwise the depth decides
+	return has(strings.Count(back, "..") + 1)
+}
+
 // check searches the parts of some content in which formats keep names: its head, its tail and its decompressed head.
-func (h *hiddenPath) check(where string, r io.ReaderAt, size int64) {
+func (h *hiddenPath) check(where, dir string, r io.ReaderAt, size int64) {
 	var data bytes.Buffer
 	read := func(r io.Reader) { _, _ = io.CopyN(&data, r, maxSearchedBytes) } // what cannot be read is not searched
 	read(io.NewSectionReader(r, 0, size))
@@ -112,6 +135,8 @@ func (h *hiddenPath) check(where string, r io.ReaderAt, size int64) {
 	switch {
 	case h.out && hasHiddenName(text): // first, because it is in the directory of the task
 		h.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenOutFormat, where)))
+	case h.climbs(text, dir):
+		h.found.CompareAndSwap(nil, new(fmt.Sprintf(climbFormat, where)))
 	case h.node && bytes.Contains(text, []byte("/"+workdir.Name+"/")):
 		h.foundNode.CompareAndSwap(nil, new(fmt.Sprintf(nodePathFormat, where)))
 	}
@@ -119,7 +144,7 @@ func (h *hiddenPath) check(where string, r io.ReaderAt, size int64) {
 
 func (h *hiddenPath) checkStdout(data []byte) {
 	if (h.out || h.node) && h.chunks.Add(1) <= maxSearchedChunks {
-		h.check("stdout", bytes.NewReader(data), int64(len(data)))
+		h.check("stdout", h.outDir, bytes.NewReader(data), int64(len(data)))
 	}
 }
 
@@ -197,6 +222,8 @@ func (h *hiddenPath) checkReturned(files []project.Returned) {
 func (h *hiddenPath) checkFile(name string) bool {
 	if target, err := os.Readlink(name); err == nil && h.out && hasHiddenName([]byte(target)) {
 		h.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenLinkFormat, name)))
+	} else if h.climbs([]byte(target), filepath.Dir(name)) && userfile.RealPath(name) == "" { // the commit has corrected the others
+		h.found.CompareAndSwap(nil, new(fmt.Sprintf(climbFormat, strconv.Quote(name))))
 	}
 	info, err := os.Lstat(name)
 	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
@@ -207,7 +234,7 @@ func (h *hiddenPath) checkFile(name string) bool {
 		return false
 	}
 	defer func() { _ = f.Close() }() // only read
-	h.check(strconv.Quote(name), f, info.Size())
+	h.check(strconv.Quote(name), filepath.Dir(name), f, info.Size())
 	return true
 }
 

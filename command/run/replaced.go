@@ -77,7 +77,6 @@ func (r *Runner) noteLeft() {
 		remedy = "to read them, send them with -with PATH and name their real path; remove them yourself"
 	}
 	if count > 0 {
-		r.UI.Hintf("tasks did not see %s at or beside their {out}, such as %q, because {out} starts empty\n"+
-			"such files remain; %s", files, example, remedy)
+		r.UI.Hintf("tasks did not see %s at or beside their {out}, such as %q; %s", files, example, remedy)
 	}
 }

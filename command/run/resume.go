@@ -115,6 +115,7 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	}
 	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun,
 		Notify: func(message string) { r.UI.Hintf("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
+		Order: func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
 		KeepOutput: func(name string) {
 			if r.out != nil {
 				r.out.Reserve(name, outdir.Earlier)

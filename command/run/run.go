@@ -208,6 +208,7 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	r.warnAppendedOuts()
 	sharedWarning := r.watchSharedPaths()
 	c := r.newCollector()
+	r.locateOut()
 	if err := c.reviseCheckpoints(); err != nil {
 		return err
 	}

@@ -180,6 +180,10 @@ END
 	{name: "above out", shared: true, script: `touch a; echo 'o=${1%/}; mkdir -p $o/../qc; cp $2 $o/../qc; cp $2 $o.log; cp $2 $o' > s
 		remote a -n 2 -o 1/t -- sh s {out} {}; remote -shared-fs a -n 2 -o 2/t -- sh s {out} {}; agent run a -n 2 -o 3/t -- sh s {out} {}
 		find [1-3] -type f | LC_ALL=C sort | xargs`, want: "1/qc/a 1/t.log 1/t/a 2/qc/a 2/t.log 2/t/a 3/qc/a 3/t.log 3/t/a\n"},
+	{name: "relative to out", shared: true, script: `mkdir d; touch d/a; c='ln -sr {} {out}; realpath --relative-to={out//} {} > {out}.p'
+		remote d/a -o 1/t -- "$c" 2>&1 | grep -c 'too many'; remote -shared-fs d/a -o 2/t -- "$c" 2>&1 | grep -c 'too many'
+		remote d/a -o ../3 -- ln -sr {} {out}; [ ../3/a -ef d/a ] && rm -r ../3 && readlink [12]/t/a; cat 1/t/a.p`,
+		want: "0\n1\n../../d/a\n../../d/a\n../../d/a\n"},
 	{name: "above a linked out", script: `touch a; mkdir d; ln -s d l
 		for o in d/t l/t; do remote a -o $o -- 'cp {} {out}; cp {} {out//}/../x' 2>&1 | grep -c 'write above -o'; done`, want: "0\n1\n"},
 	{name: "out after cd", script: worker + `mkdir sub; echo 'cd sub; echo $1 > "${2-$O}"' > s; sed -i 's/; do cp/; do cd sub; cp/' w

@@ -18,6 +18,7 @@ func TestDoubts(t *testing.T) {
 		"named file":    {before: "echo 1 >k", run: script + " k {}", during: "echo 2 >k", want: `made them, run without -resume: "k"`},
 		"derived file":  {before: "echo 1 >c.a", run: script + " c.{/} {}", during: "echo 2 >c.a", want: `without -resume: "c.a"`},
 		"item":          {run: script, during: "echo 3 >c/a", want: `use -resume: "c/a"`, renew: "touch c/a"},
+		"all items":     {run: script, during: "echo 3 | tee c/a >c/b", want: `use -resume: "c/a", "c/b"`},
 		"file in an item": {before: "mkdir -p d/{a,b}; echo >d/a/x", run: `'d/*/' -- sh s.sh`, during: "echo 3 >d/a/x",
 			want: `"d/a/x"`, renew: "touch d/a/x"},
 		"truncated":          {run: `'c/*' -- 'cat {} >>all'`, after: "rm all", want: "deleted or shorter", renew: "-"},
@@ -30,7 +31,7 @@ func TestDoubts(t *testing.T) {
 		"untouched": {run: script},
 		"outputs": {before: "echo 1 | tee x.log a.sum >all.a", run: `'c/*' -- 'sh s.sh; cat {} >all.{/}'`,
 			during: "echo 2 | tee x.log a.sum >new", after: "echo 'echo 3 >new' >../edit.log; r"},
-		"all items":   {run: `'c/*' -- sed -i s/1/2/`},
+		"redirected":  {run: `'c/*' -- 'echo 3 >{}'`},
 		"in all dirs": {before: "mkdir -p d/{a,b}", run: `'d/*/' -- cp c/a {}/res`, after: "touch d/a/x; r -resume", renew: "-"},
 		"streams":     {run: script, after: "r -resume >out1 2>err1; r -resume >out2"},
 	} {

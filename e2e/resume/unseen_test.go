@@ -28,8 +28,8 @@ func TestUnseenFiles(t *testing.T) {
 			`for i in 2 3; do echo $i >../l/b.sql; agent run '../l/*' -resume -- awk -f f.awk; done`,
 			stdout: "1\n2\n1\n3\n", want: "1 to run", absent: "other file"},
 		"work tree": {line: "mkdir .git lib sub; mv c sub; cd sub; echo >../lib/u.py; " + cat + "echo 1 >../lib/u.py; " + cat,
-			stdout: "1\n2\n1\n2\n", want: `1 other file changed since the finished items ran; if tasks read them, add -with PATH or ` +
-				`run without -resume: "../lib/u.py"`},
+			stdout: "1\n2\n1\n2\n", want: `1 other file changed or disappeared since the finished items ran; ` +
+				`if tasks read or write them, run without -resume: "../lib/u.py"`},
 		"hidden": {line: "mkdir .git .conf .cache; w() { echo $1 | tee .env .conf/x .git/x >.cache/x; }; w 1; " + cat + "w 2; " + cat,
 			stdout: "1\n2\n1\n2\n", want: `-resume: ".conf/x", ".env"` + "\n"},
 		"deleted": {line: "echo >x; " + cat + "rm x; echo 3 >c/c; { " + cat + "} 2>/dev/null; " + cat,
@@ -39,7 +39,8 @@ func TestUnseenFiles(t *testing.T) {
 		"added around a kill": {line: "agent " + waiting + `; mkfifo ../fifo; echo >c/w; "$0" ` + waiting +
 			" & exec 3>../fifo; echo >c/new; kill -9 $!; wait; exec 3>&-; rm c/w; agent " + waiting,
 			want: "1 to run", absent: "narrower glob"},
-		"limit":       {line: cat + cat, stdout: "1\n2\n1\n2\n", want: "0 to run\ninstalled packages and most files"},
+		"limit": {line: cat + cat, stdout: "1\n2\n1\n2\n",
+			want: "0 to run\nnot compared: installed packages, and most files that tasks read or write"},
 		"quiet limit": {line: cat + `agent run 'c/*' -q -resume -- cat`, stdout: "1\n2\n1\n2\n", absent: "not compared"},
 		"fewer batches": {line: `mv c/a c/1; mv c/b c/2; for n in 1 2; do agent run 'c/*' -n $n -resume -o o -- 'cat {} >{out}.txt'; done`,
 			want: `"o/2.txt" is left from a run with more batches`},
@@ -53,6 +54,15 @@ func TestUnseenFiles(t *testing.T) {
 		"test -s":        {line: guarded(`[[ -s {} && -s {out}.x ]]`) + kept, stdout: "mine\n"},
 		"test -nt":       {line: guarded(`[ {out} -nt {} ]`) + kept, stdout: "mine\n"},
 		"test of result": {line: guarded(`cp {} {out}; [ -s {out} ]`), want: "replaced 1 existing file", absent: "warning"},
+
+		"new item": {line: cat + `echo 3 >c/c; agent run 'c/*' -only-failed -- cat`, stdout: "1\n2\n1\n2\n",
+			want: "skipping 1 item", absent: "other file"},
+		"no file of a batch": {line: `r() { agent run 'c/*' -n 2 -resume -- true; }; r; rm c/a; r`, want: "1 to run", absent: "first item"},
+		"one line":           {line: `mkdir o; touch o/a.wc; ` + copying, want: `"o/a.wc"; to read or remove`},
+		"parts": {line: `r() { agent run "$@" -o o -- cp {} {out}; }; r c/a; r c/b -resume; r c/* -resume`,
+			want: "2 of 2 items done"},
+		"part without -resume": {line: `r() { agent run "$@" -o o -- cp {} {out}; }; r c/a; r c/b; r c/* -resume`,
+			want: "1 of 2 items done"},
 
 		"earlier step": {line: `agent run 'c/*' -o o -- 'cp {} {out}/m'; agent run 'c/*' -o o -- ls {out}/`,
 			want: `did not see 2 earlier files at or beside their {out}, such as "o/a/m"`},

@@ -17,6 +17,7 @@ func TestWrittenFiles(t *testing.T) {
 	}
 	const mate = `agent run ../ext/*_1.fq -resume -- 'f={}; cat ${f/_1/_2}'`
 	const outside = `agent run d/a.log -resume -- split {} ../ext/{/.}`
+	const script = `agent run d/a.log -resume -- sh s.sh`
 	const side = `agent run 'd/*.log' -resume -- 'cat ../ext/$(basename {} .log)'`
 	const byVariable = `M=../ext agent run 'd/*.log' -resume -- 'cat $M/{/.}'`
 	const moved = ` agent run 'd/*.log' -resume -- 'cat {} >$O/{/}'`
@@ -31,8 +32,11 @@ func TestWrittenFiles(t *testing.T) {
 		"another command": {lines: []string{grep("error"), grep("warn"), grep("error")}, want: stale + `"log", "res/xa", "res/xb"`},
 		"sweep":           {lines: []string{sweep("10"), sweep("20"), sweep("20"), sweep("10")}, want: stale + `"res/m1", "res/m2"`},
 		"outside":         {lines: []string{outside, "rm ../ext/aaa; " + outside}, want: stale + `"../ext/aaa"`},
-		"mate":            {lines: []string{"touch ../ext/a_{1,2}.fq; " + mate, "echo >../ext/a_2.fq; " + mate}, want: `"../ext/a_2.fq"`},
-		"side file":       {lines: []string{"touch ../ext/{a,b}; " + side, "echo >../ext/a; " + side}, want: `-resume: "../ext/a"`},
+		"spelled": {lines: []string{"echo 'mkdir -p ../r; cp $1 ../r/' >s.sh; " + script, "rm ../r/a.log; " + script},
+			want: stale + `"../r/a.log"` + "\n"},
+		"hidden":    {lines: []string{"echo 'cp $1 .r' >s.sh; " + script, "rm .r; " + script}, want: stale + `".r"` + "\n"},
+		"mate":      {lines: []string{"touch ../ext/a_{1,2}.fq; " + mate, "echo >../ext/a_2.fq; " + mate}, want: `"../ext/a_2.fq"`},
+		"side file": {lines: []string{"touch ../ext/{a,b}; " + side, "echo >../ext/a; " + side}, want: `-resume: "../ext/a"`},
 		"compared side file": {lines: []string{"touch ../ext/{a,b}; " + byVariable, "echo >../ext/a; " + byVariable},
 			want: "1 to run", absent: "other file changed"},
 		"another variable": {lines: []string{"O=res" + moved, "O=../ext" + moved}, want: "2 to run", absent: "to remove them"},

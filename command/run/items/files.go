@@ -165,6 +165,7 @@ func (l *List) readLines(ctx context.Context) error {
 	case err != nil:
 		return fmt.Errorf("read the items from stdin: %w", err)
 	}
+	l.piped = len(l.values) > 0
 	return l.detectFiles(ctx)
 }
 

@@ -49,12 +49,13 @@ type walker struct {
 	dirs   []string // those that match, but are no items
 }
 
-// expand appends the matches of a glob, sorted for each alternative of its braces.
+// expand appends the matches of a glob, in the shell's order for each alternative of its braces.
 func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 	w := &walker{list: l, out: out}
 	word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: glob}}}
 	syntax.SplitBraces(word)
 	before, prefix := len(l.values), fixedPrefix(glob)
+	bounds := []int{before}
 	for alternative, err := range expand.BracesSeq(nil, word) {
 		if err == nil {
 			err = w.expand(ctx, alternative.Lit())
@@ -64,6 +65,11 @@ func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 		} else if err != nil {
 			return sheaf.Invalid.Errorf("invalid glob %q: %v", glob, err).WithHint(`write \[ and \{ for the characters themselves`)
 		}
+		bounds = append(bounds, len(l.values))
+	}
+	order := ShellOrder(ctx, l.values[before:])
+	for i, end := range bounds[1:] {
+		slices.SortFunc(l.values[bounds[i]:end], order)
 	}
 	l.skips = slices.Grow(l.skips, len(l.values)-before)
 	for m := before; m < len(l.values); m++ {

@@ -1,6 +1,8 @@
 package items
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
@@ -12,8 +14,8 @@ import (
 // maxNamed is the number of groups, and of files in each, that an error names.
 const maxNamed = 5
 
-// group turns the members into one item for each key, in the order of the keys.
-func (l *List) group() error {
+// group turns the members into one item for each key, in the order of the list.
+func (l *List) group(ctx context.Context) error {
 	re, err := regexp.Compile(l.options.GroupBy)
 	if err != nil {
 		return sheaf.Invalid.Errorf("invalid -group-by %q: %v", l.options.GroupBy, err).
@@ -27,7 +29,7 @@ func (l *List) group() error {
 				WithHint("change the expression, or list only the files that it matches")
 		}
 	}
-	order := l.sortedMembers(func(m int32) string { return keys[m] })
+	order := groupedOrder(keys)
 	values, position := make([]string, len(order)), make([]int32, len(order))
 	for i, m := range order {
 		if values[i], position[m] = l.values[m], int32(i); i == 0 || keys[m] != keys[order[i-1]] {
@@ -39,16 +41,51 @@ func (l *List) group() error {
 	}
 	l.values, l.skips, l.starts = values, nil, append(l.starts, int32(len(values)))
 	for i := range l.keys {
-		first, end := l.Members(i)
-		slices.Sort(l.values[first:end]) // R1 before R2, in whatever order find printed them
 		if err := l.checkCaptures(re, i); err != nil {
 			return err
 		}
+	}
+	if l.piped {
+		l.warnUnsorted(ctx)
 	}
 	if l.options.Uneven {
 		return nil
 	}
 	return l.checkEven()
+}
+
+// groupedOrder returns the indexes of the keys, with each one moved up to the earlier ones that equal it.
+func groupedOrder(keys []string) []int32 {
+	first, firsts, order := map[string]int32{}, make([]int32, len(keys)), make([]int32, len(keys))
+	for m, key := range slices.Backward(keys) {
+		first[key] = int32(m)
+	}
+	for m, key := range keys {
+		order[m], firsts[m] = int32(m), first[key]
+	}
+	slices.SortFunc(order, func(a, b int32) int { return int(cmp.Or(firsts[a]-firsts[b], a-b)) })
+	return order
+}
+
+// warnUnsorted names a group whose order seems accidental, as when find has printed R2 before R1.
+func (l *List) warnUnsorted(ctx context.Context) {
+	var names []string
+	var unsorted []int
+	for i := range l.keys {
+		if first, end := l.Members(i); !slices.IsSorted(l.values[first:end]) {
+			names, unsorted = append(names, l.values[first:end]...), append(unsorted, i)
+		}
+	}
+	byLocale, byVersion := ShellOrder(ctx, names), sortOrder(ctx, names, "-zV")
+	for _, i := range unsorted {
+		first, end := l.Members(i)
+		if group := l.values[first:end]; !slices.IsSortedFunc(group, byLocale) && !slices.IsSortedFunc(group, byVersion) {
+			l.Warnings = append(l.Warnings, fmt.Sprintf("group %q has the order of the list, which is not sorted: %q\n"+
+				"if that is not meant, as with find, pipe the list through `| sort` (with -0, `| sort -z`)",
+				l.keys[i], group[:min(len(group), maxNamed)]))
+			return
+		}
+	}
 }
 
 func groupKey(re *regexp.Regexp, value string, isFile bool) (key string, ok bool) {

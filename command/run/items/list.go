@@ -68,6 +68,7 @@ type List struct {
 	workDir string         // absolute
 	inOut   map[string]int // members that are stored below -o, by their path there
 
+	piped  bool // the values are in the order of stdin
 	pieces []pieceItem
 
 	keys     []string // of each group or numbered batch
@@ -101,7 +102,7 @@ func Read(ctx context.Context, o Options) (*List, error) {
 		l.Columns = nil
 	}
 	if err == nil && o.GroupBy != "" {
-		err = l.group()
+		err = l.group(ctx)
 	}
 	return l, err
 }

@@ -41,6 +41,7 @@ func TestGlobsMatchBash(t *testing.T) {
 		}
 	}
 	inTree(t, files...)
+	t.Setenv("LC_ALL", "C")
 	segment := rapid.SampledFrom([]string{"*", "**", "**", "a", "a*", "?", "*.x", ".*", "[ab]*", "[!a]*", "[[:upper:]]*", "*.{x,y}",
 		"{a,b}",
 		`\[a\].?`, `b\ c`, "?.x", "{1..2}", "."})
@@ -106,7 +107,7 @@ func TestRead(t *testing.T) {
 		{Options{Args: args("r/*"), BatchSize: 9}, "r/s_R1+r/s_R2+r/t_R1+r/t_R2> r/u_R1>"},
 		{Options{Args: args("r/*"), MaxBytes: 12}, "r/s_R1+r/s_R2> r/t_R1+r/t_R2> r/u_R1>"},
 		{Options{Args: args("r/*"), GroupBy: "([^/]*)_R", Uneven: true}, "r/s_R1+r/s_R2>s r/t_R1+r/t_R2>t r/u_R1>u"},
-		{stdin("r/s_R2\nr/s_R1\n", Options{GroupBy: "(r)/(.)"}), "r/s_R1+r/s_R2>r_s"},
+		{stdin("r/s_R2\nr/s_R1\n", Options{GroupBy: "(r)/(.)"}), "r/s_R2+r/s_R1>r_s"},
 		{stdin("\uFEFFq/c.jpg\r\n\n-d/e", Options{OutDir: "o"}), "q/c.jpg>q/c.jpg ./-d/e>-d/e"},
 		{stdin("-n\nq\n-n\n", Options{}), "-n>1 q>2 -n>3"},
 		{stdin("a\nb\x00\x00", Options{Null: true}), "a\nb>1 >2"},

@@ -12,9 +12,18 @@ type AmendFunc func(found []string) (amended []string, gone map[string]bool, err
 
 // amend applies Options.Amend. A group whose task has deleted all its files begins anew if it has others now.
 func (l *List) amend() (amended []string, gone map[string]bool, err error) {
-	amended, gone, err = l.options.Amend(l.values)
 	re, _ := regexp.Compile(l.options.GroupBy) // group reports the error
-	if len(gone) == 0 || l.options.GroupBy == "" || re == nil || l.options.Spent == nil {
+	if l.options.GroupBy == "" || re == nil {
+		return l.options.Amend(l.values)
+	}
+	keys, found := make([]string, len(l.values)), make([]string, len(l.values))
+	for m, path := range l.values {
+		keys[m], _ = groupKey(re, path, true)
+	}
+	for i, m := range groupedOrder(keys) { // as in the earlier list, which gives deleted files their places
+		found[i] = l.values[m]
+	}
+	if amended, gone, err = l.options.Amend(found); len(gone) == 0 || l.options.Spent == nil {
 		return amended, gone, err
 	}
 	renewed := map[string]bool{}

@@ -75,7 +75,13 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 		return found, j.restored, nil
 	}
 	// A missing item follows the item that it followed before, and any new ones that sort before it.
-	next := 0
+	next, order := 0, strings.Compare
+	if j.opts.Order != nil && len(absent) > 0 {
+		added := slices.DeleteFunc(slices.Clone(found), func(n string) bool { return listed[xxh3.HashString(n)] })
+		if len(added) > 0 {
+			order = j.opts.Order(append(added, missing...))
+		}
+	}
 	advance := func(while func(n string, known bool) bool) {
 		for ; next < len(found) && (skipped[next] || while(found[next], listed[xxh3.HashString(found[next])])); next++ {
 			if !skipped[next] {
@@ -89,7 +95,7 @@ func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool,
 			passed[earlier] = true
 			return
 		}
-		advance(func(n string, known bool) bool { return passed[n] || !known && n < earlier })
+		advance(func(n string, known bool) bool { return passed[n] || !known && order(n, earlier) < 0 })
 		amended = append(amended, earlier)
 	}, nil)
 	advance(func(string, bool) bool { return true })
@@ -110,7 +116,7 @@ func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) 
 		switch {
 		case listed[xxh3.HashString(n)]:
 		case j.opts.Mode == OnlyFailed:
-			skipped[i] = true
+			skipped[i], j.unknown = true, append(j.unknown, n)
 			added.add(n)
 		case j.earlier.changedDuringRun(n):
 			appeared = append(appeared, i)

@@ -71,9 +71,14 @@ func (r *revision) noteBatch(s *success, items []int, done []bool) {
 			b.lost[xxh3.HashString(s.Members[i].Name)] = b.last
 		}
 	}
-	if repeats && items[0] < 0 && len(s.Outputs) == 0 {
+	if repeats && items[0] < 0 && len(s.Outputs) == 0 && r.mayHaveFiles(s.Run, slices.Max(items)) {
 		b.headless = append(b.headless, s.Members[0].Name)
 	}
+}
+
+// mayHaveFiles reports whether a run may have written files outside {out}. item is any item of the list.
+func (r *revision) mayHaveFiles(run int64, item int) bool {
+	return !r.earlier.ended || r.earlier.written[run] != nil || len(r.products) > 0 || len(r.namedGlobs(item)) > 0
 }
 
 func (s *success) hasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }

@@ -50,6 +50,8 @@ type Options struct {
 	DryRun bool // nothing is written
 	// KeepOutput is called by Start with the name of each output of a finished item.
 	KeepOutput func(name string)
+	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
+	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
 	Notify, Warn func(message string)
 }
@@ -62,6 +64,7 @@ type Journal struct {
 	earlier  history
 	restored map[string]bool // finished items that no longer exist, but are in the list
 	spent    map[string]bool // those of them whose tasks have deleted all their items
+	unknown  []string        // new items that OnlyFailed leaves out of the list
 	notes    []string        // follow the first line
 	warnings []string
 	doubts   map[subject]int64 // with the Run of each
@@ -81,7 +84,6 @@ type Journal struct {
 	watched    []*codeFile // the part of code that tasks may write to
 	appended   []*codeFile // the targets of >>
 	sharing    sharedFiles
-	editsItems bool // the tasks of earlier runs changed several items, and left none as it was
 	sources    sourceWatch
 	written    writtenWatch
 	dirChanges dirChanges

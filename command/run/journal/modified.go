@@ -52,7 +52,7 @@ func (j *Journal) noteChanged(item int, files *fileSet) {
 	s := j.named.search
 	name := s.clean(j.plan.Name(item))
 	if !isDir(name) {
-		if !j.isTarget(item, name) && !j.editsItems {
+		if !j.isTarget(item, name) {
 			j.modified.add(j.plan.Name(item))
 		}
 		return

@@ -17,7 +17,7 @@ const (
 	// pipelineStart is how long before this process the other commands of its pipeline may have emptied their output files.
 	pipelineStart = 5 * time.Second
 	// othersFormat is the note about changed files that are not compared.
-	othersFormat = "%s changed since the finished items ran; if tasks read them, add -with PATH or run without -resume"
+	othersFormat = "%s changed or disappeared since the finished items ran; if tasks read or write them, run without -resume"
 	// duringFormat is the note about those that changed while tasks ran.
 	duringFormat = "%s changed during an earlier run, by tasks or by you; if tasks read your edits, run without -resume"
 	// checkpointOthersFormat replaces othersFormat if no item has finished.
@@ -175,6 +175,7 @@ func (j *Journal) findChangedOthers() {
 	}
 	s.markCompared(j.opts.Code.Rows)
 	s.markCompared(s.appended...)
+	s.markCompared(j.unknown...)
 }
 
 // linkChanged returns the change time of a symbolic link itself, or 0 for another file.

@@ -21,7 +21,7 @@ func TestPath(t *testing.T) {
 			} {
 				t.Setenv("PATH", step.path)
 				f.wantResume(step.want, "")
-				if got := strings.Contains(f.messages, "are not compared; -with PATH"); got != (step.want == "") {
+				if got := strings.Contains(f.messages, "not compared: installed"); got != (step.want == "") {
 					t.Errorf("%s, PATH=%s: got %q, want the limit if and only if items are skipped", command, step.path, f.messages)
 				}
 			}

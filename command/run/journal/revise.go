@@ -80,9 +80,6 @@ func (r *revision) revise(s *success) {
 	for i, m := range s.Members {
 		if done[i] {
 			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
-			if r.keptMembers++; m.isEdited() {
-				r.keptEdits++
-			}
 			if m.isEdited() && (s.Outdated || m.otherModes) && r.opts.Mode == Resume {
 				r.held.add(m.Name)
 			} else if m.isEdited() {

@@ -171,7 +171,6 @@ type revision struct {
 	held, twice                  examples             // items that their tasks have changed, and that do not and do run again
 	products                     map[string][]product // by item
 	dependents                   map[int]string       // by item: a file of it that an earlier command will write
-	keptMembers, keptEdits       int                  // finished items, and those of them that their tasks have changed
 	userChanges                  map[string]int64     // by large glob; see hasUserChange
 	voided                       map[uint64]bool      // hashes of the outputs of void successes
 }
@@ -402,7 +401,7 @@ func (r *revision) report() {
 	}
 	r.opts.Notify(line)
 	if counts[Done] > 0 {
-		r.opts.Notify("installed packages and most files that the command does not name are not compared; -with PATH adds one")
+		r.opts.Notify("not compared: installed packages, and most files that tasks read or write but the command does not name; see -with")
 	}
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
 	verb, remedy := "repeating", "run without -resume"
@@ -423,9 +422,6 @@ func (r *revision) report() {
 	}
 	for _, note := range r.notes {
 		r.opts.Notify(note)
-	}
-	if r.editsItems = r.keptEdits > 1 && r.keptEdits == r.keptMembers; r.editsItems {
-		r.modified, r.killedDirs = examples{}, nil
 	}
 	for _, dir := range r.killedDirs {
 		r.reused.items[dir] = r.earlierRuns[len(r.earlierRuns)-1].Start

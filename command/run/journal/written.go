@@ -79,21 +79,28 @@ func (j *Journal) findWritten(p period, compared map[string]bool) *writtenFiles 
 	slices.Sort(named)
 	skip := func(path string) bool {
 		_, isNamed := slices.BinarySearch(named, xxh3.HashString(path))
-		return isNamed || compared[path] || filepath.Base(path)[0] == '.'
+		return isNamed || compared[path] || filepath.Base(path)[0] == '.' && isDir(path)
 	}
 	for _, match := range stderrTarget.FindAllStringSubmatch(strings.Join(j.opts.Code.Command, " "), -1) {
 		compared[s.clean(s.expand(match[1]))] = true
 	}
 	itemDirs, complete := j.itemDirs()
-	w.Partial = !s.walk(slices.Concat([]string{"."}, s.namedDirs(), itemDirs), skip, enter, func(path string) {
-		if slices.Contains(s.appended, path) || s.roles[path] == roleProgram {
+	seen := map[string]bool{}
+	visit := func(path string) {
+		if seen[path] = true; slices.Contains(s.appended, path) || s.roles[path] == roleProgram {
 			return
 		}
 		if files := statFiles([]string{path}, false); p.has(files.changed) && isInput(path) && !j.byUser(path, files.changed) {
 			w.Files = append(w.Files, writtenFile{Path: path, Visible: files.stamp.Visible})
 		}
-	})
-	w.Partial = w.Partial || !complete
+	}
+	w.Partial = !s.walk(slices.Concat([]string{"."}, s.namedDirs(), itemDirs), skip, enter, visit) || !complete
+	j.listOutside() // again, for the new files
+	for _, path := range s.others {
+		if alias := s.alias(path); !seen[path] && !seen[alias] && !skip(path) && !skip(alias) && !s.isOut(path) && !s.isOut(alias) {
+			visit(path)
+		}
+	}
 	slices.SortFunc(w.Files, func(a, b writtenFile) int { return strings.Compare(a.Path, b.Path) })
 	return w
 }
