@@ -34,6 +34,8 @@ func TestWrittenFiles(t *testing.T) {
 		"outside":         {lines: []string{outside, "rm ../ext/aaa; " + outside}, want: stale + `"../ext/aaa"`},
 		"spelled": {lines: []string{"echo 'mkdir -p ../r; cp $1 ../r/' >s.sh; " + script, "rm ../r/a.log; " + script},
 			want: stale + `"../r/a.log"` + "\n"},
+		"spelled, and there before": {lines: []string{"echo 'mkdir -p ../ext/n; cp $1 ../ext/n/; cp $1 ../ext/' >s.sh; " + script,
+			"rm ../ext/{.,n}/a.log; " + script}, want: "2 files written while"},
 		"hidden":    {lines: []string{"echo 'cp $1 .r' >s.sh; " + script, "rm .r; " + script}, want: stale + `".r"` + "\n"},
 		"mate":      {lines: []string{"touch ../ext/a_{1,2}.fq; " + mate, "echo >../ext/a_2.fq; " + mate}, want: `"../ext/a_2.fq"`},
 		"side file": {lines: []string{"touch ../ext/{a,b}; " + side, "echo >../ext/a; " + side}, want: `-resume: "../ext/a"`},

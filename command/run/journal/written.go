@@ -95,8 +95,13 @@ func (j *Journal) findWritten(p period, compared map[string]bool) *writtenFiles 
 		}
 	}
 	w.Partial = !s.walk(slices.Concat([]string{"."}, s.namedDirs(), itemDirs), skip, enter, visit) || !complete
-	j.listOutside() // again, for the new files
-	for _, path := range s.others {
+	j.listOutside() // again, for the new files; it leaves out the directories that were searched for code
+	outside := slices.Clone(s.others)
+	isInside := func(path string) bool { return filepath.IsLocal(path) || filepath.IsLocal(s.alias(path)) }
+	s.walk(slices.DeleteFunc(slices.Sorted(maps.Keys(s.visited)), isInside),
+		func(path string) bool { return skip(path) || isInside(path) || s.isItem(s.alias(path)) },
+		enter, func(path string) { outside = append(outside, path) })
+	for _, path := range outside {
 		if alias := s.alias(path); !seen[path] && !seen[alias] && !skip(path) && !skip(alias) && !s.isOut(path) && !s.isOut(alias) {
 			visit(path)
 		}
