@@ -64,6 +64,7 @@ type WorkspaceChanges struct {
 	DirTimes    []WorkspaceMode `json:"dir_times,omitempty"`    // without Mode; only if there is a [WorkspaceModesFile]
 	Journals    [][]byte        `json:"journals,omitempty"`     // deleted files that are the journal of a changed one; not in Deleted
 	Above       []byte          `json:"above,omitempty"`        // one of the paths that the task has created above the root
+	HardLink    []byte          `json:"hard_link,omitempty"`    // one of the new files that have another name too
 }
 
 // JournalSuffixes make the names of the files that databases such as SQLite and DuckDB keep beside their main file. A database is

@@ -273,6 +273,9 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	if p, err := t.tree.Path(string(d.changes.Special)); err == nil {
 		t.receiver.NoteSpecial(strings.Replace(p, t.remoteOut, "{out}", 1))
 	}
+	if p, err := t.tree.Path(string(d.changes.HardLink)); err == nil {
+		t.receiver.NoteHardLink(strings.Replace(p, t.remoteOut, "{out}", 1))
+	}
 	for _, f := range returned {
 		t.keeper.Preserve(f.Path)
 		t.nearPiece = t.nearPiece || strings.HasPrefix(f.Path, remotePiecesDir+"/")

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"strings"
 
@@ -70,8 +72,35 @@ func (r *Runner) describeCommand(spec *flagjob.InPlace) (err error) {
 	return err
 }
 
+// substitution matches what a shell makes of <(COMMAND) and >(COMMAND).
+var substitution = regexp.MustCompile(`^(?:\S+=)?((?:/dev|/proc/self)/fd/\d\d+)$`)
+
+// checkSubstitutions reports pipes of the caller's shell among the arguments. Only one task could read one, and only on this machine.
+func (r *Runner) checkSubstitutions() error {
+	const remedy = "put the command in single quotes, so that each task has its own <(…), or save the data to a file"
+	for _, word := range r.command.Typed() {
+		m := substitution.FindStringSubmatch(word)
+		if m == nil {
+			continue
+		}
+		if info, err := os.Stat(m[1]); err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
+			continue
+		}
+		if r.taskFlags.on != localName || r.uploadsFiles() {
+			return exit.Usagef("%s is a pipe of your shell, which tasks cannot open there\n%s", m[1], remedy)
+		}
+		if link, err := os.Lstat(m[1]); err == nil && link.Mode()&0o200 == 0 && r.list.Len() > 1 { // it is open for reading
+			r.UI.Warnf("%s is a pipe of your shell: what one task reads from it, the others do not get\n%s", m[1], remedy)
+		}
+	}
+	return nil
+}
+
 // checkProgram reports a missing program once, instead of once for each item.
 func (r *Runner) checkProgram() error {
+	if err := r.checkSubstitutions(); err != nil {
+		return err
+	}
 	name := r.command.Typed()[0]
 	if _, ownPath := r.command.Env()["PATH"]; ownPath || r.setupFlags.isSet() && !strings.Contains(name, "/") ||
 		r.command.Argv()[0] != sheaf.EscapeTemplate(name) {

@@ -194,6 +194,9 @@ func (c *comparison) visit(p string) (bool, error) {
 			}
 		}
 		c.files = append(c.files, changedFile{p, now, st.Nlink > 1})
+		if st.Nlink > 1 && (!known || before.inode != now.inode) {
+			c.changes.HardLink = []byte(p)
+		}
 		if known && (before.inode != now.inode || before.identity != identify(c.at(p))) {
 			c.changes.Replaced = append(c.changes.Replaced, []byte(p))
 		}
@@ -278,7 +281,7 @@ func (c *comparison) move(f changedFile, to beneath.Entry) error {
 func writeChanges(changes *sheaf.WorkspaceChanges, to beneath.Entry) error {
 	if len(changes.FirstDeleted)+len(changes.Dirs)+len(changes.Links)+len(changes.Replaced)+len(changes.DirModes)+len(changes.Kept)+
 		len(changes.ChangedDirs)+len(changes.Journals)+len(changes.Above)+len(changes.Special)+len(changes.Unreadable)+
-		len(changes.DirTimes) == 0 {
+		len(changes.HardLink)+len(changes.DirTimes) == 0 {
 		return nil
 	}
 	slices.SortFunc(changes.Dirs, bytes.Compare)

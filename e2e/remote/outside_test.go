@@ -23,6 +23,11 @@ func (s *site) testNotices(t *testing.T) {
 		{"read-only, failed, table", `truncate -s 17M big; echo o > .gitignore; remote -sweep x=1 -o o -- false big 2>&1 |
 			grep -o '"big", are read-only\|failed tasks wrote'; remote -- true 2>&1 | grep -c ignored`,
 			"\"big\", are read-only\nfailed tasks wrote\n0\n"},
+		{"new hard link", `touch a; remote -- ln a b 2>&1 | grep -o 'separate files.*'`, "separate files: \"b\"\n"},
+		{"stdin", `echo 1 | remote -- true 2>&1 | grep -c 'in a loop'; remote -- true 2>&1 | grep -c 'in a loop'`, "1\n0\n"},
+		{"pipe of the shell", `touch a b; remote a -- cat {} <(echo) 2>&1 | grep -c 'cannot open there'
+			for i in a 'a b'; do agent run $i -- cat {} <(echo) 2>&1 | grep -c 'others do not get'; done
+			agent run a b -- cp {} >(cat) 2>&1 | grep -c 'pipe of your'`, "1\n0\n1\n0\n"},
 		{"tagged", view + `mkdir c .mypy_cache; touch i {c,.mypy_cache}/CACHEDIR.TAG; r i | grep ignored; r i -with c | grep -c ignored`,
 			"ignored files: \"c\"\n0\n"},
 		{"directory of a worker", worker + `echo 3 > c

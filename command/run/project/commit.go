@@ -104,7 +104,7 @@ type Receiver struct {
 	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	dropped, merged, unseen, special examples
 	rewritten, replacedOut, restored examples
-	passedOn, unlinked               examples
+	passedOn, linked, unlinked       examples
 	kept                             map[string]bool
 
 	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
@@ -443,6 +443,9 @@ func (r *Receiver) NoteKept(p string) {
 	}
 }
 
+// NoteHardLink notes a hard link that a task has made.
+func (r *Receiver) NoteHardLink(p string) { r.linked.add(p) }
+
 // NoteSpecial notes a FIFO or a socket that a task has left.
 func (r *Receiver) NoteSpecial(p string) { r.special.add(p) }
 
@@ -461,6 +464,7 @@ func (r *Receiver) Warnings() []string {
 	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
 		"if tasks read such files, send them with -with PATH")
 	list = r.unlinked.appendTo(list, "tasks wrote to files with hard links, whose other names keep the old content: %s")
+	list = r.linked.appendTo(list, "hard links that tasks made come back as separate files: %s")
 	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")
 	list = r.special.appendTo(list, "sockets and pipes that tasks created do not come back: %s")
 	return r.dropped.appendTo(list, "what tasks wrote to %s did not come back, because they did not see these directories")
