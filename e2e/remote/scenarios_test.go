@@ -58,7 +58,8 @@ var scenarios = []struct {
 		remote -with .env -with link -- 'cat .env; head -c4 link'`,
 		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n2\nA=1\nroot"},
 	{name: "returned earlier", script: `echo 'ls | xargs; echo $1 > $1.out' > s; touch a b
-		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`, want: "a s\nb s\na a.out b.out s\na.out b b.out s\na\na.out\nb\nb.out\ns\n"},
+		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`,
+		want: "a s\nb s\na a.out b.out s\na.out b b.out s\na\na.out\nb\nb.out\ns\n"},
 	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1 | grep -o 'did not see: [^;]*'; }
 		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
 	{name: "repeated out", script: `echo 1 > a; for i in 1 2; do remote a -o out -- cp {} {out}; echo $?; done`, want: "0\n0\n"},
