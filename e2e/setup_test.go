@@ -25,7 +25,8 @@ func newSetupProject(t *testing.T) setupProject {
 	write(t, p.dir+"/install.sh", `#!/bin/sh
 cd "$(dirname "$0")"; echo >>`+p.log+`/builds.$PIP_INDEX_URL
 [ "$PIP_INDEX_URL" != broken ] || { seq 100000; echo "no such package" >&2; exit 4; }
-mkdir "$SHEAF_SETUP_DIR/bin"; echo "VERSION=$(cat version)" >"$SHEAF_SETUP_DIR/sheaf.env"
+mkdir "$SHEAF_SETUP_DIR/bin"; echo "V=$(cat version)" >"$SHEAF_SETUP_DIR/sheaf.env"
+printf '#!/bin/sh\nVERSION=$V exec "$@"' >"$SHEAF_SETUP_DIR/sheaf.run"; chmod +x "$SHEAF_SETUP_DIR/sheaf.run"
 if rm `+p.log+`/hang 2>/dev/null; then echo $$ >`+p.log+`/pid; exec sleep 600; fi
 echo 'echo $VERSION; ! touch "$SHEAF_SETUP_DIR/new" 2>/dev/null' >"$SHEAF_SETUP_DIR/bin/tool"; chmod +x "$SHEAF_SETUP_DIR/bin/tool"
 `)

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,8 @@ import (
 const (
 	// variablesFile is the file of an environment that has variables for its tasks.
 	variablesFile = "sheaf.env"
+	// wrapperFile is the program of an environment that starts its tasks. It gets their command as its arguments.
+	wrapperFile = "sheaf.run"
 	// maxVariableBytes limits that file to half of what the kernel allows for one variable.
 	maxVariableBytes = 64 << 10
 )
@@ -28,6 +31,7 @@ type Environment struct {
 	Dir       string
 	mount     *driverpb.Mount
 	variables []string // NAME=value
+	wrapper   string   // the path of wrapperFile; "" if there is none
 	lock      *os.File
 }
 
@@ -37,7 +41,11 @@ func newEnvironment(dir string, lock *os.File) (*Environment, error) {
 		return nil, err
 	}
 	touch(lock)
-	return &Environment{Dir: dir, mount: &driverpb.Mount{Source: dir, Target: dir, ReadOnly: true}, variables: variables, lock: lock}, nil
+	e := &Environment{Dir: dir, mount: &driverpb.Mount{Source: dir, Target: dir, ReadOnly: true}, variables: variables, lock: lock}
+	if _, err := os.Lstat(dir + "/" + wrapperFile); err == nil {
+		e.wrapper = dir + "/" + wrapperFile
+	}
+	return e, nil
 }
 
 func touch(lock *os.File) {
@@ -121,6 +129,23 @@ func (e *Environment) Apply(s *driverpb.Start, path string) {
 	s.Env = append(s.Env, "PATH="+e.Dir+"/bin:"+path, sheaf.SetupDirVariable+"="+e.Dir)
 	slices.Sort(s.Env)
 	s.Mounts = append(slices.Clip(s.Mounts), e.mount)
+	if e.wrapper != "" {
+		s.ConfigJson = wrap(s.ConfigJson, e.wrapper)
+	}
+}
+
+// wrap returns a config of the exec driver in which a program gets the command as its arguments. Values stay raw, because they need not
+// be UTF-8. The driver reports an invalid config.
+func wrap(config []byte, program string) []byte {
+	var c struct{ Args []json.RawMessage }
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(config, &fields) != nil || json.Unmarshal(config, &c) != nil || fields["command"] == nil {
+		return config
+	}
+	fields["args"], _ = json.Marshal(slices.Insert(c.Args, 0, fields["command"])) // these were just parsed
+	fields["command"], _ = json.Marshal(program)
+	config, _ = json.Marshal(fields)
+	return config
 }
 
 // Release allows the eviction of an environment, which may be nil.

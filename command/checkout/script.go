@@ -145,7 +145,8 @@ fi`
 const enterEnvironment = `/bin/sh -c 'if [ -f "$SHEAF_SETUP_DIR/sheaf.env" ]; then
     while IFS= read -r v; do case $v in ""|"#"*) ;; *) printenv "${v%%=*}" >/dev/null || export "$v" ;; esac
     done <"$SHEAF_SETUP_DIR/sheaf.env"
-  fi; PATH=$SHEAF_SETUP_DIR/bin:$PATH; exec "$@"' sh`
+  fi; if [ -e "$SHEAF_SETUP_DIR/sheaf.run" ]; then set -- "$SHEAF_SETUP_DIR/sheaf.run" "$@"; fi
+  PATH=$SHEAF_SETUP_DIR/bin:$PATH; exec "$@"' sh`
 
 // enterNamespace restarts the script in a mount namespace. mirror shows the entries of a host's directory in the task's view, except
 // those that the view already has.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -11,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/preset"
+	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -87,6 +89,10 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 	if !p.Locked {
 		hint += "; the installed versions are kept until that changes, if only in a comment"
 	}
+	if len(p.Unbuilt) > 0 {
+		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
+			output.Escape(strings.Join(p.Unbuilt, ", "))
+	}
 	r.UI.Hintf("%s", hint)
 	if r.uploadsFiles() {
 		for _, name := range p.InPlace {
@@ -140,10 +146,23 @@ func (r *Runner) suggestSetup() {
 	if virtualEnv == "" {
 		flag = "-conda environment.yml"
 	}
-	if r.taskFlags.on != localName && r.taskFlags.on != slurmName &&
-		(virtualEnv != "" || conda != "" && os.Getenv("CONDA_DEFAULT_ENV") != "base") {
-		r.UI.Hintf("the active environment %s does not travel; to build it on the nodes, add %s",
-			output.Escape(cmp.Or(virtualEnv, conda)), flag)
+	if r.taskFlags.on == localName || r.taskFlags.on == slurmName ||
+		virtualEnv == "" && (conda == "" || os.Getenv("CONDA_DEFAULT_ENV") == "base") {
+		return
+	}
+	active := output.Escape(cmp.Or(virtualEnv, conda))
+	_, ownPath := r.taskFlags.env["PATH"]
+	if !r.remoteFlags.sharedFS {
+		r.UI.Hintf("the active environment %s does not travel; to build it on the nodes, add %s", active, flag)
+	} else if !ownPath && !slices.Contains(r.taskFlags.envText, "PATH") {
+		r.UI.Hintf("tasks do not use the active environment %s; add -env PATH if the nodes see it, or else %s", active, flag)
+	}
+}
+
+// noteSetupFiles keeps a tree from reporting that the installer's files stay behind.
+func (r *Runner) noteSetupFiles(tree *project.Tree) {
+	for _, name := range r.setupFlags.paths {
+		tree.NoteInstalled(name, preset.IsPackage(name))
 	}
 }
 

@@ -160,6 +160,7 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	if archive := t.setupFlags.image.archive; archive != "" { // it travels by itself
 		tree.Omit(archive)
 	}
+	t.noteSetupFiles(tree)
 	for item := range t.list.Len() {
 		for _, file := range t.list.Files(item) {
 			tree.Omit(file)

@@ -13,6 +13,32 @@ func TestPresets(t *testing.T) {
 		END
 		chmod +x bin/uv; run() { agent run -python -with bin/uv "$@" 2>>err; }
 		`
+	// This uv has a lock with the project and an optional package, and installs wheels by unpacking them.
+	const locked = project + `cat > bin/uv <<-'END'
+		#!/bin/sh
+		case $1 in
+		sync) python3 -m venv --without-pip $VIRTUAL_ENV ;;
+		export) echo '-e .' ;;
+		pip) for w in $(cat .sheaf-local.txt); do python3 -m zipfile -e $w $VIRTUAL_ENV/lib/*/site-packages; done ;;
+		esac
+		END
+		printf '[[package]]\nname = "p"\nversion = "1.2"\nsource = { editable = "." }\n' > uv.lock
+		printf '[[package]]\nname = "extra"\nsource = { directory = "extra" }\n' >> uv.lock
+		printf '[project]\nname = "p"\n[project.entry-points.g]\ne = "p:V"\n' > pyproject.toml
+		mkdir src exp; echo 'V = "src"' > src/p.py; echo 'V = "exp"' > exp/p.py
+		`
+	// This micromamba creates an environment with an activation script for bash.
+	const conda = `mkdir bin; export XDG_CACHE_HOME=$PWD/../cache; touch environment.yml
+		cat > bin/micromamba <<-'END'
+		#!/bin/sh
+		case $1 in
+		create) mkdir -p $5/opt; echo 'echo "own $X $F $1"' > $5/opt/sort; chmod +x $5/opt/sort
+		  echo 'f=(-base); export X=${X:-low} F="${f[0]} $F" PATH=$CONDA_PREFIX/opt:$PATH; set -- lost' > $5/a.sh ;;
+		shell) echo "export PATH='/stale'"; echo ". $6/a.sh" ;;
+		esac
+		END
+		chmod +x bin/micromamba; run() { agent run -conda environment.yml -with bin/micromamba "$@" 2>>err; }
+		`
 	runScenarios(t, []scenario{
 		{"resume",
 			project + `for list in a a b a; do echo $list > requirements.txt; run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; done
@@ -27,6 +53,16 @@ func TestPresets(t *testing.T) {
 			grep -c 'from requirements.txt (not from poetry.lock); the installed versions are kept' err`, "a\na\n2\n2\n"},
 		{"absolute find-links", project + `echo "-f $PWD/in" >> requirements.txt; run -- tool; run -on cluster -dry-run -- tool >/dev/null
 			grep -c 'does not send ".*/in"' err`, "a\n1\n"},
+		{"PYTHONPATH", locked + `echo 'import p; print(p.V)' > main.py; run -- python main.py
+			export PYTHONPATH=exp; run -- python main.py; run -env PYTHONPATH -- python main.py`, "src\nexp\nexp\n"},
+		{"local packages", locked + `echo 'from importlib.metadata import *
+print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distributions()])' > main.py; run -- python main.py
+			grep -c 'only put on the import path.*: extra$' err`, "[('p', '1.2', ['src'])]\n1\n"},
+		{"activation", conda + `run -- sort a; X=high F=-mine run -- sort $'\xe9<'; run -env X=set -env F=-f -- sort`,
+			"own low -base  a\nown high -base -mine \xe9<\nown set -base -f \n"},
+		{"suggestion with -shared-fs", `export VIRTUAL_ENV=/v; for env in A=1 PATH; do
+			agent run -on cluster -shared-fs -env $env -dry-run -- true 2>&1 | grep -o 'active environment.*' | cut -c1-36; done`,
+			"active environment /v; add -env PATH\n"},
 		{"suggestion", `VIRTUAL_ENV=/v agent run -on cluster -dry-run -- true 2>&1 | grep -c 'add -python'
 			VIRTUAL_ENV=/v agent run -- true 2>&1`, "1\n"},
 	})

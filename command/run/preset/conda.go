@@ -13,9 +13,11 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 )
 
-// condaScript creates an environment, and records the variables that its activation sets. Files are copied, because they are made
-// read-only. A temporary home has only the settings of the real one, where micromamba would cache packages and list the environment.
-// With --quiet it would print no errors.
+// condaScript creates an environment. Files are copied, because they are made read-only. A temporary home has only the settings of the
+// real one, where micromamba would cache packages and list the environment. With --quiet it would print no errors.
+//
+// If the activation does more than set conda's own variables, each task runs it, with bash as under micromamba run. It also runs once
+// here, because some scripts create files at their first use.
 const condaScript = `mkdir .sheaf-home
 for name in .condarc .mambarc .netrc .config .pip; do
   if [ -e "$HOME/$name" ]; then ln -s "$HOME/$name" .sheaf-home/; fi
@@ -23,10 +25,22 @@ done
 export HOME="$PWD/.sheaf-home" MAMBA_ROOT_PREFIX="$PWD/.sheaf-home/mamba" CONDA_PKGS_DIRS="$PWD/.sheaf-home/mamba/pkgs"
 rmdir "$SHEAF_SETUP_DIR"
 micromamba create --yes --always-copy --prefix "$SHEAF_SETUP_DIR" --file %s >/dev/null
-env -i PATH="$PATH" HOME="$HOME" TMPDIR="${TMPDIR:-/tmp}" micromamba run --prefix "$SHEAF_SETUP_DIR" env > .sheaf-variables
-grep -E '^[A-Za-z][A-Za-z0-9_]*=' .sheaf-variables |
-  grep -vE '^(PATH|HOME|TMPDIR|PWD|OLDPWD|SHLVL|PS1|LC_ALL|MAMBA_.*|SHEAF_.*)=' > "$SHEAF_SETUP_DIR/sheaf.env"
-echo PYTHONNOUSERSITE=1 >> "$SHEAF_SETUP_DIR/sheaf.env"
+clean() { env -i PATH="$PATH" HOME="$HOME" TMPDIR="${TMPDIR:-/tmp}" "$@"; }
+clean micromamba shell activate --shell bash --prefix "$SHEAF_SETUP_DIR" > .sheaf-activation
+cat > "$SHEAF_SETUP_DIR/sheaf.env" <<END
+CONDA_PREFIX=$SHEAF_SETUP_DIR
+CONDA_DEFAULT_ENV=$SHEAF_SETUP_DIR
+CONDA_SHLVL=1
+PYTHONNOUSERSITE=1
+END
+if grep -vE '^$|^(export )?(PS1|PATH|CONDA_(PREFIX|DEFAULT_ENV|SHLVL|PROMPT_MODIFIER))=' .sheaf-activation > .sheaf-steps; then
+  { echo "#!$(PATH=/bin:/usr/bin:$PATH; command -v bash || echo /bin/sh)"
+    echo 'sheaf_activate() {'; cat .sheaf-steps; echo '}; sheaf_activate; exec "$@"'
+  } > "$SHEAF_SETUP_DIR/sheaf.run"
+  chmod 755 "$SHEAF_SETUP_DIR/sheaf.run"
+  clean PATH="$SHEAF_SETUP_DIR/bin:$PATH" CONDA_PREFIX="$SHEAF_SETUP_DIR" "$SHEAF_SETUP_DIR/sheaf.run" /bin/sh -c : ||
+    echo "the activation failed without the variables of a task" >&2
+fi
 `
 
 // condaLock matches the names by which micromamba recognizes the format of conda-lock.

@@ -33,6 +33,7 @@ type Preset struct {
 	List      string   // the file that lists the packages
 	Locked    bool     // List is a lock file
 	Unused    []string // other lists in its directory
+	Unbuilt   []string // local packages whose metadata only a build would produce
 	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node
 
 	dir      string // has the package lists
@@ -113,6 +114,9 @@ func (p *Preset) add(name string) (added bool, err error) {
 
 // packageFile matches the name of a wheel, a source distribution, or a package or the index of a conda channel.
 var packageFile = regexp.MustCompile(`\.(whl|tar\.gz|zip|conda|tar\.bz2)$|^repodata\.json`)
+
+// IsPackage reports whether a file is one of those that are sent of a directory of packages.
+func IsPackage(name string) bool { return packageFile.MatchString(filepath.Base(name)) }
 
 // addPackages adds the packages in a directory.
 func (p *Preset) addPackages(name, from string) error {

@@ -29,9 +29,9 @@ var (
 	// scriptHeader is the pattern of PEP 723.
 	scriptHeader = regexp.MustCompile(`(?m)^# /// script\n(#( .*)?\n)+# ///$`)
 	// findLinks matches the setting of uv that lists directories of packages.
-	findLinks = regexp.MustCompile(`(?m)^\s*(?:pip\.)?find-links\s*=\s*\[[^\]]*`)
-	// lockedSource matches a package of uv.lock, with the kind and location of its source.
-	lockedSource = regexp.MustCompile(`(?m)^name = "(.*)"\n(?:version = .*\n)?source = \{ (\w+) = "(.*?)"`)
+	findLinks = regexp.MustCompile(`(?m)^\s*(?:tool\.)?(?:uv\.)?(?:pip\.)?find-links\s*=\s*\[[^\]]*`)
+	// lockedSource matches a package of uv.lock, with its version, and the kind and location of its source.
+	lockedSource = regexp.MustCompile(`(?m)^name = "(.*)"\n(?:version = "(.*)"\n)?source = \{ (\w+) = "(.*?)"`)
 )
 
 // Python returns the preset for a command in dir.
@@ -74,13 +74,28 @@ func (p *Preset) addFindLinks() error {
 		name = "pyproject.toml"
 	}
 	text, _ := p.read(name) // neither has to exist
-	lists := findLinks.FindAllString(comment.ReplaceAllString(text, ""), -1)
-	for _, quoted := range quotedString.FindAllString(strings.Join(lists, "\n"), -1) {
-		if err := cmp.Or(p.addOptional(name), p.addRequirement(".", "-f "+quoted)); err != nil {
+	if dirs := linkedDirs(text); len(dirs) > 0 {
+		if err := cmp.Or(p.addOptional(name), p.addLinkedDirs(p.dir, dirs)); err != nil {
 			return fmt.Errorf("find-links of %s: %w", filepath.Join(p.dir, name), err)
 		}
 	}
 	return nil
+}
+
+// linkedDirs returns the values of find-links in settings of uv, with their quotes.
+func linkedDirs(settings string) []string {
+	lists := findLinks.FindAllString(comment.ReplaceAllString(settings, ""), -1)
+	return quotedString.FindAllString(strings.Join(lists, "\n"), -1)
+}
+
+// addLinkedDirs adds the packages of directories that are relative to base.
+func (p *Preset) addLinkedDirs(base string, dirs []string) (err error) {
+	defer func(dir string) { p.dir = dir }(p.dir)
+	p.dir = base
+	for _, quoted := range dirs {
+		err = cmp.Or(err, p.addRequirement(".", "-f "+quoted))
+	}
+	return err
 }
 
 func exists(name string) bool {
@@ -118,6 +133,9 @@ func (p *Preset) useScript(script, header string) (err error) {
 		}
 		return quoted[:1] + sent + quoted[:1]
 	})
+	if addErr := p.addLinkedDirs(filepath.Dir(script), linkedDirs(headerPrefix.ReplaceAllString(original, ""))); addErr != nil {
+		err = fmt.Errorf("find-links of %s: %w", script, addErr)
+	}
 	p.Files = append(p.Files, File{Path: "script.py", Content: []byte(header)})
 	p.script = "uv sync --quiet --active --script script.py"
 	p.List = "the header of " + script
@@ -145,18 +163,19 @@ func (p *Preset) useLock() error {
 		return err
 	}
 	p.List, p.Locked, p.script = "uv.lock", true, "uv sync --quiet --frozen"
-	var modulePath []string
+	var branches string
 	for _, m := range lockedSource.FindAllStringSubmatch(lock, -1) {
-		switch name, kind, location := m[1], m[2], m[3]; {
+		switch name, version, kind, location := m[1], m[2], m[3], m[4]; {
 		case path.IsAbs(location) && (kind == "path" || kind == "registry"):
 			p.watch(location)
 		case path.IsAbs(location) || strings.Contains(location, ":"): // the node's file, or a URL
 		case kind == "editable" || kind == "directory":
 			p.script += " --no-install-package " + output.ShellQuote(name)
-			if exists(filepath.Join(p.dir, location, "src")) {
-				location = path.Join(location, "src")
+			branch, err := p.addLocal(name, version, location)
+			if err != nil {
+				return fmt.Errorf("package %s of uv.lock: %w", name, err)
 			}
-			modulePath = append(modulePath, location)
+			branches += branch
 		case kind == "path" || kind == "registry":
 			if _, err := p.add(location); err != nil {
 				return fmt.Errorf("package %s of uv.lock: %w", name, err)
@@ -164,8 +183,8 @@ func (p *Preset) useLock() error {
 		}
 	}
 	p.script += "\n"
-	if len(modulePath) > 0 {
-		p.script += "echo " + output.ShellQuote("PYTHONPATH="+strings.Join(modulePath, ":")) + " >> \"$SHEAF_SETUP_DIR/sheaf.env\"\n"
+	if branches != "" {
+		p.script += fmt.Sprintf(installLocal, branches)
 	}
 	return nil
 }

@@ -25,11 +25,20 @@ type ignoredEntry struct {
 	size  int64
 }
 
+// NoteInstalled notes a file that a setup gets, so that Warnings omits it, and with links also the links that lead to it.
+func (t *Tree) NoteInstalled(name string, links bool) {
+	p := t.literalPath(name)
+	t.installed[p] = true
+	for ; links && !isAncestor(p) && p != path.Dir(p); p = path.Dir(p) {
+		t.installed[p] = true
+	}
+}
+
 // noteBehind notes for Warnings an ignored entry that no run has returned, unless the user evidently does not want it to travel.
 func (w *walker) noteBehind(p, group string, info fs.FileInfo) {
 	name := path.Base(p)
 	if litterName.MatchString(name) || litterName.MatchString(path.Base(group)) || sheaf.IsCache(name) ||
-		w.targets[p] || w.isStream(info) ||
+		w.targets[p] || w.isStream(info) || w.installed[p] && !info.IsDir() ||
 		w.rules.forbids(w.local(p), info.IsDir()) {
 		return
 	}

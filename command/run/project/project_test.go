@@ -148,3 +148,18 @@ func TestIgnoredFilesAreNamed(t *testing.T) {
 		t.Errorf("got %q, want one warning with %q", got, want)
 	}
 }
+
+func TestInstalledFilesAreNotNamed(t *testing.T) {
+	t.Chdir(t.TempDir())
+	create(t, map[string]string{"out/a.whl": "", "out/list": "", "p/.gitignore": "w\n", "p/w/b.whl": "", "p/w/data": "",
+		"p/wheels": "-> ../out", "p/shared": "-> ../out"})
+	t.Chdir("p")
+	tree := newTree(t)
+	for _, name := range []string{"wheels/a.whl", "w/b.whl", "shared/list"} {
+		tree.NoteInstalled(name, path.Ext(name) == ".whl")
+	}
+	must(t, tree.AddProject(".", true))
+	if got := tree.Warnings(); len(got) != 2 || !strings.Contains(got[0], `: "shared"`+"\n") || !strings.Contains(got[1], `: "w/data";`) {
+		t.Errorf("got %q, want warnings about shared and w/data", got)
+	}
+}

@@ -59,9 +59,10 @@ type Tree struct {
 	streams []fs.FileInfo   // the files that this process prints to
 	history *History
 
-	realDirs map[string]string              // see realDir
-	rules    []*rules                       // of the projects
-	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
+	installed map[string]bool                // see NoteInstalled
+	realDirs  map[string]string              // see realDir
+	rules     []*rules                       // of the projects
+	siblings  map[string]map[string][]string // files that do not travel, by directory and by name without extension
 
 	linked      usage    // of the directories that links of items lead to
 	copiedLinks examples // links that arrive as directories
@@ -91,7 +92,7 @@ func New(history *History) (*Tree, error) {
 		entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, values: map[string]bool{},
 		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},
-		mentions: mentions{patterns: map[string]bool{}}}
+		installed: map[string]bool{}, mentions: mentions{patterns: map[string]bool{}}}
 	var err error
 	if t.typedDir, err = os.Getwd(); err == nil {
 		t.workDir, err = filepath.EvalSymlinks(t.typedDir)

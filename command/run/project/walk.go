@@ -187,7 +187,7 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 		return link
 	case err == nil && (w.rules == nil || filepath.IsLocal(inside)):
 		return info
-	case !w.parents[p]:
+	case !w.parents[p] && !w.installed[p]:
 		w.links.add(p)
 	}
 	return nil

@@ -14,7 +14,7 @@ chmod +x "$SHEAF_SETUP_DIR/bin/python"
 END
 cat > /usr/local/bin/micromamba <<'END'
 #!/bin/sh
-if [ "$1" = run ]; then exec echo "CONDA_PREFIX=$3"; fi
+if [ "$1" = shell ]; then exit; fi
 mkdir -p "$SHEAF_SETUP_DIR/bin"
 printf '#!/bin/sh\nexec wc -c "$2"\n' > "$SHEAF_SETUP_DIR/bin/seqtk"
 chmod +x "$SHEAF_SETUP_DIR/bin/seqtk"

@@ -59,7 +59,7 @@ mkdir -p "$SHEAF_SETUP_DIR/bin"
 printf '#!/bin/bash\necho %s; exec bash "$@"\n' "$(cat uv.lock environment.yml 2>/dev/null)" > "$SHEAF_SETUP_DIR/bin/python"
 chmod +x "$SHEAF_SETUP_DIR/bin/python"
 END
-program "$installers/micromamba" <<< "if [ \$1 = run ]; then echo CONDA_PREFIX=\$3; else $installers/uv; fi"
+program "$installers/micromamba" <<< "[ \$1 = shell ] || $installers/uv"
 
 lock_packages() {
   echo "$1" | tee uv.lock > environment.yml

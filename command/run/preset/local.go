@@ -1,0 +1,103 @@
+package preset
+
+import (
+	"archive/zip"
+	"bytes"
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+)
+
+// A local package is a directory of the project that uv.lock lists. Its code travels with each run, so the setup cannot build it. It
+// installs a wheel like that of an editable package instead: metadata, and a file that adds the directory to the import path.
+
+// installLocal installs the wheels of those local packages that uv sync would have installed. Its argument is the branches of a case.
+const installLocal = `uv export --quiet --frozen --no-hashes > .sheaf-locked
+while IFS= read -r line; do
+  line=${line#-e }; dir=${line%%%% ;*}; marker=${line#"$dir"}
+  case ${dir#./} in
+%s  esac
+done < .sheaf-locked > .sheaf-local.txt
+uv pip install --quiet --no-config --no-index --no-deps --python "$SHEAF_SETUP_DIR" -r .sheaf-local.txt
+`
+
+// localMetadata is the part of pyproject.toml that a wheel gets.
+type localMetadata struct {
+	Project struct {
+		Name        string
+		Dynamic     []string
+		Scripts     map[string]string
+		GUIScripts  map[string]string            `toml:"gui-scripts"`
+		EntryPoints map[string]map[string]string `toml:"entry-points"`
+	}
+}
+
+// addLocal adds the wheel of a local package, and returns its branch for installLocal. version is "" if it is dynamic.
+func (p *Preset) addLocal(name, version, dir string) (branch string, err error) {
+	var m localMetadata
+	if file := path.Join(dir, "pyproject.toml"); p.decodeFile(file, &m) && !p.has(file) {
+		p.addCopy(filepath.Join(p.dir, file)) // so that it counts as code
+	}
+	if version == "" || m.Project.Name == "" || slices.ContainsFunc(m.Project.Dynamic, func(field string) bool {
+		return field == "scripts" || field == "gui-scripts" || field == "entry-points"
+	}) {
+		p.Unbuilt = append(p.Unbuilt, name)
+	}
+	if version == "" { // an invented one must not pass for the package's
+		name, version = "sheaf-path-"+name, "0"
+	}
+	modules := dir
+	if exists(filepath.Join(p.dir, dir, "src")) {
+		modules = path.Join(dir, "src")
+	}
+	base := strings.ReplaceAll(normalName(name), "-", "_") + "-" + version
+	wheel, err := zipFiles(map[string]string{
+		base + ".pth":                        fmt.Sprintf("import os, sys; sys.path.append(os.path.abspath(%+q))\n", modules),
+		base + ".dist-info/METADATA":         "Metadata-Version: 2.1\nName: " + name + "\nVersion: " + version + "\n",
+		base + ".dist-info/WHEEL":            "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+		base + ".dist-info/RECORD":           "",
+		base + ".dist-info/entry_points.txt": m.entryPoints(),
+	})
+	file := copiesDir + "/" + base + "-py3-none-any.whl"
+	if !p.has(file) {
+		p.Files = append(p.Files, File{Path: file, Content: wheel})
+	}
+	return fmt.Sprintf("    (%s) echo %s\"$marker\" ;;\n", output.ShellQuote(dir), output.ShellQuote("./"+file)), err
+}
+
+// entryPoints returns the content of entry_points.txt.
+func (m *localMetadata) entryPoints() string {
+	groups := map[string]map[string]string{"console_scripts": m.Project.Scripts, "gui_scripts": m.Project.GUIScripts}
+	maps.Copy(groups, m.Project.EntryPoints)
+	var text []byte
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		text = fmt.Appendf(text, "[%s]\n", group)
+		for _, name := range slices.Sorted(maps.Keys(groups[group])) {
+			text = fmt.Appendf(text, "%s = %s\n", name, groups[group][name])
+		}
+	}
+	return string(text)
+}
+
+// zipFiles returns an archive that is the same for the same files.
+func zipFiles(files map[string]string) ([]byte, error) {
+	var archive bytes.Buffer
+	z := zip.NewWriter(&archive)
+	var failed error
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		w, err := z.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store})
+		if err == nil {
+			_, err = io.WriteString(w, files[name])
+		}
+		failed = cmp.Or(failed, err)
+	}
+	failed = cmp.Or(failed, z.Close())
+	return archive.Bytes(), failed
+}
