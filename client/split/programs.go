@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -96,7 +97,7 @@ func ComparedFiles(ctx context.Context, job *sheaf.Job, env []string) ([]string,
 
 func newProgramScanner(job *sheaf.Job, sources source.Config) *programScanner {
 	return &programScanner{job: job, sources: sources, sum: sha256.New(), checked: map[string]bool{}, hashed: map[string]bool{},
-		mayWrite: map[string]bool{}}
+		mayWrite: map[string]bool{}, targets: map[string]bool{}, named: map[string]bool{}}
 }
 
 // programScanner finds and hashes the programs of a task.
@@ -109,6 +110,8 @@ type programScanner struct {
 	checked    map[string]bool // whether a path is a directory
 	hashed     map[string]bool
 	mayWrite   map[string]bool // paths in variables and output options
+	targets    map[string]bool // see noteTargets
+	named      map[string]bool // the other absolute paths that were checked
 	skipped    []string        // files that did not count where they were first named
 	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
@@ -155,11 +158,16 @@ func (p *programScanner) find(ctx context.Context) error {
 			p.mayWrite[parameter] = true
 		}
 	}
+	if call, ok := shellscript.FindShell(append([]string{command}, args...)); ok {
+		p.noteTargets(args[call.Script-1])
+	}
 	scripts = append(append(scripts, command), args...)
 	for _, f := range t.Files {
 		program := f.Executable || hasScriptExt(f.Path)
 		if program && isText(f.Data) {
-			scripts = append(scripts, string(f.Data))
+			if scripts = append(scripts, string(f.Data)); scriptscan.IsShell(f.Path, string(f.Data)) {
+				p.noteTargets(string(f.Data))
+			}
 		}
 		p.noteText(f.Path, f.Data, program)
 	}
@@ -192,6 +200,7 @@ func (p *programScanner) find(ctx context.Context) error {
 		p.noteAssignedDirs(s)
 		p.warnJoined(s)
 	}
+	p.warnUnhashed()
 	p.warnTexts()
 	for _, dir := range p.namedDirs { // last, so that they do not displace other warnings
 		p.warn(untrackedWarning, dir)
@@ -247,7 +256,9 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 	for i := 1; i < len(s.words); i++ {
 		switch word, previous := s.words[i], s.words[i-1]; {
 		case previous == ">" || previous == "tee" || previous == "-a" && i > 1 && s.words[i-2] == "tee":
-			p.checked[path.Clean(word)] = false
+			if info, err := p.sources.StatHost(word); err != nil || !info.IsDir() {
+				p.checked[path.Clean(word)] = false
+			}
 		case outputOption.MatchString(previous):
 			p.mayWrite[word] = true
 		}
@@ -283,6 +294,8 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 			}
 		}
 		var names []string
+		target := p.targets[word]
+		redirected := target && previous == ">"
 		switch word = leadingVar.ReplaceAllString(word, "./"); {
 		case path.IsAbs(word):
 			if names = []string{path.Clean(word)}; s.path != "" {
@@ -308,12 +321,15 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 			if err := p.add(ctx, name, fileRole); err != nil {
 				return err
 			}
+			if _, checked := p.checked[name]; checked && !target && name == path.Clean(word) {
+				p.named[name] = true
+			}
 			if fileRole == roleProgram && p.checked[name] { // Python runs directories too
 				if err := p.add(ctx, path.Join(name, "__main__.py"), roleProgram); err != nil {
 					return err
 				}
 			}
-			if previous != ">" &&
+			if !redirected &&
 				(fileRole == roleData || fileRole == roleMayWrite || fileRole == roleProgram && s.path == "" && path.IsAbs(word)) {
 				if p.warnPattern(name); name == path.Clean(word) {
 					p.warnPrefix(name)
@@ -326,7 +342,7 @@ func (p *programScanner) search(ctx context.Context, s script) error {
 				dirs = append(dirs, name)
 			}
 		}
-		if s.path == "" && workDir != "" && fileRole == roleUnknown && previous != ">" {
+		if s.path == "" && workDir != "" && fileRole == roleUnknown && !redirected {
 			p.warnRelative(path.Join(workDir, word))
 		}
 	}
@@ -449,7 +465,10 @@ func (p *programScanner) add(ctx context.Context, name string, fileRole role) er
 		// Others may be allowed to run a file that the agent cannot read.
 		_, _ = fmt.Fprintln(p.sum, info.ModTime().UnixNano()) // never fails
 	}
-	return nil
+	if fileRole == roleProgram {
+		return nil
+	}
+	return p.addJournals(ctx, name)
 }
 
 func (p *programScanner) hash(ctx context.Context, name string, fileRole role, modified time.Time) error {
@@ -484,7 +503,9 @@ func (p *programScanner) hash(ctx context.Context, name string, fileRole role, m
 	p.sum.Write(sum.Sum(nil))
 	if program && isText(head) {
 		p.scripts = append(p.scripts, script{path: name, content: string(head), words: words(string(head))})
-		p.variables(name, head)
+		if p.variables(name, head); scriptscan.IsShell(name, string(head)) {
+			p.noteTargets(string(head))
+		}
 	}
 	return nil
 }

@@ -63,6 +63,7 @@ func (p *programScanner) addFunctions(s script) {
 		if isFunction && !p.hashed[variable] && slices.Contains(s.words, name) {
 			p.hashed[variable] = true
 			_, _ = fmt.Fprintf(p.sum, "%q\n", assignment) // never fails
+			p.noteTargets(strings.TrimPrefix(body, "()"))
 			p.scripts = append(p.scripts, script{content: body, words: words(body)})
 		}
 	}

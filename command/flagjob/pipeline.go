@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path"
@@ -96,9 +97,16 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 		tried[key] = true
 	}
 	var linked linkedScripts
+	journals := map[string]string{} // their paths on this machine
 	for scanned := 0; ; {
 		for ; scanned < len(t.Files); scanned++ {
 			f := t.Files[scanned]
+			database, _ := filepath.EvalSymlinks(filepath.Join(src.Dir, f.Path)) // the file may come from elsewhere
+			for _, suffix := range sheaf.JournalSuffixes {
+				if suffix != "-shm" && database != "" && isRegular(database+suffix) { // SQLite rebuilds that one
+					refs.names, journals[f.Path+suffix] = append(refs.names, f.Path+suffix), database+suffix
+				}
+			}
 			if hostPath, _ := linked.find(src.Dir, f.Path); bytes.HasPrefix(f.Data, []byte("#!")) || isScript(hostPath) {
 				for _, name := range linked.add(src.Dir, f.Path, string(f.Data)) {
 					warn(name)
@@ -129,7 +137,7 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 			continue
 		}
 		hostPath, hidden := linked.find(src.Dir, name)
-		if hidden != "" {
+		if hostPath = cmp.Or(journals[name], hostPath); hidden != "" {
 			b.UI.Warnf("job %q gets %s, not %s, which is beside the real file of a linked script\nrename one of them", j.Name, name, hidden)
 		}
 		switch info, err := os.Stat(hostPath); {

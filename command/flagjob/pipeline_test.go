@@ -41,6 +41,7 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 	dir := treetest.Write(t, map[string]string{
 		"conf/a.cfg": "", "conf/b.txt": "", "p.awk": "", "lib/c.sh": "", "lib/r.sh": `. "$(dirname "$0")/c.sh"`,
 		"big/1": half, "big/2": half, "out/old": "",
+		"a.db": "", "a.db-wal": "1", "a.db-shm": "1",
 	})
 	for script, want := range map[string]string{
 		"for f in conf/*.cfg; do cat $f; done": "conf/a.cfg",
@@ -48,6 +49,8 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 		"[ -d conf ]":                          "conf/a.cfg conf/b.txt",
 		"tool --dir=conf/":                     "conf/a.cfg conf/b.txt",
 		"bash lib/r.sh":                        "lib/c.sh lib/r.sh",
+		"sqlite3 a.db":                         "a.db a.db-wal",
+		"tool *.db":                            "a.db a.db-wal",
 		"awk -fp.awk":                          "p.awk",
 		"cat $PWD/p.awk":                       "p.awk",
 		"cat big/*":                            "warning",

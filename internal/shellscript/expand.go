@@ -87,7 +87,7 @@ func (e *expander) addScript(script string, depth int) {
 		case *syntax.Redirect:
 			if n.Hdoc == nil && n.Op != syntax.WordHdoc {
 				first := len(e.fields)
-				e.addWords(n.Op != syntax.RdrIn, n.Word)
+				e.addWords(isOutput(n), n.Word)
 				if (n.Op == syntax.AppOut || n.Op == syntax.AppAll) && (n.N == nil || n.N.Value == "1") {
 					e.markAppended(first)
 				}

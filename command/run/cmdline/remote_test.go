@@ -2,9 +2,11 @@ package cmdline
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/shellscript/shelltest"
 )
 
 // TestNamesOmitInterpreterAndUnexpandedVariables: absolute names cause a warning, which these do not deserve.
@@ -24,4 +26,25 @@ func TestNamesOmitInterpreterAndUnexpandedVariables(t *testing.T) {
 			t.Errorf("%s is among %v: got %v, want %v", text, fixed, got, want)
 		}
 	}
+}
+
+// TestReadFilesAreNamed: a file travels even if it looks like an output.
+func TestReadFilesAreNamed(t *testing.T) {
+	list, err := items.Read(t.Context(), table("x", "1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	check := func(want Name, args ...string) {
+		c, err := Parse(args, list, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if fixed, _ := c.Names(); !slices.Contains(fixed, want) {
+			t.Errorf("%q: got %v, want %v", args, fixed, want)
+		}
+	}
+	for _, form := range shelltest.Reads {
+		check(Name{Text: "ref.fa"}, ": {x}; "+strings.ReplaceAll(form, "@@", "ref.fa"))
+	}
+	check(Name{Text: "ref.fa"}, "perl", "-e", `f => "ref.fa"`, "{x}")
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/shellscript/shelltest"
 )
 
 // TestSpellings: however a path reaches a task, -resume runs the items again after an edit or names the file, and is quiet without one.
@@ -127,5 +129,31 @@ func TestOnlyFailedNamesCodeAndItems(t *testing.T) {
 	f.write("a.txt", "longer")
 	if f.run(OnlyFailed, nil); !strings.Contains(f.messages, `1 item and the code changed ("s.sh" was modified)`) {
 		t.Errorf("got %q, want both changes", f.messages)
+	}
+}
+
+// TestReadsThatLookLikeWrites: an edit of such a file outside the working directory runs the items again, or is named.
+func TestReadsThatLookLikeWrites(t *testing.T) {
+	t.Setenv("PATH", "")
+	commands := [][]string{{"perl", "-e", `f => "@@"`}}
+	for _, form := range shelltest.Reads {
+		commands = append(commands, []string{form}, []string{"sh", "s.sh", form})
+	}
+	for _, command := range commands {
+		ref := t.TempDir() + "/ref.fa"
+		f, last := newFixture(t, command...), len(command)-1
+		if command[last] = strings.ReplaceAll(command[last], "@@", ref); command[0] == "sh" {
+			f.write("s.sh", command[last])
+			f.code.Command = command[:last]
+		}
+		f.write(ref, "1")
+		f.run(All, nil)
+		if f.wantResume("", ""); strings.Contains(f.messages, "ref.fa") {
+			t.Errorf("%q: got %q without an edit", command, f.messages)
+		}
+		f.write(ref, "2")
+		if ran, _ := f.run(Resume, nil); ran == "" && !strings.Contains(f.messages, "ref.fa") {
+			t.Errorf("%q: the edit was not noticed", command)
+		}
 	}
 }

@@ -3,6 +3,8 @@ package project
 import (
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/shellscript/shelltest"
 )
 
 func TestWhatCodeUses(t *testing.T) {
@@ -42,6 +44,23 @@ func TestWhatCodeUses(t *testing.T) {
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %q, want %s", command, got, want)
+		}
+	}
+}
+
+// TestScriptsThatReadAnItem: other tasks lack that file, however the script spells its use.
+func TestScriptsThatReadAnItem(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, form := range append([]string{"echo > @@"}, shelltest.Reads...) {
+		create(t, map[string]string{"a.fa": "", "s.sh": strings.ReplaceAll(form, "@@", "a.fa")})
+		tree := newTree(t)
+		tree.Omit("a.fa")
+		_, err := tree.AddItem("a.fa")
+		must(t, err)
+		must(t, tree.AddProject(".", true))
+		tree.CheckScripts([]string{"sh", "s.sh"}, true)
+		if got := strings.Join(tree.Warnings(), "\n"); strings.Contains(got, `"a.fa"`) == (form == "echo > @@") {
+			t.Errorf("%q: got the warnings %q", form, got)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // These bound the search of scripts, and of a directory that one lists.
@@ -102,7 +103,11 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 		for _, i := range scriptscan.Imports(text) {
 			words = append(words, i.Files(path.Dir(p), path.Dir(p), ".", "src")...)
 		}
-		isShell := scriptscan.IsShell(p, text) || ext == ".mk" || strings.HasSuffix(p, "akefile")
+		isMakefile, targets := ext == ".mk" || strings.HasSuffix(p, "akefile"), ""
+		isShell := isMakefile || scriptscan.IsShell(p, text)
+		if isShell {
+			targets = shellscript.Targets(text)
+		}
 		for line := range strings.Lines(text) {
 			if line = strings.TrimSpace(line); strings.HasPrefix(line, "#") || strings.HasPrefix(line, "//") || removal.MatchString(line) {
 				continue
@@ -118,6 +123,8 @@ func (t *Tree) CheckScripts(words []string, several bool, with ...string) {
 			anyLists = anyLists || lists
 			for _, m := range scriptWord.FindAllStringSubmatch(line, -1) {
 				truncated, quoted, word := strings.TrimSpace(m[1]) == ">", m[2] != "", m[3]
+				truncated = truncated && (isMakefile || slices.ContainsFunc(scriptWord.FindAllStringSubmatch(targets, -1),
+					func(target []string) bool { return target[3] == word }))
 				if !truncated && (isShell || quoted) {
 					t.mentions.addWord(word)
 				}
