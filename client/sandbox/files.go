@@ -46,9 +46,9 @@ func (r *Root) RemoveFiles(run sheaf.RunID) error {
 func (r *Root) filesDir(run sheaf.RunID) string { return filepath.Join(r.dir, string(run), "files") }
 
 func writeFile(to string, f sheaf.JobFile) error {
-	mode := fs.FileMode(0o444)
+	mode := fs.FileMode(0o644) // cp keeps it; tasks get read-only mounts or copies
 	if f.Executable {
-		mode = 0o555
+		mode = 0o755
 	}
 	if hasContent(to, f.Data, mode) {
 		return nil

@@ -20,7 +20,7 @@ func TestWriteFiles(t *testing.T) {
 		t.Fatalf("got %v, %v, want two read-only mounts", mounts, err)
 	}
 	first, err := os.Stat(mounts[0].GetSource())
-	if err != nil || first.Mode() != 0o555 {
+	if err != nil || first.Mode() != 0o755 {
 		t.Fatalf("got %v, %v, want mode 0555", first, err)
 	}
 	files[1].Data = []byte("new")

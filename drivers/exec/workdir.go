@@ -103,7 +103,7 @@ func createFile(path string, mode os.FileMode) (*os.File, error) {
 	return os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
 }
 
-// hasExtraFiles reports whether a working directory has other files than the job's own.
+// hasExtraFiles reports whether a working directory has other files than the job's own, or a changed copy of one.
 func hasExtraFiles(dir string, files []*driverpb.Mount) bool {
 	fd, err := unix.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -118,6 +118,9 @@ func hasExtraFiles(dir string, files []*driverpb.Mount) bool {
 	defer d.Close()
 	jobFiles := map[string]bool{}
 	for _, m := range files {
+		if isChangedCopy(m.GetSource(), filepath.Join(dir, m.GetTarget())) {
+			return true
+		}
 		top, _, _ := strings.Cut(m.GetTarget(), "/")
 		jobFiles[top] = true
 	}
@@ -128,4 +131,14 @@ func hasExtraFiles(dir string, files []*driverpb.Mount) bool {
 		}
 	}
 	return false
+}
+
+// isChangedCopy reports whether a task has written to its copy of a file. A mount leaves an empty file.
+func isChangedCopy(from, to string) bool {
+	copied, err := os.Lstat(to)
+	if err != nil || copied.Size() == 0 {
+		return false
+	}
+	original, err := os.Stat(from)
+	return err == nil && (copied.Size() != original.Size() || copied.ModTime().Unix() > original.ModTime().Unix())
 }

@@ -78,6 +78,18 @@ func TestHabitsOfAShell(t *testing.T) {
 	}
 }
 
+// TestCopyOfSentFile: a task can change its copy of a file of the job.
+func TestCopyOfSentFile(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("header.txt", "h\n")
+	p.write("p.hcl", `job "a" {
+  shell = "cp header.txt o/x; [[ $(stat -c %A o/x) = -rw* ]]; echo more >> o/x"
+  output "o" {}
+}`)
+	p.run("state", 0, "run", "p.hcl")
+}
+
 func TestErrorsInScripts(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
