@@ -240,8 +240,7 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 	progress.PrintOutcome(r.ui, r.ui.Stderr, s, runArgs)
 	if s.Partitions.Reused > 0 {
 		if run, _, err := client.Run(ctx, id, api.Read{}); err == nil && run.Job.Task.Driver == "exec" {
-			r.ui.Hintf("%s; reuse compared the task, its inputs and the programs that it names, but not other files that they open; "+
-				"-rerun runs everything again", progress.ReusedWrites)
+			r.ui.Hintf("%s", progress.ReusedExec)
 		} else {
 			r.ui.Hintf("%s", progress.ReusedWrites)
 		}

@@ -135,8 +135,7 @@ func (p *Pipeline) advise(runs []sheaf.RunSummary) {
 	}
 	p.hint(clauses)
 	if reusedExec {
-		p.UI.Hintf("%s; installed packages, times of files, and files that a job does not name are not compared; "+
-			"-rerun runs everything again", progress.ReusedWrites)
+		p.UI.Hintf("%s", progress.ReusedExec)
 	} else if reused {
 		p.UI.Hintf("%s", progress.ReusedWrites)
 	}

@@ -81,7 +81,7 @@ func usageHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []stri
 			peak.Rounded(), u.Memory.Rounded(), memory(headroom(peak))))
 	case sheaf.Size(u.PeakMem)*100 >= u.Memory*tightPercent:
 		hints = append(hints, fmt.Sprintf("partition %d used %s of %s, which may include cached files: %s leaves room for larger inputs",
-			u.PeakPartition, sheaf.Size(u.PeakMem).Rounded(), u.Memory.Rounded(), memory(2*u.Memory)))
+			u.PeakPartition, sheaf.Size(u.PeakMem).Rounded(), u.Memory.Rounded(), memory(max(2*u.Memory, headroom(peak)))))
 	}
 	if u.Cores == 0 || u.DurationMs < int64(u.Partitions)*minTaskMs || u.CPUMs == 0 || s.Status != sheaf.RunSucceeded {
 		return hints

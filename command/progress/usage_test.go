@@ -21,6 +21,7 @@ func TestUsageHints(t *testing.T) {
 		{sheaf.Usage{Memory: 8 << 30, PeakMem: 300 << 20}, false, "r", `resources { memory = "512MiB" }`},
 		{sheaf.Usage{Memory: 8 << 30, PeakMem: 300 << 20}, true, "r", "-memory 512MiB"},
 		{sheaf.Usage{Memory: 1 << 30, PeakMem: 1000 << 20}, true, "r", "-memory 2GiB"},
+		{sheaf.Usage{Memory: 64 << 20, PeakMem: 153 << 20}, true, "r", "-memory 256MiB"},
 		{sheaf.Usage{Memory: 1 << 30, PeakMem: 600 << 20, MemoryChanged: true}, true, "r", "-memory 1GiB"},
 		{sheaf.Usage{Memory: 1 << 30, Killed: 1}, false, "r", "agent job retry r -memory 2GiB"},
 		{sheaf.Usage{Memory: 1 << 30, Killed: 1}, false, "r", `retry { max_memory = "8GiB" }`},
