@@ -21,6 +21,12 @@ func TestDoubts(t *testing.T) {
 		"all items":     {run: script, during: "echo 3 | tee c/a >c/b", want: `use -resume: "c/a", "c/b"`},
 		"file in an item": {before: "mkdir -p d/{a,b}; echo >d/a/x", run: `'d/*/' -- sh s.sh`, during: "echo 3 >d/a/x",
 			want: `"d/a/x"`, renew: "touch d/a/x"},
+		"in all items": {before: "mkdir -p d/{a,b}; echo | tee d/{a,b}/x", run: `'d/*/' -- sh s.sh`, during: "echo 3 | tee d/a/x >d/b/x",
+			want: `"d/a/x", "d/b/x"`, renew: "touch d/*/x"},
+		"replaced in items": {before: "mkdir -p d/{a,b}; echo | tee d/{a,b}/x", run: `'d/*/' -- sh s.sh`, during: "sed -i s/^/3/ d/*/x",
+			want: `"d/a/x", "d/b/x"`, renew: "touch d/*/x"},
+		"whole column": {before: "(echo f; ls c/*) >r.csv", run: `-rows r.csv -- sh s.sh {f}`, during: "echo 3 | tee c/a >c/b",
+			want: `"c/a", "c/b"`},
 		"truncated":          {run: `'c/*' -- 'cat {} >>all'`, after: "rm all", want: "deleted or shorter", renew: "-"},
 		"doubled":            {run: `'c/*' -- 'cat {} >>all'`, after: "touch c/a; r -resume", want: "results twice", renew: "rm all; r"},
 		"login variable":     {run: `'c/*' -- 'echo $SSH_TTY {}'`, after: "export SSH_TTY=x", want: `-env NAME: "SSH_TTY"`, renew: "r"},
@@ -31,9 +37,10 @@ func TestDoubts(t *testing.T) {
 		"untouched": {run: script},
 		"outputs": {before: "echo 1 | tee x.log a.sum >all.a", run: `'c/*' -- 'sh s.sh; cat {} >all.{/}'`,
 			during: "echo 2 | tee x.log a.sum >new", after: "echo 'echo 3 >new' >../edit.log; r"},
-		"redirected":  {run: `'c/*' -- 'echo 3 >{}'`},
-		"in all dirs": {before: "mkdir -p d/{a,b}", run: `'d/*/' -- cp c/a {}/res`, after: "touch d/a/x; r -resume", renew: "-"},
-		"streams":     {run: script, after: "r -resume >out1 2>err1; r -resume >out2"},
+		"redirected":     {run: `'c/*' -- 'echo 3 >{}'`},
+		"in all dirs":    {before: "mkdir -p d/{a,b}", run: `'d/*/' -- cp c/a {}/res`, after: "touch d/a/x; r -resume", renew: "-"},
+		"created in one": {before: "mkdir -p d/{a,b}", run: `'d/*/' -- sh s.sh`, during: "echo 3 >d/a/x", renew: "-"},
+		"streams":        {run: script, after: "r -resume >out1 2>err1; r -resume >out2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -24,7 +24,7 @@ const (
 	truncatedTarget                  // a target of >> has shrunk
 	doubledResults                   // tasks that ran again may have added to a file twice
 	rewrittenSource                  // a source file changed during two runs in a row
-	usualOutput                      // no doubt, but its opposite: a name that changed in all items; see dirChanges
+	_                                // no longer recorded
 
 	MissingOutputs
 	HiddenPathKept
@@ -135,9 +135,9 @@ func (r *revision) stateDoubts() {
 	found[ignoredCode] = r.shared
 	for _, s := range r.sortedDoubts() {
 		switch run := r.doubts[s]; {
-		case s.Kind > usualOutput && r.written.runs[run].done:
+		case s.Kind >= MissingOutputs && r.written.runs[run].done:
 			repeated = append(repeated, s)
-		case s.Kind < 0, s.Kind >= usualOutput, r.reused.oldest > run, s.Item != "" && r.reused.items[s.Item] > run:
+		case s.Kind < 0, s.Kind > rewrittenSource, r.reused.oldest > run, s.Item != "" && r.reused.items[s.Item] > run:
 		case s.Kind == doubledResults && (r.sharing.atRisk[s.Name] || fileSize(s.Name) == 0): // it was just named, or is reset
 		default:
 			found[s.Kind].add(s.Name)

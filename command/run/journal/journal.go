@@ -86,7 +86,7 @@ type Journal struct {
 	sharing    sharedFiles
 	sources    sourceWatch
 	written    writtenWatch
-	dirChanges dirChanges
+	itemFiles  itemFiles
 	aliases    aliases
 	named      namedFinder
 	existed    map[namedKey]bool // named files that existed before their tasks; false for those that tasks wrote earlier
@@ -270,7 +270,7 @@ func (j *Journal) record(units []int32, outputs []string, stdout func(io.Writer)
 			if j.written.edits = j.written.edits || modified; modified && files.stamp.Visible != 0 && !j.plan.OnCopies {
 				j.noteChanged(i, &files)
 			} else if !j.plan.Files && !j.plan.OnCopies {
-				j.noteRow(i, &files)
+				j.noteFiles(i, &files)
 			}
 			s.Members = append(s.Members, member{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Modified: modified, Modes: files.modes,
 				Emptied: modified && j.isEmptied(j.plan.Name(i)), Stamp: files.read(stamp{}, modified), Named: j.stampNamed(i)})

@@ -2,19 +2,45 @@ package journal
 
 import (
 	"hash/maphash"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/run/outdir"
 )
 
-// dirChanges collects the files in directory items that changed during the run. A name that changed in all of them is an output.
-type dirChanges struct {
-	items int
-	files map[string][]subject // by their name within the item, with {} for the item's own name
-	count int                  // of the files; no items are added beyond maxOthers
+// itemFiles tracks the files in directory items, and those that rows name.
+type itemFiles struct {
+	old     map[uint64]bool // hashes of those that were there before this run, and that no run has created
+	listed  int             // old covers the items before this one
+	changed []subject       // during the run; at most maxOthers
+}
+
+// listItemFiles finds the old files of the first pending items. Birth times alone would take a replaced file for a new one.
+func (j *Journal) listItemFiles() {
+	d := &j.itemFiles
+	d.old = map[uint64]bool{}
+	for cost := 0; d.listed < j.plan.Items && cost < maxOthers && !j.plan.OnCopies; d.listed++ {
+		if j.states[d.listed] != Pending {
+			continue
+		}
+		if j.plan.Files && !isDir(j.plan.Name(d.listed)) {
+			return
+		}
+		files := statFiles(j.plan.Paths(d.listed), j.plan.Files).files
+		for _, f := range files {
+			d.old[xxh3.HashString(f.path)] = !j.bornInRun(f.path)
+		}
+		cost += 1 + len(files)
+	}
+}
+
+func (j *Journal) bornInRun(path string) bool {
+	born, _ := outdir.Birth(path)
+	return born > j.started || slices.ContainsFunc(j.earlierRuns, func(p period) bool { return p.has(born) })
 }
 
 // aliases finds the changed items that are one file under several names.
@@ -49,33 +75,30 @@ func (j *Journal) noteAlias(item int) {
 // noteChanged notes an item that changed during the run, unless the command shows that it writes there.
 func (j *Journal) noteChanged(item int, files *fileSet) {
 	j.noteAlias(item)
-	s := j.named.search
-	name := s.clean(j.plan.Name(item))
-	if !isDir(name) {
-		if !j.isTarget(item, name) {
-			j.modified.add(j.plan.Name(item))
-		}
+	if name := j.named.search.clean(j.plan.Name(item)); isDir(name) {
+		j.noteFiles(item, files)
+	} else if !j.isTarget(item, name) {
+		j.modified.add(j.plan.Name(item))
+	}
+}
+
+// noteFiles notes the changed files of a directory or a row, unless its task redirects to them or tasks have created them.
+func (j *Journal) noteFiles(item int, files *fileSet) {
+	d, s, name := &j.itemFiles, j.named.search, j.plan.Name(item)
+	if files.changed <= j.started {
 		return
 	}
-	d, targets := &j.dirChanges, j.targets(item)
-	if d.count >= maxOthers {
-		return
-	}
-	if d.items++; d.files == nil {
-		d.files = map[string][]subject{}
-	}
+	targets := j.targets(item)
 	for _, f := range files.files {
-		if f.changed <= j.started {
+		if f.changed <= j.started || len(d.changed) >= maxOthers {
 			continue
 		}
 		path := s.clean(f.path)
-		inside := strings.TrimPrefix(path, name+string(filepath.Separator))
 		_, isTarget := targets[path]
-		if _, afterCd := targets[inside]; isTarget || afterCd {
-			continue
+		_, afterCd := targets[strings.TrimPrefix(path, s.clean(name)+string(filepath.Separator))]
+		if !isTarget && !afterCd && (d.old[xxh3.HashString(f.path)] || item >= d.listed && !j.bornInRun(f.path)) {
+			d.changed = append(d.changed, subject{changedInItem, path, name})
 		}
-		key := strings.ReplaceAll("/"+inside, "/"+filepath.Base(name)+".", "/{}.")
-		d.files[key], d.count = append(d.files[key], subject{changedInItem, path, j.plan.Name(item)}), d.count+1
 	}
 }
 
@@ -96,42 +119,14 @@ func (r *revision) noteEdited(item int, run int64) {
 	}
 }
 
-// noteRow is noteChanged for the files that the values of a row or a line name. A column counts like a name in directories.
-func (j *Journal) noteRow(item int, files *fileSet) {
-	d := &j.dirChanges
-	if d.count >= maxOthers {
-		return
-	}
-	if d.items++; files.changed <= j.started {
-		return
-	}
-	if d.files == nil {
-		d.files = map[string][]subject{}
-	}
-	targets, values := j.targets(item), j.plan.Paths(item)
-	for _, f := range files.files {
-		path, column := j.named.search.clean(f.path), strconv.Itoa(slices.Index(values, f.path))
-		if _, isTarget := targets[path]; f.changed > j.started && !isTarget {
-			d.files[column], d.count = append(d.files[column], subject{changedInItem, path, j.plan.Name(item)}), d.count+1
-		}
-	}
-}
-
 // NoteModified tells which finished items changed during their run. Nobody knows whether their tasks did that, or read an older version.
 func (j *Journal) NoteModified() {
 	var files examples
-	d := &j.dirChanges
-	for _, key := range slices.Sorted(maps.Keys(d.files)) {
-		changed, output := d.files[key], subject{Kind: usualOutput, Name: key}
-		if len(changed) > 1 && len(changed) >= d.items || j.doubts[output] != 0 {
-			j.addDoubt(output, j.started)
-			continue
-		}
-		slices.SortFunc(changed, func(a, b subject) int { return strings.Compare(a.Name, b.Name) })
-		for i, s := range changed {
-			if j.addDoubt(s, j.started); i == 0 || s.Name != changed[i-1].Name {
-				files.add(s.Name)
-			}
+	changed := j.itemFiles.changed
+	slices.SortFunc(changed, func(a, b subject) int { return strings.Compare(a.Name, b.Name) })
+	for i, s := range changed {
+		if j.addDoubt(s, j.started); i == 0 || s.Name != changed[i-1].Name {
+			files.add(s.Name)
 		}
 	}
 	notes := j.modified.appendTo(nil, "%s changed during the run; if not by their tasks, touch them and use -resume", "finished item")
@@ -144,5 +139,5 @@ func (j *Journal) NoteModified() {
 	for _, warning := range j.aliases.names.appendTo(nil, twice, "item") {
 		j.opts.Warn(warning)
 	}
-	j.modified, j.overtaken, j.dirChanges, j.aliases = examples{}, examples{}, dirChanges{}, aliases{}
+	j.modified, j.overtaken, j.itemFiles.changed, j.aliases = examples{}, examples{}, nil, aliases{}
 }

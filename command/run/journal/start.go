@@ -142,6 +142,7 @@ func (j *Journal) Start(plan Plan) error {
 		j.outputs = nil
 	}
 	if j.file != nil {
+		j.listItemFiles()
 		if j.findExisting(); plan.OnCopies {
 			j.noteSubmission()
 		}

@@ -2,8 +2,8 @@ package outdir
 
 import "golang.org/x/sys/unix"
 
-// birth returns when a file was created, or 0 if that is unknown, and whether it has another name.
-func birth(path string) (nanos int64, linked bool) {
+// Birth returns when a file was created, or 0 if that is unknown, and whether it has another name.
+func Birth(path string) (nanos int64, linked bool) {
 	var stat unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, path, unix.AT_SYMLINK_NOFOLLOW, unix.STATX_BTIME|unix.STATX_NLINK, &stat) != nil ||
 		stat.Mask&unix.STATX_BTIME == 0 {

@@ -132,7 +132,7 @@ func (r *rescuer) rescue(root string, partition int) error {
 	for path, id := range gone {
 		items[id] = path
 	}
-	began, _ := birth(r.staging)
+	began, _ := Birth(r.staging)
 	hasFiles, hasOlder := false, false
 	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
@@ -150,7 +150,7 @@ func (r *rescuer) rescue(root string, partition int) error {
 			}
 		}
 		if !e.IsDir() {
-			born, linked := birth(path)
+			born, linked := Birth(path)
 			hasFiles, hasOlder = true, hasOlder || born != 0 && born < began && !linked
 		}
 		return nil
