@@ -66,7 +66,8 @@ func TestReadFilesAreComparedOrNamed(t *testing.T) {
 			t.Errorf("%q: the edit was missed", line)
 		}
 	}
-	if noticed, warned := editEffect(t, map[string]string{"ref": "1"}, "ref", "sh", "-c", "echo ${row.f} $${x} >DIR/ref"); noticed || warned {
+	noticed, warned := editEffect(t, map[string]string{"ref": "1"}, "ref", "sh", "-c", "echo ${row.f} $${x} >DIR/ref")
+	if noticed || warned {
 		t.Errorf("a target after references: got noticed %t, warned %t", noticed, warned)
 	}
 }
