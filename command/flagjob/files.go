@@ -305,14 +305,14 @@ func findUnsentFiles(t *sheaf.Task, dir string) []string {
 // HintUnsentFiles names the local files that a failed task may have needed.
 func (b *Builder) HintUnsentFiles() {
 	for _, hint := range b.fileHints {
-		b.UI.Hintf("%s", hint)
+		b.UI.Notef("%s", hint)
 	}
 	if len(b.unsentFiles) > 0 {
 		flags := ""
 		for _, name := range b.unsentFiles {
 			flags += " -file " + output.ShellQuote(name)
 		}
-		b.UI.Hintf("the job names files on this machine that do not travel with it; to send them along, add%s", flags)
+		b.UI.Notef("the job names files on this machine that do not travel with it; to send them along, add%s", flags)
 	}
 }
 

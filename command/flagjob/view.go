@@ -218,14 +218,11 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 
 // HintUnseen says in one line what the tasks do not see. Every run prints it, also if all is reused: no search finds computed paths.
 func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
-	if b.UI.Quiet {
-		return
-	}
 	var clauses []string
 	sent := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { // those that are sent what they name
 		return b.dir == nil || !b.dir.local && !job.Task.IsShell() || job.Task.Config[sheaf.WorkDirArgument] != nil
 	})
-	if len(sent) > 0 {
+	if len(sent) > 0 && !b.UI.Quiet {
 		linked, remedy := "", "write # NAME in the job's shell"
 		for _, env := range b.dir.linked {
 			linked += ", " + quoteName(env+"/")
@@ -243,7 +240,7 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 		clauses = append(clauses, "empty directories of outputs are not kept, so they get no task (write a file into each)")
 	}
 	if len(clauses) > 0 {
-		b.UI.Hintf("%s", strings.Join(clauses, "; "))
+		b.UI.Notef("%s", strings.Join(clauses, "; "))
 	}
 }
 

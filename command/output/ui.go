@@ -77,11 +77,16 @@ func (ui *UI) Rewrite(message string) string {
 	return ui.Rewriter(message)
 }
 
-// Hintf prints a suggestion or a progress message to stderr, unless -q is set.
+// Hintf is Notef unless -q is set. It is for progress, counts, suggested commands, and what every run says whatever its files are.
 func (ui *UI) Hintf(format string, args ...any) {
 	if !ui.Quiet {
-		fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, ui.Rewrite(fmt.Sprintf(format, args...)), Dim))
+		ui.Notef(format, args...)
 	}
+}
+
+// Notef prints a fact about the items, files, variables or results of this run to stderr. -q does not hide it.
+func (ui *UI) Notef(format string, args ...any) {
+	fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, ui.Rewrite(fmt.Sprintf(format, args...)), Dim))
 }
 
 // Warn prints each warning to stderr.

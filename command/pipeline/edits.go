@@ -78,7 +78,7 @@ func (p *Pipeline) watchEdits(ctx context.Context, dir string) error {
 			w.Versions[path] = journal.Version(path)
 		}
 		if p.edits[job.Name] = w; w.Edited != "" {
-			p.UI.Hintf("job %q reuses nothing: %q changed during an earlier run", job.Name, w.Edited)
+			p.UI.Notef("job %q reuses nothing: %q changed during an earlier run", job.Name, w.Edited)
 		}
 	}
 	return p.saveEdits(dir)

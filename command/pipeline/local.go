@@ -154,7 +154,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	var once sync.Once
 	opts.Shell.OnBackground = func(note string) { // logs are printed only at the end, which may never come
 		once.Do(func() {
-			l.UI.Hintf("%sif that never ends, stop it in the script, or set await_background = false in the task", note)
+			l.UI.Notef("%sif that never ends, stop it in the script, or set await_background = false in the task", note)
 		})
 	}
 	for _, job := range l.all {

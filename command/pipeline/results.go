@@ -79,8 +79,9 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		err = nil
 	}
 	if ok, printErr := p.UI.Encode(runs, ids...); ok {
-		for _, s := range runs {
+		for i, s := range runs {
 			progress.WarnIfQuiet(p.UI, s)
+			p.explainFailure(p.Jobs[i], s, dir)
 		}
 		p.advise(runs)
 		return errors.Join(err, printErr, outcome)
@@ -98,14 +99,9 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, unfinished[j])
 		} else {
 			progress.PrintOutcome(p.UI, p.UI.Stderr, s, runArgs)
-			p.hintReadOnly(job, s)
 		}
-		if s.Status == sheaf.RunSucceeded {
-			continue
-		}
-		unfinished = append(unfinished, job.Name)
-		if old := filepath.Join(dir, job.Name); dir != "" && resultdir.FilesUnder(old, old) != nil {
-			p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
+		if p.explainFailure(job, s, dir); s.Status != sheaf.RunSucceeded {
+			unfinished = append(unfinished, job.Name)
 		}
 	}
 	p.advise(runs)
@@ -128,12 +124,17 @@ func (p *Pipeline) advise(runs []sheaf.RunSummary) {
 			reused, reusedExec = true, reusedExec || p.Jobs[i].Task.Driver == "exec"
 		}
 	}
-	clauses := flagjob.PathAdvice(ran, p.Local)
+	var clauses []string
+	if !p.UI.Quiet {
+		clauses = flagjob.PathAdvice(ran, p.Local)
+	}
 	if len(left) > 0 {
 		clauses = append(clauses, "files left in the working directory or inputs of "+strings.Join(left, ", ")+
 			" are not kept (write to an output)")
 	}
-	p.hint(clauses)
+	if len(clauses) > 0 {
+		p.UI.Notef("%s", strings.Join(clauses, "; "))
+	}
 	if reusedExec {
 		p.UI.Hintf("%s", progress.ReusedExec)
 	} else if reused {
@@ -147,14 +148,17 @@ func (p *Pipeline) hint(clauses []string) {
 	}
 }
 
-// hintReadOnly explains the denied access of a job that reads another's output.
-func (p *Pipeline) hintReadOnly(job *sheaf.Job, s sheaf.RunSummary) {
+// explainFailure explains the denied access of a job that reads another's output, and names the old outputs that a failure leaves in dir.
+func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string) {
 	isResult := func(in sheaf.Input) bool { _, _, ok := sheaf.CutResult(in.Source); return ok }
 	isDenied := func(g sheaf.ErrorGroup) bool {
 		return strings.Contains(strings.ToLower(g.Example), fs.ErrPermission.Error())
 	}
 	if slices.ContainsFunc(job.Inputs, isResult) && slices.ContainsFunc(s.Failures, isDenied) {
-		p.UI.Hintf("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
+		p.UI.Notef("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
+	}
+	if old := filepath.Join(dir, job.Name); s.Status != sheaf.RunSucceeded && dir != "" && resultdir.FilesUnder(old, old) != nil {
+		p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
 	}
 }
 

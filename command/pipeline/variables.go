@@ -47,7 +47,7 @@ func (p *Pipeline) watchVariables(dir string) (report func([]sheaf.RunSummary)) 
 			}
 		}
 		if slices.Sort(names); len(names) > 0 {
-			p.UI.Hintf("variables have changed since the reused partitions ran: %s; if that changes their results, add -rerun",
+			p.UI.Notef("variables have changed since the reused partitions ran: %s; if that changes their results, add -rerun",
 				output.Escape(strings.Join(slices.Compact(names), ", ")))
 		}
 		replace(func(i int) bool {

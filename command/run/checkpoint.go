@@ -75,7 +75,7 @@ func (r *Runner) openCheckpoints(enabled bool) error {
 	if r.journal.StartsOver() {
 		stale = string(dir)
 		if saved, _ := fs.Glob(os.DirFS(stale), "*/checkpoint/*"); len(saved) > 0 && r.resumeFlags.mode() != journal.All {
-			r.UI.Hintf("discarded the checkpoints of the earlier run: its tasks start from nothing")
+			r.UI.Notef("discarded the checkpoints of the earlier run: its tasks start from nothing")
 		}
 	}
 	if err := statedir.RemoveAll(stale); err != nil {

@@ -29,7 +29,10 @@ const (
 	maxSearchedFiles  = 16       // of each task
 	maxSearchedBytes  = 64 << 10 // of the head, of the tail, and of the decompressed head
 	maxDecodedBytes   = 1 << 20  // of compressed data; bzip2 needs a whole block
-	maxLaterFiles     = 256      // with a new extension, of the other tasks
+	maxLaterFiles     = 256      // with a new extension, after the budget
+	budgetFiles       = 1000     // all files are searched up to this number
+	budgetBytes       = 32 << 20 // and up to this many bytes
+	decodeCost        = 16       // what a compressed byte counts for
 	maxSearchedChunks = 16       // of stdout
 )
 
@@ -59,7 +62,7 @@ type hiddenPath struct {
 	depth            int // of the tasks' directories below outDir; 0 if they are not there
 	started          time.Time
 	tasks, returns   searchedTasks
-	chunks           atomic.Int64
+	chunks, spent    atomic.Int64           // of stdout; of budgetBytes
 	found, foundNode atomic.Pointer[string] // warnings
 	joined           atomic.Pointer[string] // a path that a task has returned, and that has {out} after another directory
 }
@@ -67,7 +70,7 @@ type hiddenPath struct {
 // searchedTasks counts the tasks whose files were searched.
 type searchedTasks struct {
 	written, empty int
-	later          int             // files of the other tasks
+	files, later   int             // within budgetFiles and maxLaterFiles
 	extensions     map[string]bool // of the files that had anything to search
 }
 
@@ -86,9 +89,12 @@ func (t *searchedTasks) search(h *hiddenPath, name string) bool {
 // extension returns that of a name. All that are numbers count as none.
 func extension(name string) string { return strings.TrimLeft(filepath.Ext(name), ".0123456789") }
 
-// checkNewKind searches a file if none with its extension has been searched.
-func (h *hiddenPath) checkNewKind(tasks *searchedTasks, name string) {
-	if tasks.later < maxLaterFiles && !tasks.extensions[extension(name)] {
+// checkFurther searches a file within the budget, or if none with its extension has been searched.
+func (h *hiddenPath) checkFurther(tasks *searchedTasks, name string) {
+	if tasks.files < budgetFiles && h.spent.Load() < budgetBytes {
+		tasks.files++
+		tasks.search(h, name)
+	} else if tasks.later < maxLaterFiles && !tasks.extensions[extension(name)] {
 		if tasks.search(h, name) { // an empty file costs no more than its commit did
 			tasks.later++
 		}
@@ -126,9 +132,11 @@ func (h *hiddenPath) check(where, dir string, r io.ReaderAt, size int64) {
 	read(io.NewSectionReader(r, max(maxSearchedBytes, size-maxSearchedBytes), size))
 	if decoded := archive.OpenCompressed(context.Background(), io.NewSectionReader(r, 0, maxDecodedBytes)); decoded != nil {
 		read(decoded)
+		h.spent.Add(decodeCost * min(size, maxDecodedBytes))
 		_ = decoded.Close() // only read
 	}
 	text := data.Bytes()
+	h.spent.Add(int64(len(text)))
 	if size > maxSearchedBytes || bytes.IndexByte(text, 0) >= 0 {
 		text = recordedCommand.ReplaceAll(text, nil)
 	}
@@ -195,7 +203,7 @@ func (r *Runner) checkOutputs(partition int, files []string) {
 		return names
 	})
 	for _, name := range files {
-		h.checkNewKind(&h.tasks, r.out.Path(name))
+		h.checkFurther(&h.tasks, r.out.Path(name))
 	}
 }
 
@@ -214,7 +222,7 @@ func (h *hiddenPath) checkReturned(files []project.Returned) {
 		return names
 	})
 	for _, f := range files {
-		h.checkNewKind(&h.returns, f.Path)
+		h.checkFurther(&h.returns, f.Path)
 	}
 }
 

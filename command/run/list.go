@@ -72,7 +72,7 @@ func (r *Runner) readItems(ctx context.Context, o items.Options) (*items.List, e
 	}
 	r.UI.Warn(list.Warnings...)
 	for _, note := range list.Notes {
-		r.UI.Hintf("%s", note)
+		r.UI.Notef("%s", note)
 	}
 	return list, nil
 }
@@ -95,7 +95,7 @@ func (r *Runner) noteHeader(table *sheaf.Rows) {
 		}
 		break
 	}
-	r.UI.Hintf("the first line of %q names the columns and gets no task: %q; if it has values, add -no-header", f.rows,
+	r.UI.Notef("the first line of %q names the columns and gets no task: %q; if it has values, add -no-header", f.rows,
 		output.Shorten(strings.Join(table.Columns, ","), maxMessageBytes))
 }
 

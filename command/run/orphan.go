@@ -128,7 +128,7 @@ func (r *Runner) stopOrphan(ctx context.Context, id string) (client *api.Client,
 		}
 		return client, end, nil
 	}
-	r.UI.Hintf("stopping run %s, which has outlived its command", output.Escape(id))
+	r.UI.Notef("stopping run %s, which has outlived its command", output.Escape(id))
 	if evict(ctx, client, id) != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		r.UI.Warnf("some tasks of run %s have not reported their end: they may still write, and their items run again", output.Escape(id))
 	}

@@ -100,7 +100,7 @@ func (r *Runner) closeOutDir() {
 	r.noteRestored(r.out.Restored())
 	placed, unchanged := r.out.Above()
 	if len(placed) > 0 {
-		r.UI.Hintf("moved %s that tasks wrote above {out} into place, such as %q", output.Count(len(placed), "path"), placed[0])
+		r.UI.Notef("moved %s that tasks wrote above {out} into place, such as %q", output.Count(len(placed), "path"), placed[0])
 	}
 	if len(unchanged) > 0 {
 		r.UI.Warnf("tasks moved or removed %s above {out}, but that changed only a link, so %q is still there\n"+
@@ -134,7 +134,7 @@ func (r *Runner) warnKeptOuts() {
 
 func (r *Runner) noteRestored(paths []string) {
 	if len(paths) > 0 {
-		r.UI.Hintf("moved %s back from the {out} of unfinished tasks, such as %q", output.Count(len(paths), "item"), paths[0])
+		r.UI.Notef("moved %s back from the {out} of unfinished tasks, such as %q", output.Count(len(paths), "item"), paths[0])
 	}
 }
 
@@ -236,7 +236,7 @@ func (c *collector) warnEmptyOuts() {
 		warning = fmt.Sprintf("tasks wrote their results outside -o, such as %q\n%s", joined, joinedOutHint)
 	case e.empty == 0:
 	case e.empty < e.tasks:
-		c.UI.Hintf("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
+		c.UI.Notef("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
 	case c.command.NeedsRelativeOut():
 		warning = output.Count(e.empty, "task") + " succeeded without a file in {out}\n" +
 			"{out} is a relative path here: before a cd, save it with o=$(realpath {out})"

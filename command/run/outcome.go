@@ -63,7 +63,7 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	}
 	c.UI.WarnEscaped(c.runWarnings()...)
 	if c.counts.Failed > 0 && c.sender() != nil {
-		c.UI.Hintf("files that failed tasks wrote do not come back; to get their reports or logs, have them printed")
+		c.UI.Notef("files that failed tasks wrote do not come back; to get their reports or logs, have them printed")
 	}
 	c.warnAttempts()
 	c.warnRepeats(c.repeats, func(partition int) []string { return c.changedItems(partition, c.started) })
@@ -124,7 +124,7 @@ func (c *collector) printSummary(interrupted bool) {
 		fmt.Fprintln(w, c.UI.Color(w, fmt.Sprintf("%s of %s failed", output.Comma(c.counts.Failed), total), output.Red))
 		c.failures.print(w, func(partition int) string { return c.command.Render(c.plan, partition) })
 		if hint := c.command.FailureHint(); hint != "" {
-			c.UI.Hintf("%s", hint)
+			c.UI.Notef("%s", hint)
 		}
 	}
 	switch {
@@ -152,7 +152,7 @@ func (c *collector) printSummary(interrupted bool) {
 		c.UI.Hintf("%s of %s done", total, total)
 	}
 	if c.conflict != "" {
-		c.UI.Hintf("%s", c.conflict)
+		c.UI.Notef("%s", c.conflict)
 	}
 }
 

@@ -92,7 +92,7 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 		Shared: r.remoteFlags.sharedFS && r.taskFlags.on != localName && !r.outputFlags.dryRun, OnTemp: r.removeAfterKill}
 	if list.Kind == items.Staged {
 		if err = cutURLs(list, args[0], o); err == nil && o.Header == nil && list.Split.Header > 0 {
-			r.UI.Hintf("each piece begins with the first line of its file; if that is no header, add -no-header")
+			r.UI.Notef("each piece begins with the first line of its file; if that is no header, add -no-header")
 		}
 		return list, err
 	}

@@ -121,7 +121,7 @@ func (r *Runner) warnRepeats(repeated repeats, changed func(partition int) []str
 		}
 	}
 	if lost > 0 {
-		r.UI.Hintf("%s ran again in place after a node was lost or stopped; what earlier attempts wrote outside {out} remains",
+		r.UI.Notef("%s ran again in place after a node was lost or stopped; what earlier attempts wrote outside {out} remains",
 			output.Count(lost, "task"))
 	}
 	slices.Sort(paths)
@@ -139,7 +139,7 @@ func (r *Runner) warnRepeats(repeated repeats, changed func(partition int) []str
 		output.Count(len(paths), "item"), strings.Join(names, ", "))
 	if len(paths) > maxNamedItems && r.state != nil {
 		if file := filepath.Join(r.state.Path, repeatedFile); os.WriteFile(file, []byte(strings.Join(paths, "\x00")+"\x00"), 0o600) == nil {
-			r.UI.Hintf("to list them: xargs -0 ls -d <%s", output.ShellQuote(file))
+			r.UI.Notef("to list them: xargs -0 ls -d <%s", output.ShellQuote(file))
 		}
 	}
 }

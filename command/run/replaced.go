@@ -36,7 +36,7 @@ func (r *Runner) guardReplaced() (warn func()) {
 		r.out.IsResult = r.journal.WrittenEarlier
 	}
 	command := strings.Join(r.command.Typed(), " ")
-	r.out.UsesStem = strings.Contains(command, "{out.}")
+	r.out.UsesStem = strings.Contains(command, "{out.}") && r.list.OutHasExtension()
 	if r.out.KeepReplaced = noClobber.MatchString(command) || testsOutFirst(command); r.out.KeepReplaced {
 		r.UI.Warnf("{out} is always a new path, so tests such as -e and flags such as -n and --backup do not see the files in %q\n"+
 			"an existing file with other content is moved aside, with a warning; to skip finished items, use -resume", r.outputFlags.dir)
@@ -53,11 +53,11 @@ func (r *Runner) guardReplaced() (warn func()) {
 // noteLost reports the files that commits have replaced and not kept.
 func (r *Runner) noteLost(out *outdir.Dir) {
 	if count, example := out.Lost(); count > 0 {
-		r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see the earlier files, because {out} starts empty",
+		r.UI.Notef("replaced %s in -o, such as %q; tasks do not see the earlier files, because {out} starts empty",
 			output.Count(count, "existing file"), example)
 	}
 	if count, example := out.LostLinks(); count > 0 {
-		r.UI.Hintf("replaced %s in -o, such as %q; tasks do not see links there, so their targets are unchanged",
+		r.UI.Notef("replaced %s in -o, such as %q; tasks do not see links there, so their targets are unchanged",
 			output.Count(count, "link"), example)
 	}
 }
@@ -77,6 +77,6 @@ func (r *Runner) noteLeft() {
 		remedy = "to read them, send them with -with PATH and name their real path; remove them yourself"
 	}
 	if count > 0 {
-		r.UI.Hintf("tasks did not see %s at or beside their {out}, such as %q; %s", files, example, remedy)
+		r.UI.Notef("tasks did not see %s at or beside their {out}, such as %q; %s", files, example, remedy)
 	}
 }

@@ -113,8 +113,8 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	if image := r.setupFlags.image.image; image != "" {
 		code.Env = append(code.Env, "-image="+image)
 	}
-	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun,
-		Notify: func(message string) { r.UI.Hintf("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
+	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun, Quiet: r.UI.Quiet,
+		Notify: func(message string) { r.UI.Notef("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
 		Order: func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
 		KeepOutput: func(name string) {
 			if r.out != nil {

@@ -93,7 +93,11 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
 			output.Escape(strings.Join(p.Unbuilt, ", "))
 	}
-	r.UI.Hintf("%s", hint)
+	if len(p.Unused)+len(p.Unbuilt) > 0 {
+		r.UI.Notef("%s", hint)
+	} else {
+		r.UI.Hintf("%s", hint)
+	}
 	if r.uploadsFiles() {
 		for _, name := range p.InPlace {
 			r.UI.Warnf("%s does not send %q, so the nodes need it at that path\nto send it, give it a relative path in the project",
@@ -153,9 +157,9 @@ func (r *Runner) suggestSetup() {
 	active := output.Escape(cmp.Or(virtualEnv, conda))
 	_, ownPath := r.taskFlags.env["PATH"]
 	if !r.remoteFlags.sharedFS {
-		r.UI.Hintf("the active environment %s does not travel; to build it on the nodes, add %s", active, flag)
+		r.UI.Notef("the active environment %s does not travel; to build it on the nodes, add %s", active, flag)
 	} else if !ownPath && !slices.Contains(r.taskFlags.envText, "PATH") {
-		r.UI.Hintf("tasks do not use the active environment %s; add -env PATH if the nodes see it, or else %s", active, flag)
+		r.UI.Notef("tasks do not use the active environment %s; add -env PATH if the nodes see it, or else %s", active, flag)
 	}
 }
 

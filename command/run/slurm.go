@@ -341,7 +341,7 @@ func (s *slurmSupply) observe(e launch.Event) error {
 	switch e.Kind {
 	case launch.EventJoined:
 		if s.joined++; s.joined == s.limit+1 && !s.failureFlags.checkpoint {
-			s.UI.Hintf(
+			s.UI.Notef(
 				"a Slurm job has ended and was replaced; its unfinished tasks start again\n" +
 					"to let them continue, use -checkpoint; if the job has reached its time limit, raise -walltime")
 		}

@@ -79,15 +79,15 @@ func (r *Runner) startJournal() error {
 	if r.journal.FinishedTasks() > 0 && plan.Changed == "" {
 		const remedy = "; if that changes their results, run without -resume"
 		if i := slices.IndexFunc(earlier.Targets, func(kind string) bool { return kind != r.targetKind() }); i >= 0 {
-			r.UI.Hintf("finished items ran with %s, where tasks may see other files, variables and programs"+remedy,
+			r.UI.Notef("finished items ran with %s, where tasks may see other files, variables and programs"+remedy,
 				output.Escape(earlier.Targets[i]))
 		} else if rules != "" && slices.ContainsFunc(earlier.Rules, func(digest string) bool { return digest != rules }) {
-			r.UI.Hintf("finished items ran with other ignore rules or another -project" + remedy)
+			r.UI.Notef("finished items ran with other ignore rules or another -project" + remedy)
 		}
 	}
 	if r.journal.FinishedTasks() > 0 && r.inheritsVariables() {
 		if names := earlier.Inherited.Changed(os.Environ(), r.taskFlags.env); len(names) > 0 {
-			r.UI.Hintf("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
+			r.UI.Notef("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
 				"and add -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
 		}
 	}

@@ -26,7 +26,7 @@ var (
 // noteUnsetVariables names the variables that the user has probably set without exporting them. Nodes and environments have their own.
 func (r *Runner) noteUnsetVariables() {
 	if names := r.command.UnsetVariables(); len(names) > 0 && r.inheritsVariables() && !r.setupFlags.isSet() {
-		r.UI.Hintf("$%s will be empty: tasks get only exported variables; run `export %s` first", strings.Join(names, ", $"),
+		r.UI.Notef("$%s will be empty: tasks get only exported variables; run `export %s` first", strings.Join(names, ", $"),
 			strings.Join(names, " "))
 	}
 }

@@ -35,8 +35,8 @@ func TestDoubts(t *testing.T) {
 		"one output":         {run: `'c/*' -- 'cat {} >all'`, want: "results may be lost", renew: "-"},
 
 		"untouched": {run: script},
-		"outputs": {before: "echo 1 | tee x.log a.sum >all.a", run: `'c/*' -- 'sh s.sh; cat {} >all.{/}'`,
-			during: "echo 2 | tee x.log a.sum >new", after: "echo 'echo 3 >new' >../edit.log; r"},
+		"outputs": {before: "echo 1 | tee x.log {a,b}.sum >all.a", run: `'c/*' -- 'sh s.sh; cat {} >all.{/}'`,
+			during: "echo 2 | tee x.log {a,b}.sum >new", after: "echo 'echo 3 >new' >../edit.log; r"},
 		"redirected":     {run: `'c/*' -- 'echo 3 >{}'`},
 		"in all dirs":    {before: "mkdir -p d/{a,b}", run: `'d/*/' -- cp c/a {}/res`, after: "touch d/a/x; r -resume", renew: "-"},
 		"created in one": {before: "mkdir -p d/{a,b}", run: `'d/*/' -- sh s.sh`, during: "echo 3 >d/a/x", renew: "-"},

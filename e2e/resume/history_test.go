@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -19,6 +20,9 @@ var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed of TestHistories")
 	seeds     = flag.Uint64("seeds", 1, "the number of histories for each command")
 )
+
+// routineLines matches all that -q may hide.
+var routineLines = regexp.MustCompile(`(?m)^(\d+ of \d+ items? done, \d+ to run(: no earlier run .*)?|not compared: .*)\n`)
 
 // workScript is the task. It fails for the item $FAIL, and blocks halfway for the item $BLOCK.
 const workScript = `#!/bin/sh
@@ -149,7 +153,11 @@ func (h *history) play() {
 		item := h.pickItem()
 		h.check(os.Remove(h.path("res/r" + strings.TrimSuffix(filepath.Base(item), ".txt"))))
 	}
-	got := h.mustRun(h.withFlags("-resume"))
+	loud, quiet := h.run(h.withFlags("-resume -dry-run")).Stderr, h.run(h.withFlags("-resume -dry-run -q")).Stderr
+	if want := routineLines.ReplaceAllString(loud, ""); quiet != want {
+		h.t.Errorf("-q: got %q, want %q", quiet, want)
+	}
+	got := h.mustRun(h.withFlags("-resume -q")) // what the user has to act on is printed even so
 	if h.unnamed && strings.Contains(got.Stderr, `will not be made again`) && strings.Contains(got.Stderr, `"res/r`) {
 		got = h.mustRun(h.withFlags(""))
 	}

@@ -19,7 +19,7 @@ func TestQuietChanges(t *testing.T) {
 	}
 	for name, c := range map[string]struct{ line, stdout, want, absent string }{
 		"directory link": {line: refs + "ln -s v1 ref; echo 'cat ref/g' >s.sh; " + script + "ln -sfn v2 ref; " + script,
-			stdout: "x\nx\n", want: `-resume: "ref"` + "\n"},
+			stdout: "x\nx\n", want: `-resume: "ref", "ref/g"` + "\n"},
 		"deep link": {line: refs + "mkdir d; ln -s ../v1 d/ref; echo : >s.sh; " + script + "ln -sfn ../v2 d/ref; " + script,
 			want: `-resume: "d/ref"` + "\n"},
 		"file link": {line: refs + "ln -s v1/g g; echo : >s.sh; " + script + "ln -sf v2/g g; " + script, want: `-resume: "g"` + "\n"},

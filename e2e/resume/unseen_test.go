@@ -28,7 +28,7 @@ func TestUnseenFiles(t *testing.T) {
 			`for i in 2 3; do echo $i >../l/b.sql; agent run '../l/*' -resume -- awk -f f.awk; done`,
 			stdout: "1\n2\n1\n3\n", want: "1 to run", absent: "other file"},
 		"work tree": {line: "mkdir .git lib sub; mv c sub; cd sub; echo >../lib/u.py; " + cat + "echo 1 >../lib/u.py; " + cat,
-			stdout: "1\n2\n1\n2\n", want: `1 other file changed or disappeared since the finished items ran; ` +
+			stdout: "1\n2\n1\n2\n", want: `1 other file changed, appeared or disappeared since the finished items ran; ` +
 				`if tasks read or write them, run without -resume: "../lib/u.py"`},
 		"hidden": {line: "mkdir .git .conf .cache; w() { echo $1 | tee .env .conf/x .git/x >.cache/x; }; w 1; " + cat + "w 2; " + cat,
 			stdout: "1\n2\n1\n2\n", want: `-resume: ".conf/x", ".env"` + "\n"},

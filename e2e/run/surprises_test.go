@@ -43,7 +43,8 @@ func TestNoSilentSurprises(t *testing.T) {
 		{"hidden path elsewhere", `mkdir l; for c in 'ln -s {out} l/{}' 'md5sum {out} >>sums' '[ {} -lt 5 ] || echo {out} >{out}'; do
 			seq 5 | agent run -j 1 -o o -- ": >{out}; $c" 2>&1 | grep -o '".*" .* temporary'; done`,
 			"\"l/1\" is a link to the temporary\n\"sums\" contains the temporary\n\"o/5\" contains the temporary\n"},
-		{"hidden path in a later kind of file", `seq 9 | agent run -j 1 -o o -- 'echo >{out}; [ {} != 9 ] || md5sum {out} >{out}.md5' 2>&1 |
+		{"hidden path in a later kind of file", `seq 9 | agent run -j 1 -o o -- 'echo >{out}
+			[ {} != 1 ] || seq -f {out}_%g 1000 | xargs touch; [ {} != 9 ] || md5sum {out} >{out}.md5' 2>&1 |
 			grep -o '".*" .* temporary'`, "\"o/9.md5\" contains the temporary\n"},
 		{"links below **", `mkdir -p r/{m/d,.h,e} x/y; touch r/{m/d,.h}/f x/{y/,}f; ln -s m r/a; ln -s m/d r/z; ln -s .h r/h; ln -s e r/e2
 			ln -s ../x/y r/o; ln -s ../x r/p; ln -s ../x r/q; agent run 'r/**/f' -- echo 2>err; grep -o '[0-9] link.*' err`,

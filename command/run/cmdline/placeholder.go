@@ -71,12 +71,13 @@ type scanner struct {
 	positional bool // numbers name the members of a partition, not columns
 	hasCode    bool // see braceLanguages
 	hasItem    bool // the command has {}
+	wholeOut   bool // {out} has no extension to drop
 	warnings   []string
 }
 
 func newScanner(l *items.List, command string) *scanner {
 	return &scanner{columns: l.Columns, grouped: l.Grouped(), kind: l.Kind, positional: len(l.Columns) == 1 && (l.Batched() || l.Grouped()),
-		hasCode: braceLanguages.MatchString(command), hasItem: strings.Contains(command, "{}")}
+		hasCode: braceLanguages.MatchString(command), hasItem: strings.Contains(command, "{}"), wholeOut: !l.OutHasExtension()}
 }
 
 // HasPlaceholder reports whether a command would use lines of stdin as items.
@@ -142,7 +143,9 @@ func (s *scanner) resolve(content string) (part, bool) {
 	case name != "" && p.column >= 0:
 		return p, true
 	case name == "out":
-		p.source = fromOut
+		if p.source = fromOut; s.wholeOut {
+			p.modifier = modifier.Modifier(strings.TrimSuffix(string(mod), string(modifier.Stem)))
+		}
 	case s.columns == nil:
 		return p, false
 	case name == "" && len(s.columns) > 1:

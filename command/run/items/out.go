@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -97,6 +98,19 @@ func (l *List) Out(item int) string {
 	}
 	return strings.Join(names, "/")
 }
+
+// OutHasExtension reports whether a dot in Out begins an extension. That of a group does if all keys end like their first files.
+func (l *List) OutHasExtension() bool {
+	for item, key := range l.keys {
+		if first, _ := l.Members(item); filepath.Ext(key) != filepath.Ext(l.values[first]) {
+			return false
+		}
+	}
+	return l.Kind != Sweep && !slices.ContainsFunc(l.pieces, func(p pieceItem) bool { return pieceNumber.MatchString(p.Name) })
+}
+
+// pieceNumber matches the name of a piece of a file without an extension.
+var pieceNumber = regexp.MustCompile(`\.\d{6}$`)
 
 var nameEscaper = strings.NewReplacer("/", "%2F", "..", "%2E%2E")
 

@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -162,10 +163,14 @@ type origins struct {
 	command string
 	items   map[string]bool
 	stems   map[string][]string // the directories of the items with a name without extensions
+
+	search    *codeSearch
+	finished  map[string]bool            // the stems of finished items
+	rewritten map[uint64]map[string]bool // the stems that files of a kind are named after, if those changed during a run
 }
 
 func (j *Journal) origins() *origins {
-	return &origins{history: &j.earlier, command: strings.Join(j.opts.Code.Command, " ")}
+	return &origins{history: &j.earlier, search: j.search, command: strings.Join(j.opts.Code.Command, " ")}
 }
 
 // has reports whether a path was an item of an earlier run.
@@ -198,7 +203,7 @@ func stemOf(path string) string {
 
 // isUsual reports whether most finished items have got files like those that appeared. Otherwise those are inputs with similar names.
 func (o *origins) isUsual(found []string, appeared []int) bool {
-	writers, finished, extensions := map[string]bool{}, map[string]bool{}, map[string]bool{}
+	writers, extensions := map[string]bool{}, map[string]bool{}
 	for _, i := range appeared {
 		o.find(found[i], func(_, stem, _ string) bool {
 			writers[stem], extensions[filepath.Ext(found[i])] = true, true
@@ -213,12 +218,59 @@ func (o *origins) isUsual(found []string, appeared []int) bool {
 			writers[stemOf(item)] = true
 		}
 	}
-	o.history.visit(nil, func(s *success) {
-		for _, m := range s.Members {
-			finished[stemOf(m.Name)] = true
+	return 2*len(writers) > o.countFinished()
+}
+
+// countFinished returns the number of the stems of finished items.
+func (o *origins) countFinished() int {
+	if o.finished == nil {
+		o.finished = map[string]bool{}
+		o.history.visit(nil, func(s *success) {
+			for _, m := range s.Members {
+				o.finished[stemOf(m.Name)] = true
+			}
+		})
+	}
+	return len(o.finished)
+}
+
+// isRewritten is explain for a file that existed before a run. It may be a shared input with a similar name, unless the command spells
+// that name, or such files of most finished items have changed during a run.
+func (o *origins) isRewritten(path string) bool {
+	return o.find(path, func(before, stem, after string) bool {
+		if o.spells(before, after) {
+			return true
 		}
+		if o.rewritten == nil {
+			o.findRewritten()
+		}
+		count := len(o.rewritten[o.kind(path, stem)])
+		return count >= min(2, len(o.stems)) && 2*count > min(o.countFinished(), maxListed) // the search does not find all of many files
 	})
-	return 2*len(writers) > len(finished)
+}
+
+func (o *origins) findRewritten() {
+	o.rewritten = map[uint64]map[string]bool{}
+	for _, path := range slices.AppendSeq(slices.Clone(o.search.others), maps.Keys(o.search.roles)) {
+		o.find(path, func(_, stem, _ string) bool {
+			if kind := o.kind(path, stem); o.history.changedDuringRun(path) {
+				if o.rewritten[kind] == nil {
+					o.rewritten[kind] = map[string]bool{}
+				}
+				o.rewritten[kind][stem] = true
+			}
+			return false
+		})
+	}
+}
+
+// kind is kindKey for a file that is named after a stem. All directories of items, and all that are named after one, count as the same.
+func (o *origins) kind(path, stem string) uint64 {
+	dir := filepath.Dir(path)
+	if _, beside := slices.BinarySearch(o.stems[stem], dir); beside || o.explain(dir) {
+		return xxh3.HashString(filepath.Ext(path))
+	}
+	return kindKey(path)
 }
 
 // spells reports whether the command has a placeholder beside what a name has before or after the stem of an item.

@@ -85,7 +85,8 @@ func (j *Journal) scanCode() (change string) {
 		case old.Written && !byUser && (old.Stamp == stamp{} || old.Stamp.Content == f.Stamp.Content):
 			j.doubtEarlier(ignoredCode, path)
 		case old.Path != "" && old.Stamp.Content == f.Stamp.Content:
-		case mayBeOutput && h.changedDuringRun(path) && (old.Path == "" || f.Role == roleSource && (f.Generated || origins.explain(path))):
+		case mayBeOutput && h.changedDuringRun(path) &&
+			(old.Path == "" || f.Role == roleSource && (f.Generated || origins.isRewritten(path))):
 			isRead := old.Path == "" && !origins.has(path) && (search.globbed[path] || listedKinds[kindKey(path)] && !origins.explain(path))
 			if f.Generated = !isRead; isRead { // the user may have added it, so later changes count
 				j.doubtEarlier(ignoredCode, path)
@@ -95,7 +96,8 @@ func (j *Journal) scanCode() (change string) {
 			j.doubtEarlier(ignoredCode, path)
 		case old.Path != "":
 			changes = append(changes, strconv.Quote(path)+" was modified")
-		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start: // an older file was an item, or beyond the limits
+		case f.Role != roleSource || files.changed > h.Runs[len(h.Runs)-1].Start || movedSince(path, h.Runs[len(h.Runs)-1].Start):
+			// Any other source file was an item, or beyond the limits.
 			changes = append(changes, strconv.Quote(path)+" is new")
 		}
 		if (f.Role == roleData || f.Role == roleListed && j.plan.OnCopies) && !f.Generated {

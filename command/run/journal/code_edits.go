@@ -38,7 +38,7 @@ func (j *Journal) watchSources(states map[string]fileSet, origins *origins) {
 		if h.file != nil && !h.ended && h.checked < h.successes && state.changed > h.Runs[len(h.Runs)-1].Start {
 			edited = true // nobody knows whether that was before the kill
 		}
-		if f.Generated = f.Generated || edited && f.Role == roleSource && origins.explain(f.Path); f.Generated {
+		if f.Generated = f.Generated || edited && f.Role == roleSource && origins.isRewritten(f.Path); f.Generated {
 			continue
 		}
 		j.sources.files = append(j.sources.files, state.files[0])

@@ -165,7 +165,7 @@ func (r *revision) repeatWarnings(list []subject) {
 	for _, s := range list {
 		line, _, _ := strings.Cut(s.Name, "\n")
 		wording := particulars.ReplaceAllString(line, "")
-		if printed[wording] || s.Kind >= TasksLacked && hasTasks {
+		if printed[wording] || s.Kind >= TasksLacked && hasTasks || s.Kind == TasksSaw && r.opts.Quiet {
 			continue
 		}
 		if printed[wording] = true; s.Kind == TasksSaw {

@@ -12,7 +12,7 @@ import (
 // kind and its fields. A run writes a new journal under another name, renames it, and then only appends. So kill -9 can
 // leave nothing worse than an incomplete last entry.
 const (
-	magic       = "sheaf journal 2\n"
+	magic       = "sheaf journal 3\n"
 	frameBytes  = 12
 	bufferBytes = 256 << 10
 )
@@ -233,6 +233,8 @@ func (o *otherFiles) fields(c *codec) {
 	list(c, (*[]otherFile)(o), func(f *otherFile) {
 		c.hash(&f.Key)
 		c.int(&f.Own)
+		c.hash(&f.Inode)
+		c.int(&f.Arrived)
 	})
 }
 

@@ -177,15 +177,15 @@ func TestFilesThatChangeDuringARun(t *testing.T) {
 		exists        bool
 		want, message string
 	}{
-		"a script that the user edits":  {"main.py", true, both, "main.py"},
-		"a module that the user edits":  {"util.py", true, both, "util.py"},
-		"a log that the command names":  {"run.log", true, "", `ignoring changes to 1 file`},
-		"a log that the run creates":    {"run.log", false, "", ""},
-		"a script that a task creates":  {"made.py", false, "", ""},
-		"a script that a task replaces": {"a.js", true, "", ""},
-		"an output beside its item":     {"small-a.txt", false, "", `skipping 1 file that tasks`},
-		"an item named like another":    {"a_2.txt", false, "a_2.txt ", "appeared during"},
-		"an item that arrives":          {"ab.txt", false, "ab.txt ", "appeared during"},
+		"a script that the user edits": {"main.py", true, both, "main.py"},
+		"a module that the user edits": {"util.py", true, both, "util.py"},
+		"a log that the command names": {"run.log", true, "", `ignoring changes to 1 file`},
+		"a log that the run creates":   {"run.log", false, "", ""},
+		"a script that a task creates": {"made.py", false, "", ""},
+		"a script named like one item": {"a.js", true, both, "a.js"},
+		"an output beside its item":    {"small-a.txt", false, "", `skipping 1 file that tasks`},
+		"an item named like another":   {"a_2.txt", false, "a_2.txt ", "appeared during"},
+		"an item that arrives":         {"ab.txt", false, "ab.txt ", "appeared during"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, "python", "main.py", "run.log", "small-{}")

@@ -17,7 +17,7 @@ const (
 	// pipelineStart is how long before this process the other commands of its pipeline may have emptied their output files.
 	pipelineStart = 5 * time.Second
 	// othersFormat is the note about changed files that are not compared.
-	othersFormat = "%s changed or disappeared since the finished items ran; if tasks read or write them, run without -resume"
+	othersFormat = "%s changed, appeared or disappeared since the finished items ran; if tasks read or write them, run without -resume"
 	// duringFormat is the note about those that changed while tasks ran.
 	duringFormat = "%s changed during an earlier run, by tasks or by you; if tasks read your edits, run without -resume"
 	// checkpointOthersFormat replaces othersFormat if no item has finished.
@@ -30,8 +30,10 @@ type otherFiles []otherFile
 // otherFile says whose changes to a file are expected. If Own is 0, it was there before the runs, or the user changed it last. Otherwise
 // the command writes it: changes during runs are its own, and so are all up to that time.
 type otherFile struct {
-	Key uint64 // a hash of its path
-	Own int64
+	Key     uint64 // a hash of its path
+	Own     int64
+	Inode   uint64 // a hash of its inode and change time
+	Arrived int64  // when it came to this path with its directory, which leaves its change time as it is
 }
 
 // otherChange is the last change of such a file.
@@ -43,34 +45,58 @@ type otherChange struct {
 
 // otherState is the present state of such a file.
 type otherState struct {
-	changed  int64 // of the file, or of the link that leads to it; 0 if neither counts
+	otherFile // with the earlier Own
+
+	known    bool  // the earlier run had the path
+	changed  int64 // of the file, or of the link that leads to it, or Arrived; 0 if none counts
 	isStream bool  // this process reads or writes it
 	emptied  bool  // just now, as by a later command of the pipeline
 }
 
-func statOther(path string, stdin os.FileInfo) (s otherState) {
+func (h *history) statOther(path string, earlier map[uint64]otherFile, stdin os.FileInfo) (s otherState) {
+	key := xxh3.HashString(path)
+	s.otherFile, s.known = earlier[key]
+	s.Key = key
 	info, err := os.Stat(path)
 	if err != nil {
 		return s
 	}
 	if s.changed = linkChanged(path); !info.IsDir() {
-		_, changed := inodeState(info)
-		s.changed, s.isStream = max(s.changed, changed), !isInputFile(info) || os.SameFile(info, stdin)
+		number, changed := inodeState(info)
+		inode := mix(number, uint64(changed))
+		if n := len(h.Runs) - 1; n >= 0 && max(s.changed, changed) <= h.Runs[n].Start &&
+			(s.known && inode != s.Inode || !s.known && movedSince(path, h.Runs[n].Start)) {
+			s.Arrived = max(h.Runs[n].Start, h.Runs[n].End) + 1
+		}
+		s.Inode, s.changed, s.isStream = inode, max(s.changed, changed, s.Arrived), !isInputFile(info) || os.SameFile(info, stdin)
 		s.emptied = info.Size() == 0 && changed == s.changed && time.Since(time.Unix(0, changed)) <= pipelineStart
 	}
 	return s
+}
+
+// movedSince reports whether a directory above a file was renamed after a time, or a link to one was made.
+func movedSince(path string, since int64) bool {
+	for dir := filepath.Dir(path); dir != filepath.Dir(dir) && filepath.Base(dir) != ".."; dir = filepath.Dir(dir) {
+		if info, err := os.Lstat(dir); err == nil {
+			// A new entry sets both times of a directory.
+			if _, changed := inodeState(info); changed > since && (!info.IsDir() || info.ModTime().UnixNano() != changed) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func kindKey(path string) uint64 {
 	return xxh3.HashString(filepath.Dir(path) + "\x00" + filepath.Ext(path))
 }
 
-func (o otherFiles) index() map[uint64]int64 {
-	own := make(map[uint64]int64, len(o))
+func (o otherFiles) index() map[uint64]otherFile {
+	files := make(map[uint64]otherFile, len(o))
 	for _, f := range o {
-		own[f.Key] = f.Own
+		files[f.Key] = f
 	}
-	return own
+	return files
 }
 
 // mayBeByTasks reports whether a file changed during an earlier run, and that is not known to be the user's doing.
@@ -84,20 +110,20 @@ func (r *revision) listOthers() *otherFiles {
 	earlier := r.earlier.others.index()
 	stdin, _ := os.Stdin.Stat() // it may be the list; SameFile accepts nil
 	for _, path := range r.named.search.others {
-		key, now := xxh3.HashString(path), statOther(path, stdin)
-		own, known := earlier[key]
+		now := r.earlier.statOther(path, earlier, stdin)
+		own := now.Own
 		switch {
 		case now.isStream:
 			own = anyChange
 		case own == anyChange:
 			own = now.changed
 		case now.changed <= own:
-		case now.emptied, (own != 0 || !known) && r.mayBeByTasks(path, now.changed):
+		case now.emptied, (own != 0 || !now.known) && r.mayBeByTasks(path, now.changed):
 			own = 1
 		default:
 			own = 0
 		}
-		files = append(files, otherFile{key, own})
+		files = append(files, otherFile{now.Key, own, now.Inode, now.Arrived})
 	}
 	return &files
 }
@@ -153,14 +179,13 @@ func (j *Journal) findChangedOthers() {
 	s.changed, s.realDirs = map[string]otherChange{}, map[string]string{}
 	earlier, origins := h.others.index(), j.origins()
 	for _, path := range s.others {
-		own, known := earlier[xxh3.HashString(path)]
-		now := statOther(path, stdin)
-		if _, isCode := s.roles[path]; isCode || now.isStream || now.emptied || now.changed <= max(own, h.Runs[0].Start) {
+		now := h.statOther(path, earlier, stdin)
+		if _, isCode := s.roles[path]; isCode || now.isStream || now.emptied || now.changed <= max(now.Own, h.Runs[0].Start) {
 			continue
 		}
 		during := j.mayBeByTasks(path, now.changed)
-		mayBeInput := known && own == 0 && filepath.Ext(path) != ".log"
-		if !during || mayBeInput && now.changed > j.copies.returnedAt(path) && !origins.explain(path) {
+		mayBeInput := now.known && now.Own == 0 && filepath.Ext(path) != ".log"
+		if !during || mayBeInput && now.changed > j.copies.returnedAt(path) && !origins.isRewritten(path) {
 			s.changed[s.realPath(path)] = otherChange{path, now.changed, during}
 		}
 	}

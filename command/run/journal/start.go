@@ -400,8 +400,10 @@ func (r *revision) report() {
 	case r.outdated:
 		line += ": the code changed (" + change + ")"
 	}
-	r.opts.Notify(line)
-	if counts[Done] > 0 {
+	if !r.opts.Quiet || r.earlier.file != nil && (r.outdated || r.changedItems > 0) {
+		r.opts.Notify(line)
+	}
+	if !r.opts.Quiet && counts[Done] > 0 {
 		r.opts.Notify("not compared: installed packages, and most files that tasks read or write but the command does not name; see -with")
 	}
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
