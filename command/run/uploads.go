@@ -152,6 +152,7 @@ func (t *uploads) openHistory() {
 // selectFiles fills the tree, and returns the paths that each member of the plan needs for itself.
 func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	tree := t.tree
+	tree.Single = t.once()
 	if dir := t.outputFlags.dir; dir != "" {
 		if tree.Omit(dir); filepath.IsLocal(dir) {
 			tree.AddTarget(dir + "/")

@@ -79,7 +79,7 @@ func (t *uploads) describeView() string {
 		line += ", not what other tasks write"
 	}
 	if p := t.tree.ReadOnly(); p != "" {
-		line += fmt.Sprintf("; files of large paths, such as %q, are read-only, also in what cp and tar make of them", p)
+		line += fmt.Sprintf("; files of large paths, such as %q, are read-only hard links, and cp and tar keep that mode", p)
 	}
 	return line + "; " + t.describeOutside()
 }
@@ -87,7 +87,7 @@ func (t *uploads) describeView() string {
 // describeOutside says what tasks see of the rest of this machine.
 func (t *uploads) describeOutside() string {
 	text := "nothing outside this directory"
-	sent, hasItems, copies := t.tree.Outside()
+	sent, hasItems := t.tree.Outside()
 	if sent {
 		text = "nothing else outside this directory"
 	}
@@ -97,11 +97,11 @@ func (t *uploads) describeOutside() string {
 	if hasItems {
 		text += ", even beside the items"
 	}
-	if copies {
-		text += "; items that are links arrive as copies"
+	if p := t.tree.CopiedLink(); p != "" {
+		text += fmt.Sprintf("; links such as %q arrive as copies", p)
 	}
 	if t.relativeItem != "" {
 		text += fmt.Sprintf("; {} becomes relative, such as %q", t.relativeItem)
 	}
-	return text + "; programs and ~ are the node's"
+	return text + "; programs, ~ and absolute paths are the node's"
 }

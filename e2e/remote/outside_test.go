@@ -7,11 +7,11 @@ func (s *site) testNotices(t *testing.T) {
 	const view = `r() { remote "$@" -- true {} 2>&1 | grep -o 'nothing .*outside.*\|ignored files: [^;]*'; }; `
 	for _, c := range []struct{ name, script, want string }{
 		{"repository", view + `git init -q --template=; mkdir -p a/b; cd a/b; touch i; r i; r i -project ../..`,
-			"nothing outside this directory (-project ../.. sends the repository); programs and ~ are the node's\n" +
-				"nothing outside this directory; programs and ~ are the node's\n"},
+			"nothing outside this directory (-project ../.. sends the repository); programs, ~ and absolute paths are the node's\n" +
+				"nothing outside this directory; programs, ~ and absolute paths are the node's\n"},
 		{"items elsewhere", view + `touch ../i; r ../i; ln -s ../i l; r l`,
-			"nothing else outside this directory, even beside the items; programs and ~ are the node's\n" +
-				"nothing outside this directory; items that are links arrive as copies; programs and ~ are the node's\n"},
+			"nothing else outside this directory, even beside the items; programs, ~ and absolute paths are the node's\n" +
+				"nothing outside this directory; links such as \"l\" arrive as copies; programs, ~ and absolute paths are the node's\n"},
 		{"reused", `echo local.ini > .gitignore; touch a b local.ini; export MODE=1
 			r() { remote "$@" -resume -- 'echo $MODE; rm {}' 2>&1 | grep -o 'items ran: [a-z]* [a-z]* [a-z]*' | cut -c12- | xargs -d'\n'; }
 			r a; r a; r a b`,
@@ -28,6 +28,11 @@ func (s *site) testNotices(t *testing.T) {
 		{"pipe of the shell", `touch a b; remote a -- cat {} <(echo) 2>&1 | grep -c 'cannot open there'
 			for i in a 'a b'; do agent run $i -- cat {} <(echo) 2>&1 | grep -c 'others do not get'; done
 			agent run a b -- cp {} >(cat) 2>&1 | grep -c 'pipe of your'`, "1\n0\n1\n0\n"},
+		{"copied links", `touch a b c; r() { remote a b -- true {} 2>&1 | grep -o 'links such as [^ ]*'; }
+			ln -s c l; r; ln -s a m; r; ln c h; r`, "links such as \"m\"\nlinks such as \"c\"\n"},
+		{"large file", `yes $(seq -s, 999) | head -c 17M > big; remote -- gzip -1k big; remote -sweep x=1 -- sed -i {x}d big
+			stat -c %A big big.gz | cut -c3`, "w\nw\n"},
+		{"named link", `touch ../far; ln -s ../far l; remote -- cat l 2>&1 | grep -c 'stay on this'`, "0\n"},
 		{"tagged", view + `mkdir c .mypy_cache; touch i {c,.mypy_cache}/CACHEDIR.TAG; r i | grep ignored; r i -with c | grep -c ignored`,
 			"ignored files: \"c\"\n0\n"},
 		{"directory of a worker", worker + `echo 3 > c

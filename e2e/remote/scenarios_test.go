@@ -47,7 +47,7 @@ var scenarios = []struct {
 	name, script, want string
 	shared, alone      bool
 }{
-	{name: "hidden", script: `remote -- "ls $PWD" 2>&1 | grep -c 'absolute paths\|No such file'`, want: "2\n"},
+	{name: "hidden", script: `remote -- "ls $PWD" 2>&1 | grep -c 'absolute paths mean\|No such file'`, want: "2\n"},
 	{name: "variables", script: `A=1 B=2 TZ=UTC remote -env A -- 'echo $A ${B-no} $TZ $LC_ALL ${SHEAF_TOKEN-no}'`, want: "1 no UTC C no\n"},
 	{name: "exit code", script: `remote -- sh -c 'exit 7'; echo $?; remote -- ./none; echo $?; remote -- none; echo $?`,
 		want: "7\n127\n3\n"},
@@ -221,7 +221,7 @@ END
 	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
 		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
 		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
-			"nor what other tasks write; nothing outside this directory; programs and ~ are the node's\nscripts name: \"o/*\"\n"},
+			"nor what other tasks write; nothing outside this directory; programs, ~ and absolute paths are the node's\nscripts name: \"o/*\"\n"},
 	{name: "view of a sweep", script: `touch a.ini b.ini; truncate -s 9M a.bam b.bam
 		for ext in ini bam; do remote -sweep c=a,b -- "ls {c}.$ext" 2>&1 | grep -o 'tasks see[^(]*'; done`,
 		want: "tasks see 4 project files \ntasks see 2 project files, not other tasks' files such as \"a.bam\" \n"},

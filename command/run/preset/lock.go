@@ -108,15 +108,15 @@ func (p *Preset) checkScriptLock(script, header string) error {
 	return p.outdated(script+".lock", script, changed, "--script", script)
 }
 
-// outdated returns the error for a changed requirement, if there is one. If this machine has uv, that may overrule the comparison.
+// outdated returns the error for a changed requirement, if there is one. If this machine has uv, that may overrule the comparison, or
+// find another change. That only sets Stale, because uv may also fail for lack of a network or an interpreter.
 func (p *Preset) outdated(lock, file, changed string, args ...string) error {
-	if changed == "" {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckTimeout)
 	defer cancel()
 	check := exec.CommandContext(ctx, "uv", append([]string{"lock", "--check", "--offline"}, args...)...)
-	if check.Dir = p.dir; check.Run() == nil {
+	check.Dir = p.dir
+	if err := check.Run(); err == nil || changed == "" {
+		p.Stale = err != nil && check.Err == nil
 		return nil
 	}
 	return sheaf.Invalid.Errorf("%s is out of date: the requirement of %q in %s has changed", lock, changed, file).

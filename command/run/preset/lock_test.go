@@ -2,6 +2,9 @@ package preset
 
 import (
 	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -73,6 +76,23 @@ func TestOutdatedLock(t *testing.T) {
 		}
 		if _, err := Python(project(t, files), []string{"python", c.command}); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%q for %q: got %v, want %s", c.edit, c.old, err, c.want)
+		}
+	}
+}
+
+// TestStaleLock: settings such as exclude-newer made a lock file stale without a word.
+func TestStaleLock(t *testing.T) {
+	for script, want := range map[string]bool{"": false, "exit 0": false, "exit 1": true} {
+		bin := t.TempDir()
+		if t.Setenv("PATH", bin); script != "" {
+			if err := os.WriteFile(filepath.Join(bin, "uv"), []byte("#!/bin/sh\n"+script), 0o755); err != nil {
+				t.Fatal(err)
+			}
+		}
+		files := maps.Clone(lockedProject)
+		files["w/d-1.0.whl"] = ""
+		if p, err := Python(project(t, files), []string{"python"}); err != nil || p.Stale != want {
+			t.Errorf("uv that runs %q: got %+v and %v, want Stale %v", script, p, err, want)
 		}
 	}
 }

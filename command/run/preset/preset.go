@@ -32,6 +32,7 @@ type Preset struct {
 	Files     []File
 	List      string   // the file that lists the packages
 	Locked    bool     // List is a lock file
+	Stale     bool     // this machine's uv does not confirm that the lock file is current
 	Unused    []string // other lists in its directory
 	Unbuilt   []string // local packages whose metadata only a build would produce
 	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node

@@ -52,7 +52,7 @@ func Python(dir string, command []string) (*Preset, error) {
 		err = sheaf.Invalid.New("found no uv.lock, no requirements.txt, and no script with a `# /// script` header in the command").
 			WithHint("to list the packages of your environment, run: pip freeze > requirements.txt")
 	}
-	if err == nil && !p.has("uv.lock") { // that has the locations
+	if err == nil {
 		err = p.addFindLinks()
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package project
 import (
 	"cmp"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"path/filepath"
@@ -33,24 +34,31 @@ func (t *Tree) AddWith(name string) error {
 
 // AddNamed adds the files that a word of the command names, for all tasks. Most words name none.
 func (t *Tree) AddNamed(word, glob string) error {
+	limit := int64(maxPrivateBytes)
+	if t.Single {
+		limit = math.MaxInt64
+	}
 	paths, err := t.find(word, glob)
 	for _, p := range paths {
-		err = cmp.Or(err, t.addForAll(p, Private))
+		err = cmp.Or(err, t.addUpTo(limit, p, Private))
 	}
 	return err
 }
 
-func (t *Tree) addForAll(p string, layer Layer) error {
+func (t *Tree) addForAll(p string, layer Layer) error { return t.addUpTo(maxPrivateBytes, p, layer) }
+
+// addUpTo adds a path for all tasks. If it has more than limit bytes, its files are Shared.
+func (t *Tree) addUpTo(limit int64, p string, layer Layer) error {
 	if p = t.follow(p, true); isAncestor(p) {
 		return nil
 	}
 	for _, journal := range t.journalsOf(p) {
-		if err := t.addForAll(journal, layer); err != nil {
+		if err := t.addUpTo(limit, journal, layer); err != nil {
 			return err
 		}
 	}
 	w := walker{Tree: t, root: p, layer: layer}
-	if err := w.walk(); err != nil || w.bytes <= maxPrivateBytes {
+	if err := w.walk(); err != nil || w.bytes <= limit {
 		return err
 	}
 	for _, p := range w.added {

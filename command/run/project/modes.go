@@ -88,6 +88,10 @@ func (r *Receiver) UnlockCopy(f *Returned) error {
 		return nil
 	}
 	t := r.tree
+	if e := t.entries[f.Path]; e.layer == Shared && e.mode&0o200 != 0 { // as from sed -i; replace then keeps the user's mode
+		f.Mode = t.usualMode(e.mode)
+		return os.Chmod(f.Staged, f.Mode)
+	}
 	if r.sharedBySize == nil {
 		r.sharedBySize = map[int64][]string{}
 		for p, e := range t.entries {

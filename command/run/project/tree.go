@@ -35,12 +35,15 @@ type entry struct {
 	mode           fs.FileMode
 	layer          Layer
 	followed       bool // it is the target of a link
+	hardLinked     bool
 }
 
 // Tree is the files that travel. Call its methods in this order: Omit, AddWith and AddNamed, then AddItem, AddOwn and NoteOwn, then
 // ShareValues, AddProject, AddSiblings and Files.
 type Tree struct {
 	Umask fs.FileMode // of the tasks
+	// Single says that the command has no items. Its one task gets a writable copy of what it names, whatever the size.
+	Single bool
 	// OnReturn is called before a file of this machine is replaced for a task, and with moved after that or a deletion.
 	OnReturn func(name string, moved bool)
 

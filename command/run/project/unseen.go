@@ -111,15 +111,30 @@ func (t *Tree) RulesDigest() string {
 	return fmt.Sprintf("%x", xxh3.HashString(text))
 }
 
-// Outside reports whether anything outside the working directory travels, whether an item does, and whether one is a link that arrives as
-// a copy.
-func (t *Tree) Outside() (sent, items, copies bool) {
+// Outside reports whether anything outside the working directory travels, and whether an item does.
+func (t *Tree) Outside() (sent, items bool) {
 	for p, e := range t.entries {
-		isItem := e.layer == Own && t.omitted[p]
-		sent, items = sent || levelsUp(p) > 0, items || isItem && levelsUp(p) > 0
-		copies = copies || isItem && e.followed && t.linkText(p, e) == ""
+		sent, items = sent || levelsUp(p) > 0, items || e.layer == Own && t.omitted[p] && levelsUp(p) > 0
 	}
-	return sent, items, copies
+	return sent, items
+}
+
+// CopiedLink returns a symbolic link to a file, or a file with hard links, that arrives as a file of its own, or "".
+func (t *Tree) CopiedLink() (first string) {
+	for p, e := range t.entries {
+		if first != "" && p > first {
+			continue
+		}
+		if e.hardLinked || (e.followed || e.isLink() && e.layer != Own) && t.linkText(p, e) == "" && !t.isDir(p) {
+			first = p
+		}
+	}
+	return first
+}
+
+func (t *Tree) isDir(p string) bool {
+	info, err := os.Stat(t.local(p))
+	return err == nil && info.IsDir()
 }
 
 // WorkTree returns the path of the root of the Git work tree, if that is above the working directory and no project. A home is none.

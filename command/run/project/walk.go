@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -64,7 +65,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	}
 	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer != Own && w.rules == nil) {
 		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), mode: info.Mode(),
-			layer: w.layer, followed: followed}
+			layer: w.layer, followed: followed, hardLinked: info.Mode().IsRegular() && userfile.Links(info) > 1}
 		if w.added = append(w.added, p); info.Mode().IsRegular() {
 			w.bytes += info.Size()
 		}
@@ -187,7 +188,7 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 		return link
 	case err == nil && (w.rules == nil || filepath.IsLocal(inside)):
 		return info
-	case !w.parents[p] && !w.installed[p]:
+	case !w.parents[p] && !w.installed[p] && !w.entries[p].followed:
 		w.links.add(p)
 	}
 	return nil
