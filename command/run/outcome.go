@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -66,7 +67,9 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 		c.UI.Notef("files that failed tasks wrote do not come back; to get their reports or logs, have them printed")
 	}
 	c.warnAttempts()
-	c.warnRepeats(c.repeats, func(partition int) []string { return c.changedItems(partition, c.started) })
+	for _, message := range c.warnRepeats(c.repeats, func(partition int) []string { return c.changedItems(partition, c.started) }) {
+		c.journal.Repeat(journal.DoneTwice, message)
+	}
 	if !c.once() {
 		c.printSummary(interrupted)
 	}

@@ -112,7 +112,8 @@ func (r *Runner) changedItems(partition int, since time.Time) (changed []string)
 }
 
 // warnRepeats reports the tasks in place that ran again. changed returns the items of a partition that have changed during the run.
-func (r *Runner) warnRepeats(repeated repeats, changed func(partition int) []string) {
+// It returns its messages.
+func (r *Runner) warnRepeats(repeated repeats, changed func(partition int) []string) (messages []string) {
 	var paths, names []string
 	lost := 0
 	for partition, wasLost := range repeated {
@@ -121,12 +122,13 @@ func (r *Runner) warnRepeats(repeated repeats, changed func(partition int) []str
 		}
 	}
 	if lost > 0 {
-		r.UI.Notef("%s ran again in place after a node was lost or stopped; what earlier attempts wrote outside {out} remains",
-			output.Count(lost, "task"))
+		messages = append(messages, output.Count(lost, "task")+
+			" ran again in place after a node was lost or stopped; what earlier attempts wrote outside {out} remains")
+		r.UI.Notef("%s", messages[0])
 	}
 	slices.Sort(paths)
 	if paths = slices.Compact(paths); len(paths) == 0 {
-		return
+		return messages
 	}
 	for _, path := range paths[:min(len(paths), maxNamedItems)] {
 		names = append(names, strconv.Quote(path))
@@ -134,12 +136,14 @@ func (r *Runner) warnRepeats(repeated repeats, changed func(partition int) []str
 	if more := len(paths) - len(names); more > 0 {
 		names = append(names, fmt.Sprintf("and %s more", output.Comma(more)))
 	}
-	r.UI.Warnf("%s may have been modified twice, because tasks ran again in place: %s\n"+
+	warning := fmt.Sprintf("%s may have been modified twice, because tasks ran again in place: %s\n"+
 		"check them; to make a task safe to repeat, leave its item unchanged and write to {out}",
 		output.Count(len(paths), "item"), strings.Join(names, ", "))
+	r.UI.Warn(warning)
 	if len(paths) > maxNamedItems && r.state != nil {
 		if file := filepath.Join(r.state.Path, repeatedFile); os.WriteFile(file, []byte(strings.Join(paths, "\x00")+"\x00"), 0o600) == nil {
 			r.UI.Notef("to list them: xargs -0 ls -d <%s", output.ShellQuote(file))
 		}
 	}
+	return append(messages, warning)
 }

@@ -86,7 +86,12 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 	if len(p.Unused) > 0 {
 		hint += " (not from " + strings.Join(p.Unused, ", ") + ")"
 	}
-	if !p.Locked {
+	if p.Stale {
+		r.UI.Warnf("your uv does not confirm that %s is up to date, but its versions are installed\nrun: uv lock", output.Escape(p.List))
+	}
+	if p.Locked && p.Installer == "uv" {
+		hint += " as it is; after changes to markers, indexes or settings, run uv lock"
+	} else if !p.Locked {
 		hint += "; the installed versions are kept until that changes, if only in a comment"
 	}
 	if len(p.Unbuilt) > 0 {

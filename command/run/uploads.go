@@ -155,7 +155,7 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	tree.Single = t.once()
 	if dir := t.outputFlags.dir; dir != "" {
 		if tree.Omit(dir); filepath.IsLocal(dir) {
-			tree.AddTarget(dir + "/")
+			tree.AddDir(dir)
 		}
 	}
 	if archive := t.setupFlags.image.archive; archive != "" { // it travels by itself
@@ -174,9 +174,7 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	}
 	fixed, ofMember := t.command.Names()
 	for _, name := range fixed {
-		if name.Overwritten {
-			tree.AddTarget(name.Text)
-		} else if err := tree.AddNamed(name.Text, name.Glob); err != nil {
+		if err := tree.AddNamed(name.Text, name.Glob); err != nil {
 			return nil, err
 		}
 	}
@@ -238,9 +236,7 @@ func (t *uploads) noteFinished(ctx context.Context, ofMember func(member int) []
 	for item := 0; item < len(runs) && len(t.tasks) > 0 && ctx.Err() == nil; item++ {
 		for member, end := t.list.Members(item); member < end && !runs[item]; member++ {
 			for _, name := range ofMember(member) {
-				if !name.Overwritten {
-					_, _ = t.tree.NoteOwn(name.Text, name.Glob, t.itemPath(member)) // what cannot travel is in no project
-				}
+				_, _ = t.tree.NoteOwn(name.Text, name.Glob, t.itemPath(member)) // what cannot travel is in no project
 			}
 		}
 	}
@@ -296,10 +292,6 @@ func (t *uploads) selectOwn(member int, names []cmdline.Name) (own []string, err
 		}
 	}
 	for _, name := range names {
-		if name.Overwritten {
-			t.tree.AddTarget(name.Text)
-			continue
-		}
 		paths, err := t.tree.AddOwn(name.Text, name.Glob, item, maxOwnPaths-len(own))
 		if err != nil {
 			return nil, err

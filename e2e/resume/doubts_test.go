@@ -27,6 +27,8 @@ func TestDoubts(t *testing.T) {
 			want: `"d/a/x", "d/b/x"`, renew: "touch d/*/x"},
 		"whole column": {before: "(echo f; ls c/*) >r.csv", run: `-rows r.csv -- sh s.sh {f}`, during: "echo 3 | tee c/a >c/b",
 			want: `"c/a", "c/b"`},
+		"failed in an edit": {run: `'c/*' -- 'echo 3 >>{}; [ {/} = a -o -e ../go.log ]'`, after: "touch ../go.log; r -resume",
+			want: `modified twice, because tasks ran again: "c/b"`, renew: "-"},
 		"truncated":          {run: `'c/*' -- 'cat {} >>all'`, after: "rm all", want: "deleted or shorter", renew: "-"},
 		"doubled":            {run: `'c/*' -- 'cat {} >>all'`, after: "touch c/a; r -resume", want: "results twice", renew: "rm all; r"},
 		"login variable":     {run: `'c/*' -- 'echo $SSH_TTY {}'`, after: "export SSH_TTY=x", want: `-env NAME: "SSH_TTY"`, renew: "r"},

@@ -16,15 +16,8 @@ import (
 
 // Name is a word of a command that may name files.
 type Name struct {
-	Text        string
-	Glob        string // "" unless the command has wildcards in it
-	Overwritten bool   // it is only a target of >
-}
-
-// pathWord is a Name with its placeholders.
-type pathWord struct {
-	word
-	overwritten bool
+	Text string
+	Glob string // "" unless the command has wildcards in it
 }
 
 // SetRewrite sets a function that replaces the path of each file or piece in the values of the task, before Split.
@@ -50,14 +43,14 @@ func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
 	for _, body := range c.Functions() {
 		words = append(words, literalWord(body))
 	}
-	var varying []pathWord
+	var varying []word
 	for _, p := range c.pathWords(words) {
 		switch {
 		case p.String() == c.typed[0].String() && nodePython.MatchString(p.String()):
 		case !p.hasPlaceholder():
 			fixed = append(fixed, c.name(p, position{}))
-		case c.list.Kind == items.Staged, slices.ContainsFunc(p.word, func(p part) bool { return p.source == fromOut }):
-		case len(p.word) > 1 || !p.word[0].isPath() || c.list.Kind != items.Files && c.list.Kind != items.Pieces:
+		case c.list.Kind == items.Staged, slices.ContainsFunc(p, func(p part) bool { return p.source == fromOut }):
+		case len(p) > 1 || !p[0].isPath() || c.list.Kind != items.Files && c.list.Kind != items.Pieces:
 			varying = append(varying, p)
 		}
 	}
@@ -76,30 +69,27 @@ func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
 }
 
 // pathWords returns arguments and their words, each once.
-func (c *Command) pathWords(args []word) (list []pathWord) {
+func (c *Command) pathWords(args []word) (list []word) {
 	args = slices.Clone(args)
 	for i, w := range args { // the task has its own working directory
 		args[i] = replaceLiterals(w, "$PWD", ".", "${PWD}", ".", "$(pwd)", ".", "`pwd`", ".")
 	}
 	seen := map[string]bool{}
-	add := func(overwritten bool, words ...word) {
+	add := func(words ...word) {
 		for _, w := range words {
 			if key := w.String(); !seen[key] {
-				seen[key], list = true, append(list, pathWord{w, overwritten})
+				seen[key], list = true, append(list, w)
 			}
 		}
 	}
 	for _, w := range args {
-		add(false, w)
-		add(false, c.splitPaths(replaceLiterals(w, ">>", " "))...)
+		add(w)
+		add(c.splitPaths(w)...)
 		// within lists and other languages
-		add(false, withAttached(c.splitPaths(replaceLiterals(w, ">>", " ", ":", " ", "@", " ", `"`, " ", "'", " ")))...)
+		add(withAttached(c.splitPaths(replaceLiterals(w, ":", " ", "@", " ", `"`, " ", "'", " ")))...)
 		if text := w.String(); !w.hasPlaceholder() && len(text) > 2 && text[0] == '-' { // as in -fscript.awk
-			add(false, literalWord(text[2:]))
+			add(literalWord(text[2:]))
 		}
-	}
-	for _, w := range args {
-		add(true, c.splitPaths(replaceLiterals(w, ">", " "))...)
 	}
 	return list
 }
@@ -114,12 +104,12 @@ func replaceLiterals(w word, oldNew ...string) word {
 	return w
 }
 
-func (c *Command) name(w pathWord, at position) Name {
-	n := Name{Text: c.expand(w.word, at), Overwritten: w.overwritten}
-	if !slices.ContainsFunc(w.word, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, "*?[") }) {
+func (c *Command) name(w word, at position) Name {
+	n := Name{Text: c.expand(w, at)}
+	if !slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, "*?[") }) {
 		return n
 	}
-	for _, p := range w.word {
+	for _, p := range w {
 		if p.source != literal {
 			p.text = pattern.QuoteMeta(c.value(p, at), 0)
 		}

@@ -24,11 +24,11 @@ const (
 	truncatedTarget                  // a target of >> has shrunk
 	doubledResults                   // tasks that ran again may have added to a file twice
 	rewrittenSource                  // a source file changed during two runs in a row
-	_                                // no longer recorded
 
 	MissingOutputs
 	HiddenPathKept
 	SharedPathWritten
+	DoneTwice   // tasks may have changed an item twice
 	NotReturned // what tasks did to their copies of the files, and that is missing here
 
 	// A run with tasks says these by itself, so only one without any repeats them.

@@ -138,6 +138,7 @@ func (j *Journal) NoteModified() {
 	const twice = "%s changed under two names, so tasks may have changed the same data twice; name each file once"
 	for _, warning := range j.aliases.names.appendTo(nil, twice, "item") {
 		j.opts.Warn(warning)
+		j.Repeat(DoneTwice, warning)
 	}
 	j.modified, j.overtaken, j.itemFiles.changed, j.aliases = examples{}, examples{}, nil, aliases{}
 }

@@ -443,8 +443,16 @@ func (r *revision) report() {
 	}
 	r.warnRepeated()
 	r.stateDoubts()
-	r.warnFiles(r.suspects(), "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
+	suspects := r.suspects()
+	r.warnFiles(suspects, "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
 		"modified", "to list them: xargs -0 ls -d")
+	twice := r.twice
+	for _, name := range suspects {
+		twice.add(name)
+	}
+	for _, warning := range twice.appendTo(nil, "%s may have been modified twice, because tasks ran again", "item") {
+		r.Repeat(DoneTwice, warning)
+	}
 }
 
 // hasChangedItem reports whether an item that runs is newer than the oldest success.

@@ -87,26 +87,22 @@ func (t *Tree) AddItem(name string) ([]string, error) {
 	return []string{p}, err
 }
 
-// AddTarget notes a file that the command overwrites, so that only its directory has to exist.
-func (t *Tree) AddTarget(word string) {
-	if t.addParent(word) {
-		t.targets[t.path(word)] = true
-	}
-}
+// AddDir has tasks find a directory of this machine, without its content.
+func (t *Tree) AddDir(dir string) { t.addParent(dir + "/") }
 
-// addParent adds the directory of a word, and reports whether the word may be a file there.
-func (t *Tree) addParent(word string) bool {
+// addParent adds the directory of a word.
+func (t *Tree) addParent(word string) {
 	dir, _ := filepath.Split(word)
 	if dir == "" {
-		return word != ""
+		return
 	}
 	if t.isInHome(word) { // its directory need not exist yet
 		t.absolute.add(word)
-		return false
+		return
 	}
 	if !t.dirs[t.path(dir)] {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			return false
+			return
 		}
 	}
 	if filepath.IsAbs(word) {
@@ -114,11 +110,10 @@ func (t *Tree) addParent(word string) bool {
 		if rest != "" && !slices.Contains(systemDirs, top) {
 			t.absolute.add(word)
 		}
-		return false
+		return
 	}
 	p, err := t.reach(dir + "file")
 	t.dirs[path.Dir(p)] = err == nil
-	return err == nil
 }
 
 // find returns the paths that a word names, as a name or as a glob, and that may travel.

@@ -138,9 +138,7 @@ func (w *walker) addResults() error {
 		delete(infos, p)
 	}
 	for _, p := range slices.Sorted(maps.Keys(infos)) {
-		if !w.targets[p] {
-			w.leftResults.add(p)
-		}
+		w.leftResults.add(p)
 	}
 	return nil
 }
@@ -174,7 +172,7 @@ func (t *Tree) AddSiblings(item string, limit int) (own []string) {
 		list, _ := os.ReadDir(t.local(dir)) // the task does not have to read it
 		for _, e := range list {
 			p := dir + e.Name()
-			if _, known := t.entries[p]; !known && !t.omitted[p] && !t.targets[p] && e.Type().IsRegular() && stem(e.Name()) != "" {
+			if _, known := t.entries[p]; !known && !t.omitted[p] && e.Type().IsRegular() && stem(e.Name()) != "" {
 				t.siblings[dir][stem(e.Name())] = append(t.siblings[dir][stem(e.Name())], p)
 			}
 		}

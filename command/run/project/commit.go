@@ -129,7 +129,7 @@ func (t *Tree) NewReceiver() *Receiver {
 }
 
 // Check returns the files of a partition that Move has to move, or an error if any of them must not be. A file is replaced only if the
-// task has seen it, if the command truncates it, or if the same command has written all of it for the same items.
+// task has seen it, or if the same command has written all of it for the same items.
 func (r *Receiver) Check(task Task, files []Returned) (moves []Returned, err error) {
 	links, own := map[string]bool{}, map[string]bool{}
 	for _, p := range task.Own {
@@ -236,7 +236,7 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 		reason = "this command prints to it"
 	case t.ChangedSinceStart(f.Path):
 		reason = ChangedReason
-	case !seen && !t.targets[f.Path] && !t.history.hasWritten(author, f.Path, info):
+	case !seen && !t.history.hasWritten(author, f.Path, info):
 		reason = "it did not travel to this task, which began it anew; send it with -with, or remove it"
 		if f.equals(t.local(f.Path)) {
 			r.unseen.add(f.Path)
@@ -307,7 +307,7 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if sent && existed {
 			_, isResult = t.history.find(f.Path, before)
 		}
-		if existed && !t.targets[f.Path] && !f.isDir() {
+		if existed && !f.isDir() {
 			if !t.history.hasWritten(author, f.Path, before) { // it may contain what others have written
 				author = 0
 			} else if !sent { // even the same content may be meant twice

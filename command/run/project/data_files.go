@@ -17,7 +17,7 @@ func (t *Tree) checkDataFiles(paths []string, lists, several bool) {
 		if count == maxScripts {
 			return
 		}
-		if !t.SendsToAll(p) || t.targets[p] {
+		if !t.SendsToAll(p) {
 			continue
 		}
 		if text := scriptscan.ReadText(t.local(p)); text != "" && !strings.Contains(text, "\x00") {

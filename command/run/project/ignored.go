@@ -38,7 +38,7 @@ func (t *Tree) NoteInstalled(name string, links bool) {
 func (w *walker) noteBehind(p, group string, info fs.FileInfo) {
 	name := path.Base(p)
 	if litterName.MatchString(name) || litterName.MatchString(path.Base(group)) || sheaf.IsCache(name) ||
-		w.targets[p] || w.isStream(info) || w.installed[p] && !info.IsDir() ||
+		w.isStream(info) || w.installed[p] && !info.IsDir() ||
 		w.rules.forbids(w.local(p), info.IsDir()) {
 		return
 	}

@@ -142,7 +142,7 @@ func TestIgnoredFilesAreNamed(t *testing.T) {
 	for _, name := range []string{"in/item", "out"} {
 		tree.Omit(name)
 	}
-	tree.AddTarget("log")
+	must(t, tree.AddNamed("log", ""))
 	must(t, errors.Join(tree.AddWith("given"), tree.AddWith(".gitignore"), tree.AddWith(".sheafignore"), tree.AddProject(".", true)))
 	if got, want := tree.Warnings(), `ignored files: "local.ini", "one/file", "gen/";`; len(got) != 1 || !strings.Contains(got[0], want) {
 		t.Errorf("got %q, want one warning with %q", got, want)

@@ -100,7 +100,7 @@ func (t *Tree) ownFile(glob string) string {
 func (t *Tree) checkToolDir(p string) {
 	names := strings.Split(p, "/")
 	i := slices.IndexFunc(names, func(name string) bool { return slices.Contains(toolDirs, name) })
-	if _, sent := t.entries[p]; sent || i < 0 || t.targets[p] {
+	if _, sent := t.entries[p]; sent || i < 0 {
 		return
 	}
 	dir := path.Join(names[:i+1]...)

@@ -211,7 +211,7 @@ func (t *Tree) isUnseen(p string, several bool) bool {
 		return e.layer == Own && several && !e.mode.IsDir()
 	}
 	info, err := os.Lstat(t.local(p))
-	if err != nil || isAncestor(p) || t.targets[p] || t.isStream(info) || t.isExcluded(p) {
+	if err != nil || isAncestor(p) || t.isStream(info) || t.isExcluded(p) {
 		return false
 	}
 	if info.IsDir() {

@@ -57,7 +57,6 @@ type Tree struct {
 	values  map[string]bool // not part of it either: what the values of single partitions name, unless ShareValues adds it
 	parents map[string]bool // directories that lead to an entry, as they are spelled
 	dirs    map[string]bool // directories that must exist, even if they are empty
-	targets map[string]bool // files that the command overwrites by redirection
 	outside map[string]bool // directories outside workDir that tasks may return files to
 	streams []fs.FileInfo   // the files that this process prints to
 	history *History
@@ -93,7 +92,7 @@ type Tree struct {
 func New(history *History) (*Tree, error) {
 	t := &Tree{Umask: usualUmask, started: time.Now(), history: history, OnReturn: func(string, bool) {},
 		entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
-		dirs: map[string]bool{}, targets: map[string]bool{}, outside: map[string]bool{}, values: map[string]bool{},
+		dirs: map[string]bool{}, outside: map[string]bool{}, values: map[string]bool{},
 		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},
 		installed: map[string]bool{}, mentions: mentions{patterns: map[string]bool{}}}
 	var err error
