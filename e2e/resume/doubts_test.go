@@ -29,6 +29,8 @@ func TestDoubts(t *testing.T) {
 			want: `"c/a", "c/b"`},
 		"failed in an edit": {run: `'c/*' -- 'echo 3 >>{}; [ {/} = a -o -e ../go.log ]'`, after: "touch ../go.log; r -resume",
 			want: `modified twice, because tasks ran again: "c/b"`, renew: "-"},
+		"imported item": {before: "mkdir f; touch f/{a,common}.py", run: `'f/*' -- sh s.sh`, after: "echo 1 >f/common.py; r -resume",
+			want: `extend them, run without -resume: "f/common.py"`, renew: "r"},
 		"truncated":          {run: `'c/*' -- 'cat {} >>all'`, after: "rm all", want: "deleted or shorter", renew: "-"},
 		"doubled":            {run: `'c/*' -- 'cat {} >>all'`, after: "touch c/a; r -resume", want: "results twice", renew: "rm all; r"},
 		"login variable":     {run: `'c/*' -- 'echo $SSH_TTY {}'`, after: "export SSH_TTY=x", want: `-env NAME: "SSH_TTY"`, renew: "r"},

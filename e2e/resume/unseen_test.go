@@ -40,7 +40,7 @@ func TestUnseenFiles(t *testing.T) {
 			" & exec 3>../fifo; echo >c/new; kill -9 $!; wait; exec 3>&-; rm c/w; agent " + waiting,
 			want: "1 to run", absent: "narrower glob"},
 		"limit": {line: cat + cat, stdout: "1\n2\n1\n2\n",
-			want: "0 to run\nnot compared: installed packages, and most files that tasks read or write"},
+			want: "0 to run\nnot compared: installed packages, other tasks' items, and most files that tasks read or write"},
 		"quiet limit": {line: cat + `agent run 'c/*' -q -resume -- cat`, stdout: "1\n2\n1\n2\n", absent: "not compared"},
 		"fewer batches": {line: `mv c/a c/1; mv c/b c/2; for n in 1 2; do agent run 'c/*' -n $n -resume -o o -- 'cat {} >{out}.txt'; done`,
 			want: `"o/2.txt" is left from a run with more batches`},

@@ -114,6 +114,7 @@ func TestArguments(t *testing.T) {
 		{table("id,sample", "7,x/y.fq"), "p|{}|={}|{sample.}|{2/.}|a{end}| {3}|[ab]{3}", "p|7|x/y.fq|=7 x/y.fq|x/y|y|a{end}| {3}|[ab]{3}"},
 		{items.Options{Args: all, OutDir: "o"}, "p|{out}|{out.}.x|{out//}|{out/}",
 			"p|tmp/a.tar.gz|tmp/a.tar.x|tmp|a.tar.gz\np|tmp/e/b.txt|tmp/e/b.x|tmp/e|b.txt"},
+		{items.Options{Args: []string{"r/*"}, OutDir: "o"}, "p|{out//}/l|{out//}/l/{/}", "p|tmp/l|tmp/l/s_1.fq\np|tmp/l|tmp/l/s_2.fq"},
 		{items.Options{Args: all, BatchSize: 2, OutDir: "o"}, "p|-i={}|{out}|{#}", "p|-i=d/a.tar.gz|-i=d/e/b.txt|tmp|1"},
 		{items.Options{Args: all, BatchSize: 2, OutDir: "o"}, "p|{out}/all|{out}.npy", "p|tmp/1/all|tmp/1.npy"},
 		{items.Options{Args: []string{"r/*"}, GroupBy: "(.*)_", OutDir: "o"}, "p|{key/}|{}|{out}", "p|s|r/s_1.fq|r/s_2.fq|tmp/r%2Fs"},

@@ -200,7 +200,9 @@ func (c *Command) checkOut() error {
 	for _, use := range c.outs {
 		suffix := use.suffix.String()
 		shared := !use.complete || strings.HasSuffix(suffix, "/") || use.modifier == modifier.Dir && suffix == "" ||
-			c.repeats(use.suffix)
+			c.repeats(use.suffix) || slices.ContainsFunc(c.outs, func(other outUse) bool { // as after mkdir
+			return other.modifier == use.modifier && strings.HasPrefix(other.suffix.String(), suffix+"/") && use.modifier == modifier.Dir
+		})
 		err := l.CheckOutputs(func(item int) string {
 			member, _ := l.Members(item)
 			return path.Clean(use.modifier.Apply(l.Out(item)) + c.expand(use.suffix, position{item: item, member: member}))

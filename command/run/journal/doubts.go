@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 // Every run that reuses a finished item states the doubts about it, until the item has run again. Most follow from the files each time.
@@ -23,6 +25,7 @@ const (
 	changedInItem                    // a file of a directory or a row changed during its run
 	truncatedTarget                  // a target of >> has shrunk
 	doubledResults                   // tasks that ran again may have added to a file twice
+	includableItem                   // an item has changed that others may import or extend
 	rewrittenSource                  // a source file changed during two runs in a row
 
 	MissingOutputs
@@ -48,6 +51,7 @@ var doubtMessages = []struct {
 	changedInItem:   {changedInItemFormat, "file", false},
 	truncatedTarget: {truncatedFormat, "file", true},
 	doubledResults:  {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
+	includableItem:  {"%s with code or settings changed; if finished items import or extend them, run without -resume", "item", false},
 	rewrittenSource: {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
 }
 
@@ -75,6 +79,21 @@ func (j *Journal) addDoubt(s subject, run int64) {
 // doubtEarlier records a doubt about all successes of earlier runs.
 func (j *Journal) doubtEarlier(kind DoubtKind, name string) {
 	j.addDoubt(subject{Kind: kind, Name: name}, j.earlierRuns[len(j.earlierRuns)-1].Start)
+}
+
+// maxIncludingItems is the length of a list beyond which its items are taken for data, whatever their names.
+const maxIncludingItems = 1000
+
+var settingsName = regexp.MustCompile(`(?i)\.(json|ya?ml|toml|ini|cfg|conf|tex)$`)
+
+// noteIncludable records a doubt about the other items if an item has changed since a run, and is a script or has settings.
+func (r *revision) noteIncludable(item int, since int64) {
+	for _, path := range r.plan.Paths(item) {
+		if len(r.states) <= maxIncludingItems && (scriptscan.HasCodeExt(path) || settingsName.MatchString(path)) &&
+			statFiles([]string{path}, r.plan.Files).changed > since {
+			r.doubtEarlier(includableItem, path)
+		}
+	}
 }
 
 // Repeat records a warning about the results of this run, for the runs that reuse any of them. j may be nil.

@@ -127,6 +127,9 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	for i := range s.Members {
 		m := &s.Members[i]
 		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(s, m, items[i])
+		if valid && items[i] >= 0 && !done[i] && !m.Modified {
+			r.noteIncludable(items[i], s.Run)
+		}
 		if keepsChanged && items[i] >= 0 && !done[i] {
 			done[i], r.changedItems = true, r.changedItems+1
 		}

@@ -404,7 +404,8 @@ func (r *revision) report() {
 		r.opts.Notify(line)
 	}
 	if !r.opts.Quiet && counts[Done] > 0 {
-		r.opts.Notify("not compared: installed packages, and most files that tasks read or write but the command does not name; see -with")
+		r.opts.Notify("not compared: installed packages, other tasks' items, and most files that tasks read or write but the command " +
+			"does not name (see -with); files that appear or change during a run count as written by its tasks")
 	}
 	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
 	verb, remedy := "repeating", "run without -resume"
