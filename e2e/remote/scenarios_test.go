@@ -221,7 +221,8 @@ END
 	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
 		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
 		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
-			"nor what other tasks write; nothing outside this directory; programs, ~ and absolute paths are the node's\nscripts name: \"o/*\"\n"},
+			"nor what other tasks write; nothing outside this directory; programs, ~ and absolute paths are the node's\n" +
+			"scripts name: \"o/*\"\n"},
 	{name: "view of a sweep", script: `touch a.ini b.ini; truncate -s 9M a.bam b.bam
 		for ext in ini bam; do remote -sweep c=a,b -- "ls {c}.$ext" 2>&1 | grep -o 'tasks see[^(]*'; done`,
 		want: "tasks see 4 project files \ntasks see 2 project files, not other tasks' files such as \"a.bam\" \n"},

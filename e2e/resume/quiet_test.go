@@ -44,7 +44,8 @@ func TestQuietNotes(t *testing.T) {
 		"one of many":   {line: `echo 1 | tee a.yaml >b.yaml; echo 'echo 2 >a.yaml' >../e; ` + editing, want: `-resume: "a.yaml"`},
 		"shared source": {line: `echo 1 >a.py; echo 'echo 2 >a.py' >../e; ` + editing, want: `"a.py" was modified`},
 		"outputs":       {line: `echo 1 | tee a.sum >b.sum; echo 'echo 2 | tee a.sum >b.sum' >../e; ` + editing},
-		"source outputs": {line: `echo 1 | tee a.js >b.js; echo 'echo 2 | tee a.js >b.js' >../e; { ` + editing + "; } 2>&1 | grep -c modified; :",
+		"source outputs": {line: `echo 1 | tee a.js >b.js; echo 'echo 2 | tee a.js >b.js' >../e; { ` + editing +
+			"; } 2>&1 | grep -c modified; :",
 			stdout: "0\n"},
 
 		"hidden path":     {line: `seq 9 | r -o o -- 'echo {} >{out}; [ {} != 8 ] || echo {out} >{out}'`, want: `"o/8" contains the`},
