@@ -2,6 +2,7 @@ package run
 
 import (
 	"cmp"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -29,6 +31,8 @@ type setupFlags struct {
 	setup sheaf.Setup
 	files []sheaf.JobFile
 	paths []string // of the files, on this machine
+
+	hasLocal bool // see preset.Preset.Imported
 }
 
 func (f *setupFlags) bind(flags *pflag.FlagSet) {
@@ -94,6 +98,9 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 	} else if !p.Locked {
 		hint += "; the installed versions are kept until that changes, if only in a comment"
 	}
+	if len(p.Imported) > 0 {
+		hint += "; your packages are not built, but imported from " + output.Escape(strings.Join(p.Imported, ", "))
+	}
 	if len(p.Unbuilt) > 0 {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
 			output.Escape(strings.Join(p.Unbuilt, ", "))
@@ -122,6 +129,7 @@ func (f *setupFlags) load(p *preset.Preset, with []string, local bool) (err erro
 	if f.setup.Command, err = p.Command(installer, local); err != nil {
 		return err
 	}
+	f.hasLocal = len(p.Imported) > 0
 	left := int64(maxSetupBytes)
 	for _, file := range p.Files {
 		if file.From != "" {
@@ -145,6 +153,14 @@ func (f *setupFlags) load(p *preset.Preset, with []string, local bool) (err erro
 func (r *Runner) applySetup(job *sheaf.Job) {
 	if f := &r.setupFlags; f.isSet() {
 		job.Task.Setup, job.Task.Files = &f.setup, append(job.Task.Files, f.files...)
+	}
+	if dir, err := os.Getwd(); err == nil && r.setupFlags.hasLocal { // otherwise Python's own directory counts
+		if dir = sheaf.EscapeTemplate(dir); job.Task.Workspace != nil {
+			dir = "${" + workdir.Reference + "}"
+		}
+		env := map[string]string{preset.ProjectVariable: dir}
+		maps.Copy(env, job.Task.Env)
+		job.Task.Env = env
 	}
 }
 

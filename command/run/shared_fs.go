@@ -27,7 +27,7 @@ func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		t.noteLimit("tasks see only the files that the nodes share with you, also through links and absolute paths; " +
 			"programs and ~ are the node's (-env PATH and -env HOME send yours)")
 	}
-	t.noteVariables("")
+	t.noteVariables(describeDirName())
 	outDir := ""
 	if t.command.UsesOut() {
 		if err := t.out.Share(); err != nil {

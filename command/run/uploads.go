@@ -86,7 +86,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if !t.workerFlags.feed { // a program makes many requests
 		t.noteLimit(t.describeView())
 	}
-	t.noteVariables("")
+	t.noteVariables("; owners and ctimes of files travel in neither direction" + describeDirName())
 	t.warnLack(t.tree.Warnings()...)
 	t.recordUnseen()
 	t.receiver, t.deleted = t.tree.NewReceiver(), map[string]int{}

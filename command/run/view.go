@@ -105,3 +105,12 @@ func (t *uploads) describeOutside() string {
 	}
 	return text + "; programs, ~ and absolute paths are the node's"
 }
+
+// describeDirName returns a clause about the name of the working directory, if the caller has reached it through a link with another.
+func describeDirName() string {
+	typed, _ := os.Getwd() // without it, EvalSymlinks returns "."
+	if dir, err := filepath.EvalSymlinks(typed); err == nil && filepath.Base(dir) != filepath.Base(typed) {
+		return fmt.Sprintf("; their $PWD ends with %q, not with the name of your link", filepath.Base(dir))
+	}
+	return ""
+}

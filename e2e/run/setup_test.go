@@ -55,6 +55,8 @@ func TestPresets(t *testing.T) {
 			grep -c 'does not send ".*/in"' err`, "a\n1\n"},
 		{"PYTHONPATH", locked + `echo 'import p; print(p.V)' > main.py; run -- python main.py
 			export PYTHONPATH=exp; run -- python main.py; run -env PYTHONPATH -- python main.py`, "src\nexp\nexp\n"},
+		{"cd and module-root", locked + `printf '[tool.uv.build-backend]\nmodule-root = "exp"\n' >> pyproject.toml
+			run -- 'cd in && python -c "import p; print(p.V)"'`, "exp\n"},
 		{"local packages", locked + `echo 'from importlib.metadata import *
 print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distributions()])' > main.py; run -- python main.py
 			grep -c 'only put on the import path.*: extra$' err`, "[('p', '1.2', ['src'])]\n1\n"},

@@ -28,6 +28,13 @@ done < .sheaf-locked > .sheaf-local.txt
 uv pip install --quiet --no-config --no-index --no-deps --python "$SHEAF_SETUP_DIR" -r .sheaf-local.txt
 `
 
+// ProjectVariable has the directory in which a task has started, so that Python finds local packages after a cd.
+const ProjectVariable = "PYTHON_PROJECT_DIR"
+
+// importPath is the .pth file of a local package. Its argument is a relative directory. A remote worker starts without the variable.
+const importPath = "import os, sys; sys.path.append(os.path.abspath(os.path.join(" +
+	"os.environ.setdefault('" + ProjectVariable + "', os.getcwd()), %+q)))\n"
+
 // localMetadata is the part of pyproject.toml that a wheel gets.
 type localMetadata struct {
 	Project struct {
@@ -37,6 +44,31 @@ type localMetadata struct {
 		GUIScripts  map[string]string            `toml:"gui-scripts"`
 		EntryPoints map[string]map[string]string `toml:"entry-points"`
 	}
+	Tool struct { // where the usual build backends look for modules
+		UV struct {
+			Backend struct {
+				Root *string `toml:"module-root"`
+			} `toml:"build-backend"`
+		}
+		Setuptools struct {
+			Dirs map[string]string `toml:"package-dir"`
+		}
+		Maturin struct {
+			Source string `toml:"python-source"`
+		}
+	}
+}
+
+// moduleDir returns the directory with the modules of a package in dir.
+func (p *Preset) moduleDir(m *localMetadata, dir string) string {
+	root := cmp.Or(m.Tool.Setuptools.Dirs[""], m.Tool.Maturin.Source)
+	if m.Tool.UV.Backend.Root != nil {
+		root = cmp.Or(*m.Tool.UV.Backend.Root, ".")
+	}
+	if root == "" && exists(filepath.Join(p.dir, dir, "src")) {
+		root = "src"
+	}
+	return path.Join(dir, root)
 }
 
 // addLocal adds the wheel of a local package, and returns its branch for installLocal. version is "" if it is dynamic.
@@ -53,13 +85,11 @@ func (p *Preset) addLocal(name, version, dir string) (branch string, err error) 
 	if version == "" { // an invented one must not pass for the package's
 		name, version = "sheaf-path-"+name, "0"
 	}
-	modules := dir
-	if exists(filepath.Join(p.dir, dir, "src")) {
-		modules = path.Join(dir, "src")
-	}
+	modules := p.moduleDir(&m, dir)
+	p.Imported = append(p.Imported, modules+"/")
 	base := strings.ReplaceAll(normalName(name), "-", "_") + "-" + version
 	wheel, err := zipFiles(map[string]string{
-		base + ".pth":                        fmt.Sprintf("import os, sys; sys.path.append(os.path.abspath(%+q))\n", modules),
+		base + ".pth":                        fmt.Sprintf(importPath, modules),
 		base + ".dist-info/METADATA":         "Metadata-Version: 2.1\nName: " + name + "\nVersion: " + version + "\n",
 		base + ".dist-info/WHEEL":            "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
 		base + ".dist-info/RECORD":           "",

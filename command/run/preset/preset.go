@@ -34,6 +34,7 @@ type Preset struct {
 	Locked    bool     // List is a lock file
 	Stale     bool     // this machine's uv does not confirm that the lock file is current
 	Unused    []string // other lists in its directory
+	Imported  []string // the directories from which local packages are imported
 	Unbuilt   []string // local packages whose metadata only a build would produce
 	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node
 

@@ -59,6 +59,7 @@ func TestFiles(t *testing.T) {
 		{files{"requirements.txt": "a", "pyproject.toml": "[tool.uv]\nfind-links=['w']", "w/a.whl": ""},
 			"[requirements.txt pyproject.toml w/a.whl]"},
 		{files{"uv.lock": "", "pyproject.toml": "[tool.uv]\nfind-links=['w']", "w/a.whl": ""}, "[uv.lock pyproject.toml w/a.whl]"},
+		{files{"requirements.txt": "a", "pyproject.toml": "[tool.uv.pip]\nresolution='lowest'"}, "[requirements.txt pyproject.toml]"},
 		{files{"uv.lock": ""}, "pyproject.toml"},
 		{files{"pyproject.toml": ""}, "has no uv.lock"},
 		{files{"main.py": strings.ReplaceAll("#!/bin/x\n"+header, "\n", "\r\n"), "main.py.lock": "", "uv.lock": ""},

@@ -30,6 +30,8 @@ var (
 	scriptHeader = regexp.MustCompile(`(?m)^# /// script\n(#( .*)?\n)+# ///$`)
 	// findLinks matches the setting of uv that lists directories of packages.
 	findLinks = regexp.MustCompile(`(?m)^\s*(?:tool\.)?(?:uv\.)?(?:pip\.)?find-links\s*=\s*\[[^\]]*`)
+	// uvTable matches the beginning of uv's settings in pyproject.toml.
+	uvTable = regexp.MustCompile(`(?m)^\s*\[*\s*(?:tool\.uv\b|uv\s*[.=])`)
 	// lockedSource matches a package of uv.lock, with its version, and the kind and location of its source.
 	lockedSource = regexp.MustCompile(`(?m)^name = "(.*)"\n(?:version = "(.*)"\n)?source = \{ (\w+) = "(.*?)"`)
 )
@@ -53,7 +55,7 @@ func Python(dir string, command []string) (*Preset, error) {
 			WithHint("to list the packages of your environment, run: pip freeze > requirements.txt")
 	}
 	if err == nil {
-		err = p.addFindLinks()
+		err = p.addSettings()
 	}
 	if err != nil {
 		return nil, err
@@ -67,14 +69,14 @@ func Python(dir string, command []string) (*Preset, error) {
 	return p, p.addOptional(".python-version", "uv.toml")
 }
 
-// addFindLinks adds the directories of packages that the settings of uv name, and the file that has those.
-func (p *Preset) addFindLinks() error {
+// addSettings adds the file with the settings of uv, and the directories of packages that it names.
+func (p *Preset) addSettings() error {
 	name := "uv.toml"
 	if !exists(filepath.Join(p.dir, name)) {
 		name = "pyproject.toml"
 	}
 	text, _ := p.read(name) // neither has to exist
-	if dirs := linkedDirs(text); len(dirs) > 0 {
+	if dirs := linkedDirs(text); len(dirs) > 0 || uvTable.MatchString(text) {
 		if err := cmp.Or(p.addOptional(name), p.addLinkedDirs(p.dir, dirs)); err != nil {
 			return fmt.Errorf("find-links of %s: %w", filepath.Join(p.dir, name), err)
 		}
