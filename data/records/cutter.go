@@ -33,6 +33,10 @@ type Cutter struct {
 	member     boundary
 	seeking    bool
 
+	// For FASTA and FASTQ: where the last record begins, and whether a boundary was wanted there.
+	record       boundary
+	recordCounts bool
+
 	// To find lines for messages.
 	lines     int64 // newlines before pos
 	recordEnd int64 // end of the last record that was found
@@ -116,7 +120,11 @@ func (c *Cutter) add(b []byte) error {
 	}
 	begin := c.pos
 	c.pos += int64(len(b))
-	c.digests.end(c.last.offset, c.headers > 0)
+	settled := c.pos
+	if c.sequences != nil && c.sequences.undecided {
+		settled = c.record.offset
+	}
+	c.digests.end(c.last.offset, settled, c.headers > 0)
 	if c.sequences != nil { // it counts lines itself, and a chromosome may be longer than MaxRecord
 		return nil
 	}

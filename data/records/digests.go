@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"hash"
+	"slices"
 )
 
 // digests computes the digest of each piece in one pass. The current piece ends at one of the boundaries found so far, so the
@@ -18,6 +19,7 @@ type digests struct {
 
 	data       []byte // the current block
 	blockStart int64  // where it begins
+	held       []byte // the end of the last block, which was not hashed
 }
 
 func newDigests() *digests { return &digests{header: sha256.New()} }
@@ -30,10 +32,12 @@ func clone(h hash.Hash) hash.Hash {
 	return c.(hash.Hash)
 }
 
-// block sets the current block. All bytes before it were hashed.
+// block sets the current block. All bytes before it were hashed or are held.
 func (d *digests) block(b []byte, offset int64) {
 	if d != nil {
-		d.data, d.blockStart = b, offset
+		if d.data, d.blockStart = b, offset-int64(len(d.held)); len(d.held) > 0 {
+			d.data = slices.Concat(d.held, b)
+		}
 	}
 }
 
@@ -74,8 +78,8 @@ func (d *digests) cut(offset int64) string {
 	return sum
 }
 
-// end hashes the rest of the block. last is the last offset at which the piece can end.
-func (d *digests) end(last int64, inHeader bool) {
+// end hashes the block up to settled, and holds the rest, which may yet begin a piece. last is the last offset at which the piece can end.
+func (d *digests) end(last, settled int64, inHeader bool) {
 	switch {
 	case d == nil:
 		return
@@ -85,7 +89,8 @@ func (d *digests) end(last int64, inHeader bool) {
 	case last > d.boundary:
 		d.mark(last)
 	}
-	b := d.take(d.blockStart + int64(len(d.data)))
+	b := d.take(settled)
+	d.held = append(d.held[:0], d.data[settled-d.blockStart:]...)
 	d.whole.Write(b)
 	d.next.Write(b)
 }

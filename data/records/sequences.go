@@ -32,46 +32,42 @@ type sequenceScanner struct {
 	pending    int64 // bases without a quality value
 	records    int64 // that have begun
 	recordLine int64 // where the last one began
-	names      [2][]byte
-	paired     bool // the first two reads have the same name
+
+	name, previous []byte // the titles of the last two FASTQ records
+	undecided      bool   // name is not complete yet
 }
 
-// scan passes the offset of each record in b before which the file can be cut to boundary.
-func (s *sequenceScanner) scan(b []byte, boundary func(int) error) error {
+// scan passes the offset of each record in b to begin. It calls accept as soon as it knows that the file can be cut before that record,
+// which for FASTQ takes its name, and so perhaps a later block: mates stay together.
+func (s *sequenceScanner) scan(b []byte, begin func(int), accept func() error) error {
 	for i := 0; i < len(b); {
 		if s.length == 0 && b[i] != s.newline && b[i] != '\r' {
 			begins, err := s.beginLine(b[i])
-			if err == nil && begins && s.canCut() {
-				err = boundary(i)
-			}
 			if err != nil {
 				return err
 			}
+			if begins {
+				begin(i)
+				s.name, s.previous, s.undecided = s.previous[:0], s.name, s.records > 1
+			}
 		}
-		n := bytes.IndexByte(b[i:], s.newline)
-		if n < 0 {
-			s.addText(b[i:])
+		text, _, ended := bytes.Cut(b[i:], []byte{s.newline})
+		if s.addText(text); s.undecided && (!s.fastq || ended || len(s.name) == maxReadName) {
+			if s.undecided = false; !s.fastq || !bytes.Equal(readName(s.name), readName(s.previous)) {
+				if err := accept(); err != nil {
+					return err
+				}
+			}
+		}
+		if !ended {
 			return nil
 		}
-		s.addText(b[i : i+n])
 		if err := s.endLine(); err != nil {
 			return err
 		}
-		i += n + 1
+		i += len(text) + 1
 	}
 	return nil
-}
-
-// canCut reports whether a piece may begin with the current record. The mates of an interleaved FASTQ file stay together, and so do the
-// first two reads of any, because their names decide whether it is interleaved.
-func (s *sequenceScanner) canCut() bool {
-	if !s.fastq {
-		return s.records > 1
-	}
-	if s.records == 3 {
-		s.paired = bytes.Equal(readName(s.names[0]), readName(s.names[1]))
-	}
-	return s.records > 2 && (!s.paired || s.records%2 == 1)
 }
 
 // readName returns the name in a title line, without the number of the mate: /1 or /2, or SRA's .1 or .2 after the spot's number.
@@ -111,9 +107,8 @@ func (s *sequenceScanner) addText(b []byte) {
 		return
 	}
 	s.length, s.last = s.length+int64(len(b)), b[len(b)-1]
-	if s.section == title && s.records <= 2 {
-		name := &s.names[s.records-1]
-		*name = append(*name, b[:min(len(b), maxReadName-len(*name))]...)
+	if s.section == title && s.fastq {
+		s.name = append(s.name, b[:min(len(b), maxReadName-len(s.name))]...)
 	}
 }
 
@@ -159,15 +154,16 @@ func (s *sequenceScanner) invalid(format string, line int64) error {
 // scanSequences finds the boundaries between the records in b.
 func (c *Cutter) scanSequences(b []byte) error {
 	skip := min(max(c.bomLen-c.pos, 0), int64(len(b)))
-	return c.sequences.scan(b[skip:], func(i int) error {
-		offset := c.pos + skip + int64(i)
-		switch {
-		case !c.compressed:
-			return c.candidate(boundary{offset: offset})
-		case c.seeking:
-			c.seeking = false
-			return c.candidate(c.boundaryAt(offset))
+	return c.sequences.scan(b[skip:], func(i int) {
+		if c.record = (boundary{offset: c.pos + skip + int64(i)}); c.compressed {
+			c.record = c.boundaryAt(c.record.offset)
 		}
-		return nil
+		c.recordCounts = !c.compressed || c.seeking
+	}, func() error {
+		if !c.recordCounts {
+			return nil
+		}
+		c.seeking = c.seeking && c.record.from != c.member.from
+		return c.candidate(c.record)
 	})
 }

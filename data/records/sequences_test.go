@@ -19,6 +19,7 @@ import (
 func sequenceFile(r *rand.Rand, kind string) (text string, boundaries []int) {
 	var b strings.Builder
 	newline, width, paired := []string{"\n", "\r\n"}[r.IntN(2)], []int{1, 7, 1000}[r.IntN(3)], r.IntN(3) == 0
+	format := []string{"r%d/%d", "r%d %d:N:0", "SRR1.%d.%d"}[r.IntN(3)]
 	wrapped := func(alphabet string, n int) {
 		for i := range n {
 			if b.WriteByte(alphabet[r.IntN(len(alphabet))]); (i+1)%width == 0 && i+1 < n {
@@ -30,13 +31,18 @@ func sequenceFile(r *rand.Rand, kind string) (text string, boundaries []int) {
 	if r.IntN(5) == 0 {
 		b.WriteString(byteOrderMark)
 	}
+	spot, mate := 0, 2
 	for i := range 1 + r.IntN(30) {
-		if kind == sheaf.RecordsFASTA && i > 0 || i > 1 && (!paired || i%2 == 0) {
+		isMate := paired && mate == 1 && r.IntN(5) > 0 // else the last read is a singleton
+		if mate = 2; !isMate {
+			spot, mate = spot+1, 1+r.IntN(8)/7
+		}
+		if i > 0 && (kind == sheaf.RecordsFASTA || !isMate) {
 			boundaries = append(boundaries, b.Len())
 		}
 		n, name := r.IntN(40), fmt.Sprint("SRR1.", i+1)
 		if paired {
-			name = fmt.Sprintf("r%d/%d", i/2, i%2+1)
+			name = fmt.Sprintf(format, spot, mate)
 		}
 		if kind == sheaf.RecordsFASTA {
 			b.WriteString(">" + name + " a>b" + newline)
