@@ -116,6 +116,7 @@ type programScanner struct {
 	namedDirs  []string        // directories that the task may read
 	scripts    []script        // not searched yet
 	settings   []string        // configuration files that are not searched yet
+	makefiles  []string        // likewise
 	texts      [][]byte        // the heads of other files that are no programs
 	listOnly   bool            // the digest is not needed
 	readIndex  bool
@@ -193,6 +194,9 @@ func (p *programScanner) find(ctx context.Context) error {
 	err := p.searchExpanded(ctx, searched)
 	if err == nil {
 		err = p.searchSettings(ctx)
+	}
+	if err == nil {
+		err = p.searchMakefiles(ctx)
 	}
 	for _, s := range p.scripts { // all of them, after searchExpanded
 		p.noteVariableDirs(s)

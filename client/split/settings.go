@@ -20,6 +20,7 @@ var (
 
 // noteText queues the content of a file for searchSettings, if it is a configuration file, or else for warnTexts.
 func (p *programScanner) noteText(name string, content []byte, program bool) {
+	p.noteMakefile(name, content)
 	if slices.Contains(settingsExts, strings.ToLower(path.Ext(name))) && isText(content) {
 		p.settings = append(p.settings, string(content))
 	} else if !program && !p.listOnly && len(p.texts) < maxTexts && isSearchedText(name, int64(len(content))) {

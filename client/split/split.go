@@ -21,7 +21,12 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	ctx, paths := withPathSearch(ctx, job, sources)
-	stats, err := listShards(ctx, job, rows, sources, sink)
+	journals := newJournalSearch(job, sources)
+	stats, err := listShards(ctx, job, rows, sources, func(v *shard.View) error {
+		journals.add(v)
+		return sink(v)
+	})
+	stats.Warnings = append(stats.Warnings, journals.warnings...)
 	if paths != nil && paths.found != "" {
 		stats.Warnings = append(stats.Warnings, fmt.Sprintf(untrackedWarning, paths.found))
 	}

@@ -81,3 +81,25 @@ func TestJournalsAreCompared(t *testing.T) {
 		}
 	}
 }
+
+func TestRecipesAreSearched(t *testing.T) {
+	dir := t.TempDir()
+	for name, text := range map[string]string{"Makefile": "all:\n\t@tool\n", "a.mk": "all:\n\t-tool\n", "justfile": "all:\n  @tool\n"} {
+		job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Config: map[string]any{"command": "sh"},
+			Files: []sheaf.JobFile{{Path: name, Data: []byte(text)}}}}
+		prints := map[[32]byte]bool{}
+		for _, version := range []string{"1", "2"} {
+			if err := os.WriteFile(dir+"/tool", []byte("#!/bin/sh\necho "+version), 0o755); err != nil {
+				t.Fatal(err)
+			}
+			f, _, err := Fingerprinter(t.Context(), job, source.Config{TaskEnv: []string{"PATH=" + dir}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			prints[f.Programs] = true
+		}
+		if len(prints) != 2 {
+			t.Errorf("%s: the edit was missed", name)
+		}
+	}
+}

@@ -104,7 +104,7 @@ func (s *codeSearch) followScript(path string, head []byte) {
 			s.addModuleDir(filepath.Dir(target))
 		}
 	}
-	if scriptscan.IsShell(path, string(head)) && s.resolve(path) != "" {
+	if (scriptscan.IsShell(path, string(head)) || scriptscan.IsMakefile(path)) && s.resolve(path) != "" {
 		s.scripts = append(s.scripts, path)
 	}
 }
@@ -120,15 +120,36 @@ func (s *codeSearch) searchScripts() {
 			}
 			return s.getenv(name)
 		}
-		for _, field := range shellscript.Fields(ownDir.ReplaceAllLiteralString(text, "${SHEAF_OWN_DIR}"), getenv) {
+		fields := shellscript.Fields(ownDir.ReplaceAllLiteralString(text, "${SHEAF_OWN_DIR}"), getenv)
+		if scriptscan.IsMakefile(s.scripts[i]) {
+			fields = s.makefileFields(text)
+		}
+		for _, field := range fields {
 			if s.noteAppended(field); !field.Written && (sourced || !seen[field.Text]) {
 				s.addCalled(field.Text, sourced)
+				s.addMakefiles(field.Text)
 				s.findOutsidePaths(s.scripts[i], field.Text, s.notePath)
 				s.addCalled(s.findProgram(field.Text), sourced)
 			}
 			seen[field.Text], sourced = true, field.Text == "." || field.Text == "source"
 		}
 	}
+}
+
+// addMakefiles adds the files that a word reads by default, if it is make or just.
+func (s *codeSearch) addMakefiles(word string) {
+	for _, name := range scriptscan.DefaultMakefiles(word) {
+		s.addFile(name, true)
+	}
+}
+
+// makefileFields returns the words of a makefile, which no shell can parse.
+func (s *codeSearch) makefileFields(text string) (fields []shellscript.Field) {
+	words := wordPatterns[1].FindAllString(scriptscan.TrimRecipes(text), -1)
+	for i, word := range words {
+		fields = append(fields, shellscript.Field{Text: s.expand(word), Written: i > 0 && words[i-1] == ">"})
+	}
+	return fields
 }
 
 // addCalled adds a file that a shell script names, if it is a script of the user. One that it sources may have any name, as .env.

@@ -225,6 +225,7 @@ func (s *codeSearch) addWord(word string) {
 		}
 	}
 	s.addFile(word, true)
+	s.addMakefiles(word)
 	if i := strings.LastIndexByte(word, '['); i > 0 && strings.HasSuffix(word, "]") { // as in ImageMagick's logo.png[4x4]
 		s.addFile(word[:i], true)
 	}
@@ -253,7 +254,7 @@ func (s *codeSearch) addFile(path string, byPath bool) {
 	} else if isScript && !byPath {
 		s.addModuleDir(dir)
 	}
-	if isScript {
+	if isScript || scriptscan.IsMakefile(path) {
 		s.followScript(path, head)
 	}
 	if len(shebang) < len(head) {

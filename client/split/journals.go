@@ -1,0 +1,80 @@
+package split
+
+import (
+	"fmt"
+	"net/url"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxJournalProbes is how many files of a split are checked for journals whatever their names. Each costs three lookups.
+const maxJournalProbes = 256
+
+var databaseName = regexp.MustCompile(`(?i)db3?$|\.(sqlite3?|gpkg|mbtiles)$`)
+
+// journalSearch finds the first local database that a task gets without a journal that has content.
+type journalSearch struct {
+	sources  source.Config
+	inputs   []sheaf.Input
+	roots    map[string]string // the paths of the local inputs, by name
+	probes   int
+	warnings []string
+}
+
+// newJournalSearch checks the inputs that are single files.
+func newJournalSearch(job *sheaf.Job, sources source.Config) *journalSearch {
+	s := &journalSearch{sources: sources, inputs: job.Inputs, roots: map[string]string{}}
+	for _, in := range job.Inputs {
+		if path.IsAbs(in.Source) {
+			s.roots[in.Name] = in.Source
+		} else if u, err := url.Parse(in.Source); err == nil && u.Scheme == "file" && u.Fragment == "" {
+			s.roots[in.Name] = u.Path
+		}
+		if root := s.roots[in.Name]; root != "" {
+			s.check(in, root, func(string) bool { return false })
+		}
+	}
+	return s
+}
+
+// add checks the files that a shard has without their directory.
+func (s *journalSearch) add(v *shard.View) {
+	for _, a := range v.Atoms {
+		root := s.roots[a.Input]
+		if a.Dir || root == "" || s.warnings != nil {
+			continue
+		}
+		if s.probes++; s.probes <= maxJournalProbes || databaseName.MatchString(a.Path[max(len(a.Path)-len(".mbtiles"), 0):]) {
+			in := s.inputs[slices.IndexFunc(s.inputs, func(in sheaf.Input) bool { return in.Name == a.Input })]
+			s.check(in, path.Join(root, strings.TrimPrefix(a.Path, in.Mount)), func(suffix string) bool {
+				return slices.ContainsFunc(v.Atoms, func(other shard.Atom) bool { return other.Path == a.Path+suffix })
+			})
+		}
+	}
+}
+
+func (s *journalSearch) check(in sheaf.Input, name string, has func(suffix string) bool) {
+	if target, err := filepath.EvalSymlinks(name); err == nil { // journals are beside the real file
+		name = target
+	}
+	for _, suffix := range sheaf.JournalSuffixes {
+		if suffix == "-shm" || s.warnings != nil { // only an index
+			continue
+		}
+		if info, err := s.sources.StatHost(name + suffix); err != nil || !info.Mode().IsRegular() || info.Size() == 0 || has(suffix) {
+			continue
+		}
+		if tree, err := source.OpenTree([]sheaf.Input{in}, s.sources); err == nil { // else the job may not read it
+			_ = tree.Close() // only opened
+			s.warnings = []string{fmt.Sprintf("tasks get a database of input %q without its journal %q, so they and reuse may miss its "+
+				"last changes; give them the whole directory, or checkpoint the database first", in.Name, name+suffix)}
+		}
+	}
+}
