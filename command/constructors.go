@@ -3,8 +3,10 @@ package command
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // apiFunc is the body of a command that calls the API. arg is the command's first argument, or "".
@@ -72,7 +75,12 @@ func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 	if err != nil {
 		return err
 	}
-	return use(ctx, client, id)
+	err = use(ctx, client, id)
+	var refused *sheaf.Error
+	if errors.As(err, &refused) && errors.Is(refused.Err, syscall.ECONNREFUSED) && e.conn.LocalRun("last") != nil {
+		refused.Hint += "; for the last local run, write `last`, or `last/0` for a partition"
+	}
+	return err
 }
 
 // argumentNames describes arguments in errors, unless "one" and the lower-case placeholder will do.

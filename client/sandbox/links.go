@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -33,9 +34,25 @@ func (s *Space) DropLinks(inputs []sheaf.Input, files []sheaf.JobFile) (clean bo
 		}
 	}
 	entries, readErr := os.ReadDir(dir)
-	return readErr == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+	return readErr == nil && !changedCopy(dir, files) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
 		return !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path+"/", e.Name()+"/") })
 	}), err
+}
+
+// changedCopy reports whether a task has changed its copy of one of the job's files.
+func changedCopy(dir string, files []sheaf.JobFile) bool {
+	if len(files) == 0 {
+		return false
+	}
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = root.Close() }() // only read
+	return slices.ContainsFunc(files, func(f sheaf.JobFile) bool {
+		info, err := root.Lstat(f.Path)
+		return err == nil && !info.ModTime().Equal(cmp.Or(f.Modified, fileModTime)) && !unchanged(root, f)
+	})
 }
 
 func dropOutputLink(link string, o output.Dir) error {

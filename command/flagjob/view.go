@@ -270,7 +270,11 @@ func splitsResultByDirs(job *sheaf.Job) bool {
 func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
 	missing := map[string][]string{} // the jobs, by name
 	var tables []string
+	used := map[string]bool{} // the directories of the files that are sent
 	for _, job := range jobs {
+		for _, f := range job.Task.Files {
+			used[path.Dir(f.Path)] = path.Dir(f.Path) != "."
+		}
 		tables = append(tables, d.table(job))
 		for _, name := range d.unseen(job) {
 			missing[name] = append(missing[name], job.Name)
@@ -292,7 +296,7 @@ func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
 		if strings.HasSuffix(name, "/") && d.hasResults(name) {
 			continue
 		}
-		if ranks[name] = d.rank(name, tables); len(without) < len(jobs) {
+		if ranks[name] = d.rank(name, tables, used); len(without) < len(jobs) {
 			ranks[name] += numRanks
 		}
 	}
@@ -316,13 +320,13 @@ func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
 }
 
 // numRanks is the number of results of [specDir.rank].
-const numRanks = 6
+const numRanks = 7
 
-// rank orders unseen names. Those that programs read without being told to come first.
-func (d *specDir) rank(name string, tables []string) int {
+// rank orders unseen names. Those in used directories come first, then those that programs read without being told to.
+func (d *specDir) rank(name string, tables []string, used map[string]bool) int {
 	base, isDir := path.Base(name), strings.HasSuffix(name, "/")
-	return slices.Index([]bool{isDir && d.isEnvironment(name), base[0] == '.', settingsName.MatchString(base),
-		slices.Contains(tables, name), isDir, true}, true)
+	return slices.Index([]bool{used[path.Dir(path.Clean(name))], isDir && d.isEnvironment(name), base[0] == '.',
+		settingsName.MatchString(base), slices.Contains(tables, name), isDir, true}, true)
 }
 
 func quoteName(name string) string { return output.Escape(output.ShellQuote(name)) }

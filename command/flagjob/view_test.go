@@ -95,7 +95,8 @@ func TestHintUnseen(t *testing.T) {
 	const remedy = "; to send one, write # NAME in the job's shell\n"
 	for scripts, want := range map[string]string{
 		"true":                            ", not .env, z.yml, d/, a.txt and 1 more",
-		"cat d/1 a.txt s.py .env z.yml":   ", not raw/, d/2",
+		"cat d/1 a.txt s.py .env z.yml":   ", not d/2, raw/",
+		"cat d/1":                         ", not d/2, .env, z.yml, a.txt and 1 more",
 		"# .env z.yml d/ a.txt s.py raw/": "",
 		"cat .env z.yml|cat .env d a.txt": `, not s.py, z.yml (job "b") and 2 more`,
 	} {

@@ -140,5 +140,5 @@ func isChangedCopy(from, to string) bool {
 		return false
 	}
 	original, err := os.Stat(from)
-	return err == nil && (copied.Size() != original.Size() || copied.ModTime().Unix() > original.ModTime().Unix())
+	return err == nil && (copied.Size() != original.Size() || copied.ModTime().After(original.ModTime()))
 }

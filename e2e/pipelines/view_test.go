@@ -1,9 +1,12 @@
 package pipelines
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // TestEnvironments: a relative entry of PATH ran the system's program. The link is no output, and no file that a task left.
@@ -84,4 +87,33 @@ job "b" {
 	check("-o", "out")
 	p.run("state", 0, "run", "p.hcl", "-o", "out", "-only", "a")
 	check("-o", "out")
+}
+
+// TestLocalRunIsSuggested: the name of a local job means nothing to other commands, but `last` does.
+func TestLocalRunIsSuggested(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("p.hcl", `job "j" { shell = "true" }`)
+	p.run("state", 0, "run", "p.hcl")
+	cmd := p.command("state", "partition", "checkout", "j/0", "d")
+	cmd.Env = append(cmd.Env, fmt.Sprint("SHEAF_ADDR=http://127.0.0.1:", harness.FreePort(t)))
+	if got, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(got), "`last/0`") {
+		t.Errorf("got %q, %v, want an error with last/0", got, err)
+	}
+}
+
+// TestOverwrittenFile: a task that changes its copy of a file is told that this is not kept, whatever the size.
+func TestOverwrittenFile(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("sum.txt", "old\n")
+	p.write("p.hcl", `job "j" {
+  shell = "echo new > sum.txt"
+  output "o" {}
+}`)
+	for _, want := range []string{"of j are not kept", "do not repeat writes outside their outputs"} {
+		if got := p.run("state", 0, "run", "p.hcl"); !strings.Contains(got, want) {
+			t.Errorf("got\n%s\nwant %q", got, want)
+		}
+	}
 }
