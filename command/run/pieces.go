@@ -107,6 +107,9 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 	if name, line := r.pieces.DoubtfulHeader(ctx); name != "" {
 		r.UI.Warnf("the first line of %q is repeated in each piece: %q; if it is no header, add -no-header, or else -header 1", name,
 			output.Shorten(line, maxMessageBytes))
+	} else if name, count := r.pieces.DefaultHeader(); name != "" {
+		r.UI.Notef("each of the %s pieces of %q begins with its header, so the output has it wherever a task prints it; "+
+			"-no-header gives it only to the first, and -header 1 silences this", output.Comma(count), name)
 	}
 	if name := r.pieces.TableCutAsLines(); name != "" {
 		r.UI.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+

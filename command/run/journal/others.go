@@ -269,7 +269,7 @@ func (j *Journal) describeOthers(since int64, format string) []string {
 		}
 	}
 	var between, during examples
-	for _, c := range slices.SortedFunc(maps.Values(s.changed), func(a, b otherChange) int { return strings.Compare(a.path, b.path) }) {
+	for _, c := range byRelevance(s.changed) {
 		if c.during {
 			during.add(c.path)
 		} else {
@@ -277,4 +277,21 @@ func (j *Journal) describeOthers(since int64, format string) []string {
 		}
 	}
 	return during.appendTo(between.appendTo(nil, format, "other file"), duringFormat, "file")
+}
+
+// byRelevance sorts changes for a message that names only the first: one of each extension, and of these the settings first.
+func byRelevance(changed map[string]otherChange) []otherChange {
+	list := slices.SortedFunc(maps.Values(changed), func(a, b otherChange) int { return strings.Compare(a.path, b.path) })
+	var ranks [3][]otherChange
+	seen := map[string]bool{}
+	for _, c := range list {
+		ext, rank := filepath.Ext(c.path), 2
+		if !seen[ext] {
+			if seen[ext], rank = true, 1; settingsName.MatchString(c.path) {
+				rank = 0
+			}
+		}
+		ranks[rank] = append(ranks[rank], c)
+	}
+	return slices.Concat(ranks[:]...)
 }

@@ -43,6 +43,16 @@ func (s *Set) DoubtfulHeader(ctx context.Context) (name, line string) {
 	return "", ""
 }
 
+// DefaultHeader returns a file whose first line is repeated in its pieces by default, and the number of these.
+func (s *Set) DefaultHeader() (name string, pieces int) {
+	for _, f := range s.files {
+		if s.options.Header == nil && f.header > 0 && len(f.pieces) > 1 {
+			return f.name, len(f.pieces)
+		}
+	}
+	return "", 0
+}
+
 // TableCutAsLines returns a file or stream that begins like a table, but is cut as lines because no name tells its kind.
 func (s *Set) TableCutAsLines() (name string) {
 	for _, f := range s.files {
