@@ -3,7 +3,6 @@ package scriptscan
 import (
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -12,7 +11,7 @@ var recipePrefix = regexp.MustCompile(`(?m)^([ \t]+)[-+@]+`)
 // IsMakefile reports whether a file has recipes for make or just.
 func IsMakefile(name string) bool {
 	name = strings.ToLower(name)
-	return strings.HasSuffix(name, "makefile") || strings.HasSuffix(name, "justfile") || slices.Contains([]string{".mk", ".just"}, ext(name))
+	return strings.HasSuffix(name, "makefile") || strings.HasSuffix(name, "justfile") || ext(name) == ".mk" || ext(name) == ".just"
 }
 
 // DefaultMakefiles returns the files that a program reads its recipes from by default, if it is make or just.
