@@ -265,6 +265,39 @@ done <"$SHEAF_WORKER_IN"`)
 	}
 }
 
+// TestIdleWorkerWithOldModel: a worker that had cached a file of a whole input served the next run, in which that had changed.
+func TestIdleWorkerWithOldModel(t *testing.T) {
+	a, dir := startCombined(t, execOnly, `file_root "/" {}`), t.TempDir()
+	write(t, dir+"/worker.sh", `echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
+while read -r line; do
+  id=${line#*:}; : "${model:=$(cat "$SHEAF_INPUT_MODEL/w")}"; echo $model
+  echo "{\"id\":${id%%,*},\"exit_code\":0}" >"$SHEAF_WORKER_OUT"
+done <"$SHEAF_WORKER_IN"`)
+	job := jobspec(t, fmt.Sprintf(`
+job "idle" {
+  input "model" {
+    source = "%s/model"
+    mount  = "/model"
+  }
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["%[1]s/worker.sh"]
+    }
+    worker {}
+  }
+}`, dir))
+	for _, model := range []string{"old", "newer"} {
+		write(t, dir+"/model/w", model)
+		out := filepath.Join(t.TempDir(), "out")
+		stderr := a.Run("job", "run", "-o", out, job).Stderr
+		if got := read(t, out, "stdout"); got != model+"\n" || !strings.Contains(stderr, "empty while a worker starts") {
+			t.Errorf("got %q and %q, want %q and a warning about the start", got, stderr, model)
+		}
+	}
+}
+
 // TestWorkerLosesItsDriver: its partition runs again without a charge, and no partition counts twice.
 func TestWorkerLosesItsDriver(t *testing.T) {
 	dir := t.TempDir()

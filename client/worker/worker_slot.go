@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -265,5 +266,6 @@ func (w *Worker) retireProcesses(job *sheaf.Job) {
 
 // outlivesRun reports whether a process that was started for x can have read nothing that differs in the next run.
 func outlivesRun(x *execution.Execution) bool {
-	return !ensureTask(x).space.HasSharedMounts() && !secret.Needed(runState(x.Run).job)
+	job := runState(x.Run).job
+	return !ensureTask(x).space.HasSharedMounts() && !secret.Needed(job) && len(shard.CommonInputs(job)) == 0
 }

@@ -76,7 +76,7 @@ func (r *Runner) noteLeft() {
 	if r.uploadsFiles() {
 		remedy = "to read them, send them with -with PATH and name their real path; remove them yourself"
 	}
-	if count > 0 {
+	if u := r.sender(); count > 0 && (u == nil || u.tree == nil || !u.tree.Sends(example)) {
 		r.UI.Notef("tasks did not see %s at or beside their {out}, such as %q; %s", files, example, remedy)
 	}
 }

@@ -32,7 +32,7 @@ type setupFlags struct {
 	files []sheaf.JobFile
 	paths []string // of the files, on this machine
 
-	hasLocal bool // see preset.Preset.Imported
+	imported []string // see preset.Preset
 }
 
 func (f *setupFlags) bind(flags *pflag.FlagSet) {
@@ -129,7 +129,7 @@ func (f *setupFlags) load(p *preset.Preset, with []string, local bool) (err erro
 	if f.setup.Command, err = p.Command(installer, local); err != nil {
 		return err
 	}
-	f.hasLocal = len(p.Imported) > 0
+	f.imported = p.Imported
 	left := int64(maxSetupBytes)
 	for _, file := range p.Files {
 		if file.From != "" {
@@ -154,7 +154,7 @@ func (r *Runner) applySetup(job *sheaf.Job) {
 	if f := &r.setupFlags; f.isSet() {
 		job.Task.Setup, job.Task.Files = &f.setup, append(job.Task.Files, f.files...)
 	}
-	if dir, err := os.Getwd(); err == nil && r.setupFlags.hasLocal { // otherwise Python's own directory counts
+	if dir, err := os.Getwd(); err == nil && len(r.setupFlags.imported) > 0 { // otherwise Python's own directory counts
 		if dir = sheaf.EscapeTemplate(dir); job.Task.Workspace != nil {
 			dir = "${" + workdir.Reference + "}"
 		}

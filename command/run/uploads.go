@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -207,6 +208,13 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	if len(t.remoteFlags.projects) == 0 {
 		if err := tree.AddProject(".", true); err != nil {
 			return nil, err
+		}
+	}
+	for _, dir := range t.setupFlags.imported {
+		if _, err := os.Stat(dir); err == nil && !filepath.IsLocal(dir) && !tree.SendsToAll(path.Clean(dir)) {
+			if err := tree.AddProject(dir, true); err != nil {
+				return nil, err
+			}
 		}
 	}
 	t.completeOwn(own)

@@ -33,14 +33,20 @@ func (s *site) testNotices(t *testing.T) {
 		{"large file", `yes $(seq -s, 999) | head -c 17M > big; remote -- gzip -1k big; remote -sweep x=1 -- sed -i {x}d big
 			stat -c %A big big.gz | cut -c3`, "w\nw\n"},
 		{"named link", `touch ../far; ln -s ../far l; remote -- cat l 2>&1 | grep -c 'stay on this'`, "0\n"},
-		{"local package after cd", worker + `mkdir src; echo 'print(1)' > src/p.py; printf '[project]\nname = "p"\n' > pyproject.toml
-			printf '[[package]]\nname = "p"\nversion = "1"\nsource = { editable = "." }\n' > uv.lock; echo '#!/bin/sh
-			case $1 in sync) python3 -m venv --without-pip $VIRTUAL_ENV;; export) echo "-e .";;
-			pip) python3 -m zipfile -e $(cat .sheaf-local.txt) $VIRTUAL_ENV/lib/*/site-packages; esac' > uv; chmod +x uv
+		{"local package after cd", worker + `mkdir src ../lib; echo 'import l' > src/p.py; echo 'print(1)' > ../lib/l.py
+			printf '[project]\nname = "p"\n' > pyproject.toml
+			printf '[[package]]\nname = "p"\nversion = "1"\nsource = { editable = "." }\n' > uv.lock
+			sed 's/"p"/"l"/; s,"\.","../lib",' uv.lock > l; cat l >> uv.lock; echo '#!/bin/sh
+			case $1 in sync) python3 -m venv --without-pip $VIRTUAL_ENV;; export) echo "-e ."; echo "-e ../lib";;
+			pip) for w in $(cat .sheaf-local.txt); do python3 -m zipfile -e $w $VIRTUAL_ENV/lib/*/site-packages; done; esac' > uv
+			chmod +x uv
 			remote -python -with uv -- 'cd /; python -c "import p"'; sed -i '1i python -c "import p"' w
 			remote -python -with uv a -o o -worker -- sh w 2>&1 | grep -c 'imported from src/\|ModuleNotFound'`, "1\n1\n"},
 		{"linked directory", `mkdir d; ln -s d l; cd l; remote -- 'basename $PWD' 2>&1 | grep -o '^d$\|ctimes\|ends with "d"'`,
 			"ctimes\nends with \"d\"\nd\n"},
+		{"results of a sweep", `remote -sweep a=1 -sweep b=2 -o o -- 'echo 7 > {out}/m'
+			r() { "$@" -sweep a=1 -sweep b=2 -o o -resume -- 'ls o/a={a},b={b}/m | xargs cat > {out}/e' 2>&1 | grep -c 'to read them'
+			cat o/*/e; }; r remote; echo 8 > o/a=1,b=2/m; r remote`, "0\n7\n0\n8\n"},
 		{"tagged", view + `mkdir c .mypy_cache; touch i {c,.mypy_cache}/CACHEDIR.TAG; r i | grep ignored; r i -with c | grep -c ignored`,
 			"ignored files: \"c\"\n0\n"},
 		{"directory of a worker", worker + `echo 3 > c

@@ -132,7 +132,20 @@ func (c *Command) WorkDirWords() (words []string) {
 }
 
 // splitPaths divides a script or an option into words, roughly as a shell does. A wrong word does no harm: it names no file.
-func (c *Command) splitPaths(w word) (paths []word) {
+func (c *Command) splitPaths(w word) []word {
+	paths := c.split(w, false)
+	if text := w.String(); strings.Contains(text, "/") && strings.ContainsAny(text, "=,") {
+		for _, path := range c.split(w, true) {
+			if strings.ContainsAny(path.String(), "=,") {
+				paths = append(paths, path)
+			}
+		}
+	}
+	return paths
+}
+
+// split is splitPaths. With keyed, = and , divide no word after its first /, as in the runs/C=1,seed=2 of a sweep.
+func (c *Command) split(w word, keyed bool) (paths []word) {
 	var path word
 	var text, outer []byte // outer has the quote around each open parenthesis
 	var quote byte
@@ -171,6 +184,8 @@ func (c *Command) splitPaths(w word) (paths []word) {
 				quote = 0
 			case quote == 0 && (b == '"' || b == '\''):
 				quote = b
+			case keyed && (b == '=' || b == ',') && (slices.Contains(text, '/') || strings.Contains(path.String(), "/")):
+				text = append(text, b)
 			case strings.IndexByte("\n;|&()<>=,`", b) >= 0, quote == 0 && (b == ' ' || b == '\t'):
 				endPath()
 				if b == '(' { // a command within quotes: "$(cat {.}.meta)"

@@ -49,7 +49,7 @@ func Python(dir string, command []string) (*Preset, error) {
 		p.script = "uv venv --quiet \"$SHEAF_SETUP_DIR\"\nuv pip install --quiet --python \"$SHEAF_SETUP_DIR\" -r requirements.txt\n"
 		p.List, err = "requirements.txt", p.addList("requirements.txt", false)
 	case exists(filepath.Join(dir, "pyproject.toml")):
-		err = sheaf.Invalid.New("pyproject.toml has no uv.lock").WithHint("run: uv lock")
+		err = sheaf.Invalid.New("pyproject.toml has no uv.lock").WithHint("run: uv lock; in a workspace of uv, run the command in its root")
 	default:
 		err = sheaf.Invalid.New("found no uv.lock, no requirements.txt, and no script with a `# /// script` header in the command").
 			WithHint("to list the packages of your environment, run: pip freeze > requirements.txt")

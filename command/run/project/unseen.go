@@ -20,6 +20,12 @@ func (t *Tree) Unseen() []string {
 	return slices.DeleteFunc(paths, t.SendsToAll)
 }
 
+// Sends reports whether any task gets a file of this machine.
+func (t *Tree) Sends(name string) bool {
+	_, sent := t.entries[t.path(name)]
+	return sent
+}
+
 // SendsToAll reports whether every task gets a path.
 func (t *Tree) SendsToAll(p string) bool {
 	e, sent := t.entries[p]
