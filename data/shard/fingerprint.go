@@ -30,6 +30,7 @@ type Fingerprinter struct {
 	columns []int             // the order of a row's values by the names of their columns
 	names   []string          // of the columns, in this order
 	batch   string            // for batches of rows, whose keys are hashed as they are: group_by, and the columns in their order
+	repeats map[uint64]uint32 // how many rows have had a fingerprint, by its first half
 	sum     hash.Hash
 	buf     []byte
 }
@@ -71,7 +72,7 @@ func (f *Fingerprinter) setColumns(names []string) {
 }
 
 // Fingerprint returns the fingerprint of a shard. Later runs compare theirs with it, so any change to the hashed data would
-// make all outputs be computed again.
+// make all outputs be computed again. Call it once for each shard, in their order.
 func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 	f.sum.Reset()
 	f.buf = append(f.buf[:0], 1) // version of this format
@@ -141,6 +142,15 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 	f.sum.Write(f.buf)
 	var sum [sha256.Size]byte
 	f.sum.Sum(sum[:0])
+	if f.columns != nil && !f.indexed { // equal rows are replicates: each has a result of its own
+		if f.repeats == nil || v.Index == 0 {
+			f.repeats = map[uint64]uint32{}
+		}
+		key := binary.BigEndian.Uint64(sum[:])
+		if f.repeats[key]++; f.repeats[key] > 1 {
+			sum = sha256.Sum256(binary.BigEndian.AppendUint32(sum[:], f.repeats[key]))
+		}
+	}
 	return Fingerprint(sum[:16])
 }
 

@@ -33,7 +33,7 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 	run("", "", "got a 0.", "names, not .toolrc, more/;", "add -L to find")
 	p.ran()
 	p.write("conf/unrelated", "")
-	run("", "", "got a 0.", "names, not .toolrc, more/, conf/unrelated;")
+	run("", "", "got a 0.", "names, not conf/unrelated, .toolrc, more/;")
 	if got := p.ran(); len(got) > 0 {
 		t.Errorf("got runs of %q after an unrelated edit, want none", got)
 	}

@@ -11,8 +11,9 @@ func TestDoubts(t *testing.T) {
 	const task = `eval "$(cat ../edit.log)"; : >../edit.log`
 	const script = `'c/*' -- sh s.sh`
 	for name, c := range map[string]struct{ before, run, during, after, want, renew string }{
-		"edited file":   {before: "echo 1 >k", run: script, after: "echo 2 >k", want: `-resume: "k"`},
-		"among many":    {before: "echo 1 >z.yaml", run: script, after: "echo 2 | tee z.yaml f{1..3}.png", want: `-resume: "z.yaml", "f1.png"`},
+		"edited file": {before: "echo 1 >k", run: script, after: "echo 2 >k", want: `-resume: "k"`},
+		"among many": {before: "echo 1 >z.yaml", run: script, after: "echo 2 | tee z.yaml f{1..3}.png",
+			want: `-resume: "z.yaml", "f1.png"`},
 		"new file":      {run: script, after: "echo 2 >k", want: `-resume: "k"`},
 		"deleted file":  {before: "echo 1 >k", run: script, after: "rm k", want: `-resume: "k"`},
 		"edited during": {before: "echo 1 >.env", run: script, during: "echo 2 >.env", want: `edits, run without -resume: ".env"`},
