@@ -45,6 +45,7 @@ func (s *codeSearch) addImported() (more bool) {
 		}
 		s.notePlace(text)
 		s.addSiblings(path, text)
+		s.addRooted(path, text)
 		s.findOutsidePaths(path, scriptscan.JoinPaths(text, "."), s.addOutsidePath)
 		if scriptscan.NamesParent(text) {
 			s.parents = append(s.parents, "..", filepath.Join(filepath.Dir(path), ".."))
