@@ -130,6 +130,11 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 	if err != nil {
 		return RunResult{}, fmt.Errorf("encode the job: %w", err)
 	}
+	if snap := s.Snapshot(); snap.Level() < level.Teams && snap.Run(id) == nil {
+		if _, _, err := snap.Pinned(job); err != nil && sheaf.ClassOf(err) == sheaf.Conflict { // the state machine reports the others
+			return RunResult{}, err
+		}
+	}
 	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun, Submitter: s.submitter(ctx)}
 	if job.Multiregion != nil {
 		c.Home = s.federationName()

@@ -116,6 +116,9 @@ func (x *result) cachedManifest(ctx context.Context) (path string, release func(
 }
 
 func (x *result) fetch(ctx context.Context, sealed *wire.Outputs, w io.Writer) error {
+	if sealed.GetSealedAttempt() == 0 { // the run had nothing to merge; the caller checks the digest
+		return nil
+	}
 	node := sheaf.NodeID(sealed.GetSealedNode())
 	if node == x.reader.Node {
 		st, err := x.reader.Stores(x.run)

@@ -23,7 +23,7 @@ const (
 // offerResult queues the result of a run that has just ended for the standing jobs that follow its job. Of two runs that did
 // the same work, only the later one is read: it has seen newer data. Each result that is left out is recorded.
 func (s *step) offerResult(r *state.Run) {
-	if s.Level() < level.Recovery || !r.Complete() {
+	if s.Level() < level.Recovery || !r.CompleteAt(s.Level()) {
 		return
 	}
 	followers := s.Followers(r.Job.Namespace, r.Job.Name)
@@ -31,7 +31,7 @@ func (s *step) offerResult(r *state.Run) {
 		return // their inputs name that run, not the job
 	}
 	later := s.RunsAfter(r)
-	newer := slices.IndexFunc(later, func(other *state.Run) bool { return other.Complete() && s.sameWork(r, other) })
+	newer := slices.IndexFunc(later, func(other *state.Run) bool { return other.CompleteAt(s.Level()) && s.sameWork(r, other) })
 	for _, old := range followers {
 		x := *old
 		x.Unread = without(x.Unread, r.ID) // it may have been retried

@@ -2,12 +2,14 @@ package rpc
 
 import (
 	"context"
+	"crypto/sha256"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
@@ -138,10 +140,23 @@ func (o *outputStream) sendResult() error {
 	if !r.Complete() {
 		return sheaf.Unavailable.Errorf("run %s has no complete result: it is %s", r.ID, r.Status)
 	}
+	if !r.Result.Sealed {
+		return o.sendEmptyResult()
+	}
 	if lost := o.snap.ManifestLoss(r); lost != nil && o.snap.NodeByNumber(r.Result.Node) == nil { // a reader waits for a node that is down
 		return sheaf.NotFound.New(lost.Msg + "; " + lost.Hint) // clients report only the message
 	}
 	return o.send(o.resultLocation(r))
+}
+
+// sendEmptyResult sends the digest of a manifest without lines, which no node has.
+func (o *outputStream) sendEmptyResult() error {
+	if o.reader != nil && level.ForNode(o.reader.Attributes) < level.Teams { // it would wait for a node without a name
+		return sheaf.Unavailable.Errorf("the result of run %s is empty, which node %s cannot read; upgrade that node",
+			o.run.ID, o.reader.Name)
+	}
+	digest := sha256.Sum256(nil)
+	return o.send(&wire.Outputs{SealedDigest: digest[:]})
 }
 
 func (o *outputStream) resultLocation(r *state.Run) *wire.Outputs {

@@ -59,7 +59,7 @@ func (s *Snapshot) PinNext(x *Standing, job *sheaf.Job) (next *sheaf.Job, pinned
 	pins.Inputs = slices.Clone(job.Inputs)
 	for _, id := range slices.Concat(x.Unread, x.Read) {
 		r := s.Run(id)
-		if r == nil || !r.Complete() {
+		if r == nil || !r.CompleteAt(s.Level()) {
 			continue
 		}
 		for i, in := range pins.Inputs {
@@ -78,6 +78,6 @@ func (s *Snapshot) PinNext(x *Standing, job *sheaf.Job) (next *sheaf.Job, pinned
 func (s *Snapshot) HasUnread(x *Standing) bool {
 	return slices.ContainsFunc(x.Unread, func(id sheaf.RunID) bool {
 		r := s.Run(id)
-		return r != nil && r.Complete()
+		return r != nil && r.CompleteAt(s.Level())
 	})
 }

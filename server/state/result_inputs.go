@@ -12,8 +12,23 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Complete reports whether the run's result can be an input of another run: it succeeded and is merged.
-func (r *Run) Complete() bool { return r.Status == sheaf.RunSucceeded && r.Result.Sealed }
+// Complete reports whether the run's result can be an input of another run: it succeeded, and is merged or had nothing to merge.
+// The state machine must use [Run.CompleteAt].
+func (r *Run) Complete() bool { return r.CompleteAt(level.Newest) }
+
+// CompleteAt is like [Run.Complete] at a level of the log. Earlier servers accept only merged results.
+func (r *Run) CompleteAt(logLevel uint32) bool {
+	return r.Status == sheaf.RunSucceeded && (r.Result.Sealed || logLevel >= level.Teams && r.hasNothingToMerge())
+}
+
+// hasNothingToMerge reports whether the run's job has outputs, but no partition has made any.
+func (r *Run) hasNothingToMerge() bool {
+	if r.Share != nil || len(r.Job.Results()) == 0 {
+		return false
+	}
+	c := r.Counts()
+	return c.Succeeded+c.Reused == 0
+}
 
 // pin replaces the jobs whose results the run's job reads with the runs in [Run.Reads]. No other run may share the
 // job.
@@ -56,7 +71,8 @@ func (t *Txn) Pin(r *Run) error {
 	return nil
 }
 
-// Pinned returns the job with the results that it reads pinned, as if it were submitted now.
+// Pinned returns the job with the results that it reads pinned, as if it were submitted now. It returns a Conflict if the log's
+// level does not allow that.
 func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	mem := s.db.Txn(false)
 	if _, err := resolveUploads(mem, &job); err != nil {
@@ -76,6 +92,12 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 	if err != nil || len(reads) == 0 {
 		return job, nil, err
 	}
+	for _, id := range reads { // the state machine would take an older result
+		if r := s.Run(id); r.Complete() && !r.CompleteAt(s.Level()) && !slices.Contains(after, r) {
+			return job, nil, sheaf.Conflict.Errorf("the result of run %s is empty, which not all servers can read yet", id).
+				WithField("inputs").WithHintf("upgrade all servers, or write after = [%q]", id)
+		}
+	}
 	job.Inputs = slices.Clone(job.Inputs)
 	(&Run{Job: &job, Reads: reads}).pin()
 	return job, reads, nil
@@ -89,7 +111,7 @@ func resolveReads(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32)
 		if !ok {
 			continue
 		}
-		r, err := resolveResult(mem, job.Namespace, name, after)
+		r, err := resolveResult(mem, job.Namespace, name, after, logLevel)
 		if r != nil && r.Share != nil && logLevel >= level.Recovery {
 			err = sheaf.Invalid.Errorf("cannot read the result of run %s here: only its home, region %s, has it", r.ID, r.Share.Home).
 				WithHintf("submit this job with -region %s, or publish that result and read it from there", r.Share.Home)
@@ -108,7 +130,7 @@ func resolveReads(mem *memdb.Txn, job *sheaf.Job, after []*Run, logLevel uint32)
 
 // resolveResult finds the run that a name refers to: a run that the job comes after, or else the run with that ID, or else
 // the newest complete run of the job with that name. With an error it returns the run that the error is about.
-func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run) (*Run, *sheaf.Error) {
+func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run, logLevel uint32) (*Run, *sheaf.Error) {
 	for _, r := range after {
 		if r != nil && (string(r.ID) == name || r.Job.Name == name) {
 			return r, nil
@@ -117,7 +139,7 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run) (*Run, 
 	row, err := mem.First(tableRuns, byID, nameKey(sheaf.RunID(name)))
 	must(err)
 	if r, _ := row.(*Run); r != nil && r.Job.Namespace == namespace {
-		if !r.Complete() && len(r.Job.Results()) > 0 {
+		if !r.CompleteAt(logLevel) && len(r.Job.Results()) > 0 {
 			return r, sheaf.Invalid.Errorf("run %s has no complete result: it is %s", r.ID, r.Status).
 				WithHint("wait for it, or name it in after")
 		}
@@ -128,7 +150,7 @@ func resolveResult(mem *memdb.Txn, namespace, name string, after []*Run) (*Run, 
 	var latest *Run
 	for row := it.Next(); row != nil; row = it.Next() {
 		r := row.(*Run)
-		if r.Complete() {
+		if r.CompleteAt(logLevel) {
 			return r, nil
 		}
 		if latest == nil {
