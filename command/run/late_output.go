@@ -26,7 +26,7 @@ func (t *clusterTarget) noteLateOutput() {
 	if !t.uploadsFiles() {
 		lost, gone = "prints or writes to {out}", ""
 	}
-	t.noteLimit("what a worker " + lost + " after its last reply is lost: flush stdout and close files before each reply" + gone)
+	t.noteLack("what a worker " + lost + " after its last reply is lost: flush stdout and close files before each reply" + gone)
 }
 
 // printLate prints the late output, once the workers have ended.

@@ -85,7 +85,7 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 		return nil, err
 	}
 	if !t.workerFlags.feed { // a program makes many requests
-		t.noteLimit(t.describeView())
+		t.noteView()
 	}
 	t.noteVariables("; owners and ctimes of files travel in neither direction" + describeDirName())
 	t.warnLack(t.tree.Warnings()...)

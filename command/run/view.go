@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 )
 
-// maxNamedToolDirs is how many environments, caches and the like describeView lists.
+// maxNamedToolDirs is how many environments, caches and the like noteView lists.
 const maxNamedToolDirs = 5
 
 // noteLimit prints a hint about what remote tasks have. A run that only reuses their results repeats it.
@@ -21,7 +21,13 @@ func (r *Runner) noteLimit(line string) {
 	r.journal.Repeat(journal.TasksSaw, line)
 }
 
-// warnLack is noteLimit for warnings.
+// noteLack is noteLimit for what the tasks of this very run lack or lose, which -q does not hide.
+func (r *Runner) noteLack(line string) {
+	r.UI.Notef("%s", line)
+	r.journal.Repeat(journal.TasksMissed, line)
+}
+
+// warnLack is noteLack for warnings.
 func (r *Runner) warnLack(warnings ...string) {
 	for _, w := range warnings {
 		r.UI.Warn(w)
@@ -29,8 +35,8 @@ func (r *Runner) warnLack(warnings ...string) {
 	}
 }
 
-// describeView returns a line about what tasks see. Every run prints it, because no search of scripts finds computed paths.
-func (t *uploads) describeView() string {
+// noteView prints a line about what tasks see. Every run does, because no search of scripts finds computed paths.
+func (t *uploads) noteView() {
 	sent, ignored, results := t.tree.Counts()
 	line, missing := "tasks see "+output.Count(sent, "project file"), []string(nil)
 	if t.list.Kind == items.Files {
@@ -81,7 +87,11 @@ func (t *uploads) describeView() string {
 	if p := t.tree.ReadOnly(); p != "" {
 		line += fmt.Sprintf("; files of large paths, such as %q, are read-only hard links, and cp and tar keep that mode", p)
 	}
-	return line + "; " + t.describeOutside()
+	if line += "; " + t.describeOutside(); len(missing) > 0 || len(t.tasks) > 1 {
+		t.noteLack(line)
+	} else {
+		t.noteLimit(line)
+	}
 }
 
 // describeOutside says what tasks see of the rest of this machine.

@@ -219,7 +219,7 @@ END
 		await '[ -e $SIGNALS/started ]'; echo 2 > $f; touch $SIGNALS/go; wait; r -resume | grep -c 'was modified\|^2$\|add to\|ignoring'
 		done`, want: "2\n2\n"},
 	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
-		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r -q; r`,
+		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r >&2; r -q`,
 		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
 			"nor what other tasks write; nothing outside this directory; programs, ~ and absolute paths are the node's\n" +
 			"scripts name: \"o/*\"\n"},

@@ -36,7 +36,8 @@ const (
 
 	// A run with tasks says these by itself, so only one without any repeats them.
 	TasksLacked
-	TasksSaw // a note, not a warning
+	TasksMissed // a note, not a warning
+	TasksSaw    // likewise, and hidden by -q
 )
 
 const changedInItemFormat = "%s in finished items changed during the run; if not by their tasks, touch them and use -resume"
@@ -187,7 +188,7 @@ func (r *revision) repeatWarnings(list []subject) {
 		if printed[wording] || s.Kind >= TasksLacked && hasTasks || s.Kind == TasksSaw && r.opts.Quiet {
 			continue
 		}
-		if printed[wording] = true; s.Kind == TasksSaw {
+		if printed[wording] = true; s.Kind >= TasksMissed {
 			r.opts.Notify("when finished items ran: " + line)
 		} else {
 			r.opts.Warn("when finished items ran: " + line)
