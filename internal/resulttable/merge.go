@@ -8,8 +8,7 @@ import (
 )
 
 // Merge returns an earlier table with the rows of a new one, which replace those with the same values in the job's columns. others counts
-// the earlier rows that stay; failed and cancelled ones have no result, and go. If none stay, or the earlier table is not one of this job,
-// it returns no rows.
+// the earlier rows that stay. If there are none, or the earlier table is not one of this job, it returns no rows.
 func Merge(earlier, current io.Reader, columns int) (rows [][]string, others int) {
 	old, oldErr := csv.NewReader(earlier).ReadAll()
 	now, nowErr := csv.NewReader(current).ReadAll()
@@ -46,7 +45,7 @@ func Merge(earlier, current io.Reader, columns int) (rows [][]string, others int
 		if replacements, ok := pending[key(row)]; ok {
 			add(now[0], replacements...)
 			pending[key(row)] = nil
-		} else if status := row[columns]; status != "failed" && status != "cancelled" {
+		} else {
 			add(old[0], row)
 			others++
 		}
