@@ -70,7 +70,7 @@ func TestHabitsOfAShell(t *testing.T) {
 	}
 	touch("prices/b.csv", 2010)
 	log := p.run("state", 0, "run", "p.hcl", "-o", "out")
-	if strings.Contains(log, "1 succeeded") || !strings.Contains(log, "times of files") {
+	if strings.Count(log, ": 1 reused\n") != 4 || !strings.Contains(log, "times of files") {
 		t.Errorf("got\n%s\nwant all jobs reused after a touch, and a line that says why", log)
 	}
 	if log := p.run("state", 0, "run", "p.hcl", "-dry-run"); strings.Contains(log, "out/") {
