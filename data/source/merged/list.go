@@ -170,19 +170,21 @@ type listing struct {
 const maxScopeCache = 4096
 
 func (l *listing) file(f *os.File, meta *sheaf.File) error {
+	var dirs []string // those between the previous file and this one
 	for ; l.nextLateDir < len(l.index.lateDirs) && l.index.lateDirs[l.nextLateDir] < meta.Path; l.nextLateDir++ {
-		if err := l.dir(l.index.lateDirs[l.nextLateDir]); err != nil {
-			return err
-		}
+		dirs = append(dirs, l.index.lateDirs[l.nextLateDir])
 	}
 	for i := l.prefixLen; i < len(meta.Path); i++ {
 		if meta.Path[i] != '/' || strings.HasPrefix(l.last, meta.Path[:i+1]) {
 			continue
 		}
-		if _, late := slices.BinarySearch(l.index.lateDirs, meta.Path[:i]); late {
-			continue
+		if _, late := slices.BinarySearch(l.index.lateDirs, meta.Path[:i]); !late {
+			dirs = append(dirs, meta.Path[:i])
 		}
-		if err := l.dir(meta.Path[:i]); err != nil {
+	}
+	slices.Sort(dirs) // a late directory may be in a new one
+	for _, dir := range dirs {
+		if err := l.dir(dir); err != nil {
 			return err
 		}
 	}

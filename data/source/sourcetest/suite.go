@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -110,6 +111,17 @@ func (h Harness) testOrder(t *testing.T) {
 	if h.AnyBytes {
 		names = append(names, "\xff", "\xfe/x", "new\nline", "quo\"te'", "\x01/\x02", "tab\t")
 	}
+	// Few short names, so that many extend a sibling. Files end with "!" and directories do not.
+	random := rand.New(rand.NewPCG(1, 2))
+	name := func() string { return []string{"a", "a-", "a-b", "a-b.c", "a.b", "a b", "a0"}[random.IntN(7)] }
+	for i := range 60 {
+		top := fmt.Sprint("r", i%15, []string{"", "-x"}[random.IntN(2)], "/")
+		for range random.IntN(3) {
+			top += name() + "/"
+		}
+		names = append(names, top+name()+"!")
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
 	files := map[string]string{}
 	dirs := map[string]bool{}
 	for _, n := range names {
