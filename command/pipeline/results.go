@@ -136,9 +136,9 @@ func (p *Pipeline) advise(runs []sheaf.RunSummary) {
 		p.UI.Notef("%s", strings.Join(clauses, "; "))
 	}
 	if reusedExec {
-		p.UI.Hintf("%s", progress.ReusedExec)
+		p.UI.Notef("%s", progress.ReusedExec)
 	} else if reused {
-		p.UI.Hintf("%s", progress.ReusedWrites)
+		p.UI.Notef("%s", progress.ReusedWrites)
 	}
 }
 

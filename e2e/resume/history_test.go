@@ -22,7 +22,7 @@ var (
 )
 
 // routineLines matches all that -q may hide.
-var routineLines = regexp.MustCompile(`(?m)^(\d+ of \d+ items? done, \d+ to run(: no earlier run .*)?|not compared: .*)\n`)
+var routineLines = regexp.MustCompile(`(?m)^\d+ of \d+ items? done, \d+ to run(: no earlier run .*)?\n`)
 
 // workScript is the task. It fails for the item $FAIL, and blocks halfway for the item $BLOCK.
 const workScript = `#!/bin/sh

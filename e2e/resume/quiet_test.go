@@ -1,9 +1,13 @@
 package resume
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 )
+
+// reuseRule matches the line of every run that reuses an item.
+var reuseRule = regexp.MustCompile(`(?m)^not compared: .*\n`)
 
 // TestQuietNotes: -q hid what says that a result is stale or missing, and some such results got no note at all.
 func TestQuietNotes(t *testing.T) {
@@ -57,6 +61,7 @@ func TestQuietNotes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n"}).mustRun(`r() { "$0" run -q -j 1 -resume "$@"; }; ` + c.line)
+			got.Stderr = reuseRule.ReplaceAllString(got.Stderr, "")
 			if got.Stdout != c.stdout || !strings.Contains(got.Stderr, c.want) || c.want == "" && got.Stderr != "" {
 				t.Errorf("got %q and %q, want %q and %q", got.Stdout, got.Stderr, c.stdout, c.want)
 			}

@@ -41,7 +41,7 @@ func TestUnseenFiles(t *testing.T) {
 			want: "1 to run", absent: "narrower glob"},
 		"limit": {line: cat + cat, stdout: "1\n2\n1\n2\n",
 			want: "0 to run\nnot compared: installed packages, other tasks' items, and most files that tasks read or write"},
-		"quiet limit": {line: cat + `agent run 'c/*' -q -resume -- cat`, stdout: "1\n2\n1\n2\n", absent: "not compared"},
+		"quiet limit": {line: cat + `agent run 'c/*' -q -resume -- cat`, stdout: "1\n2\n1\n2\n", want: "not compared", absent: "0 to run"},
 		"fewer batches": {line: `mv c/a c/1; mv c/b c/2; for n in 1 2; do agent run 'c/*' -n $n -resume -o o -- 'cat {} >{out}.txt'; done`,
 			want: `"o/2.txt" is left from a run with more batches`},
 		"same batches": {line: `for i in 1 2; do agent run 'c/*' -n 2 -o o -- 'cat {} >{out}.txt'; done`, absent: "is left"},

@@ -16,7 +16,9 @@ var (
 		`(?:[\w.]*dirname\()+(?:[\w.]*(?:abs|real)path\()?__file__\)+|\b__dirname\b`)
 	parentIndex = regexp.MustCompile(`\[(\d)\]`)
 	homeDir     = regexp.MustCompile(`(?:\w+\.)*\b(?:home(?:dir)?\(\)|env\.HOME\b|expanduser\(["']~["']\)|\w+[(\[]["']HOME["'][)\]])`)
-	workDir     = regexp.MustCompile(`(?:\w+\.)?\bPath(?:\.cwd)?\(\)|\bos\.getcwd\(\)`)
+	// homeInString matches the home at the beginning of a string of Perl, Ruby or JavaScript.
+	homeInString = regexp.MustCompile(`(?:\$ENV\{["']?HOME["']?\}|[#$]\{"~"\})/`)
+	workDir      = regexp.MustCompile(`(?:\w+\.)?\bPath(?:\.cwd)?\(\)|\bos\.getcwd\(\)`)
 	// joins are applied in turn. Each match gets shorter.
 	joins = []struct {
 		from *regexp.Regexp
@@ -45,6 +47,7 @@ func JoinPaths(text, dir string) string {
 		return `"` + path.Join(dir, strings.Repeat("../", up)) + `"` + strings.Repeat(")", closed)
 	})
 	joined = workDir.ReplaceAllLiteralString(homeDir.ReplaceAllLiteralString(joined, `"~"`), `"."`)
+	joined = homeInString.ReplaceAllLiteralString(joined, "~/")
 	for before := ""; before != joined; {
 		before = joined
 		for _, join := range joins {

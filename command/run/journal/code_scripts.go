@@ -25,6 +25,8 @@ var (
 	ownDir = regexp.MustCompile(`\$\(dirname (-- )?"?\$(0|\{0\}|BASH_SOURCE|\{BASH_SOURCE(\[0\])?\})"?\)`)
 	// outsidePath matches a word that may be a path outside the working directory. It may follow the script's directory, as in "/../lib".
 	outsidePath = regexp.MustCompile(`^(?:\.?/)?(\.\.(?:/.*)?)$|^(~/.+|/[^/]+/.+)$`)
+	// computedDir matches a variable or a field that may be the script's directory, before a path that leads up from it.
+	computedDir = regexp.MustCompile(`^[$%]?\w+(/\.\.(?:/.*)?)$`)
 	// systemDirs have no scripts of the user.
 	systemDirs = []string{"/usr", "/bin", "/sbin", "/lib", "/etc", "/nix", "/snap", "/dev", "/proc", "/sys"}
 )
@@ -165,6 +167,8 @@ func (s *codeSearch) addCalled(path string, sourced bool) {
 		s.roles[path] = roleSource
 		s.addModuleDir(filepath.Dir(path))
 		s.followScript(path, head)
+	} else if scriptscan.IsExecutable(head) {
+		s.addLibraries(path)
 	}
 }
 
@@ -180,6 +184,9 @@ func (s *codeSearch) findOutsidePaths(script, text string, add func(path, script
 		for _, word := range append(words, quoted) {
 			if word != "" && (word[0] == '-' || word[0] == '@') {
 				word = word[len(pathLead.FindString(word)):]
+			}
+			if strings.Contains(word, "/..") {
+				word = computedDir.ReplaceAllString(word, "$1")
 			}
 			if word == "" || !strings.Contains("./~", word[:1]) {
 				continue

@@ -68,6 +68,7 @@ type codeSearch struct {
 
 	programs     map[string]string // the paths of the names that were found in PATH
 	environments map[string]bool   // the directories of programs that were checked for editable installs
+	linked       map[string]bool   // the compiled programs that were checked for libraries
 
 	words     map[string]bool   // of the command
 	functions map[string]string // the bodies of the exported functions of bash that it calls
@@ -91,7 +92,7 @@ type codeSearch struct {
 
 func newCodeSearch(code Code) *codeSearch {
 	s := &codeSearch{code: code, roles: map[string]role{}, dirs: []string{"."}, words: map[string]bool{}, functions: map[string]string{}}
-	s.paths, s.used, s.spelled = map[string]bool{}, map[string]bool{}, map[string]bool{}
+	s.paths, s.used, s.spelled, s.linked = map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}
 	s.programs, s.environments, s.globbed = map[string]string{}, map[string]bool{}, map[string]bool{}
 	s.cwd, _ = os.Getwd()                       // without it, absolute paths stay absolute
 	s.realCwd, _ = filepath.EvalSymlinks(s.cwd) // without it, relative paths stay relative
@@ -256,6 +257,8 @@ func (s *codeSearch) addFile(path string, byPath bool) {
 	}
 	if isScript || scriptscan.IsMakefile(path) {
 		s.followScript(path, head)
+	} else if scriptscan.IsExecutable(head) {
+		s.addLibraries(path)
 	}
 	if len(shebang) < len(head) {
 		line, _, _ := bytes.Cut(shebang, []byte("\n"))

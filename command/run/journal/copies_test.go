@@ -2,6 +2,7 @@ package journal
 
 import (
 	"io"
+	"os"
 	"path/filepath"
 	"testing"
 )
@@ -27,4 +28,25 @@ func TestKilledOnCopies(t *testing.T) {
 	check("while a file is moved", false)
 	j.Record([]int32{0}, nil, func(io.Writer) error { return nil })
 	check("after the success", true)
+}
+
+// TestDeletedAfterAKill: a killed run has not recorded what it wrote, so every run that reuses its items names the changed directory.
+func TestDeletedAfterAKill(t *testing.T) {
+	f := newFixture(t, "tool")
+	path := filepath.Join(f.state, journalFile)
+	var killed []byte
+	f.run(All, func(item string) {
+		var err error
+		killed, err = os.ReadFile(path)
+		f.check(err)
+		f.write("res/"+item+".gz", item)
+	})
+	f.check(os.WriteFile(path, killed, 0o600))
+	info, err := os.Stat(path)
+	f.check(err)
+	f.waitUntil(info.ModTime().UnixNano())
+	f.check(os.Remove("res/a.txt.gz"))
+	const want = `if you deleted its outputs there, run without -resume: ".", "res"`
+	f.wantResume("b.txt ", want)
+	f.wantResume("", want)
 }

@@ -19,14 +19,15 @@ type DoubtKind int64
 
 // The kinds. The exported ones are warnings about the results of one run, which Repeat records.
 const (
-	ignoredCode     DoubtKind = iota // a file that the command names changed during a run
-	coveredItems                     // items changed in a directory that the command names
-	loginVariable                    // a variable that the command spells out, but that is no code, has changed
-	changedInItem                    // a file of a directory or a row changed during its run
-	truncatedTarget                  // a target of >> has shrunk
-	doubledResults                   // tasks that ran again may have added to a file twice
-	includableItem                   // an item has changed that others may import or extend
-	rewrittenSource                  // a source file changed during two runs in a row
+	ignoredCode      DoubtKind = iota // a file that the command names changed during a run
+	coveredItems                      // items changed in a directory that the command names
+	loginVariable                     // a variable that the command spells out, but that is no code, has changed
+	changedInItem                     // a file of a directory or a row changed during its run
+	truncatedTarget                   // a target of >> has shrunk
+	doubledResults                    // tasks that ran again may have added to a file twice
+	includableItem                    // an item has changed that others may import or extend
+	rewrittenSource                   // a source file changed during two runs in a row
+	changedAfterKill                  // a directory changed before the files that a killed run wrote there were recorded
 
 	MissingOutputs
 	HiddenPathKept
@@ -46,14 +47,15 @@ var doubtMessages = []struct {
 	format, noun string
 	warns        bool
 }{
-	ignoredCode:     {ignoredFormat, "file", false},
-	coveredItems:    {coveringFormat, "path", false},
-	loginVariable:   {"%s of the command changed since finished items ran; if results depend on them, add -env NAME", "variable", false},
-	changedInItem:   {changedInItemFormat, "file", false},
-	truncatedTarget: {truncatedFormat, "file", true},
-	doubledResults:  {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
-	includableItem:  {"%s with code or settings changed; if finished items import or extend them, run without -resume", "item", false},
-	rewrittenSource: {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
+	ignoredCode:      {ignoredFormat, "file", false},
+	coveredItems:     {coveringFormat, "path", false},
+	loginVariable:    {"%s of the command changed since finished items ran; if results depend on them, add -env NAME", "variable", false},
+	changedInItem:    {changedInItemFormat, "file", false},
+	truncatedTarget:  {truncatedFormat, "file", true},
+	doubledResults:   {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
+	includableItem:   {"%s with code or settings changed; if finished items import or extend them, run without -resume", "item", false},
+	rewrittenSource:  {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
+	changedAfterKill: {"%s changed after a run was killed; if you deleted its outputs there, run without -resume", "path", false},
 }
 
 // subject is what a doubt is about.
@@ -157,7 +159,7 @@ func (r *revision) stateDoubts() {
 		switch run := r.doubts[s]; {
 		case s.Kind >= MissingOutputs && r.written.runs[run].done:
 			repeated = append(repeated, s)
-		case s.Kind < 0, s.Kind > rewrittenSource, r.reused.oldest > run, s.Item != "" && r.reused.items[s.Item] > run:
+		case s.Kind < 0, s.Kind >= MissingOutputs, r.reused.oldest > run, s.Item != "" && r.reused.items[s.Item] > run:
 		case s.Kind == doubledResults && (r.sharing.atRisk[s.Name] || fileSize(s.Name) == 0): // it was just named, or is reset
 		default:
 			found[s.Kind].add(s.Name)

@@ -54,7 +54,7 @@ type Options struct {
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
 	Notify, Warn func(message string)
-	// Quiet leaves out the lines that are mere counts, or that every run prints.
+	// Quiet leaves out the lines that are mere counts, or that every run prints. What is not compared is still stated.
 	Quiet bool
 }
 
@@ -98,7 +98,8 @@ type Journal struct {
 	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
 	replaced examples          // those outputs that this run has written
 
-	otherPaths, deletedOthers otherPaths // those that exist at the start, and those that are gone
+	otherPaths, deletedOthers otherPaths      // those that exist at the start, and those that are gone
+	formerOutputs             map[string]bool // those that earlier runs wrote
 	earlierRuns               []period
 
 	copies       *copies
@@ -332,7 +333,7 @@ func (j *Journal) Close() {
 	now := time.Now()
 	j.recordWritten(now, j.recordProducts())
 	j.warnReplaced()
-	j.forgetDeletedOthers()
+	j.forgetOthers()
 	j.watchCode(true)
 	j.recordShared()
 	j.recordRewritten()

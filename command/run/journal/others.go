@@ -128,7 +128,7 @@ func (r *revision) listOthers() *otherFiles {
 	return &files
 }
 
-// otherPaths names the other files that no run has written, to notice when they are deleted.
+// otherPaths names the other files that are not recorded as the outputs of a success, to notice when they are deleted.
 type otherPaths []string
 
 // listOtherPaths returns those of the earlier runs that still count, and those that the pending tasks may read.
@@ -148,23 +148,40 @@ func (r *revision) listOtherPaths() *otherPaths {
 			r.otherPaths = append(r.otherPaths, path)
 		}
 	}
+	products := map[string]bool{} // of the items that run again
+	for item, list := range r.products {
+		if i := r.find(item, 0); i >= 0 && r.states[i] == Pending {
+			for _, p := range list {
+				products[p.path] = true
+			}
+		}
+	}
+	r.formerOutputs = map[string]bool{}
 	for _, path := range s.others {
 		if _, isCode := s.roles[path]; isCode || seen[path] || len(seen) >= 2*maxOthers {
 			continue
 		}
-		if info, err := os.Stat(path); err == nil && isInputFile(info) && !r.WrittenEarlier(info) {
+		if info, err := os.Stat(path); err == nil && isInputFile(info) && (products[path] || !r.isRecorded(info)) {
 			r.otherPaths, seen[path] = append(r.otherPaths, path), true
+			r.formerOutputs[path] = r.WrittenEarlier(info)
 		}
 	}
 	paths = slices.Concat(r.deletedOthers, r.otherPaths)
 	return &paths
 }
 
-// forgetDeletedOthers drops the files that have disappeared during this run, since tasks may have deleted them.
-func (j *Journal) forgetDeletedOthers() {
+// isRecorded reports whether a file was written by a run that still has successes.
+func (r *revision) isRecorded(info os.FileInfo) bool {
+	_, changed := inodeState(info)
+	return slices.ContainsFunc(r.earlierRuns, func(p period) bool { return p.has(changed) && r.written.runs[p.Start] != runItems{} })
+}
+
+// forgetOthers drops the files that have disappeared during this run, since tasks may have deleted them, and the outputs of earlier runs
+// that it has written again.
+func (j *Journal) forgetOthers() {
 	before := len(j.otherPaths)
 	if paths := slices.DeleteFunc(j.otherPaths, func(path string) bool {
-		return isGone(path) && j.mayHaveWritten(path)
+		return (isGone(path) || j.formerOutputs[path] && statFiles([]string{path}, false).changed > j.started) && j.mayHaveWritten(path)
 	}); len(paths) < before {
 		paths = append(paths, j.deletedOthers...)
 		j.append(&paths)

@@ -403,7 +403,7 @@ func (r *revision) report() {
 	if !r.opts.Quiet || r.earlier.file != nil && (r.outdated || r.changedItems > 0) {
 		r.opts.Notify(line)
 	}
-	if !r.opts.Quiet && counts[Done] > 0 {
+	if counts[Done] > 0 {
 		r.opts.Notify("not compared: installed packages, other tasks' items, and most files that tasks read or write but the command " +
 			"does not name (see -with); files that appear or change during a run count as written by its tasks")
 	}

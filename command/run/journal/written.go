@@ -117,6 +117,7 @@ func (r *revision) reviseWritten() {
 	if h.file != nil && !h.ended {
 		if killed = h.Runs[len(h.Runs)-1]; watch.runs[killed.Start] != (runItems{}) && h.written[killed.Start] == nil {
 			h.written[killed.Start] = r.findWritten(killed, map[string]bool{})
+			r.doubtDeletions(killed)
 		}
 	}
 	kept, partial := 0, false
@@ -146,6 +147,25 @@ func (r *revision) reviseWritten() {
 	if partial {
 		r.notes = append(r.notes, "there are too many files to check all, so outputs may be gone or changed unnoticed")
 	}
+}
+
+// doubtDeletions notes the directories in which outputs of a killed run may have been deleted before anything recorded them.
+func (r *revision) doubtDeletions(killed period) {
+	s := r.named.search
+	check := func(dir string) bool {
+		if info, err := os.Stat(dir); err == nil && !s.isOutDir(dir) {
+			if _, changed := inodeState(info); changed > killed.End-int64(killSlack) {
+				r.addDoubt(subject{Kind: changedAfterKill, Name: dir}, killed.Start)
+			}
+		}
+		return filepath.IsLocal(dir)
+	}
+	itemDirs, _ := r.itemDirs()
+	dirs := slices.Concat([]string{"."}, s.namedDirs(), itemDirs)
+	for _, dir := range dirs {
+		check(dir)
+	}
+	s.walk(dirs, func(path string) bool { return filepath.Base(path)[0] == '.' }, check, func(string) {})
 }
 
 // recordWritten records the files that this run has written, and warns about those of earlier runs that it has not made again.
