@@ -155,7 +155,11 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	return nil
 }
 
-// describeUploads points out that the uploads of a standing job do not follow their files. It returns "" without uploads or a job.
+// maxNamedUploads is how many uploads and files describeUploads names.
+const maxNamedUploads = 5
+
+// describeUploads points out that the uploads and sent files of a standing job do not follow their originals. It returns "" without
+// any, or without a job.
 func describeUploads(job *sheaf.Job) string {
 	if job == nil {
 		return ""
@@ -173,9 +177,15 @@ func describeUploads(job *sheaf.Job) string {
 		for _, f := range sheaf.TaskFiles(t) {
 			note(f.URL, fmt.Sprintf("the %s of task %q", f.Argument, t.Name))
 		}
+		for _, f := range t.Files {
+			uploads = append(uploads, fmt.Sprintf("file %q", f.Path))
+		}
 	}
 	if uploads == nil {
 		return ""
+	}
+	if more := len(uploads) - maxNamedUploads; more > 0 {
+		uploads = append(uploads[:maxNamedUploads], fmt.Sprintf("and %d more", more))
 	}
 	return "every run reads " + strings.Join(uploads, ", ") + " as uploaded, without later changes\n" +
 		"to send changes, submit the job again; to follow them, use a source that the clients can read"

@@ -183,3 +183,13 @@ multiregion {
 	wantOutput(t, "region us also keeps", "job", "run", scriptJob(t, "leap", "region = \"eu\"\n"+leapDay, "true"))
 	wantOutput(t, "next start", "standing", "status", "-region", "eu", "leap")
 }
+
+// TestStandingFiles: so do its scripts, although its inputs are live.
+func TestStandingFiles(t *testing.T) {
+	startDev(t)
+	dir := filepath.Dir(writeFile(t, filepath.Join(t.TempDir(), "n.sh"), "true"))
+	job := writeFile(t, filepath.Join(dir, "p.hcl"), "job \"kept\" {\nperiodic {\ncron = \"0 3 29 2 *\"\n}\nshell = \"sh n.sh\"\n}\n")
+	for _, args := range [][]string{{"job", "run", "-q", job}, {"standing", "status", "kept"}, {"standing", "start", "kept"}} {
+		wantOutput(t, `every run reads file "n.sh" as uploaded`, args...)
+	}
+}
