@@ -96,6 +96,7 @@ type queuedFile struct {
 	in       source.File   // open until its pieces are passed on
 	pieces   records.Pieces
 	warnings []string
+	header   string // see records.UnsetHeader
 	err      error
 }
 
@@ -168,6 +169,7 @@ func (p *recordSplitter) emitNext() error {
 		return fmt.Errorf("cut %q between records: %w", f.atom.Path, f.err)
 	}
 	p.report.NoteDialect(f.atom.Path, f.warnings)
+	p.report.NoteUnsetHeader(f.atom.Path, f.header)
 	stem, ext := records.PieceName(f.atom.Path)
 	i := 0
 	err := f.pieces.Each(func(piece *sheaf.Piece) error {
@@ -237,6 +239,9 @@ func (p *recordSplitter) cutFile(f *queuedFile) error {
 	file := records.Source{Name: f.atom.Path, Size: f.atom.Size, ReaderAt: in,
 		Range: func(from, to int64) io.ReadCloser { return source.Range(p.ctx, in, from, to) }}
 	f.pieces, f.warnings, err = records.Find(p.ctx, file, p.rule)
+	if f.pieces.Count > 1 {
+		f.header = records.UnsetHeader(p.ctx, file, p.rule)
+	}
 	return errors.Join(err, in.Check())
 }
 

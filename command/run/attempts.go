@@ -9,6 +9,8 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -80,14 +82,17 @@ func (c *collector) noteAttempts(e api.Ended) {
 	a.repeated = a.repeated || e.Attempt > 1 && c.printing == e.Partition && c.stdoutBegun
 }
 
-// runWarnings returns the warnings of the run, except the one about checkpoints that warnAttempts gives with the name of an item.
+// runWarnings returns the warnings of the run, except the one about checkpoints that warnAttempts gives with the name of an item, and
+// those that a flag silences.
 func (c *collector) runWarnings() []string {
 	warnings := c.summary.Warnings
 	if c.lateWarnings != nil {
 		warnings = c.lateWarnings
 	}
 	return slices.DeleteFunc(slices.Clone(warnings), func(w string) bool {
-		return c.attempts.continued > 0 && strings.Contains(w, "$"+sheaf.CheckpointVariable)
+		return c.attempts.continued > 0 && strings.Contains(w, "$"+sheaf.CheckpointVariable) ||
+			c.itemFlags.uneven && strings.HasPrefix(w, shard.IncompleteGroupsWarning) ||
+			c.pieceFlags.header != nil && strings.HasPrefix(w, records.UnsetHeaderWarning)
 	})
 }
 

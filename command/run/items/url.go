@@ -109,7 +109,7 @@ func (l *List) setURLs() error {
 		l.Inputs = append(l.Inputs, in)
 	}
 	if o.GroupBy != "" && !o.Uneven {
-		l.Warnings = append(l.Warnings, "with URLs, groups of unusual size are not detected\nadd -uneven if that is acceptable")
+		l.Warnings = append(l.Warnings, "with URLs, groups of unusual size are not rejected\nadd -uneven if that is acceptable")
 	}
 	return nil
 }

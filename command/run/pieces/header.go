@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/csv"
 	"io"
-	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/records"
@@ -16,12 +15,6 @@ const (
 	headBytes = 64 << 10
 	// tableRows is how many rows must have equally many fields for a file to look like a table.
 	tableRows = 5
-)
-
-var (
-	anySeparator = regexp.MustCompile(`[,;|\t]`)
-	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
-	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
 )
 
 // DoubtfulHeader returns a file whose first line is repeated in its pieces by default and may be a record, and that line.
@@ -36,7 +29,7 @@ func (s *Set) DoubtfulHeader(ctx context.Context) (name, line string) {
 		}
 		var head headWriter
 		_, _ = records.Write(ctx, &head, f.source(in), &f.pieces[0]), f.release(in) // likewise; a full head ends the copy
-		if lines := strings.SplitN(string(head), "\n", 3); len(lines) < 2 || !isHeader(lines[0], lines[1]) {
+		if lines := strings.SplitN(string(head), "\n", 3); len(lines) < 2 || !records.IsHeader(lines[0], lines[1]) {
 			return f.name, strings.TrimSpace(lines[0])
 		}
 	}
@@ -76,21 +69,6 @@ func isTable(head []byte, separator rune) bool {
 		}
 	}
 	return true
-}
-
-// isHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.
-func isHeader(line, record string) (named bool) {
-	const padding = "\" \r"
-	names, values := anySeparator.Split(line, -1), anySeparator.Split(record, -1)
-	for i := range min(len(names), len(values)) {
-		if name := strings.Trim(names[i], padding); number.MatchString(strings.Trim(values[i], padding)) {
-			if number.MatchString(name) {
-				return false
-			}
-			named = named || !missingValue.MatchString(name)
-		}
-	}
-	return named
 }
 
 // headWriter keeps the first headBytes.

@@ -1,0 +1,55 @@
+package records
+
+import (
+	"context"
+	"io"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/decompress"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+var (
+	anySeparator = regexp.MustCompile(`[,;|\t]`)
+	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
+	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
+
+	// headerMarks has what the header lines of a format begin with.
+	headerMarks = map[string]string{".vcf": "#", ".sam": "@"}
+)
+
+// UnsetHeader returns the first line of a file if that looks like a header which the rule does not repeat, and otherwise "".
+func UnsetHeader(ctx context.Context, s Source, rule Rule) string {
+	mark := headerMarks[strings.ToLower(path.Ext(decompress.TrimSuffix(s.Name)))]
+	namedLikeTable := mark != "" || KindByName(s.Name) == sheaf.RecordsCSV
+	if rule.Header > 0 || rule.Kind != sheaf.RecordsCSV && (rule.Kind != sheaf.RecordsLines || !namedLikeTable) {
+		return ""
+	}
+	var prefix []byte
+	_ = s.file().read(ctx, func(text io.Reader, _ *decompress.Reader, _ string) (err error) { // cutting reports errors
+		prefix, err = io.ReadAll(io.LimitReader(text, nearCut))
+		return err
+	})
+	lines := strings.SplitN(string(prefix), "\n", 3)
+	if mark != "" && strings.HasPrefix(lines[0], mark) || mark == "" && len(lines) > 1 && IsHeader(lines[0], lines[1]) {
+		return strings.TrimSpace(lines[0])
+	}
+	return ""
+}
+
+// IsHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.
+func IsHeader(line, record string) (named bool) {
+	const padding = "\" \r"
+	names, values := anySeparator.Split(line, -1), anySeparator.Split(record, -1)
+	for i := range min(len(names), len(values)) {
+		if name := strings.Trim(names[i], padding); number.MatchString(strings.Trim(values[i], padding)) {
+			if number.MatchString(name) {
+				return false
+			}
+			named = named || !missingValue.MatchString(name)
+		}
+	}
+	return named
+}
