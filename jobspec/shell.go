@@ -15,9 +15,6 @@ import (
 
 // The argument shell is a shorthand: it becomes an exec task that runs bash. See [sheaf.Task.IsShell].
 
-// valuePrefix begins the names of the variables that have the values of run-time references.
-const valuePrefix = "SHEAF_VALUE_"
-
 // shell reads the argument shell, after the blocks of the job.
 func (b *block) shell(j *sheaf.Job) {
 	e := b.expr("shell")
@@ -114,7 +111,7 @@ func shellPrelude(j *sheaf.Job) string {
 	return prelude
 }
 
-func valueVariable(i int) string { return valuePrefix + strconv.Itoa(i+1) }
+func valueVariable(i int) string { return shellscript.ValuePrefix + strconv.Itoa(i+1) }
 
 // referencesToVariables replaces the run-time references of a script with variables, so that a value is one word and never code. It
 // returns the reference of each variable.
@@ -140,7 +137,7 @@ func referencesToVariables(template string) (script string, refs []string, probl
 			parts = append(parts, shellscript.Part{Text: "${" + hclReference(uses[i]) + "}", ID: slices.Index(uses, uses[i]) + 1})
 		}
 	}
-	s, err := shellscript.Rewrite(parts, shellscript.Options{Bash: true, Prefix: valuePrefix})
+	s, err := shellscript.Rewrite(parts, shellscript.Options{Bash: true, Prefix: shellscript.ValuePrefix})
 	if err != nil {
 		return "", nil, withField("shell", err)
 	}
@@ -148,8 +145,12 @@ func referencesToVariables(template string) (script string, refs []string, probl
 		return "", nil, sheaf.Invalid.Errorf("%s cannot be used where the shell evaluates it as a number", s.Integers[0].Text).
 			WithHintf(`assign it first, as in x=%s, and write $x there`, s.Integers[0].Text)
 	}
-	for _, w := range s.Singles {
+	script = s.Body()
+	for i, w := range s.Singles {
 		refs = append(refs, uses[w[0].ID-1])
+		if name := valueVariable(i); slices.ContainsFunc(s.Bare, func(bare shellscript.Word) bool { return slices.Equal(bare, w) }) {
+			script = strings.ReplaceAll(script, `"${`+name+`}"`, shellscript.BareUse(name))
+		}
 	}
-	return s.Body(), refs, nil
+	return script, refs, nil
 }

@@ -46,20 +46,15 @@ func mayBeCode(job *sheaf.Job, ref string, params map[string]string) bool {
 		}
 		return job.Stands() || p.Default == nil || risky(scheduleReference.ReplaceAllString(*p.Default, "0"))
 	}
-	columns := job.Split.Columns()
-	column, isColumn := sheaf.ReferredColumn(ref)
+	_, isColumn := sheaf.ReferredColumn(ref)
 	switch {
 	case !isColumn && (!strings.HasPrefix(ref, "item.") || ref == "item.number"):
 		return false
-	case columns == nil || ref == "item.key":
+	case job.Split.Columns() == nil || ref == "item.key":
 		return true
 	}
-	i := max(0, slices.Index(columns, column)) // an item is the only column
-	if job.Split.Rows == nil {
-		return slices.ContainsFunc(job.Split.Sweep[i].Values, risky)
-	}
-	for row := range job.Split.Rows.All() {
-		if risky(row[i]) {
+	for v := range knownValues(job, ref, params) {
+		if risky(v) {
 			return true
 		}
 	}
@@ -134,6 +129,7 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	}
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
+		warnings = append(warnings, optionWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, linkWarnings(job, t)...)
 	}
 	b.UI.Warn(warnings...)

@@ -169,6 +169,9 @@ func linkNames(j *sheaf.Job, t *sheaf.Task) (names []string) {
 // unseen returns the entries that a job's task does not see, and that a user may expect it to. Directories end with a slash.
 func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 	known := slices.Concat(d.own, d.programs, linkNames(job, &job.Task))
+	for _, other := range d.jobs {
+		known = append(known, d.table(other))
+	}
 	for _, p := range d.data {
 		if !slices.Contains(d.withheld[job.Name], p) {
 			known = append(known, p)
@@ -269,13 +272,11 @@ func splitsResultByDirs(job *sheaf.Job) bool {
 // listUnseen returns examples of what the jobs do not see, and counts the others. Of the names that another job has, it gives one.
 func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
 	missing := map[string][]string{} // the jobs, by name
-	var tables []string
-	used := map[string]bool{} // the directories of the files that are sent
+	used := map[string]bool{}        // the directories of the files that are sent
 	for _, job := range jobs {
 		for _, f := range job.Task.Files {
 			used[path.Dir(f.Path)] = path.Dir(f.Path) != "."
 		}
-		tables = append(tables, d.table(job))
 		for _, name := range d.unseen(job) {
 			missing[name] = append(missing[name], job.Name)
 		}
@@ -287,16 +288,13 @@ func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
 		for _, f := range other.Task.Files {
 			delete(missing, f.Path)
 		}
-		if table := d.table(other); !slices.Contains(tables, table) {
-			delete(missing, table)
-		}
 	}
 	ranks := map[string]int{}
 	for name, without := range missing {
 		if strings.HasSuffix(name, "/") && d.hasResults(name) {
 			continue
 		}
-		if ranks[name] = d.rank(name, tables, used); len(without) < len(jobs) {
+		if ranks[name] = d.rank(name, used); len(without) < len(jobs) {
 			ranks[name] += numRanks
 		}
 	}
@@ -320,13 +318,13 @@ func (d *specDir) listUnseen(jobs []*sheaf.Job) string {
 }
 
 // numRanks is the number of results of [specDir.rank].
-const numRanks = 7
+const numRanks = 6
 
 // rank orders unseen names. Those in used directories come first, then those that programs read without being told to.
-func (d *specDir) rank(name string, tables []string, used map[string]bool) int {
+func (d *specDir) rank(name string, used map[string]bool) int {
 	base, isDir := path.Base(name), strings.HasSuffix(name, "/")
 	return slices.Index([]bool{used[path.Dir(path.Clean(name))], isDir && d.isEnvironment(name), base[0] == '.',
-		settingsName.MatchString(base), slices.Contains(tables, name), isDir, true}, true)
+		settingsName.MatchString(base), isDir, true}, true)
 }
 
 func quoteName(name string) string { return output.Escape(output.ShellQuote(name)) }

@@ -110,14 +110,14 @@ func TestHintUnseen(t *testing.T) {
 	}
 }
 
-// TestUnseenExamples: environments and rows are named, but no image and no file of a job that -only leaves out.
+// TestUnseenExamples: environments are named, but no rows, no image and no file of a job that -only leaves out.
 func TestUnseenExamples(t *testing.T) {
 	dir := treetest.Write(t, map[string]string{"s.tsv": "", "a.txt": "", "v/pyvenv.cfg": "", ".sheafignore": "v", ".rc": "", "i.tar": "",
 		"b.py": "", "b.tsv": ""})
 	a, b := shellJob(dir, "a", "true"), shellJob(dir, "b", "tool b.py")
 	a.Split, b.Split = &sheaf.Split{Rows: &sheaf.Rows{File: "./s.tsv"}}, &sheaf.Split{Rows: &sheaf.Rows{File: "b.tsv"}}
 	a.Task.Config["image"] = "docker-archive:" + filepath.ToSlash(filepath.Join(dir, "i.tar"))
-	if got, want := hintUnseen(t, dir, 1, a, b), unseenRule+", not v/, .rc, s.tsv, a.txt;"; !strings.HasPrefix(got, want) {
+	if got, want := hintUnseen(t, dir, 1, a, b), unseenRule+", not v/, .rc, a.txt;"; !strings.HasPrefix(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

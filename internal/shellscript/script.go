@@ -69,6 +69,7 @@ type Script struct {
 	Lists        []Word // a value for each member
 	Integers     []Part // placeholders in arithmetic: the caller must check that their values are integers
 	Executed     []Part // placeholders after an -exec of find: the caller must check that find does not interpret their values
+	Bare         []Word // placeholders that are a whole unquoted argument, where a program may expect options
 	RepeatedUses []Word // further uses of a value for each member, by one command
 
 	options Options

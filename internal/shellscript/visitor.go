@@ -32,6 +32,7 @@ type scope struct {
 	inQuotes   bool // that ${…} is within double quotes
 	backquotes bool
 	function   bool
+	noOptions  bool // the arguments are not those of [OptionArguments]
 	simple     bool // an argument in which a value without special characters needs no quotes
 }
 
@@ -275,6 +276,11 @@ func (v *visitor) arguments(words []*syntax.Word, in scope) {
 		text, ok := constant(w)
 		value := s.word(text)
 		start, end := int(w.Pos().Offset()), int(w.End().Offset())
+		if bare := w.Lit() != "" && len(value) == 1 && value[0].ID != 0 && !in.noOptions; bare && value.isRow() {
+			s.Bare = append(s.Bare, s.options.SplitRow(value[0])...)
+		} else if bare {
+			s.Bare = append(s.Bare, value)
+		}
 		if !ok || !value.repeats() && !value.isRow() {
 			inner := in
 			inner.simple = ok && w.Lit() != "" && !strings.ContainsAny(v.text[min(end, len(v.text)):min(end+1, len(v.text))], "<>")
@@ -357,6 +363,8 @@ func (v *visitor) call(c *syntax.CallExpr, in scope) {
 	if ok && hasMarker(v.source(c.Args[call.Script])) && v.nested(c, args, call, in) {
 		rest = slices.Delete(slices.Clone(rest), call.Script-1, call.Script)
 	}
+	_, end := OptionArguments(args[first:])
+	in.noOptions = first+end < len(args) || c.Args[first].Lit() == "[" // args has that as a glob
 	v.arguments(rest, in)
 }
 

@@ -98,6 +98,7 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 			return nil, err
 		}
 	}
+	c.warnOptions()
 	return c, nil
 }
 
