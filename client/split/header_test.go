@@ -24,6 +24,7 @@ func TestHeaderOnlyInFirstPiece(t *testing.T) {
 		{"t.tsv", "id\tv\n" + strings.ReplaceAll(rows, ",", "\t"), "lines", 0, `"id\tv"`},
 		{"t.vcf", "##fileformat=VCFv4.2\n#CHROM\n" + rows, "lines", 0, "##fileformat"},
 		{"t.sam", "@HD\tVN:1.6\n" + rows, "lines", 0, "@HD"},
+		{"t.csv", "name,town\n" + strings.Repeat("a,b\n", 9000), "csv", 0, `"name,town"`},
 		{"t.sam", rows, "lines", 0, ""},
 		{"t.log", "id,v\n" + rows, "lines", 0, ""},
 		{"t.csv", "id,v\n" + rows, "csv", 1, ""},

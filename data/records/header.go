@@ -5,6 +5,7 @@ import (
 	"io"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/decompress"
@@ -15,6 +16,7 @@ var (
 	anySeparator = regexp.MustCompile(`[,;|\t]`)
 	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
 	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
+	columnName   = regexp.MustCompile(`^[\pL_#][^@:]{0,39}$`)
 
 	// headerMarks has what the header lines of a format begin with.
 	headerMarks = map[string]string{".vcf": "#", ".sam": "@"}
@@ -33,10 +35,17 @@ func UnsetHeader(ctx context.Context, s Source, rule Rule) string {
 		return err
 	})
 	lines := strings.SplitN(string(prefix), "\n", 3)
-	if mark != "" && strings.HasPrefix(lines[0], mark) || mark == "" && len(lines) > 1 && IsHeader(lines[0], lines[1]) {
+	if mark != "" && strings.HasPrefix(lines[0], mark) || mark == "" && len(lines) > 1 && (IsHeader(lines[0], lines[1]) || isNames(lines[0])) {
 		return strings.TrimSpace(lines[0])
 	}
 	return ""
+}
+
+// isNames reports whether a line has only what may be the names of columns. Above records without numbers, that is the only sign.
+func isNames(line string) bool {
+	return !slices.ContainsFunc(anySeparator.Split(line, -1), func(cell string) bool {
+		return !columnName.MatchString(strings.Trim(cell, "\ufeff\" \r"))
+	})
 }
 
 // IsHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.

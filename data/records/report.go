@@ -63,7 +63,7 @@ func (r *Report) NoteDialect(name string, warnings []string) {
 }
 
 // UnsetHeaderWarning begins the warning about a result of [UnsetHeader].
-const UnsetHeaderWarning = "only the first piece has the header"
+const UnsetHeaderWarning = "only the first piece has what looks like the header"
 
 // NoteUnsetHeader adds the result of [UnsetHeader].
 func (r *Report) NoteUnsetHeader(name, line string) {
