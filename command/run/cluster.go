@@ -103,12 +103,17 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 		nodes = append(nodes, t.poolNodes(ctx)...)
 	}
 	driver := t.chooseDriver(nodes)
+	anyReady := slices.ContainsFunc(nodes, func(n sheaf.Node) bool { return n.Status == sheaf.NodeReady })
 	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
 		return n.Status != sheaf.NodeReady || !slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool {
 			return d.Name == driver && d.Healthy
 		})
 	})
 	if err == nil && len(nodes) == 0 && meta.NextToken == "" && t.temporary == nil { // which may start from zero
+		if !anyReady {
+			return exit.Errorf(exit.Unplaced, "the cluster has no node that is ready\n"+
+				"start a client, or wait until it has joined; `agent node list` shows the nodes")
+		}
 		return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver %s, which `agent run` needs\n"+
 			"add %q to drivers in the client block of a node's configuration, and restart its agent (see docs/agent.md#client); "+
 			"`agent node list` shows the nodes", t.neededDrivers(), driver)
