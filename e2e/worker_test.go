@@ -217,6 +217,7 @@ job "cards" {
 }
 
 // TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same, and not with -rerun.
+// Without reuse, it warns.
 func TestIdleWorkerWithOldCode(t *testing.T) {
 	a := startCombined(t, execOnly, `file_root "/" {}`)
 	for _, reuse := range []bool{false, true} {
@@ -245,9 +246,12 @@ job "idle" {
 			t.Helper()
 			write(t, dir+"/in/item", want)
 			out := filepath.Join(t.TempDir(), "out")
-			a.MustRun(append([]string{"job", "run", "-o", out, job}, flags...)...)
+			stderr := a.Run(append([]string{"job", "run", "-o", out, job}, flags...)...).Stderr
 			if got := read(t, out, "stdout"); got != want+"\n" {
 				t.Errorf("reuse %t, flags %q: got %q, want %q", reuse, flags, got, want)
+			}
+			if warns := !reuse && strings.HasSuffix(want, "2"); strings.Contains(stderr, "worker of an earlier run") != warns {
+				t.Errorf("reuse %t, %s: got %q, want a warning about the old worker: %t", reuse, want, stderr, warns)
 			}
 		}
 		for _, version := range []string{"old", "newer"} {

@@ -46,6 +46,7 @@ type runData struct {
 	digestWaiters  []func(error) // splits that wait for digest
 	prepareCalls   int           // number of prepare calls; only the response to the latest counts
 	failedStarts   failedStarts  // of its workers
+	earlierWorker  bool          // it was reported that the run uses a worker of another one
 	crashes        int
 	specSaved      bool
 	poolKey        string             // executions with the same value may run in one sandbox in turn; "" if each has its own

@@ -12,6 +12,8 @@ import (
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -64,6 +66,7 @@ func (w *Worker) startInWorker(x *execution.Execution, s *driverpb.Start) {
 		w.closeProcess(p)
 	}
 	if p != nil && p.ready && !p.closing && !p.failed {
+		w.reportEarlierWorker(p, x.Run)
 		w.writeStartLog(slot, x)
 		w.sendRequest(p, x, s)
 		return
@@ -87,6 +90,19 @@ func (w *Worker) startInWorker(x *execution.Execution, s *driverpb.Start) {
 			w.resume(slot)
 		}
 	}
+}
+
+// reportEarlierWorker warns once if a run that should compute everything again gets a process of another run.
+func (w *Worker) reportEarlierWorker(p *workerProcess, r *execution.Run) {
+	d := runState(r)
+	if p.run.BaseID() == r.BaseID() || d.earlierWorker || d.job.Reuse || d.job.Meta[launcher.InvocationMeta] != "" {
+		return
+	}
+	d.earlierWorker = true
+	w.upstream.prepared = append(w.upstream.prepared, &wire.PrepareResult{Run: string(r.BaseID()), Kind: r.Kind(),
+		Warning: fmt.Sprintf("partitions ran in a worker of an earlier run: it still had what it loaded for %s; "+
+			"if that has changed, change the job's meta to get new workers", p.run.BaseID())})
+	w.sendPrepared()
 }
 
 // matches reports whether the process has been started as s would start it, apart from what requests carry.

@@ -6,13 +6,10 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// invocationMeta is a key of the job's meta with a random value. It keeps the next command from using the workers of this one, which
-// have loaded code that the user may have edited since.
-const invocationMeta = "sheaf.invocation"
 
 // workerFlags make the command a worker.
 type workerFlags struct {
@@ -30,7 +27,7 @@ func (r *Runner) applyWorker(job *sheaf.Job) {
 	if job.Task.Worker = r.command.Worker(); job.Task.Worker == nil {
 		return
 	}
-	setMeta(job, invocationMeta, cmp.Or(r.workerFlags.invocation, rand.Text()))
+	setMeta(job, launcher.InvocationMeta, cmp.Or(r.workerFlags.invocation, rand.Text()))
 	job.Isolation = sheaf.IsolationRun
 	jobspec.Defaults(job)
 }

@@ -8,6 +8,10 @@ import (
 // DefaultPath is the PATH of exec tasks that neither set nor inherit one.
 const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
+// InvocationMeta is a key of a job's meta with a random value. It keeps the next `agent run` from using the workers of this one, which
+// have loaded code that the user may have edited since.
+const InvocationMeta = "sheaf.invocation"
+
 // StopMargin is how long before the end of a Slurm job a client of `agent run` stops its tasks, at most. They have 30 s to save their
 // checkpoints.
 const StopMargin = 45 * time.Second

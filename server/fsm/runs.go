@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -171,11 +172,17 @@ func (s *step) reapRuns(c *ReapRuns) error {
 	return nil
 }
 
+// setImageDigest pins the image of a run. Without a digest, it adds a node's warning to the run.
 func (s *step) setImageDigest(c *SetImageDigest) error {
 	r := s.Run(sheaf.RunID(c.Run))
 	switch {
 	case r == nil:
 		return s.runNotFound(c.Run)
+	case c.Digest == "" && c.Warning != "" && s.Level() >= level.Teams:
+		if kind, detail, _ := strings.Cut(truncate(c.Warning, maxMessage), ": "); len(r.Manifest.Warnings) < maxWarnings {
+			warnOnce(r, kind, detail)
+		}
+		return nil
 	case c.Digest == "":
 		return sheaf.Invalid.New("the digest is empty")
 	}

@@ -175,6 +175,8 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{
 			Run: p.Run, Digest: p.Digest, Kind: p.Kind, Warning: p.Warning,
 		}}
+	case p.Warning != "" && s.hub.Snapshot().Level() >= level.Teams:
+		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: p.Run, Warning: p.Warning}}
 	default:
 		return nil
 	}
