@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -22,14 +22,6 @@ const (
 	minMemory, minPids = 4 << 30, 1024
 )
 
-var (
-	// inherited matches the names of the agent's variables that tell installers where packages are.
-	inherited = regexp.MustCompile(`(?i)^((http|https|all|no)_proxy|ssl_cert_(file|dir)|(requests|curl)_ca_bundle|node_extra_ca_certs|` +
-		`(uv|pip|conda|mamba|npm_config|cargo_registries|renv_config)_.*|(conda|mamba)rc|go(no)?(proxy|sumdb)|goprivate)$`)
-	// private matches the exceptions: caches that namespaces would share, the agent's own environment, and credentials for publishing.
-	private = regexp.MustCompile(`(?i)cache|pkgs_dirs|prefix|_default_env|_shlvl|_publish_`)
-)
-
 // Host has the node's part in the variables of setups and their tasks.
 type Host struct {
 	Environ  []string // of the agent
@@ -38,6 +30,14 @@ type Host struct {
 	SharesCache bool
 	// OnBuild, if set, is called when a build begins.
 	OnBuild func()
+}
+
+// Digest identifies the environment of a task on this host, whose variables may choose other packages.
+func (h Host) Digest(task *sheaf.Task) string {
+	if settings := envvar.InstallerSettings(h.Environ); len(settings) > 0 {
+		return fmt.Sprint(task.SetupDigest(), settings) // in the order of their names
+	}
+	return task.SetupDigest()
 }
 
 // Start returns the execution that builds a task's environment in dir. files are the mounts of all files of the task.
@@ -66,7 +66,7 @@ func (h Host) Start(id string, task *sheaf.Task, files []*driverpb.Mount, dir, s
 	for _, v := range h.Environ {
 		if name, value, _ := strings.Cut(v, "="); name == "PATH" && value != "" {
 			path = value + ":" + h.TaskPath
-		} else if inherited.MatchString(name) && !private.MatchString(name) {
+		} else if envvar.IsForInstallers(name) {
 			s.Env = append(s.Env, v)
 		}
 	}

@@ -38,7 +38,7 @@ func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *
 	defer cancel()
 	w.post(func() { w.setupCancels[&cancel] = r })
 	defer w.post(func() { delete(w.setupCancels, &cancel) })
-	digest, owner := job.Task.SetupDigest(), job.Namespace
+	digest, owner := w.cfg.SetupHost.Digest(&job.Task), job.Namespace
 	if user != 0 { // it may be unable to read what another user has built
 		owner = fmt.Sprint(owner, " ", user)
 	}
@@ -53,7 +53,7 @@ func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *
 		if err := sandbox.Chown(user, filepath.Dir(dir), scratch); err != nil {
 			return err
 		}
-		w.log.Info("building an environment", "run", r.ID, "digest", digest, "directory", dir)
+		w.log.Info("building an environment", "run", r.ID, "digest", job.Task.SetupDigest(), "directory", dir)
 		if w.cfg.SetupHost.OnBuild != nil {
 			w.cfg.SetupHost.OnBuild()
 		}

@@ -154,7 +154,7 @@ func (f *feed) send(e feedEvent) error {
 // handle serves one request, and completes the event that ends it.
 func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (err error) {
 	if req.Code != nil {
-		done.Data, done.Files = journal.CodeDigest(journal.Code{Command: req.Code, With: slices.Concat(req.Code, f.setupFlags.paths)})
+		done.Data, done.Files = journal.CodeDigest(f.setupFlags.code(req.Code, req.Code))
 		return nil
 	}
 	r, release := f.fork(req.Jobs)

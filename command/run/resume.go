@@ -9,7 +9,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -99,8 +98,8 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 		r.UI.Warnf("this run cannot be resumed: %v", err)
 		return nil
 	}
-	code := journal.Code{Command: command, With: slices.Concat(r.resumeFlags.with, r.setupFlags.paths), OutDir: r.outputFlags.dir,
-		Rows: r.itemFlags.rows}
+	code := r.setupFlags.code(command, r.resumeFlags.with)
+	code.OutDir, code.Rows = r.outputFlags.dir, r.itemFlags.rows
 	for _, name := range r.taskFlags.envText { // no variable has the name NAME=VALUE
 		if value, set := os.LookupEnv(name); set {
 			// As a digest, because a directory that it names is no code. Under another name, because the search reads the variable.

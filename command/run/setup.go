@@ -12,9 +12,11 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -33,6 +35,9 @@ type setupFlags struct {
 	paths []string // of the files, on this machine
 
 	imported []string // see preset.Preset
+	sources  []string
+	settings []string // NAME=DIGEST of the variables that the installer inherits
+	missing  []string // the names of those that it would inherit on this machine
 }
 
 func (f *setupFlags) bind(flags *pflag.FlagSet) {
@@ -72,6 +77,9 @@ func (r *Runner) loadSetup(flags *pflag.FlagSet, command []string) error {
 		return nil
 	}
 	if err == nil {
+		err = r.exportSettings(p)
+	}
+	if err == nil {
 		err = f.load(p, r.resumeFlags.with, r.taskFlags.on == localName)
 	}
 	if err != nil {
@@ -82,6 +90,46 @@ func (r *Runner) loadSetup(flags *pflag.FlagSet, command []string) error {
 		r.UI.Warnf("%s does not see the packages of %s\nwrite python instead", output.Escape(command[0]), f.name())
 	}
 	return nil
+}
+
+// exportSettings gives the installer its variables of -env. It notes those that it inherits, and those that it does not get.
+func (r *Runner) exportSettings(p *preset.Preset) error {
+	exported := map[string]string{}
+	for _, name := range r.taskFlags.envText {
+		if value, set := os.LookupEnv(name); set && !r.inheritsVariables() {
+			exported[name] = value
+		}
+	}
+	settings := envvar.InstallerSettings(os.Environ())
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		switch _, own := r.taskFlags.env[name]; {
+		case own || !p.Reads(name):
+		case !r.inheritsVariables():
+			r.setupFlags.missing = append(r.setupFlags.missing, name)
+		case slices.ContainsFunc(envvar.InstallerPaths(name, os.Getenv(name)), func(path string) bool {
+			return filepath.IsLocal(path) && project.Exists(path) // the installer runs in another directory
+		}):
+			exported[name] = os.Getenv(name)
+			fallthrough
+		default:
+			r.setupFlags.settings = append(r.setupFlags.settings, name+" (inherited)="+settings[name])
+		}
+	}
+	maps.Copy(exported, r.taskFlags.env)
+	for _, name := range slices.Sorted(maps.Keys(exported)) {
+		if envvar.IsForInstallers(name) {
+			if err := p.Export(name, exported[name]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// code returns the code of a command that runs with the preset, if there is one.
+func (f *setupFlags) code(command, with []string) journal.Code {
+	return journal.Code{Command: command, With: slices.Concat(with, f.paths), Modules: slices.Concat(f.imported, f.sources),
+		Env: slices.Clone(f.settings)}
 }
 
 // reportPreset reports where the packages come from.
@@ -129,7 +177,7 @@ func (f *setupFlags) load(p *preset.Preset, with []string, local bool) (err erro
 	if f.setup.Command, err = p.Command(installer, local); err != nil {
 		return err
 	}
-	f.imported = p.Imported
+	f.imported, f.sources = p.Imported, p.Sources
 	left := int64(maxSetupBytes)
 	for _, file := range p.Files {
 		if file.From != "" {

@@ -65,7 +65,7 @@ func (r *Runner) warnCommandVariables(job *sheaf.Job) {
 				"write -env %s instead", output.Escape(name), relative))
 		}
 	}
-	r.warnVariables(missingVariables(r.command.Typed(), scripts, job.Task.Env), argument)
+	r.warnVariables(append(missingVariables(r.command.Typed(), scripts, job.Task.Env), r.setupFlags.missing...), argument)
 }
 
 // warnPipelineVariables is warnVariables for the jobs of a file. On this machine, their exec tasks have the caller's variables.

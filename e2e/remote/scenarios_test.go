@@ -175,6 +175,10 @@ END
 		r -env A -env B=0 -- 'echo $A pytest'
 		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; PERL5LIB=/opt r p.hcl -env C -env D`,
 		want: "add -env A -env B\nadd -env C\nadd -env PERL5LIB\n"},
+	{name: "installer's variables", script: `touch requirements.txt; echo x > c; export UV_NO_DEV=1
+		printf '#!/bin/sh\necho "GOT=$UV_NO_DEV$(cat $UV_CONSTRAINT)" > $VIRTUAL_ENV/sheaf.env' > uv; chmod +x uv
+		r() { remote -python -with uv "$@" -- 'echo got:$GOT' 2>&1 | grep -o 'add -env.*\|^got:.*' | sort; }
+		r; r -env UV_NO_DEV -env UV_CONSTRAINT=c`, want: "add -env UV_NO_DEV\ngot:\ngot:1x\n"},
 	{name: "late output", shared: true, script: worker + `r() { remote a b -o o "$@" 2>&1 | grep -o 'prints.*last reply is lost'; }
 		r -worker -- sh w; r -shared-fs -worker -- sh w; r -- cp {} {out}`,
 		want: "prints or writes after its last reply is lost\nprints or writes to {out} after its last reply is lost\n"},
@@ -463,6 +467,15 @@ func (s *site) testOutage(t *testing.T) {
 	s.Recover()
 	if got, want := <-done, "0\nmade\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestNoNodes(t *testing.T) {
+	t.Parallel()
+	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1})
+	if got := c.Servers[0].Run("run", "-on", "cluster", "--", "true"); got.Code != 5 ||
+		!strings.Contains(got.Stderr, "no node that is ready") {
+		t.Errorf("got %+v, want exit code 5 and no advice on drivers", got)
 	}
 }
 

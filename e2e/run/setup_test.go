@@ -13,6 +13,9 @@ func TestPresets(t *testing.T) {
 		END
 		chmod +x bin/uv; run() { agent run -python -with bin/uv "$@" 2>>err; }
 		`
+	// This one also prints two of its settings.
+	const constrained = project + `sed -i 's|requirements.txt)"|requirements.txt) $UV_NO_DEV $(cat $UV_CONSTRAINT)"|' bin/uv
+		`
 	// This uv has a lock with the project and an optional package, and installs wheels by unpacking them.
 	const locked = project + `cat > bin/uv <<-'END'
 		#!/bin/sh
@@ -60,6 +63,21 @@ func TestPresets(t *testing.T) {
 		{"local packages", locked + `echo 'from importlib.metadata import *
 print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distributions()])' > main.py; run -- python main.py
 			grep -c 'only put on the import path.*: extra$' err`, "[('p', '1.2', ['src'])]\n1\n"},
+		{"path dependency outside", locked + `mkdir ../lib; sed -i 's|"extra" }|"../lib" }|' uv.lock; sed -i 's|-e [.]|../lib|' bin/uv
+			for v in old old newer; do echo "print('$v')" > new; cmp -s new ../lib/l.py || cp new ../lib/l.py
+			run -resume in/sub/z.txt -o o -- 'python -c "import l"; : > {out}'; done`, "old\nold\nnewer\n"},
+		{"absolute editable", project + `mkdir ../lib; touch ../lib/setup.py; echo "-e $(cd ../lib; pwd)" >> requirements.txt
+			for v in 1 22; do echo $v > ../lib/l.py; run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; done
+			grep -c 'l.py" was modified' err`, "a\na\n1\n"},
+		{"installer's variables", constrained + `again() { run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; }
+			again; export UV_NO_DEV=1; again; UV_CACHE_DIR=/c UV_INDEX_X_PASSWORD=p UV_OFFLINE=1 again
+			export UV_CONSTRAINT=$PWD/../c; for v in x yy; do echo $v > ../c; again; done; unset UV_NO_DEV UV_CONSTRAINT; again
+			grep -c ^building err; grep -c 'code changed' err`, "a\na 1\na 1\na 1 x\na 1 yy\na\n4\n4\n"},
+		{"installer's variables with -env", constrained + `echo x > c; run -env UV_NO_DEV=1 -env UV_CONSTRAINT=c -- tool
+			echo y > c; UV_CONSTRAINT=c run -- tool`, "a 1 x\na y\n"},
+		{"code of a feed", locked + `mkdir ../lib; sed -i 's|"extra" }|"../lib" }|' uv.lock; echo 1 > ../lib/l.py
+			code() { echo '{"id":1,"code":["uv.lock"]}' | run -feed -worker -- cat | grep -o '"data":"[^"]*'; }
+			{ code; code; echo 22 > ../lib/l.py; code; UV_NO_DEV=1 code; } | uniq -c | awk '{print $1}'`, "2\n1\n1\n"},
 		{"activation", conda + `run -- sort a; X=high F=-mine run -- sort $'\xe9<'; run -env X=set -env F=-f -- sort`,
 			"own low -base  a\nown high -base -mine \xe9<\nown set -base -f \n"},
 		{"suggestion with -shared-fs", `export VIRTUAL_ENV=/v; for env in A=1 PATH; do

@@ -15,6 +15,7 @@ import (
 type Code struct {
 	Command []string // as the user typed it
 	With    []string // paths that all tasks read
+	Modules []string // directories from which the environment of the tasks imports
 	Env     []string // NAME=VALUE of the variables that flags set; only hashes are stored
 	OutDir  string   // -o; see isOwn
 	Rows    string   // the file that lists the items, if any

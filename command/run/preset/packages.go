@@ -79,7 +79,15 @@ func (p *Preset) watch(name string) {
 		p.addCopy(name)
 		return
 	}
+	p.noteSource(name)
 	p.addListing(name)
+}
+
+// noteSource notes a directory if it is a Python project.
+func (p *Preset) noteSource(dir string) {
+	if exists(filepath.Join(dir, "pyproject.toml")) || exists(filepath.Join(dir, "setup.py")) {
+		p.Sources = append(p.Sources, dir)
+	}
 }
 
 // addListing adds the names, sizes and times of the packages in a directory, which may be too large to send.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -35,6 +36,7 @@ type Preset struct {
 	Stale     bool     // this machine's uv does not confirm that the lock file is current
 	Unused    []string // other lists in its directory
 	Imported  []string // the directories from which local packages are imported
+	Sources   []string // absolute directories of packages that the installer builds in place
 	Unbuilt   []string // local packages whose metadata only a build would produce
 	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node
 
@@ -68,6 +70,22 @@ func (p *Preset) Command(installer string, inPlace bool) (string, error) {
   echo "%[1]s is not installed: put it into the PATH of the agent, or send your own with -with DIR/%[1]s"; exit 127
 }
 `, p.Installer) + p.script, nil
+}
+
+// Reads reports whether a variable may be a setting of the installer. That of conda runs pip or uv.
+func (p *Preset) Reads(name string) bool {
+	return strings.HasPrefix(name, "UV_") || p.Installer != "uv" && condaVariable.MatchString(name)
+}
+
+var condaVariable = regexp.MustCompile(`^(PIP_|CONDA|MAMBA)`)
+
+// Export gives the installer a variable, and the files that it names.
+func (p *Preset) Export(name, value string) error {
+	p.script = "export " + output.ShellQuote(name+"="+value) + "\n" + p.script
+	if err := p.addLinkedDirs(".", envvar.InstallerPaths(name, value)); err != nil {
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	return nil
 }
 
 // noteUnused notes those of the lists that exist and are not sent.

@@ -170,7 +170,9 @@ func (p *Preset) useLock() error {
 		switch name, version, kind, location := m[1], m[2], m[3], m[4]; {
 		case path.IsAbs(location) && (kind == "path" || kind == "registry"):
 			p.watch(location)
-		case path.IsAbs(location) || strings.Contains(location, ":"): // the node's file, or a URL
+		case path.IsAbs(location): // the node's directory
+			p.noteSource(location)
+		case strings.Contains(location, ":"): // a URL
 		case kind == "editable" || kind == "directory":
 			p.script += " --no-install-package " + output.ShellQuote(name)
 			branch, err := p.addLocal(name, version, location)

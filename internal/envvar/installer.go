@@ -1,0 +1,85 @@
+package envvar
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"unicode"
+)
+
+// maxSettingBytes limits the files that are compared by content. Of larger ones, the size and time count.
+const maxSettingBytes = 1 << 20
+
+var (
+	// connection matches the variables that tell any program how to reach a server.
+	connection = lazy(`(?i)^((http|https|all|no)_proxy|ssl_cert_(file|dir)|(requests|curl)_ca_bundle|node_extra_ca_certs)$`)
+	installer  = lazy(`(?i)^((uv|pip|conda|mamba|npm_config|cargo_registries|renv_config)_.*|` +
+		`(conda|mamba)rc|go(no)?(proxy|sumdb)|goprivate)$`)
+	// private matches the exceptions: caches that namespaces would share, the agent's own environment, and credentials for publishing.
+	private = lazy(`(?i)cache|pkgs_dirs|prefix|_default_env|_shlvl|_publish_`)
+	// incidental matches the settings that choose no package, and what activating an environment sets.
+	incidental = lazy(`(?i)_(offline|timeout|retries|concurrent|proxy|cert|tls|ssl|username|keyring|progress|quiet|verbose|color|` +
+		`downloads|link_mode|compile_bytecode|version_check|root|tool|internal|run_recursion|project_environment|` +
+		`exe$|prompt|backup|stacked|envs_)`)
+	installerPaths = lazy(`(?i)(constraint|override|exclude|requirement|find_links|config_file|(conda|mamba)rc)$`)
+	packageFile    = lazy(`\.(whl|tar\.gz|zip)$`)
+	urlCredentials = lazy(`://[^/\s]*@`)
+)
+
+// IsForInstallers reports whether the setup of a task gets a variable.
+func IsForInstallers(name string) bool {
+	return connection().MatchString(name) || installer().MatchString(name) && !private().MatchString(name)
+}
+
+// InstallerPaths returns the files and directories that an installer reads because of a variable. Some may be URLs.
+func InstallerPaths(name, value string) []string {
+	if !installerPaths().MatchString(name) {
+		return nil
+	}
+	if _, err := os.Stat(value); err == nil {
+		return []string{value}
+	}
+	return strings.FieldsFunc(value, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+}
+
+// InstallerSettings returns a digest of each variable that may change which packages a setup installs. It covers the files that the
+// variable names by an absolute path, and no credentials.
+func InstallerSettings(environ []string) map[string]string {
+	digests := map[string]string{}
+	for _, assignment := range environ {
+		name, value, _ := strings.Cut(assignment, "=")
+		if !IsForInstallers(name) || connection().MatchString(name) || incidental().MatchString(name) || credential().MatchString(name) {
+			continue
+		}
+		facts := []byte(urlCredentials().ReplaceAllString(value, "://"))
+		for _, path := range InstallerPaths(name, value) {
+			if path = strings.TrimPrefix(path, "file://"); filepath.IsAbs(path) {
+				facts = appendFile(append(facts, 0), path)
+			}
+		}
+		digests[name] = fmt.Sprintf("%x", sha256.Sum256(facts))
+	}
+	return digests
+}
+
+// appendFile appends what identifies a file, or the packages in a directory. The installer reports what cannot be read.
+func appendFile(facts []byte, path string) []byte {
+	switch info, err := os.Stat(path); {
+	case err != nil:
+	case info.IsDir():
+		entries, _ := os.ReadDir(path)
+		for _, e := range entries {
+			if info, err := os.Stat(filepath.Join(path, e.Name())); err == nil && packageFile().MatchString(e.Name()) {
+				facts = fmt.Appendln(facts, e.Name(), info.Size(), info.ModTime().UnixNano())
+			}
+		}
+	case info.Size() > maxSettingBytes:
+		facts = fmt.Appendln(facts, info.Size(), info.ModTime().UnixNano())
+	case info.Mode().IsRegular():
+		content, _ := os.ReadFile(path)
+		facts = append(facts, content...)
+	}
+	return facts
+}
