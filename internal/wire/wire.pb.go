@@ -1917,7 +1917,7 @@ type PrepareResult struct {
 	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                                      // empty on success
 	Invalid       bool                   `protobuf:"varint,4,opt,name=invalid,proto3" json:"invalid,omitempty"`                                 // a retry cannot succeed on any node
 	Kind          Kind                   `protobuf:"varint,5,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"`               // partition or reduce, which has its own task
-	Warning       string                 `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`                                  // with digest: what the user should know about the image
+	Warning       string                 `protobuf:"bytes,6,opt,name=warning,proto3" json:"warning,omitempty"`                                  // what the user should know about the image; without digest and error, about the run
 	RetryAfterMs  uint32                 `protobuf:"varint,7,opt,name=retry_after_ms,json=retryAfterMs,proto3" json:"retry_after_ms,omitempty"` // with error: an earlier attempt would fail too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

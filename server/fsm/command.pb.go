@@ -2585,7 +2585,7 @@ type SetImageDigest struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	Kind          wire.Kind              `protobuf:"varint,3,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition, or reduce, which has its own task
-	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                    // level 4: what the user should know about the image
+	Warning       string                 `protobuf:"bytes,4,opt,name=warning,proto3" json:"warning,omitempty"`                    // level 4: what the user should know about the image; level 8: without digest, about the run
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

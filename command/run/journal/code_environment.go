@@ -28,11 +28,8 @@ func (s *codeSearch) environmentCode() (names []string) {
 }
 
 // addEnvironmentCode adds the functions and the directories of the variables that the command or a source file names, in any language.
-// It also adds Code.Modules, and the paths that source files name. It reports whether there were any, so that the search has to continue.
+// It also adds the paths that source files name. It reports whether there were any, so that the search has to continue.
 func (s *codeSearch) addEnvironmentCode() (added bool) {
-	for ; len(s.code.Modules) > 0; s.code.Modules = s.code.Modules[1:] {
-		s.addModuleDir(s.code.Modules[0])
-	}
 	search := func(text string, isScript bool) {
 		s.unnamed = slices.DeleteFunc(s.unnamed, func(name string) bool {
 			isFunction := s.getenv("BASH_FUNC_"+name+"%%") != ""

@@ -124,7 +124,7 @@ func (s *codeSearch) search(plan Plan, listOthers bool) *codeSearch {
 	}
 	s.addEditable(s.lookPath("python"))
 	s.addEditable(s.lookPath("python3"))
-	for _, dir := range pysite.UserDirs(s.getenv) {
+	for _, dir := range slices.Concat(pysite.UserDirs(s.getenv), code.Modules) {
 		s.addModuleDir(dir)
 	}
 	if plan.Files {
