@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,6 +30,17 @@ func (s *codeSearch) findProgram(word string) string {
 		s.programs[word] = s.clean(path)
 	}
 	return path
+}
+
+// childProgram matches a call that starts a program, and captures the program's name.
+var childProgram = regexp.MustCompile(
+	`\b(?i:run|call|check_(?:call|output)|get(?:status)?output|popen|system2?|pipe|(?:exec|spawn)\w*)\b[\s(\[]+f?["']([\w.+-]+)[\s"']`)
+
+// addChildPrograms adds the programs in PATH that a script of any language starts.
+func (s *codeSearch) addChildPrograms(text string) {
+	for _, match := range childProgram.FindAllStringSubmatch(text, maxScriptPaths) {
+		s.addCalled(s.findProgram(match[1]), false)
+	}
 }
 
 // addEditable adds the editable installs of the Python environment that a program belongs to.

@@ -44,6 +44,7 @@ func (s *codeSearch) addImported() (more bool) {
 			}
 		}
 		s.notePlace(text)
+		s.addChildPrograms(text)
 		s.addSiblings(path, text)
 		s.addRooted(path, text)
 		s.findOutsidePaths(path, scriptscan.JoinPaths(text, "."), s.addOutsidePath)

@@ -46,7 +46,7 @@ func TestDeletedAfterAKill(t *testing.T) {
 	f.check(err)
 	f.waitUntil(info.ModTime().UnixNano())
 	f.check(os.Remove("res/a.txt.gz"))
-	const want = `if you deleted its outputs there, run without -resume: ".", "res"`
+	const want = `if you deleted its outputs or added inputs there, run without -resume: ".", "res"`
 	f.wantResume("b.txt ", want)
 	f.wantResume("", want)
 }

@@ -1,9 +1,11 @@
 package journal
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/zeebo/xxh3"
 	"mvdan.cc/sh/v3/pattern"
 )
 
@@ -14,32 +16,82 @@ const (
 	rewrittenFormat = "this run rewrote %s that later, finished commands name; use -resume once more to repeat those"
 )
 
-// recordRewritten records the files of skipped commands that an earlier command of the list has probably written without naming them,
-// as gzip -k does.
+// recordRewritten handles the files that this run has written, and that a later, finished command names. If no pending command names
+// one, as with gzip -k, the next run repeats the finished one. Otherwise that is in doubt: it may have added to the file.
 func (j *Journal) recordRewritten() {
 	first := slices.Index(j.states, Pending)
 	if !j.plan.Commands || j.file == nil || first < 0 || !slices.Contains(j.states[first:], Done) {
 		return
 	}
-	var files examples
-	seen := map[string]bool{}
-	for _, state := range []State{Pending, Done} { // findDependents has handled the files that the former name
-		for item := first; item < j.plan.Items; item++ {
-			if j.states[item] != state {
+	var files, shared examples
+	firstPending, seen := map[string]int{}, map[string]bool{}
+	for item := j.plan.Items - 1; item >= first; item-- {
+		for _, path := range j.commandFiles(item, Pending) {
+			firstPending[path] = item
+		}
+	}
+	for item := first; item < j.plan.Items; item++ {
+		for _, path := range j.commandFiles(item, Done) {
+			writer, isNamed := firstPending[path]
+			if seen[path] || isNamed && (writer > item || j.targets(item)[path]) {
 				continue
 			}
-			for _, glob := range j.namedGlobs(item) {
-				path := j.named.search.clean(unescape(glob))
-				if state == Done && !seen[path] && statFiles([]string{path}, false).changed > j.started && isInput(path) {
-					files.add(path)
-					j.append(&codeFile{Path: rewrittenPrefix + path, Role: roleShared, Generated: true})
-				}
-				seen[path] = true
+			if seen[path] = true; statFiles([]string{path}, false).changed <= j.started || !isInput(path) {
+				continue
+			}
+			if isNamed {
+				shared.add(path)
+				j.doubtEarlier(sharedByCommands, path)
+			} else {
+				files.add(path)
+				j.append(&codeFile{Path: rewrittenPrefix + path, Role: roleShared, Generated: true})
 			}
 		}
 	}
-	for _, warning := range files.appendTo(nil, rewrittenFormat, "file") {
+	for _, warning := range shared.appendTo(files.appendTo(nil, rewrittenFormat, "file"), doubtMessages[sharedByCommands].format, "file") {
 		j.opts.Warn(warning)
+	}
+}
+
+// commandFiles returns the paths that a command names, if it is in a state.
+func (j *Journal) commandFiles(item int, state State) (paths []string) {
+	if j.states[item] == state {
+		for _, glob := range j.namedGlobs(item) {
+			paths = append(paths, j.named.search.clean(unescape(glob)))
+		}
+	}
+	return paths
+}
+
+// doubtEditedList notes the files of earlier runs that finished commands share with one that has left the list or its place in it.
+func (r *revision) doubtEditedList() {
+	if !r.plan.Commands || r.finished == 0 {
+		return
+	}
+	words, repeats, last := map[string]bool{}, map[uint64]int64{}, -1
+	r.earlier.visit(func(name string) {
+		hash := xxh3.HashString(name)
+		item := r.find(name, repeats[hash])
+		if repeats[hash]++; item > last {
+			last = item
+			return
+		}
+		for _, pattern := range wordPatterns {
+			for _, word := range pattern.FindAllString(name, -1) {
+				words[r.named.search.clean(r.named.search.expand(word))] = true
+			}
+		}
+	}, nil)
+	for item := 0; item < r.plan.Items && len(words) > 0; item++ {
+		for _, path := range r.commandFiles(item, Done) {
+			if !words[path] {
+				continue
+			}
+			delete(words, path)
+			if info, err := os.Stat(path); err == nil && isInputFile(info) && r.WrittenEarlier(info) {
+				r.doubtEarlier(sharedByCommands, path)
+			}
+		}
 	}
 }
 

@@ -28,6 +28,7 @@ const (
 	includableItem                    // an item has changed that others may import or extend
 	rewrittenSource                   // a source file changed during two runs in a row
 	changedAfterKill                  // a directory changed before the files that a killed run wrote there were recorded
+	sharedByCommands                  // commands that name a file were added, removed, moved or repeated, and others that name it were not
 
 	MissingOutputs
 	HiddenPathKept
@@ -37,8 +38,7 @@ const (
 
 	// A run with tasks says these by itself, so only one without any repeats them.
 	TasksLacked
-	TasksMissed // a note, not a warning
-	TasksSaw    // likewise, and hidden by -q
+	TasksSaw // a note, not a warning
 )
 
 const changedInItemFormat = "%s in finished items changed during the run; if not by their tasks, touch them and use -resume"
@@ -55,7 +55,9 @@ var doubtMessages = []struct {
 	doubledResults:   {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
 	includableItem:   {"%s with code or settings changed; if finished items import or extend them, run without -resume", "item", false},
 	rewrittenSource:  {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
-	changedAfterKill: {"%s changed after a run was killed; if you deleted its outputs there, run without -resume", "path", false},
+	changedAfterKill: {"%s changed after a run was killed; if you deleted its outputs or added inputs there, run without -resume", "path", false},
+	sharedByCommands: {"finished commands share %s with commands that have since changed, moved or run again; " +
+		"if those write them, run without -resume", "file", true},
 }
 
 // subject is what a doubt is about.
@@ -154,7 +156,9 @@ func (j *Journal) sortedDoubts() []subject {
 // stateDoubts prints a line for each kind of doubt about reused items.
 func (r *revision) stateDoubts() {
 	found, repeated := make([]examples, len(doubtMessages)), []subject(nil)
-	found[ignoredCode] = r.shared
+	for _, path := range slices.Sorted(maps.Keys(r.shared)) {
+		found[ignoredCode].add(path)
+	}
 	for _, s := range r.sortedDoubts() {
 		switch run := r.doubts[s]; {
 		case s.Kind >= MissingOutputs && r.written.runs[run].done:
@@ -187,10 +191,10 @@ func (r *revision) repeatWarnings(list []subject) {
 	for _, s := range list {
 		line, _, _ := strings.Cut(s.Name, "\n")
 		wording := particulars.ReplaceAllString(line, "")
-		if printed[wording] || s.Kind >= TasksLacked && hasTasks || s.Kind == TasksSaw && r.opts.Quiet {
+		if printed[wording] || s.Kind >= TasksLacked && hasTasks {
 			continue
 		}
-		if printed[wording] = true; s.Kind >= TasksMissed {
+		if printed[wording] = true; s.Kind == TasksSaw {
 			r.opts.Notify("when finished items ran: " + line)
 		} else {
 			r.opts.Warn("when finished items ran: " + line)

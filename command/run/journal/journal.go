@@ -54,7 +54,7 @@ type Options struct {
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
 	Notify, Warn func(message string)
-	// Quiet leaves out the lines that are mere counts, or that every run prints. What is not compared is still stated.
+	// Quiet leaves out the lines that are mere counts.
 	Quiet bool
 }
 

@@ -226,13 +226,13 @@ func (r *revision) hasSameNamed(m *member, item int, earlier *success) bool {
 		byUser := now.Content != old.Stamp.Content && r.hasUserChange(glob, s.all, earlier.Run)
 		switch {
 		case now.Content == old.Stamp.Content && old.Edited:
-			r.shared.add(unescape(glob))
+			r.shared[unescape(glob)] = true
 		case now.Content == old.Stamp.Content, s.entries > maxListed:
 		case old.Written && m.Modified && (!byUser || !s.several): // an output is not worth modifying the item twice
 		case old.Written && mayShare && !byUser && s.count >= old.Count &&
 			slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
 			if old.Edited = !r.isTarget(item, unescape(glob)); old.Edited { // later tasks wrote to it too, as to a log
-				r.shared.add(unescape(glob))
+				r.shared[unescape(glob)] = true
 			}
 		case isDir(unescape(glob)):
 			r.derived.add(filepath.Join(unescape(glob), "*"))

@@ -9,10 +9,11 @@ import (
 
 // TestPath: what a name resolves to is code, for the command and for its scripts. The rest of PATH is not.
 func TestPath(t *testing.T) {
-	for _, command := range []string{"tool", "sh w.sh"} {
+	for _, command := range []string{"tool", "sh w.sh", "python w.py"} {
 		for _, head := range []string{"#!/bin/sh\n", "\x7fELF"} {
 			f := newFixture(t, command)
 			f.write("w.sh", "tool")
+			f.write("w.py", `subprocess.run(["tool", name])`)
 			f.write("v1/tool", head+"1")
 			f.write("v2/tool", head+"2")
 			f.check(os.Symlink("v2", ".link"))

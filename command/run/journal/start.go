@@ -127,6 +127,7 @@ func (j *Journal) Start(plan Plan) error {
 	if j.opts.Mode != All && !j.outdatedAll {
 		j.findChangedOthers()
 	}
+	r.shared = map[string]bool{}
 	r.findDependents()
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
@@ -161,19 +162,20 @@ type revision struct {
 
 	oldBatches oldBatches
 
-	unlisted, changedItems       int
-	outdated, hasLeftovers       bool
-	otherSize                    bool // of batches
-	lostStdout, cannotRunAgain   examples
-	overwritten, shared, derived examples
-	staleStdout, resized         examples
-	missing                      examples
-	killedDirs                   []string             // see noteEdited
-	held, twice                  examples             // items that their tasks have changed, and that do not and do run again
-	products                     map[string][]product // by item
-	dependents                   map[int]string       // by item: a file of it that an earlier command will write
-	userChanges                  map[string]int64     // by large glob; see hasUserChange
-	voided                       map[uint64]bool      // hashes of the outputs of void successes
+	unlisted, changedItems     int
+	outdated, hasLeftovers     bool
+	otherSize                  bool // of batches
+	lostStdout, cannotRunAgain examples
+	overwritten, derived       examples
+	shared                     map[string]bool // files that an item names, and that other tasks or the user changed during a run
+	staleStdout, resized       examples
+	missing                    examples
+	killedDirs                 []string             // see noteEdited
+	held, twice                examples             // items that their tasks have changed, and that do not and do run again
+	products                   map[string][]product // by item
+	dependents                 map[int]string       // by item: a file of it that an earlier command will write
+	userChanges                map[string]int64     // by large glob; see hasUserChange
+	voided                     map[uint64]bool      // hashes of the outputs of void successes
 }
 
 type indexEntry struct {
@@ -351,6 +353,7 @@ func (r *revision) write() (err error) {
 	r.reviseAll()
 	r.formBatches()
 	r.reviseWritten()
+	r.doubtEditedList()
 	r.carryDoubts()
 	r.put(r.listOthers())
 	r.put(r.listOtherPaths())

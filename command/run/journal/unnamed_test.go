@@ -58,6 +58,35 @@ func TestFileRewrittenByAnEarlierCommand(t *testing.T) {
 	f.wantResume("", "")
 }
 
+// TestEditedListOfCommands: whatever changes among the commands that write a file, the finished ones that name it are in doubt.
+func TestEditedListOfCommands(t *testing.T) {
+	for list, want := range map[string]bool{
+		"make s;edit s;read s":                  false,
+		"make s;edit s;read s;edit s more":      false,
+		"make s;edit s;read a.txt;read s":       false,
+		"make s;edit s;edit s more;read s":      true,
+		"make s;edit s other;read s":            true,
+		"make s;read s":                         true,
+		"make s;read s;edit s":                  true,
+		"make s;edit s;read s;make t;read s t ": false,
+	} {
+		f := newFixture(t, "{}")
+		task := func(line string) {
+			if words := strings.Fields(line); words[0] != "read" {
+				f.write(words[1], line)
+			}
+		}
+		f.lines = []string{"make s", "edit s", "read s"}
+		f.run(All, task)
+		f.lines = strings.Split(list, ";")
+		for range 2 {
+			if f.run(Resume, task); strings.Contains(f.messages, `if those write them, run without -resume: "s"`) != want {
+				t.Errorf("%s: got %q, want a warning: %v", list, f.messages, want)
+			}
+		}
+	}
+}
+
 func TestWriteAheadLog(t *testing.T) {
 	f := newFixture(t, "true")
 	f.write("a.txt", strings.Repeat("x", sqlitePage))
