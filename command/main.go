@@ -123,7 +123,7 @@ func (e *env) root() *cobra.Command {
 	}
 	flags := root.PersistentFlags()
 	flags.BoolVar(&e.ui.JSON, "json", false, "print JSON")
-	flags.BoolVar(&e.ui.Quiet, "q", false, "print IDs only; for agent run, hide progress and routine lines")
+	flags.BoolVar(&e.ui.Quiet, "q", false, "print IDs only; for agent run, hide progress, counts and suggestions")
 	flags.StringVar(&e.ui.Template, "t", "", "print through a Go `TEMPLATE` over the JSON form")
 	flags.BoolVar(&e.ui.NoColor, "no-color", os.Getenv("NO_COLOR") != "", "disable colours")
 	e.conn.Bind(flags)

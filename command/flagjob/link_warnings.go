@@ -1,6 +1,7 @@
 package flagjob
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"regexp"
@@ -126,12 +127,15 @@ func (b *Builder) HintLinks(jobs []*sheaf.Job) {
 	}
 }
 
-// PathAdvice says how the paths in shell jobs differ from a shell's, because linkWarnings cannot see into variables and programs. local
+// PathAdvice says how the paths and values in shell jobs differ from a shell's, because linkWarnings cannot see into variables and programs. local
 // means `agent run FILE`.
 func PathAdvice(jobs []*sheaf.Job, local bool) (clauses []string) {
-	var links, split bool
+	var links, split, pieces bool
 	var paths []string
+	var whole string
 	for _, job := range jobs {
+		whole = cmp.Or(whole, splittableReference(job))
+		pieces = pieces || splitsInput(job) && job.Split.Records != "" && (local || job.Task.IsShell())
 		split = split || splitsInput(job) && (local || job.Task.IsShell())
 		if !job.Task.IsShell() || len(job.Inputs) == 0 {
 			continue
@@ -151,6 +155,12 @@ func PathAdvice(jobs []*sheaf.Job, local bool) (clauses []string) {
 	}
 	if split {
 		clauses = append(clauses, "a task sees only its own files of a split input (use group_by or broadcast)")
+	}
+	if pieces {
+		clauses = append(clauses, "with records, a.fq.gz arrives decompressed, as pieces such as a.000000.fq (use ${item.path})")
+	}
+	if whole != "" {
+		clauses = append(clauses, whole+" is one word and no pattern, even unquoted (to split or match, write x="+whole+" and use $x)")
 	}
 	return clauses
 }

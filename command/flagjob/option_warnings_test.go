@@ -2,12 +2,14 @@ package flagjob
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/treetest"
 	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestOptionsInOneValue: a program may silently ignore all but the first of them.
@@ -29,19 +31,40 @@ func TestOptionsInOneValue(t *testing.T) {
 		fmt.Sprintf(args, `"tool", "${row.two}"`):                                          `"-q 30"`,
 		fmt.Sprintf(args, `"sh", "-c", "tool $1", "sh", "${row.two}", "--all=${row.two}"`): "",
 	} {
-		dir := treetest.Write(t, map[string]string{"s.csv": "two,one,text,number\n-v,-v,a b,-1 -2\n-q 30,,,\n"})
 		var stderr strings.Builder
 		b := &Builder{UI: &output.UI{Stderr: &stderr, Quiet: true}}
-		job, _, err := jobspec.Eval(jobspec.Source{Name: "p.hcl", Data: []byte("job \"j\" {\n" + body + "\n}\n")}, jobspec.Options{})
-		if err == nil {
-			err = b.loadTable(t.Context(), job, dir, nil)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		b.WarnJob(job)
+		b.WarnJob(jobWithRows(t, b, body))
 		if got := stderr.String(); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", body, got, want)
 		}
 	}
+}
+
+// TestAdviceOnValuesAndPieces: a loop over a list or a glob finds nothing, and succeeds.
+func TestAdviceOnValuesAndPieces(t *testing.T) {
+	const rows = `split { rows = "s.csv" }` + "\n"
+	const pieces = "input \"in\" { source = \"file:///in\" }\nsplit {\nglob = \"*\"\nrecords = \"fastq\"\n}\n"
+	for body, want := range map[string]string{
+		rows + `shell = "for c in ${row.text}; do :; done"`:                "${row.text} is one word",
+		"split {\nsweep = { p = [\"a*\"] }\n}\n" + `shell = "ls ${row.p}"`: "${row.p} is one word",
+		rows + `shell = "ls ${row.one}"`:                                   "",
+		pieces + `shell = "zcat in/*.gz"`:                                  "arrives decompressed",
+	} {
+		job := jobWithRows(t, &Builder{UI: &output.UI{Stderr: io.Discard}}, body)
+		if got := strings.Join(PathAdvice([]*sheaf.Job{job}, true), "; "); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", body, got, want)
+		}
+	}
+}
+
+func jobWithRows(t *testing.T, b *Builder, body string) *sheaf.Job {
+	dir := treetest.Write(t, map[string]string{"s.csv": "two,one,text,number\n-v,-v,a b,-1 -2\n-q 30,,,\n"})
+	job, _, err := jobspec.Eval(jobspec.Source{Name: "p.hcl", Data: []byte("job \"j\" {\n" + body + "\n}\n")}, jobspec.Options{})
+	if err == nil {
+		err = b.loadTable(t.Context(), job, dir, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return job
 }

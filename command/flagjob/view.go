@@ -225,7 +225,7 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 	sent := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { // those that are sent what they name
 		return b.dir == nil || !b.dir.local && !job.Task.IsShell() || job.Task.Config[sheaf.WorkDirArgument] != nil
 	})
-	if len(sent) > 0 && !b.UI.Quiet {
+	if len(sent) > 0 {
 		linked, remedy := "", "write # NAME in the job's shell"
 		for _, env := range b.dir.linked {
 			linked += ", " + quoteName(env+"/")

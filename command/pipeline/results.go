@@ -69,8 +69,12 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), download.Options{BareOutputs: names}))
 		}
 	}
+	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""
+	if printsLogs {
+		ids = nil // for agent run, -q does not replace stdout
+	}
 	for i, s := range runs {
-		if p.Local && !p.UI.Structured() && s.Status == sheaf.RunSucceeded && err == nil {
+		if printsLogs && s.Status == sheaf.RunSucceeded && err == nil {
 			err = p.printLogs(ctx, s)
 		}
 		progress.FetchLogGaps(ctx, p.Client, &runs[i])
@@ -80,7 +84,11 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	}
 	if ok, printErr := p.UI.Encode(runs, ids...); ok {
 		for i, s := range runs {
-			progress.WarnIfQuiet(p.UI, s)
+			if printsLogs && s.Status != sheaf.RunSucceeded {
+				progress.PrintOutcome(p.UI, p.UI.Stderr, s, "")
+			} else {
+				progress.WarnIfQuiet(p.UI, s)
+			}
 			p.explainFailure(p.Jobs[i], s, dir)
 		}
 		p.advise(runs)
@@ -124,10 +132,7 @@ func (p *Pipeline) advise(runs []sheaf.RunSummary) {
 			reused, reusedExec = true, reusedExec || p.Jobs[i].Task.Driver == "exec"
 		}
 	}
-	var clauses []string
-	if !p.UI.Quiet {
-		clauses = flagjob.PathAdvice(ran, p.Local)
-	}
+	clauses := flagjob.PathAdvice(ran, p.Local)
 	if len(left) > 0 {
 		clauses = append(clauses, "files left in the working directory or inputs of "+strings.Join(left, ", ")+
 			" are not kept (write to an output)")

@@ -168,7 +168,7 @@ func (t *clusterTarget) notePipelineView(jobs []*sheaf.Job) {
 		}
 	}
 	if uploads {
-		t.UI.Hintf("uploaded inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
+		t.UI.Notef("uploaded inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
 	}
 	if execs {
 		t.noteVariables(", and have the node's umask")

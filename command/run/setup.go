@@ -153,11 +153,7 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
 			output.Escape(strings.Join(p.Unbuilt, ", "))
 	}
-	if len(p.Unused)+len(p.Unbuilt) > 0 {
-		r.UI.Notef("%s", hint)
-	} else {
-		r.UI.Hintf("%s", hint)
-	}
+	r.UI.Notef("%s", hint)
 	if r.uploadsFiles() {
 		for _, name := range p.InPlace {
 			r.UI.Warnf("%s does not send %q, so the nodes need it at that path\nto send it, give it a relative path in the project",

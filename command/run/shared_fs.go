@@ -24,7 +24,7 @@ type sharedFS struct{ *clusterTarget }
 
 func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error) {
 	if !t.inheritsVariables() && !t.workerFlags.feed { // a program makes many requests
-		t.noteLimit("tasks see only the files that the nodes share with you, also through links and absolute paths; " +
+		t.noteLack("tasks see only the files that the nodes share with you, also through links and absolute paths; " +
 			"programs and ~ are the node's (-env PATH and -env HOME send yours)")
 	}
 	t.noteVariables(describeDirName())

@@ -34,7 +34,7 @@ func (r *Runner) noteUnsetVariables() {
 // noteVariables says what remote tasks inherit, because no search finds what libraries read. more continues the line.
 func (r *Runner) noteVariables(more string) {
 	if !r.inheritsVariables() && !r.workerFlags.feed {
-		r.noteLimit("tasks inherit only LANG, LC_* and TZ from your environment (-env NAME adds others)" + more)
+		r.noteLack("tasks inherit only LANG, LC_* and TZ from your environment (-env NAME adds others)" + more)
 	}
 }
 

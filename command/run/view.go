@@ -15,16 +15,12 @@ import (
 // maxNamedToolDirs is how many environments, caches and the like noteView lists.
 const maxNamedToolDirs = 5
 
-// noteLimit prints a hint about what remote tasks have. A run that only reuses their results repeats it.
-func (r *Runner) noteLimit(line string) {
-	r.UI.Hintf("%s", line)
-	r.journal.Repeat(journal.TasksSaw, line)
-}
-
-// noteLack is noteLimit for what the tasks of this very run lack or lose, which -q does not hide.
+// noteLack says what remote tasks lack or lose. A run that only reuses their results repeats it. With -detach, -q prints only the ID.
 func (r *Runner) noteLack(line string) {
-	r.UI.Notef("%s", line)
-	r.journal.Repeat(journal.TasksMissed, line)
+	if !r.UI.Quiet || !r.remoteFlags.detach {
+		r.UI.Notef("%s", line)
+	}
+	r.journal.Repeat(journal.TasksSaw, line)
 }
 
 // warnLack is noteLack for warnings.
@@ -87,11 +83,7 @@ func (t *uploads) noteView() {
 	if p := t.tree.ReadOnly(); p != "" {
 		line += fmt.Sprintf("; files of large paths, such as %q, are read-only hard links, and cp and tar keep that mode", p)
 	}
-	if line += "; " + t.describeOutside(); len(missing) > 0 || len(t.tasks) > 1 {
-		t.noteLack(line)
-	} else {
-		t.noteLimit(line)
-	}
+	t.noteLack(line + "; " + t.describeOutside())
 }
 
 // describeOutside says what tasks see of the rest of this machine.

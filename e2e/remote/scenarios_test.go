@@ -102,7 +102,8 @@ var scenarios = []struct {
 	{name: "caches in out", script: `touch a; mkdir d; c='mkdir -p __pycache__ {out}/__pycache__; touch __pycache__/m {out}/__pycache__/m'
 		for o in o d/o; do remote a -o $o -- "$c"; done; find . -name m | sort`, want: "./d/o/a/__pycache__/m\n./o/a/__pycache__/m\n"},
 	{name: "note on variables", shared: true,
-		script: `for f in -j=1 -shared-fs -q; do remote $f -- true 2>&1 | grep -c 'inherit only LANG'; done`, want: "1\n1\n0\n"},
+		script: `for f in -j=1 -shared-fs -q '-q -shared-fs -detach'; do remote $f -- true 2>&1 | grep -c 'inherit only LANG'; done`,
+		want:   "1\n1\n1\n0\n"},
 	{name: "modes in a pipeline", script: `mkdir in; echo a > in/a; cat > p.hcl <<'END'
 job "j" {
   input "in" { source = "in" }
@@ -153,8 +154,8 @@ END
 		r 'sh s.sh {}'; r ': {} ~/new/x'; r 'ln -s $PWD/{} l'; readlink l`, want: "1\n1\n0\na\n"},
 	{name: "journals", script: `echo 'cat $1-wal >> $1; rm $1-wal' > s; new() { echo 1 > db; echo 2 > db-wal; }
 		echo '*-wal' > .gitignore
-		new; remote -q -- sh s db 2>&1; cat db*; new; remote db -- sh s {}; cat db*
-		new; remote -q -- 'sh s $(echo bd | rev)' 2>&1; cat db*
+		new; remote -q -- sh s db 2>&1 | sed 1,2d; cat db*; new; remote db -- sh s {}; cat db*
+		new; remote -q -- 'sh s $(echo bd | rev)' 2>&1 | sed 1,2d; cat db*
 		new; echo db-wal > .sheafignore; remote -- 'echo 3 >> $(echo bd | rev)' 2>&1 | grep -c -m1 'its journal'`,
 		want: "1\n2\n1\n2\n1\n2\n1\n"},
 	{name: "changed permissions", script: `mkdir d ref; echo 1 | tee d/a r > w; chmod 444 r w; remote -- chmod -R go-rwx d
