@@ -104,6 +104,8 @@ func (r *Runner) exportSettings(p *preset.Preset) error {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		switch _, own := r.taskFlags.env[name]; {
 		case own || !p.Reads(name):
+		case !r.inheritsVariables() && filepath.IsAbs(name):
+			p.Unsent = append(p.Unsent, name)
 		case !r.inheritsVariables():
 			r.setupFlags.missing = append(r.setupFlags.missing, name)
 		case slices.ContainsFunc(envvar.InstallerPaths(name, os.Getenv(name)), func(path string) bool {
@@ -137,6 +139,13 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 	hint := r.setupFlags.name() + " installs from " + output.Escape(p.List)
 	if len(p.Unused) > 0 {
 		hint += " (not from " + strings.Join(p.Unused, ", ") + ")"
+	}
+	if len(p.Parents) > 0 {
+		hint += " with the settings of " + output.Escape(strings.Join(p.Parents, " and "))
+	}
+	for _, name := range p.Unsent {
+		r.UI.Warnf("%s does not send %q to the installer\nif its settings choose packages, copy them to %s",
+			r.setupFlags.name(), name, cmp.Or(output.Escape(r.setupFlags.conda), "this directory"))
 	}
 	if p.Stale {
 		r.UI.Warnf("your uv does not confirm that %s is up to date, but its versions are installed\nrun: uv lock", output.Escape(p.List))

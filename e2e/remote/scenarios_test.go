@@ -180,6 +180,9 @@ END
 		printf '#!/bin/sh\necho "GOT=$UV_NO_DEV$(cat $UV_CONSTRAINT)" > $VIRTUAL_ENV/sheaf.env' > uv; chmod +x uv
 		r() { remote -python -with uv "$@" -- 'echo got:$GOT' 2>&1 | grep -o 'add -env.*\|^got:.*' | sort; }
 		r; r -env UV_NO_DEV -env UV_CONSTRAINT=c`, want: "add -env UV_NO_DEV\ngot:\ngot:1x\n"},
+	{name: "installer's files", script: `touch requirements.txt; printf '#!/bin/sh' > uv; chmod +x uv; export XDG_CONFIG_HOME=$PWD/.c
+		mkdir -p .c/uv .c/pip; touch .c/uv/uv.toml .c/pip/pip.conf
+		remote -python -with uv -- true 2>&1 | grep 'does not send' | grep -o '[.]c/[a-z/.]*'`, want: ".c/uv/uv.toml\n"},
 	{name: "late output", shared: true, script: worker + `r() { remote a b -o o "$@" 2>&1 | grep -o 'prints.*last reply is lost'; }
 		r -worker -- sh w; r -shared-fs -worker -- sh w; r -- cp {} {out}`,
 		want: "prints or writes after its last reply is lost\nprints or writes to {out} after its last reply is lost\n"},

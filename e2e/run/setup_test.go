@@ -75,6 +75,10 @@ print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distribu
 			grep -c ^building err; grep -c 'code changed' err`, "a\na 1\na 1\na 1 x\na 1 yy\na\n4\n4\n"},
 		{"installer's variables with -env", constrained + `echo x > c; run -env UV_NO_DEV=1 -env UV_CONSTRAINT=c -- tool
 			echo y > c; UV_CONSTRAINT=c run -- tool`, "a 1 x\na y\n"},
+		{"installer's files", project + `export XDG_CONFIG_HOME=$PWD/../config; mkdir -p ../config/uv
+			again() { run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; }
+			again; for v in a://old@x a://new@x y; do echo $v > ../config/uv/uv.toml; again; done; touch ../uv.toml; again
+			grep -c ^building err; grep -c 'code changed' err`, "a\na\na\na\na\n4\n4\n"},
 		{"code of a feed", locked + `mkdir ../lib; sed -i 's|"extra" }|"../lib" }|' uv.lock; echo 1 > ../lib/l.py
 			code() { echo '{"id":1,"code":["uv.lock"]}' | run -feed -worker -- cat | grep -o '"data":"[^"]*'; }
 			{ code; code; echo 22 > ../lib/l.py; code; UV_NO_DEV=1 code; } | uniq -c | awk '{print $1}'`, "2\n1\n1\n"},

@@ -28,6 +28,13 @@ var (
 	urlCredentials = lazy(`://[^/\s]*@`)
 )
 
+// userConfigs has the configuration files of installers, by the variable that names their directory.
+var userConfigs = map[string][]string{
+	"XDG_CONFIG_HOME": {"uv/uv.toml", "uv/.python-version", "pip/pip.conf", "conda/.condarc", "mamba/.mambarc"},
+	"HOME": {".config/uv/uv.toml", ".config/uv/.python-version", ".config/pip/pip.conf", ".config/conda/.condarc",
+		".config/mamba/.mambarc", ".pip/pip.conf", ".condarc", ".mambarc"},
+}
+
 // IsForInstallers reports whether the setup of a task gets a variable.
 func IsForInstallers(name string) bool {
 	return connection().MatchString(name) || installer().MatchString(name) && !private().MatchString(name)
@@ -45,11 +52,18 @@ func InstallerPaths(name, value string) []string {
 }
 
 // InstallerSettings returns a digest of each variable that may change which packages a setup installs. It covers the files that the
-// variable names by an absolute path, and no credentials.
+// variable names by an absolute path, and no credentials. The user's configuration files of installers are included, under their paths.
 func InstallerSettings(environ []string) map[string]string {
 	digests := map[string]string{}
 	for _, assignment := range environ {
 		name, value, _ := strings.Cut(assignment, "=")
+		for _, file := range userConfigs[name] {
+			if path := filepath.Join(value, file); filepath.IsAbs(path) {
+				if _, err := os.Stat(path); err == nil {
+					digests[path] = fmt.Sprintf("%x", sha256.Sum256(urlCredentials().ReplaceAll(appendFile(nil, path), []byte("://"))))
+				}
+			}
+		}
 		if !IsForInstallers(name) || connection().MatchString(name) || incidental().MatchString(name) || credential().MatchString(name) {
 			continue
 		}

@@ -39,6 +39,8 @@ type Preset struct {
 	Sources   []string // absolute directories of packages that the installer builds in place
 	Unbuilt   []string // local packages whose metadata only a build would produce
 	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node
+	Parents   []string // the files with settings that are sent from parent directories
+	Unsent    []string // files with settings that the installer does not get
 
 	dir      string // has the package lists
 	script   string
@@ -67,14 +69,17 @@ func (p *Preset) Command(installer string, inPlace bool) (string, error) {
 		search = "PATH=$PWD/" + installerDir + ":$PATH\n"
 	}
 	return search + fmt.Sprintf(`command -v %s >/dev/null || {
-  echo "%[1]s is not installed: put it into the PATH of the agent, or send your own with -with DIR/%[1]s"; exit 127
+  echo "%[1]s is not installed where tasks see it: put it into the PATH of the agent (for isolated tasks, not under /tmp)," \
+    "or send your own with -with DIR/%[1]s"; exit 127
 }
 `, p.Installer) + p.script, nil
 }
 
-// Reads reports whether a variable may be a setting of the installer. That of conda runs pip or uv.
+// Reads reports whether a variable, or a file with an absolute path, may have settings of the installer.
+// That of conda runs pip or uv.
 func (p *Preset) Reads(name string) bool {
-	return strings.HasPrefix(name, "UV_") || p.Installer != "uv" && condaVariable.MatchString(name)
+	return strings.HasPrefix(name, "UV_") || filepath.Base(filepath.Dir(name)) == "uv" ||
+		p.Installer != "uv" && (condaVariable.MatchString(name) || filepath.IsAbs(name))
 }
 
 var condaVariable = regexp.MustCompile(`^(PIP_|CONDA|MAMBA)`)

@@ -90,6 +90,39 @@ func TestFiles(t *testing.T) {
 	}
 }
 
+// TestParentSettings: uv finds its settings in the nearest directory that has some, and the version of Python up to the project's root.
+func TestParentSettings(t *testing.T) {
+	type files = map[string]string
+	for want, parents := range map[string]files{
+		"a/uv.toml .python-version": {"uv.toml": "", "a/uv.toml": "", "a/b/pyproject.toml": "[tool.ruff]", ".python-version": ""},
+		"a/pyproject.toml":          {"uv.toml": "", "a/pyproject.toml": "[project]\n[tool.uv]", ".python-version": ""},
+		"pyproject.toml .python-version": {"pyproject.toml": "[tool.uv.workspace]", "a/pyproject.toml": "[project]",
+			".python-version": ""},
+		"uv.toml":            {"uv.toml": "find-links = ['https://x']"},
+		"not uv.toml":        {"uv.toml": "find-links = ['w']", "w/a.whl": ""},
+		"not pyproject.toml": {"pyproject.toml": "[tool.uv]", "a/b/pyproject.toml": "", "a/b/uv.lock": ""},
+	} {
+		parents["a/b/requirements.txt"] = ""
+		dir, _ := filepath.EvalSymlinks(project(t, parents))
+		p, err := Python(filepath.Join(dir, "a", "b"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for _, f := range p.Files {
+			if name, _ := filepath.Rel(dir, f.From); !strings.HasPrefix(name, "a/b/") && f.Path == filepath.Base(name) {
+				got = append(got, name)
+			}
+		}
+		for _, name := range p.Unsent {
+			got = append(got, "not", strings.TrimPrefix(name, dir+"/"))
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%q: got %q, want %s", parents, got, want)
+		}
+	}
+}
+
 func FuzzRequirements(f *testing.F) {
 	for _, seed := range []string{"-r requirements.txt\n-f .\n", "a @ ./a.whl ; x\\\n--editable=.[x]", "-c ../x\n-r"} {
 		f.Add(seed)

@@ -66,6 +66,7 @@ func Python(dir string, command []string) (*Preset, error) {
 	}
 	p.noteUnused("uv.lock", "requirements.txt", "poetry.lock", "pdm.lock", "Pipfile.lock", "pylock.toml", "pixi.lock")
 	p.script = uvSettings + p.script + activate
+	p.addParentSettings()
 	return p, p.addOptional(".python-version", "uv.toml")
 }
 
