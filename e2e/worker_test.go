@@ -217,7 +217,7 @@ job "cards" {
 }
 
 // TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same, and not with -rerun.
-// Without reuse, it warns.
+// It warns then. A pipeline never gets one.
 func TestIdleWorkerWithOldCode(t *testing.T) {
 	a := startCombined(t, execOnly, `file_root "/" {}`)
 	for _, reuse := range []bool{false, true} {
@@ -250,8 +250,10 @@ job "idle" {
 			if got := read(t, out, "stdout"); got != want+"\n" {
 				t.Errorf("reuse %t, flags %q: got %q, want %q", reuse, flags, got, want)
 			}
-			if warns := !reuse && strings.HasSuffix(want, "2"); strings.Contains(stderr, "worker of an earlier run") != warns {
+			if warns := strings.HasSuffix(want, "2"); strings.Contains(stderr, "worker of an earlier run") != warns {
 				t.Errorf("reuse %t, %s: got %q, want a warning about the old worker: %t", reuse, want, stderr, warns)
+			} else if warns && reuse != strings.Contains(stderr, "with -rerun") || !strings.Contains(stderr, "last reply is lost") {
+				t.Errorf("reuse %t, %s: got %q, want the right remedy, and a line about late output", reuse, want, stderr)
 			}
 		}
 		for _, version := range []string{"old", "newer"} {
@@ -265,6 +267,15 @@ done <"$SHEAF_WORKER_IN"`)
 		}
 		if reuse {
 			run("newer 1", "-rerun")
+			for _, item := range []string{"a", "bb", ""} {
+				if item != "" {
+					write(t, dir+"/in/item", item)
+				}
+				got := a.Run("run", "-on", "cluster", "-shared-fs", job)
+				if got.Stdout != "newer 1\n" || strings.Contains(got.Stderr, "1 reused") != (item == "") {
+					t.Errorf("pipeline with item %q: got %+v, want a new worker, or reuse if the item is unchanged", item, got)
+				}
+			}
 		}
 	}
 }

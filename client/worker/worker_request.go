@@ -92,7 +92,9 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 	case errors.Is(err, workerproc.ErrUnread) && moveErr == nil:
 		exited = nil
 	case errors.Is(err, workerproc.ErrExited):
-		copyExit(exited, p.exited)
+		if copyExit(exited, p.exited); exited.ExitCode == 0 { // an earlier line of stderr would appear as the cause
+			log(true, []byte(exited.Error+"\n"))
+		}
 	case err != nil && !errors.Is(err, errOutOfMemory):
 		exited.ExitCode, exited.Error = -1, "its worker was killed"
 		log(true, []byte(err.Error()+"\n"))

@@ -92,16 +92,20 @@ func (w *Worker) startInWorker(x *execution.Execution, s *driverpb.Start) {
 	}
 }
 
-// reportEarlierWorker warns once if a run that should compute everything again gets a process of another run.
+// reportEarlierWorker warns once if a run gets a process of another run.
 func (w *Worker) reportEarlierWorker(p *workerProcess, r *execution.Run) {
 	d := runState(r)
-	if p.run.BaseID() == r.BaseID() || d.earlierWorker || d.job.Reuse || d.job.Meta[launcher.InvocationMeta] != "" {
+	if p.run.BaseID() == r.BaseID() || d.earlierWorker || strings.HasPrefix(d.job.Meta[launcher.InvocationMeta], launcher.FeedPrefix) {
 		return
 	}
 	d.earlierWorker = true
+	remedy := "change the job's meta to get new workers"
+	if d.job.Reuse { // new workers alone would leave these results in use
+		remedy = "run the job with -rerun, or later runs reuse these results"
+	}
 	w.upstream.prepared = append(w.upstream.prepared, &wire.PrepareResult{Run: string(r.BaseID()), Kind: r.Kind(),
 		Warning: fmt.Sprintf("partitions ran in a worker of an earlier run: it still had what it loaded for %s; "+
-			"if that has changed, change the job's meta to get new workers", p.run.BaseID())})
+			"if that has changed, %s", p.run.BaseID(), remedy)})
 	w.sendPrepared()
 }
 

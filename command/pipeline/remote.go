@@ -2,12 +2,15 @@ package pipeline
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"maps"
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,8 +29,16 @@ func MarkUploads(jobs []*sheaf.Job) error {
 }
 
 // RunAttached submits the jobs through send, follows them, and writes their outputs to dir, if it is set. An interrupt stops the runs.
+// They get no workers of earlier runs.
 func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, dir string,
 	send func(api.SubmitRequest) (api.SubmitReply, error)) error {
+	for _, job := range p.Jobs {
+		if job.Task.Worker != nil { // reuse does not compare meta
+			meta := map[string]string{}
+			maps.Copy(meta, job.Meta)
+			job.Meta, meta[launcher.InvocationMeta] = meta, rand.Text()
+		}
+	}
 	if err := p.Submit(ctx, false, send); err != nil {
 		return err
 	}

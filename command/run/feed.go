@@ -23,6 +23,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -91,7 +92,7 @@ func (r *Runner) runFeed(parent context.Context, argv []string) error {
 	defer r.Linger(parent)()
 	ctx, cancel := context.WithCancelCause(parent)
 	f := &feed{Runner: r, argv: argv, encoder: json.NewEncoder(r.UI.Stdout)}
-	r.workerFlags.invocation = rand.Text()
+	r.workerFlags.invocation = launcher.FeedPrefix + rand.Text()
 	defer f.local.close()
 	var running sync.WaitGroup
 	defer running.Wait()

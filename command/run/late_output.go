@@ -2,6 +2,8 @@ package run
 
 import (
 	"sync"
+
+	"github.com/sheaf-run/agent/command/run/journal"
 )
 
 // lateOutput collects what local workers print after their last replies. It belongs to no partition.
@@ -45,6 +47,10 @@ func (r *Runner) printLate(l *lateOutput) {
 			l.lost += len(l.stdout)
 		}
 		r.UI.Warnf("a worker printed after its last reply: that output comes last, and -resume does not repeat it\n" + remedy)
+	}
+	if len(l.stdout)+l.lost > 0 {
+		r.journal.Repeat(journal.NotReturned, "a worker printed after its last reply, and that output is missing now; "+
+			"flush before each reply, and run without -resume")
 	}
 	if l.lost > 0 {
 		r.UI.Warnf("%d bytes that workers printed after their last replies are lost\n"+remedy, l.lost)

@@ -35,6 +35,13 @@ func TestWorker(t *testing.T) {
 			"1\n2\nloading\n"},
 		{"output after the last reply", `agent run -sweep x=1,2 -j1 -worker -- sh -c './w "echo \$item" | sed s/^/x/' 2>err
 			grep -c 'after its last reply' err`, "x1\nx2\n1\n"},
+		{"the same with -resume", `for i in 1 2 3; do agent run -sweep x=1 -resume -worker -- sh -c './w true; echo late' 2>&1 |
+			grep -c 'after its last reply'; done`, "1\n1\n1\n"},
+		{"the same in a pipeline", `printf 'job "j" {\ntask "t" {\ndriver = "exec"\nworker {}\nconfig {\ncommand = "%s/w"\n' "$PWD" > j.hcl
+			printf 'args = ["true"]\n}\n}\n}' >> j.hcl
+			for i in 1 2; do agent run -q j.hcl 2>&1 | grep -c 'last reply is lost'; done`, "1\n1\n"},
+		{"exit in a request", `START='echo loading' agent run -sweep x=1 -worker -- ./w exit 2>&1 |
+			sed -n '/^1 of 1 failed/,$p' | grep -c loading; true`, "0\n"},
 		{"the same in a feed", `mkfifo requests; agent run -feed -worker -- sh -c './w true; echo late' <requests >events 2>err &
 			exec 5>requests; echo '{"id":1,"items":"YQA="}' >&5; await 'grep -q done events'; exec 5>&-; wait
 			grep -vc '^{' events; cat err`, "0\nlate\n"},
