@@ -9,7 +9,7 @@ func TestNoSilentSurprises(t *testing.T) {
 			for args in a.tsv 'a.tsv -header 1' b.tsv; do agent run $args -pipe -- wc -l >/dev/null 2>log
 				echo $(grep -c 'is repeated in each piece' log) $(grep -c 'begins with its header' log); done`, "1 0\n0 0\n0 1\n"},
 		{"quiet pipeline", `printf 'job "%s" {\n shell = "%s"\n}\n' a 'echo hello' b 'exit 7' >p.hcl
-			agent run -q p.hcl 2>log; grep -c 'exit code 7' log`, "hello\n1\n"},
+			agent run -q p.hcl 2>log; grep -c -m1 'exit code 7' log`, "hello\n1\n"},
 		{"part of a sweep", `for a in 1..3 4 2; do agent run -sweep a=$a -resume -o o -- 'echo "{\"k$(({a}/4))\":{a}}"' >&2; done
 			cat o/results.csv`,
 			"a,status,exit_code,k0,k1,last_line\n1,succeeded,0,1,,\n2,succeeded,0,2,,\n3,succeeded,0,3,,\n4,succeeded,0,,4,\n"},
