@@ -50,7 +50,7 @@ func (e *env) jobRun() *cobra.Command {
 			b.WarnJob(job)
 			b.HintUnseen([]*sheaf.Job{job})
 			b.HintLinks([]*sheaf.Job{job})
-			b.NoteWorkers(job)
+			b.NoteCaveats(job)
 			if !r.local {
 				e.applyNamespace(b, job)
 				if job.Namespace != sheaf.DefaultNamespace { // further requests have to find the run

@@ -93,7 +93,7 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 		exited = nil
 	case errors.Is(err, workerproc.ErrExited):
 		if copyExit(exited, p.exited); exited.ExitCode == 0 { // an earlier line of stderr would appear as the cause
-			log(true, []byte(exited.Error+"\n"))
+			log(true, []byte("the worker's exit code was 0\n"))
 		}
 	case err != nil && !errors.Is(err, errOutOfMemory):
 		exited.ExitCode, exited.Error = -1, "its worker was killed"

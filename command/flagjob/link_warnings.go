@@ -127,8 +127,8 @@ func (b *Builder) HintLinks(jobs []*sheaf.Job) {
 	}
 }
 
-// PathAdvice says how the paths and values in shell jobs differ from a shell's, because linkWarnings cannot see into variables and programs. local
-// means `agent run FILE`.
+// PathAdvice says how the paths and values in shell jobs differ from a shell's, because linkWarnings cannot see into variables and
+// programs. local means `agent run FILE`.
 func PathAdvice(jobs []*sheaf.Job, local bool) (clauses []string) {
 	var links, split, pieces bool
 	var paths []string

@@ -155,12 +155,15 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	}
 }
 
+var unquote = strings.NewReplacer(`"`, " ", "'", " ")
+
 // namedPaths returns the paths that a script in dir may refer to, as files or as Python modules.
 func namedPaths(dir, text string) []string {
 	var words []string
 	for _, match := range pathWord.FindAllString(text, -1) {
 		inner := strings.Trim(match, `"'`)
 		words = append(append(words, inner), pathWord.FindAllString(inner, -1)...)
+		words = append(words, strings.Fields(unquote.Replace(inner))...) // quotes within quotes may pair up in another way
 		for i := 2; i <= len(shortOptions.FindString(inner)); i++ {
 			words = append(words, inner[i:])
 		}

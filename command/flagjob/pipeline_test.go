@@ -51,6 +51,7 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 		"bash lib/r.sh":                        "lib/c.sh lib/r.sh",
 		"sqlite3 a.db":                         "a.db a.db-wal",
 		"tool *.db":                            "a.db a.db-wal",
+		`eval 'db '\''.read p.awk'\'' "a b"'`:  "p.awk",
 		"awk -fp.awk":                          "p.awk",
 		"cat $PWD/p.awk":                       "p.awk",
 		"cat big/*":                            "warning",

@@ -52,7 +52,7 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 		b.WarnJob(job)
 	}
 	b.HintUnseen(jobs)
-	b.NoteWorkers(jobs...)
+	b.NoteCaveats(jobs...)
 	return b.Params.ApplyAll(jobs)
 }
 

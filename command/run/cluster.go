@@ -103,6 +103,9 @@ func (t *clusterTarget) open(ctx context.Context) (err error) {
 		nodes = append(nodes, t.poolNodes(ctx)...)
 	}
 	driver := t.chooseDriver(nodes)
+	if err != nil && driver == apptainer && !t.remoteFlags.sharedFS {
+		t.UI.Warnf("-image uses Apptainer, because your token cannot see which runtime the nodes have\nfor containerd, it needs read-nodes")
+	}
 	anyReady := slices.ContainsFunc(nodes, func(n sheaf.Node) bool { return n.Status == sheaf.NodeReady })
 	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
 		return n.Status != sheaf.NodeReady || !slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool {

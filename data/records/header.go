@@ -35,7 +35,8 @@ func UnsetHeader(ctx context.Context, s Source, rule Rule) string {
 		return err
 	})
 	lines := strings.SplitN(string(prefix), "\n", 3)
-	if mark != "" && strings.HasPrefix(lines[0], mark) || mark == "" && len(lines) > 1 && (IsHeader(lines[0], lines[1]) || isNames(lines[0])) {
+	if mark != "" && strings.HasPrefix(lines[0], mark) ||
+		mark == "" && len(lines) > 1 && (IsHeader(lines[0], lines[1]) || isNames(lines[0])) {
 		return strings.TrimSpace(lines[0])
 	}
 	return ""

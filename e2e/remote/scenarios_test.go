@@ -483,6 +483,18 @@ func TestNoNodes(t *testing.T) {
 	}
 }
 
+// TestImageWithoutReadNodes: the error about a missing Apptainer alone would not lead to the token.
+func TestImageWithoutReadNodes(t *testing.T) {
+	t.Parallel()
+	a := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ACL: true}).Servers[0]
+	harness.Command{Env: a.Env(), Stdin: `namespace "default" { policy = "write" }`}.MustRun(t, "acl", "policy", "apply", "jobs", "-")
+	token := strings.TrimSpace(a.MustRun("acl", "token", "create", "-name", "t", "-policy", "jobs", "-q"))
+	got := harness.Command{Env: a.Env(), Dir: t.TempDir()}.Run(t, "run", "-token", token, "-on", "cluster", "-image", "none", "--", "true")
+	if !strings.Contains(got.Stderr, "it needs read-nodes") {
+		t.Errorf("got %+v, want the missing capability", got)
+	}
+}
+
 func TestNoExec(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: `drivers = ["wasm"]`})

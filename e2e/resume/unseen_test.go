@@ -39,6 +39,8 @@ func TestUnseenFiles(t *testing.T) {
 		"added around a kill": {line: "agent " + waiting + `; mkfifo ../fifo; echo >c/w; "$0" ` + waiting +
 			" & exec 3>../fifo; echo >c/new; kill -9 $!; wait; exec 3>&-; rm c/w; agent " + waiting,
 			want: "1 to run", absent: "narrower glob"},
+		"named after cd": {line: `printf 'cat k\ncd c && cat ../k\n' >../list
+			for i in 1 2; do echo $i >k; agent run -resume -- {} <../list; done`, stdout: "1\n1\n2\n2\n"},
 		"limit": {line: cat + cat, stdout: "1\n2\n1\n2\n",
 			want: "0 to run\nnot compared: installed packages, other tasks' items, and most files that tasks read or write"},
 		"quiet limit": {line: cat + `agent run 'c/*' -q -resume -- cat`, stdout: "1\n2\n1\n2\n", want: "not compared", absent: "0 to run"},

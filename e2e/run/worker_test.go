@@ -40,6 +40,8 @@ func TestWorker(t *testing.T) {
 		{"the same in a pipeline", `printf 'job "j" {\ntask "t" {\ndriver = "exec"\nworker {}\nconfig {\ncommand = "%s/w"\n' "$PWD" > j.hcl
 			printf 'args = ["true"]\n}\n}\n}' >> j.hcl
 			for i in 1 2; do agent run -q j.hcl 2>&1 | grep -c 'last reply is lost'; done`, "1\n1\n"},
+		{"limit of a setup", `printf 'job "j" {\nshell = "true"\ntask "t" {\nsetup { command = "true" }\n}\n}' > j.hcl
+			agent run -q j.hcl 2>&1 | grep -c 'also with -rerun'`, "1\n"},
 		{"exit in a request", `START='echo loading' agent run -sweep x=1 -worker -- ./w exit 2>&1 |
 			sed -n '/^1 of 1 failed/,$p' | grep -c loading; true`, "0\n"},
 		{"the same in a feed", `mkfifo requests; agent run -feed -worker -- sh -c './w true; echo late' <requests >events 2>err &

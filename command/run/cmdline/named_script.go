@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"path/filepath"
 	"slices"
 
 	"mvdan.cc/sh/v3/pattern"
@@ -64,13 +65,26 @@ func (c *Command) commandColumn() (column int, ok bool) {
 
 // scriptPaths returns the paths that a script without placeholders names, as globs.
 func (c *Command) scriptPaths(script string) (globs []string) {
+	add := func(path string) {
+		if globs = append(globs, pattern.QuoteMeta(path, 0)); pattern.HasMeta(path, 0) {
+			globs = append(globs, path)
+		}
+	}
+	dir, previous := "", ""
 	for _, field := range shellscript.Fields(script, c.getenv) {
-		if !scriptscan.HasName(field.Text) {
-			continue
+		moved := field.Text // where it leads after cd
+		if !filepath.IsAbs(moved) {
+			moved = filepath.Join(dir, moved)
 		}
-		if globs = append(globs, pattern.QuoteMeta(field.Text, 0)); pattern.HasMeta(field.Text, 0) {
-			globs = append(globs, field.Text)
+		if scriptscan.HasName(field.Text) {
+			if add(field.Text); dir != "" && moved != field.Text { // a subshell may have ended the cd
+				add(moved)
+			}
 		}
+		if previous == "cd" || previous == "pushd" {
+			dir = moved
+		}
+		previous = field.Text
 	}
 	return globs
 }

@@ -134,6 +134,13 @@ func (s *codeSearch) search(plan Plan, listOthers bool) *codeSearch {
 		}
 		slices.Sort(s.items)
 	}
+	for i := 0; plan.Commands && i < min(plan.Items, maxIncludingItems); i++ {
+		for _, word := range spelledWord.FindAllString(plan.Name(i), -1) {
+			if scriptscan.HasCodeExt(word) {
+				s.spelled[stemOf(word)] = true // addImported searches it
+			}
+		}
+	}
 	s.unnamed, s.readers, s.visited, s.budget = s.environmentCode(), map[string]bool{}, map[string]bool{}, maxEntries
 	for more := true; more; more = s.addEnvironmentCode() || s.addImported() {
 		s.searchScripts()

@@ -47,15 +47,16 @@ var doubtMessages = []struct {
 	format, noun string
 	warns        bool
 }{
-	ignoredCode:      {ignoredFormat, "file", false},
-	coveredItems:     {coveringFormat, "path", false},
-	loginVariable:    {"%s of the command changed since finished items ran; if results depend on them, add -env NAME", "variable", false},
-	changedInItem:    {changedInItemFormat, "file", false},
-	truncatedTarget:  {truncatedFormat, "file", true},
-	doubledResults:   {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
-	includableItem:   {"%s with code or settings changed; if finished items import or extend them, run without -resume", "item", false},
-	rewrittenSource:  {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
-	changedAfterKill: {"%s changed after a run was killed; if you deleted its outputs or added inputs there, run without -resume", "path", false},
+	ignoredCode:     {ignoredFormat, "file", false},
+	coveredItems:    {coveringFormat, "path", false},
+	loginVariable:   {"%s of the command changed since finished items ran; if results depend on them, add -env NAME", "variable", false},
+	changedInItem:   {changedInItemFormat, "file", false},
+	truncatedTarget: {truncatedFormat, "file", true},
+	doubledResults:  {"%s may have results twice, because tasks ran again; reset and run everything to be sure", "file", true},
+	includableItem:  {"%s with code or settings changed; if finished items import or extend them, run without -resume", "item", false},
+	rewrittenSource: {"%s changed while finished items ran; unless tasks write them, run without -resume", "source file", true},
+	changedAfterKill: {"%s changed after a run was killed; if you deleted its outputs or added inputs there, run without -resume", "path",
+		false},
 	sharedByCommands: {"finished commands share %s with commands that have since changed, moved or run again; " +
 		"if those write them, run without -resume", "file", true},
 }

@@ -235,17 +235,20 @@ func (s *codeSearch) isSpelled(path string) bool {
 		s.spelled["*"+ext] && slices.Contains([]string{".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"}, ext))
 }
 
-// markCompared notes that changes to files are noticed in another way.
+// markCompared notes that changes to files are noticed in another way. That may be for one item only, so it leaves out the user's
+// changes to a file that a script spells out: all tasks may read it.
 func (s *codeSearch) markCompared(paths ...string) {
 	for i := 0; i < len(paths) && len(s.changed) > 0; i++ {
-		delete(s.changed, s.realPath(paths[i]))
+		if key := s.realPath(paths[i]); s.changed[key].during || !s.spelled[s.clean(paths[i])] {
+			delete(s.changed, key)
+		}
 	}
 }
 
 // markWritten is markCompared for a change during a run only, or for one outside of runs only.
 func (s *codeSearch) markWritten(path string, during bool) {
 	if len(s.changed) > 0 && s.changed[s.realPath(path)].during == during {
-		s.markCompared(path)
+		delete(s.changed, s.realPath(path))
 	}
 }
 
