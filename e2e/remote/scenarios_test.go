@@ -489,7 +489,7 @@ func TestImageWithoutReadNodes(t *testing.T) {
 	a := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ACL: true}).Servers[0]
 	harness.Command{Env: a.Env(), Stdin: `namespace "default" { policy = "write" }`}.MustRun(t, "acl", "policy", "apply", "jobs", "-")
 	token := strings.TrimSpace(a.MustRun("acl", "token", "create", "-name", "t", "-policy", "jobs", "-q"))
-	got := harness.Command{Env: a.Env(), Dir: t.TempDir()}.Run(t, "run", "-token", token, "-on", "cluster", "-image", "none", "--", "true")
+	got := a.Run("run", "-token", token, "-on", "cluster", "-image", "none", "--", "true")
 	if !strings.Contains(got.Stderr, "it needs read-nodes") {
 		t.Errorf("got %+v, want the missing capability", got)
 	}
