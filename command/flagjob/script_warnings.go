@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"fmt"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -131,6 +133,11 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, optionWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, linkWarnings(job, t)...)
+		if t.IsShell() {
+			if w := shellscript.PipefailWarning(strings.ReplaceAll(taskArgv(t)[2], "$${", "${"), os.Getenv); w != "" {
+				warnings = append(warnings, fmt.Sprintf("job %q: %s", job.Name, w))
+			}
+		}
 	}
 	b.UI.Warn(warnings...)
 }

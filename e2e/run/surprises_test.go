@@ -1,6 +1,9 @@
 package run
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestNoSilentSurprises: what would lose, repeat or misplace data works as expected, or is reported.
 func TestNoSilentSurprises(t *testing.T) {
@@ -10,6 +13,10 @@ func TestNoSilentSurprises(t *testing.T) {
 				echo $(grep -c 'is repeated in each piece' log) $(grep -c 'begins with its header' log); done`, "1 0\n0 0\n0 1\n"},
 		{"quiet pipeline", `printf 'job "%s" {\n shell = "%s"\n}\n' a 'echo hello' b 'exit 7' >p.hcl
 			agent run -q p.hcl 2>log; grep -c -m1 'exit code 7' log`, "hello\n1\n"},
+		{"test under pipefail", `t='cat in/sub/* | grep -q 5 && echo yes'; f() { cat $1 | head -1 || echo no; }; export -f f
+			printf 'job "j" {\n shell = "%s"\n}\n' "$t" >p.hcl; r() { agent run "$@" 2>&1 | grep -o 'pipeline with "[^"]*"'; }
+			r 'in/sub/*' -- 'grep 5 {} | cat || echo no'; r 'in/sub/*' -- f; echo "$t" | r -- {}; r p.hcl; r -- bash -c "$t"`,
+			"pipeline with \"grep 5 {}\"\npipeline with \"head -1\"\n" + strings.Repeat("pipeline with \"grep -q 5\"\n", 2)},
 		{"part of a sweep", `for a in 1..3 4 2; do agent run -sweep a=$a -resume -o o -- 'echo "{\"k$(({a}/4))\":{a}}"' >&2; done
 			cat o/results.csv`,
 			"a,status,exit_code,k0,k1,last_line\n1,succeeded,0,1,,\n2,succeeded,0,2,,\n3,succeeded,0,3,,\n4,succeeded,0,,4,\n"},

@@ -20,7 +20,7 @@ var (
 	// pathLead matches what may precede a path within a word: short flags, as in -I../lib, or the @ of a file of arguments.
 	pathLead = regexp.MustCompile(`^(-[A-Za-z]+|@)`)
 	// homeSettings matches the files in the home from which programs read settings, and loginSettings those that tasks do not read.
-	homeSettings  = regexp.MustCompile(`^\..+(rc|profile|environ|config|\.conf|\.cnf)$`)
+	homeSettings  = regexp.MustCompile(`^\.(.+(rc|profile|environ|config|\.conf|\.cnf)|jq)$`)
 	loginSettings = regexp.MustCompile(`^\.(bash|z|t?csh|ksh|g?vim|nano|input|screen|tmux|x)`)
 )
 
