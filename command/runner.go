@@ -234,17 +234,13 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 	}
 	progress.FetchLogGaps(ctx, client, &s)
 	if ok, printErr := r.ui.Encode(s, id); ok {
-		progress.WarnIfQuiet(r.ui, s)
+		if progress.WarnIfQuiet(r.ui, s); !r.ui.JSON {
+			r.noteReuse(ctx, client, s)
+		}
 		return errors.Join(err, printErr, exit.ForRun(s.RunStub))
 	}
 	progress.PrintOutcome(r.ui, r.ui.Stderr, s, runArgs)
-	if s.Partitions.Reused > 0 {
-		if run, _, err := client.Run(ctx, id, api.Read{}); err == nil && run.Job.Task.Driver == "exec" {
-			r.ui.Hintf("%s", progress.ReusedExec)
-		} else {
-			r.ui.Hintf("%s", progress.ReusedWrites)
-		}
-	}
+	r.noteReuse(ctx, client, s)
 	if len(s.Failures) > 0 {
 		r.builder.HintUnsentFiles()
 	}
@@ -252,4 +248,16 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 		r.ui.Hintf("logs: agent job logs %s · whole result: agent job results %s -o DIR", runArgs, runArgs)
 	}
 	return errors.Join(err, exit.ForRun(s.RunStub))
+}
+
+// noteReuse says what was not compared, if a run has reused partitions.
+func (r *runner) noteReuse(ctx context.Context, client *api.Client, s sheaf.RunSummary) {
+	if s.Partitions.Reused == 0 {
+		return
+	}
+	if run, _, err := client.Run(ctx, string(s.ID), api.Read{}); err == nil && run.Job.Task.Driver == "exec" {
+		r.ui.Notef("%s", progress.ReusedExec)
+	} else {
+		r.ui.Notef("%s", progress.ReusedWrites)
+	}
 }

@@ -147,7 +147,9 @@ func (w *Worker) runProcess(p *workerProcess, startTimeout time.Duration) {
 	defer context.AfterFunc(w.ctx, func() { p.conn.Interrupt(p.shutdownDelay()) })()
 	var output []byte
 	begin, timer := time.Now(), time.AfterFunc(startTimeout, func() { p.signal("SIGKILL", 0) })
-	err := p.conn.AwaitReady(func(_ bool, data []byte) {
+	hasStdout := false
+	err := p.conn.AwaitReady(func(stderr bool, data []byte) {
+		hasStdout = hasStdout || !stderr
 		if output = append(output, data...); len(output) > 2*maxStartLog {
 			output = append(output[:0], output[len(output)-maxStartLog:]...)
 		}
@@ -157,7 +159,9 @@ func (w *Worker) runProcess(p *workerProcess, startTimeout time.Duration) {
 	}
 	if err == nil {
 		startLog, load := output, time.Since(begin)
-		output = nil
+		if output = nil; hasStdout {
+			startLog = append([]byte("what a worker prints before it is ready belongs to no item, so its stdout is here:\n"), startLog...)
+		}
 		w.openGroup(p)
 		w.post(func() { w.processReady(p, startLog, load) })
 		err = w.serveRequests(p)

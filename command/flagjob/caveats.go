@@ -12,7 +12,7 @@ func (b *Builder) NoteCaveats(jobs ...*sheaf.Job) {
 		b.UI.Notef("what a worker prints or writes to outputs after its last reply is lost: flush stdout and close files before each reply")
 	}
 	if slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return job.Task.Setup != nil }) {
-		b.UI.Notef("a node keeps what setup has built until its command or its files change, also with -rerun; " +
-			"what it downloads or reads at other paths is not compared")
+		b.UI.Notef("each node keeps what setup has built until its command or its files change, also with -rerun; " +
+			"what it downloads or reads at other paths is not compared, so unpinned versions may differ between nodes")
 	}
 }

@@ -117,9 +117,20 @@ func (r *Runner) exportSettings(p *preset.Preset) error {
 			r.setupFlags.settings = append(r.setupFlags.settings, name+" (inherited)="+settings[name])
 		}
 	}
+	for _, name := range p.Variables {
+		_, own := r.taskFlags.env[name]
+		switch value, set := os.LookupEnv(name); {
+		case own || !set:
+		case !r.inheritsVariables():
+			r.setupFlags.missing = append(r.setupFlags.missing, name)
+		case envvar.Compared("$"+name) != nil: // a credential is inherited, and never stored
+			exported[name] = value
+			r.setupFlags.settings = append(r.setupFlags.settings, name+" (inherited)="+value)
+		}
+	}
 	maps.Copy(exported, r.taskFlags.env)
 	for _, name := range slices.Sorted(maps.Keys(exported)) {
-		if envvar.IsForInstallers(name) {
+		if envvar.IsForInstallers(name) || slices.Contains(p.Variables, name) {
 			if err := p.Export(name, exported[name]); err != nil {
 				return err
 			}

@@ -75,6 +75,8 @@ print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distribu
 			grep -c ^building err; grep -c 'code changed' err`, "a\na 1\na 1\na 1 x\na 1 yy\na\n4\n4\n"},
 		{"installer's variables with -env", constrained + `echo x > c; run -env UV_NO_DEV=1 -env UV_CONSTRAINT=c -- tool
 			echo y > c; UV_CONSTRAINT=c run -- tool`, "a 1 x\na y\n"},
+		{"variable in the list", project + `echo '${V}' > requirements.txt; sed -i 's|$(head -1 requirements.txt)|$V|' bin/uv
+			V=1 run -- tool; V=2 run -- tool; V=3 run -env V -- tool; run -env V=4 -- tool`, "1\n2\n3\n4\n"},
 		{"installer's files", project + `export XDG_CONFIG_HOME=$PWD/../config; mkdir -p ../config/uv
 			again() { run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; }
 			again; for v in a://old@x a://new@x y; do echo $v > ../config/uv/uv.toml; again; done; touch ../uv.toml; again

@@ -32,7 +32,7 @@ func TestWorker(t *testing.T) {
 			"unset\n\"X\":\"1\"}\nunset\n\"X\":\"2\"}\n"},
 		{"much output", `agent run -sweep x=1,2 -j1 -worker -- ./w 'head -c 3000000 /dev/zero | tr "\0" $item' | tr -s 12; echo`, "12\n"},
 		{"output of the start", `START='echo loading' agent run -sweep x=1,2 -j1 -worker -- ./w 'echo $item' 2>err; cat err`,
-			"1\n2\nloading\n"},
+			"1\n2\nwhat a worker prints before it is ready belongs to no item, so its stdout is here:\nloading\n"},
 		{"output after the last reply", `agent run -sweep x=1,2 -j1 -worker -- sh -c './w "echo \$item" | sed s/^/x/' 2>err
 			grep -c 'after its last reply' err`, "x1\nx2\n1\n"},
 		{"the same with -resume", `for i in 1 2 3; do agent run -sweep x=1 -resume -worker -- sh -c './w true; echo late' 2>&1 |

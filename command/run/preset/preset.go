@@ -41,6 +41,7 @@ type Preset struct {
 	InPlace   []string // paths of this machine that are not sent: the installer reads them on its node
 	Parents   []string // the files with settings that are sent from parent directories
 	Unsent    []string // files with settings that the installer does not get
+	Variables []string // those that the lists refer to, and that the installer expands
 
 	dir      string // has the package lists
 	script   string
@@ -174,8 +175,16 @@ func (p *Preset) read(name string) (string, error) {
 	if err == nil && len(data) > maxListBytes {
 		err = fmt.Errorf("%q is larger than the limit of %d MiB", from, maxListBytes>>20)
 	}
-	return toText(data), err
+	text := toText(data)
+	for _, m := range reference.FindAllStringSubmatch(text, -1) {
+		if filepath.Ext(name) != ".py" && !slices.Contains(p.Variables, m[1]) {
+			p.Variables = append(p.Variables, m[1])
+		}
+	}
+	return text, err
 }
+
+var reference = regexp.MustCompile(`\$\{([A-Z_][A-Z0-9_]*)\}`)
 
 func toText(data []byte) string {
 	return strings.ReplaceAll(string(userfile.ToUTF8(data)), "\r\n", "\n")
