@@ -11,8 +11,8 @@ import (
 
 var (
 	// earlyReader matches a command that may exit before the end of its input, so that SIGPIPE kills the one before it.
-	earlyReader = regexp.MustCompile(`^(\S*/)?((head|cmp|read)\b|(z?[ef]?grep|rg)( .*)? (-\w*[qmlL]|--(quiet|silent|max-count|files-with))|` +
-		`sed .*(\d|[/;{]) ?[qQ]\b|[gm]?awk .*\bexit\b)`)
+	earlyReader = regexp.MustCompile(`^(\S*/)?((head|cmp|read)\b|sed .*(\d|[/;{]) ?[qQ]\b|[gm]?awk .*\bexit\b|` +
+		`(z?[ef]?grep|rg)( .*)? (-\w*[qmlL]|--(quiet|silent|max-count|files-with)))`)
 	// answering matches a command whose exit code 1 is an answer, not a failure.
 	answering = regexp.MustCompile(`^(\S*/)?(z?[ef]?grep|rg|diff|cmp)\b`)
 )
@@ -30,9 +30,9 @@ func PipefailWarning(script string, getenv func(name string) string) string {
 		for n := range syntax.Preorder(file) {
 			for _, test := range testedBy(n) {
 				if stage := misleadingStage(text, test); stage != "" {
-					return fmt.Sprintf("with pipefail, the test of the pipeline with %.40q can be false although its last command succeeds, "+
-						"as when that stops reading a large input\nto test only the last command, begin the script or function with "+
-						"set +o pipefail;", stage)
+					return fmt.Sprintf("with pipefail, the test of the pipeline with %.40q can be false although its last command "+
+						"succeeds, as when that stops reading a large input\n"+
+						"to test only the last command, begin the script or function with set +o pipefail;", stage)
 				}
 			}
 			if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 0 && !seen[call.Args[0].Lit()] {
