@@ -31,6 +31,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/plugin"
 	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -87,7 +88,7 @@ type Config struct {
 	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
 	BeforeAttempt func(partition int) error
 	// OnLateOutput is that of launcher.Shell. It may be nil.
-	OnLateOutput func(stdout, stderr []byte, lost int)
+	OnLateOutput func(launcher.LateOutput)
 	// Transient makes the worker push its results to other nodes, instead of storing them.
 	Transient bool
 	// SharedSignal says that a SIGTERM for the client may reach its tasks too.

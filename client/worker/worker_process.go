@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/client/workerproc"
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,8 +29,8 @@ const (
 	maxStartLog = 256 << 10
 	// maxLateOutput is how much of each stream is kept after the last reply. It is held in memory.
 	maxLateOutput = 4 << 20
-	// shutdownGrace is how long idle workers may take to exit when the client does.
-	shutdownGrace = 2 * time.Second
+	// shutdownGrace is how long idle workers may take to exit when the client does. It is the default of kill_timeout.
+	shutdownGrace = 5 * time.Second
 )
 
 // workerProcess is the process of a worker. It is an execution of the driver, but not of the core. Its goroutine runs the protocol.
@@ -47,6 +48,7 @@ type workerProcess struct {
 	requests chan *workerRequest // has space for one; closed by endRequests
 	started  chan string         // gets its cgroup, or ""
 	idle     atomic.Bool
+	overdue  atomic.Bool   // its time to exit has passed
 	gone     chan struct{} // closed when exited is set
 	exited   *driverpb.Exited
 
@@ -258,19 +260,24 @@ func (w *Worker) finishProcess(p *workerProcess) {
 
 // readLateOutput ends the requests of a process, and reports what it prints from then on. That belongs to no partition.
 func (w *Worker) readLateOutput(p *workerProcess) {
-	var stdout, stderr []byte
-	lost := 0
-	p.conn.Finish(func(isStderr bool, data []byte) {
-		stream := &stdout
+	var late launcher.LateOutput
+	closed := p.conn.Finish(func(isStderr bool, data []byte) {
+		stream := &late.Stdout
 		if isStderr {
-			stream = &stderr
+			stream = &late.Stderr
 		}
 		n := min(len(data), maxLateOutput-len(*stream))
-		*stream, lost = append(*stream, data[:n]...), lost+len(data)-n
+		*stream, late.Lost = append(*stream, data[:n]...), late.Lost+len(data)-n
 	})
+	select {
+	case <-p.gone:
+		late.Killed = p.overdue.Load()
+	default:
+		late.Killed = p.overdue.Load() || !closed
+	}
 	if w.cfg.OnLateOutput != nil {
-		w.cfg.OnLateOutput(stdout, stderr, lost)
-	} else if len(stdout) > 0 {
+		w.cfg.OnLateOutput(late)
+	} else if len(late.Stdout) > 0 {
 		w.log.Warn("a worker printed to stdout after its last reply", "run", p.run.ID, "remedy", "flush before each reply")
 	}
 }

@@ -71,7 +71,14 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 	}
 	begin := time.Now()
 	exited := &driverpb.Exited{Execution: q.ID, ExitCode: -1, StartedUnixMs: begin.UnixMilli()}
-	err := p.conn.CheckIdle(func(_ bool, data []byte) { log(true, data) }) // it belongs to no partition's result
+	labelled := false
+	err := p.conn.CheckIdle(func(stderr bool, data []byte) { // it belongs to no partition's result
+		if !stderr && !labelled {
+			labelled = true
+			log(true, []byte("what a worker prints after a reply belongs to no item, so its stdout is here:\n"))
+		}
+		log(true, data)
+	})
 	if err != nil {
 		err = fmt.Errorf("%w; %w", err, workerproc.ErrUnread)
 	} else if startErr := w.beforeRequest(p, q); startErr != nil {

@@ -252,7 +252,10 @@ func (w *Worker) stopWorker(reservation *execution.Worker) {
 func (w *Worker) closeProcess(p *workerProcess) {
 	if !p.closing {
 		p.endRequests()
-		time.AfterFunc(runState(p.run).grace(), func() { p.signal("SIGKILL", 0) }) // drivers ignore executions that have ended
+		time.AfterFunc(runState(p.run).grace(), func() {
+			p.overdue.Store(true)
+			p.signal("SIGKILL", 0) // drivers ignore executions that have ended
+		})
 	}
 }
 

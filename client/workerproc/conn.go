@@ -160,15 +160,16 @@ func (c *Conn) Exchange(r *Request, log LogFunc) (Reply, error) {
 	return reply, err
 }
 
-// Finish ends the requests, and reads the worker's output until it has closed it, or until Interrupt.
-func (c *Conn) Finish(log LogFunc) {
+// Finish ends the requests, and reads the worker's output until it has closed it, or until Interrupt. It reports the former.
+func (c *Conn) Finish(log LogFunc) (closed bool) {
 	c.closeFIFO(requests)
 	for c.fds[stdout] >= 0 || c.fds[stderr] >= 0 {
 		if c.lines.data = nil; !c.wait(log) {
 			c.drain(log, stdout, stderr)
-			return
+			break
 		}
 	}
+	return c.fds[stdout] < 0 && c.fds[stderr] < 0
 }
 
 // send writes as much of the request as fits, and reports whether it is complete.

@@ -169,6 +169,9 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 	if len(p.Imported) > 0 {
 		hint += "; your packages are not built, but imported from " + output.Escape(strings.Join(p.Imported, ", "))
 	}
+	if len(p.Sources) > 0 {
+		hint += "; edits of " + output.Escape(strings.Join(p.Sources, ", ")) + " take effect only if the install is editable"
+	}
 	if len(p.Unbuilt) > 0 {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
 			output.Escape(strings.Join(p.Unbuilt, ", "))

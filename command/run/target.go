@@ -97,6 +97,7 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 	if t.command.UsesOut() {
 		shell.BeforeAttempt = t.prepareOut
 	}
+	t.noteWorkerRules()
 	var late lateOutput
 	shell.OnLateOutput = late.add
 	defer t.printLate(&late)

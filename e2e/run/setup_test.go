@@ -68,7 +68,7 @@ print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distribu
 			run -resume in/sub/z.txt -o o -- 'python -c "import l"; : > {out}'; done`, "old\nold\nnewer\n"},
 		{"absolute editable", project + `mkdir ../lib; touch ../lib/setup.py; echo "-e $(cd ../lib; pwd)" >> requirements.txt
 			for v in 1 22; do echo $v > ../lib/l.py; run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; done
-			grep -c 'l.py" was modified' err`, "a\na\n1\n"},
+			grep -c 'l.py" was modified' err; grep -c 'lib take effect only if' err`, "a\na\n1\n2\n"},
 		{"installer's variables", constrained + `again() { run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; }
 			again; export UV_NO_DEV=1; again; UV_CACHE_DIR=/c UV_INDEX_X_PASSWORD=p UV_OFFLINE=1 again
 			export UV_CONSTRAINT=$PWD/../c; for v in x yy; do echo $v > ../c; again; done; unset UV_NO_DEV UV_CONSTRAINT; again

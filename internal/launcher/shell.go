@@ -41,10 +41,17 @@ type Shell struct {
 	OnSetup func()
 	// OnBackground, if set, gets a line about each task that has long been waiting for a background process.
 	OnBackground func(note string)
-	// OnLateOutput, if set, gets what a worker printed after its last reply, and the number of further bytes, which were dropped.
-	OnLateOutput func(stdout, stderr []byte, lost int)
+	// OnLateOutput, if set, is called at the end of each worker that was idle.
+	OnLateOutput func(LateOutput)
 	// OpenStdin, if set, returns the stdin of an attempt. It is called like BeforeAttempt.
 	OpenStdin func(partition int) (FileRange, error)
+}
+
+// LateOutput is what a worker printed after its last reply.
+type LateOutput struct {
+	Stdout, Stderr []byte
+	Lost           int  // the number of further bytes, which were dropped
+	Killed         bool // it did not exit in time
 }
 
 // FileRange is the first Header bytes of a file, followed by Length bytes from Offset on.
