@@ -162,10 +162,9 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 		r.UI.Warnf("your uv does not confirm that %s is up to date, but its versions are installed\nrun: uv lock", output.Escape(p.List))
 	}
 	if p.Locked && p.Installer == "uv" {
-		hint += " as it is; after changes to markers, indexes or settings, run uv lock"
-	} else if !p.Locked {
-		hint += "; the installed versions are kept until that changes, if only in a comment"
+		hint += " as it is (after changes to markers, indexes or settings, run uv lock)"
 	}
+	hint += "; the installed packages are kept until that changes, if only in a comment"
 	if len(p.Imported) > 0 {
 		hint += "; your packages are not built, but imported from " + output.Escape(strings.Join(p.Imported, ", "))
 	}

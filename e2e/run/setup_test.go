@@ -53,7 +53,7 @@ func TestPresets(t *testing.T) {
 		{"failure", project + `echo bad > requirements.txt; run 'in/*.txt' -- tool; echo $?; grep -A2 -o 'exit code.*\|^  .*' err`,
 			"3\nexit code 1\n  no solution\n  because of bad\n"},
 		{"source", project + `touch poetry.lock; run -- tool; echo '# again' >> requirements.txt; run -- tool; grep -c ^building err
-			grep -c 'from requirements.txt (not from poetry.lock); the installed versions are kept' err`, "a\na\n2\n2\n"},
+			grep -c 'from requirements.txt (not from poetry.lock); the installed packages are kept' err`, "a\na\n2\n2\n"},
 		{"absolute find-links", project + `echo "-f $PWD/in" >> requirements.txt; run -- tool; run -on cluster -dry-run -- tool >/dev/null
 			grep -c 'does not send ".*/in"' err`, "a\n1\n"},
 		{"PYTHONPATH", locked + `echo 'import p; print(p.V)' > main.py; run -- python main.py
