@@ -18,7 +18,8 @@ func TestOutOfConnections(t *testing.T) {
 	a.Binary, a.Args = "sh", append([]string{"-c", `ulimit -n 256 && exec "$0" "$@"`, harness.Binary}, a.Args...)
 	a.Start()
 	a.API.Close() // its idle connection counts towards the limit
-	a.MustRun("job", "run", "-detach", "-id", "before", "-exec", "-count", "20", "--", "sleep", "0.2")
+	// The driver has the same limit, and a dozen open files for each running task.
+	a.MustRun("job", "run", "-detach", "-id", "before", "-exec", "-count", "20", "-j", "4", "--", "sleep", "0.2")
 
 	address := strings.TrimPrefix(a.Address, "http://")
 	var open []net.Conn
@@ -64,7 +65,7 @@ func TestOutOfConnections(t *testing.T) {
 		return got.Code != 1
 	})
 	if got.Code != 0 || strings.TrimSpace(got.Stdout) != "succeeded 20" {
-		t.Errorf("earlier run: got exit code %d, want 0\n%s%s", got.Code, got.Stdout, got.Stderr)
+		t.Errorf("earlier run: got exit code %d, want 0\n%s%s", got.Code, got.Stderr, a.Run("job", "status", "before").Stdout)
 	}
 	harness.WaitFor(t, "it accepts work again", func() bool {
 		got = a.Run("job", "run", "-id", "after", "-exec", "-count", "3", "--", "true")
