@@ -62,7 +62,7 @@ func TestPathsBelowAComputedRoot(t *testing.T) {
 
 // TestSharedLibraries: a rebuilt library of the user's program runs the items again, wherever the loader finds it.
 func TestSharedLibraries(t *testing.T) {
-	for name, c := range map[string]struct{ flags, libraryPath, command string }{
+	for name, c := range map[string]struct{ flags, searchPath, command string }{
 		"RUNPATH":         {"-Wl,-rpath,$ORIGIN/../lib", "", "../sim/bin/sim"},
 		"RPATH":           {"-Wl,--disable-new-dtags,-rpath,$ORIGIN/../lib", "", "../sim/bin/sim"},
 		"LD_LIBRARY_PATH": {"-O0", "../sim/lib", "../sim/bin/sim"},
@@ -70,7 +70,7 @@ func TestSharedLibraries(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, c.command)
-			f.code.Env = []string{"LD_LIBRARY_PATH=" + c.libraryPath}
+			f.code.Env = []string{"LD_LIBRARY_PATH=" + c.searchPath}
 			f.write("work/a.txt", "a")
 			f.write("work/run.sh", "#!/bin/sh\n")
 			if t.Chdir("work"); c.command == "run.sh" {
