@@ -1,5 +1,6 @@
 // Package envvar knows the variables that belong to a login or a machine, and decides which inherited variables affect the reuse of
-// results. Those that a command spells out are compared. A change of any other is only reported.
+// results. Those that a command spells out are compared. A change of any other is only reported. It also knows the settings of
+// package installers, which identify an environment.
 package envvar
 
 import (
