@@ -27,7 +27,7 @@ type cluster struct {
 func startCluster(t *testing.T, conf harness.ClusterConfig) *cluster {
 	t.Helper()
 	c := &cluster{sharedT: &harness.SharedT{T: t}}
-	conf.TLS, conf.ACL, conf.LogLevel, conf.Network = true, true, "debug", harness.NewNetwork(c.sharedT, harness.ClaimSubnet(t))
+	conf.TLS, conf.ACL, conf.LogLevel, conf.Network = true, true, "debug", harness.NewNetwork(c.sharedT, harness.NextSubnet())
 	if !strings.Contains(conf.ClientSettings, "drivers") {
 		conf.ClientSettings += `
 drivers = ["exec", "mock", "wasm"]`

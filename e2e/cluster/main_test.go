@@ -21,7 +21,7 @@ const probeTimeout = 2 * time.Second
 
 func TestMain(m *testing.M) {
 	harness.Suite{
-		Root: true, Containerd: true, ProbeTimeout: probeTimeout,
+		Root: true, OwnNetwork: true, Containerd: true, ProbeTimeout: probeTimeout,
 		Setup: func() error {
 			ledgerTask, gatedTask = filepath.Join(harness.Dir, "ledger"), filepath.Join(harness.Dir, "gated")
 			return errors.Join(harness.Build(ledgerTask, "./testdata/ledger"), harness.Build(gatedTask, "../testdata/gated"))

@@ -1,21 +1,17 @@
 package harness
 
 import (
-	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/netip"
 	"os"
 	"os/exec"
-	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
 )
 
-// networks counts the networks of this process.
-var networks atomic.Int32
+// These count the networks and subnets of this process.
+var networks, subnets atomic.Int32
 
 // Network is a bridge in its own namespace. The test has an address on it, and so does each machine.
 type Network struct {
@@ -26,9 +22,26 @@ type Network struct {
 	machines int
 }
 
-// NewNetwork creates a network, which is removed when the test ends.
+// ownNetworkEnv is set once the tests run in a network namespace of their own.
+const ownNetworkEnv = "SHEAF_TEST_OWN_NETWORK"
+
+// enterOwnNetwork executes the test binary again in a new network namespace, unless it already is in one.
+func enterOwnNetwork() error {
+	if os.Getenv(ownNetworkEnv) != "" {
+		return nil
+	}
+	const script = `exec unshare -n sh -ec 'ip link set lo up; ip address add 127.0.0.2/8 dev lo; exec "$@"' sh "$@"`
+	err := syscall.Exec("/bin/sh", append([]string{"sh", "-c", script, "sh"}, os.Args...), append(os.Environ(), ownNetworkEnv+"=1"))
+	return fmt.Errorf("enter a network namespace: %w", err)
+}
+
+// NewNetwork creates a network, which is removed when the test ends. It must not touch the host's addresses: when one of
+// them changes, Chromium aborts the requests of other packages' tests, even those to loopback.
 func NewNetwork(t testing.TB, subnet netip.Prefix) *Network {
 	t.Helper()
+	if os.Getenv(ownNetworkEnv) == "" {
+		t.Fatal("a test that creates networks needs Suite.OwnNetwork")
+	}
 	if err := findTools("ip", "nft", "nsenter"); err != nil {
 		t.Fatal(err)
 	}
@@ -62,36 +75,8 @@ func (n *Network) CIDR(address netip.Addr) string {
 	return netip.PrefixFrom(address, n.Subnet.Bits()).String()
 }
 
-// ClaimSubnet picks a subnet of 256 addresses from the range reserved for benchmarks (RFC 2544). A socket, which closes
-// with the test or its process, keeps tests that start at the same moment from picking the same one.
-func ClaimSubnet(t testing.TB) netip.Prefix {
-	t.Helper()
-	for {
-		subnet := netip.PrefixFrom(netip.AddrFrom4([4]byte{198, byte(18 + rand.IntN(2)), byte(rand.IntN(256)), 0}), 24)
-		claim, err := net.Listen("unix", "@"+prefix+subnet.Addr().String())
-		if errors.Is(err, syscall.EADDRINUSE) {
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !hasAddressIn(t, subnet) {
-			t.Cleanup(func() { claim.Close() })
-			return subnet
-		}
-		claim.Close()
-	}
-}
-
-// hasAddressIn reports whether the host already has an address in the subnet.
-func hasAddressIn(t testing.TB, subnet netip.Prefix) bool {
-	t.Helper()
-	addresses, err := net.InterfaceAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return slices.ContainsFunc(addresses, func(a net.Addr) bool {
-		p, err := netip.ParsePrefix(a.String())
-		return err == nil && subnet.Contains(p.Addr())
-	})
+// NextSubnet returns a subnet of 256 addresses from the range reserved for benchmarks (RFC 2544), each in turn.
+func NextSubnet() netip.Prefix {
+	n := subnets.Add(1)
+	return netip.PrefixFrom(netip.AddrFrom4([4]byte{198, byte(18 + n/256%2), byte(n % 256), 0}), 24)
 }

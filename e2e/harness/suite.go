@@ -40,6 +40,7 @@ var (
 // Suite describes what the tests of a package need.
 type Suite struct {
 	Root         bool          // the tests create mounts, namespaces or cgroups
+	OwnNetwork   bool          // run in a new network namespace, as [NewNetwork] requires; needs root
 	Tools        []string      // programs that must be in PATH
 	Containerd   bool          // start a private containerd; needs root
 	ProbeTimeout time.Duration // of Probe; default: 10 s
@@ -70,6 +71,11 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	}
 	if err := findTools(s.Tools...); err != nil {
 		return 0, err
+	}
+	if s.OwnNetwork {
+		if err := enterOwnNetwork(); err != nil {
+			return 0, err
+		}
 	}
 	if s.Root {
 		stop, startErr := startJanitor()

@@ -99,7 +99,7 @@ func must(t testing.TB, err error) {
 
 func startKubelet(t *testing.T) *kubelet {
 	k := &kubelet{t: t, ctx: namespaces.WithNamespace(context.Background(), "pods"+strconv.Itoa(os.Getpid())), dir: harness.TempDir(t),
-		token: "administrator", pods: map[string]*runningPod{}, network: harness.NewNetwork(t, harness.ClaimSubnet(t)),
+		token: "administrator", pods: map[string]*runningPod{}, network: harness.NewNetwork(t, harness.NextSubnet()),
 		http: &http.Client{Timeout: harness.Timeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}}
 	k.startControlPlane()
 	daemon, err := containerdtest.Start()

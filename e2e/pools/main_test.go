@@ -17,17 +17,9 @@ import (
 // nobody is the user and group of launchers.
 const nobody = 65534
 
-// isolatedEnv is set once the tests run in their own network namespace: Slurm's daemons listen on all addresses.
-const isolatedEnv = "SHEAF_TEST_ISOLATED"
-
+// TestMain uses a network namespace, because Slurm's daemons listen on all addresses.
 func TestMain(m *testing.M) {
-	if os.Getenv(isolatedEnv) == "" && os.Geteuid() == 0 {
-		const script = `exec unshare -n sh -ec 'ip link set lo up; ip address add 127.0.0.2/8 dev lo; exec "$@"' sh "$@"`
-		err := syscall.Exec("/bin/sh", append([]string{"sh", "-c", script, "sh"}, os.Args...), append(os.Environ(), isolatedEnv+"=1"))
-		fmt.Fprintln(os.Stderr, "enter a network namespace:", err)
-		os.Exit(1)
-	}
-	harness.Suite{Root: true, Tools: []string{"munged", "slurmctld", "slurmd", "sbatch"}}.Main(m)
+	harness.Suite{Root: true, OwnNetwork: true, Tools: []string{"munged", "slurmctld", "slurmd", "sbatch"}}.Main(m)
 }
 
 // site is a cluster with ACLs whose only lasting client has no drivers, and the home of a user who runs launchers.

@@ -26,7 +26,7 @@ func newAgent(t testing.TB, d *disk) *agent {
 	}
 	unix.Sync() // the operator created it long ago
 	roots := fmt.Sprintf("file_root %q {}\nfile_root %q { writable = true }", a.inputs, a.writable())
-	a.Agent = harness.NewNetwork(t, harness.ClaimSubnet(t)).NewMachine("agent").NewAgent(harness.Config{
+	a.Agent = harness.NewNetwork(t, harness.NextSubnet()).NewMachine("agent").NewAgent(harness.Config{
 		Name: "a", DataDir: filepath.Join(d.dir, "data"),
 		Body: "insecure = true\n" + harness.ServerBlock("retention { runs = 1000000 }") + harness.ClientBlock(`drivers = ["exec"]`, roots),
 	})

@@ -7,5 +7,5 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"mkfs.ext4", "mkfs.xfs", "mount", "umount"}}.Main(m)
+	harness.Suite{Root: true, OwnNetwork: true, Tools: []string{"mkfs.ext4", "mkfs.xfs", "mount", "umount"}}.Main(m)
 }

@@ -30,7 +30,7 @@ func startFederation(t *testing.T) *federation {
 	f := &federation{t: &harness.SharedT{T: t}, dir: harness.TempDir(t)}
 	// Four subnets of 32 addresses: the wide area network, and one for each region.
 	const bits = 27
-	all := harness.ClaimSubnet(t)
+	all := harness.NextSubnet()
 	subnet := func(n int) netip.Prefix { return netip.PrefixFrom(nthAddress(all, n<<(32-bits)), bits) }
 	f.wan = newWAN(f.t, subnet(0))
 	f.us, f.eu, f.ap = f.newRegion("us", subnet(1), 3), f.newRegion("eu", subnet(2), 1), f.newRegion("ap", subnet(3), 1)
