@@ -133,6 +133,8 @@ func (b *bench) browse(ctx context.Context, a *process, ready func() error, args
 	cmd := exec.CommandContext(ctx, "node", append([]string{"measure.mjs"}, args...)...)
 	cmd.Dir = filepath.Join(filepath.Dir(strings.TrimSpace(string(module))), "e2e", "page")
 	cmd.Env = append(os.Environ(), "PAGE="+a.address, "TRIES="+strconv.Itoa(b.scaled(pageLoads)))
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // so that it removes the browser's profile
+	cmd.WaitDelay = time.Minute
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	in, inErr := cmd.StdinPipe()

@@ -1,11 +1,17 @@
 // Opens the web page in Chromium. PAGE is an agent's address, TOKEN a token, and TIMEOUT the longest wait in ms.
 import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { chromium } from 'playwright-core';
 
 export const { PAGE, TOKEN } = process.env;
+// After an error Chromium is killed, and leaves its temporary files.
+const TMPDIR = mkdtempSync(`${tmpdir()}/page-`);
 export const browser = await chromium.launch({
+  env: { ...process.env, TMPDIR },
   executablePath: process.env.CHROMIUM ?? execFileSync('sh', ['-c', 'command -v chromium'], { encoding: 'utf8' }).trim(),
 });
+process.on('exit', () => rmSync(TMPDIR, { recursive: true, force: true, maxRetries: 5 }));
 
 /** Errors of scripts, violations of the security policy, and requests to other hosts. */
 export const pageErrors = [];

@@ -20,13 +20,17 @@ const pages = [
 async function load(context, path, selector) {
   const page = await context.newPage();
   await page.addInitScript((wanted) => {
-    window.painted = new Promise((resolve) => {
-      const look = () => document.querySelector(wanted) ? setTimeout(() => resolve(performance.now())) : requestAnimationFrame(look);
-      requestAnimationFrame(look);
-    });
+    const report = () => console.debug('painted', performance.now());
+    const look = () => document.querySelector(wanted) ? setTimeout(report) : requestAnimationFrame(look);
+    requestAnimationFrame(look);
   }, selector);
-  await page.goto(PAGE + path, { waitUntil: 'commit' });
-  const paint = await page.evaluate(() => window.painted);
+  const failed = [];
+  page.on('requestfailed', (r) => failed.push(`${r.url()}: ${r.failure().errorText}`));
+  const [painted] = await Promise.all([
+    page.waitForEvent('console', (m) => m.text().startsWith('painted ')),
+    page.goto(PAGE + path, { waitUntil: 'commit' }),
+  ]).catch((cause) => { throw new Error(`${path} does not show ${selector}. Failed requests: ${failed.join(', ') || 'none'}`, { cause }); });
+  const paint = Number(painted.text().split(' ')[1]);
   const data = await page.evaluate(() => performance.getEntriesByType('resource').find((r) => r.name.includes('/grid?'))?.responseEnd);
   return { page, paint, grid: data ? paint - data : 0 };
 }

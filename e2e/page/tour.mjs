@@ -42,7 +42,10 @@ async function offeredCommand(page) {
   await page.evaluate(() => navigator.clipboard.writeText(''));
   await press(button(dialog(page), 'Copy as command'));
   let line = '';
-  while (!line) line = await page.evaluate(() => navigator.clipboard.readText());
+  for (let i = 0; !line; i++) {
+    assert.ok(i < 10_000, 'the command reaches the clipboard');
+    line = await page.evaluate(() => navigator.clipboard.readText());
+  }
   shell(line + ' -help');
   return line;
 }
