@@ -94,7 +94,7 @@ func (r *runner) warnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	case !r.now:
 		r.ui.WarnIgnored(c, "without -now: no run starts", "unordered", "stale")
 	}
-	if !job.Reuse {
+	if !job.Reuse && job.Task.Worker == nil { // workers of earlier runs are replaced
 		r.ui.WarnIgnored(c, "without reuse = true in the jobspec: all partitions run anyway", "rerun")
 	}
 }

@@ -97,7 +97,7 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	if d.spec.GetGeneration() != spec.GetGeneration() {
 		d.failedStarts = failedStarts{}
 	}
-	if d.spec == nil && (spec.GetRerun() || spec.GetShare() && job.Reuse) { // only the home of a share knows of -rerun
+	if d.spec == nil && (spec.GetRerun() || spec.GetShare()) { // only the home of a share knows of -rerun
 		w.retireProcesses(job)
 	}
 	d.spec, d.job, d.specSaved = spec, job, false
@@ -172,7 +172,7 @@ func (w *Worker) prepare(r *execution.Run) {
 	req := &driverpb.PrepareRequest{
 		Run: string(r.BaseID()), ConfigJson: d.task.Raw(), PinnedDigest: d.spec.GetImageDigest(),
 		MemoryBytes: int64(d.job.Task.Resources.Memory), Network: d.job.Task.Network,
-		ReportsWarning: d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's warnings stay in its region
+		ReportsWarning: d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's image warning stays in its region
 	}
 	ctx, call, job, user := w.ctx, d.prepareCalls, d.job, d.user
 	w.jobs.Go(func() {
