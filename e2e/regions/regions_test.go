@@ -21,6 +21,8 @@ func TestRegions(t *testing.T) {
 		{"a run over regions", runOverRegions, true},
 		{"a schedule over regions", standingOverRegions, false},
 		{"files of several regions", filesOverRegions, false},
+		{"workers in another region", workersElsewhere, false},
+		{"warnings of another region", warningsFromElsewhere, false},
 		{"rates of one and two regions", compareRates, true},
 		{"a region cut off", cutOff, false},
 		{"a region cut off one way", cutOneWay, true},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
@@ -176,6 +177,9 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 			Run: p.Run, Digest: p.Digest, Kind: p.Kind, Warning: p.Warning,
 		}}
 	case p.Warning != "" && s.hub.Snapshot().Level() >= level.Teams:
+		if r := s.hub.Snapshot().Run(sheaf.RunID(p.Run)); r == nil || slices.Contains(r.Manifest.Warnings, p.Warning) {
+			return nil // a region also returns those of the split
+		}
 		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: p.Run, Warning: p.Warning}}
 	default:
 		return nil

@@ -291,6 +291,9 @@ func (s *session) reportEnded() error {
 		out = append(out, &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}})
 	}
 	for _, run := range s.ledger.Runs() {
+		for _, p := range s.ledger.Warnings(snap, run) {
+			out = append(out, &wire.FromClient{Body: &wire.FromClient_Prepared{Prepared: p}})
+		}
 		if x := s.ledger.Ended(snap, run); x != nil {
 			out = append(out, &wire.FromClient{Body: &wire.FromClient_Results{Results: x}})
 			if len(x.Partition) == share.MaxResults {

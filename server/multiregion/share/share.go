@@ -35,6 +35,7 @@ type Ledger struct {
 
 	adjustments map[sheaf.RunID]state.Adjustments // how the home schedules the runs in shares
 	restarts    map[sheaf.RunID]sheaf.UsageTotals // as last reported, for the runs in unreported
+	warnings    map[sheaf.RunID]int               // how many have been reported, for the same runs
 }
 
 // NewLedger starts a session with a home region. node is the row of this region there.
@@ -42,7 +43,7 @@ func NewLedger(home string, node sheaf.NodeID, session uint64) *Ledger {
 	return &Ledger{
 		home: home, node: node, session: session, unreported: map[sheaf.RunID]map[uint32]uint32{}, shares: map[sheaf.RunID]uint64{},
 		rejections: map[sheaf.RunID]string{}, unsentRejections: map[sheaf.RunID]bool{}, adjustments: map[sheaf.RunID]state.Adjustments{},
-		restarts: map[sheaf.RunID]sheaf.UsageTotals{},
+		restarts: map[sheaf.RunID]sheaf.UsageTotals{}, warnings: map[sheaf.RunID]int{},
 	}
 }
 
@@ -284,6 +285,21 @@ func Finish(r *state.Run, status sheaf.RunStatus, remove bool) []*fsm.Command {
 // Runs returns the runs that may have something to report, by ID.
 func (l *Ledger) Runs() []sheaf.RunID { return slices.Sorted(maps.Keys(l.unreported)) }
 
+// Warnings returns the warnings of a share that have not been reported, and counts them as reported. Send them before the
+// results of the same snapshot, which may end the run.
+func (l *Ledger) Warnings(snap *state.Snapshot, run sheaf.RunID) (reports []*wire.PrepareResult) {
+	r := l.share(snap, run)
+	if r == nil {
+		return nil
+	}
+	all := r.Manifest.Warnings
+	for _, w := range all[min(l.warnings[run], len(all)):] {
+		reports = append(reports, &wire.PrepareResult{Run: string(run), Warning: w})
+	}
+	l.warnings[run] = len(all)
+	return reports
+}
+
 // Ended returns results of a run that have not been reported, at most MaxResults, and counts them as reported. New restarts
 // are reported even without a result, since the run may be stopped before it has one.
 func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
@@ -291,6 +307,7 @@ func (l *Ledger) Ended(snap *state.Snapshot, run sheaf.RunID) *wire.Results {
 	if r == nil || r.Status.Terminal() && len(unreported) == 0 {
 		defer delete(l.unreported, run)
 		defer delete(l.restarts, run)
+		defer delete(l.warnings, run)
 	}
 	if r == nil {
 		return nil
@@ -332,7 +349,11 @@ func (l *Ledger) Rejections(snap *state.Snapshot) []*wire.PrepareResult {
 	for run := range l.unreported {
 		if r := l.share(snap, run); r != nil && r.Stop == state.StopPrepare && len(l.unreported[run]) > 0 {
 			clear(l.unreported[run])
-			l.rejections[run], l.unsentRejections[run] = r.Error, true
+			reason := r.Error
+			if len(r.Prepare) > 0 { // the home adds the same introduction
+				reason = r.Prepare[0].Error
+			}
+			l.Reject(run, reason)
 		}
 	}
 	var reports []*wire.PrepareResult

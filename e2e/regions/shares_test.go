@@ -1,0 +1,66 @@
+package regions
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// runElsewhere submits a job to eu that runs a script in us, and returns its stdout and the command's stderr.
+func (f *federation) runElsewhere(t *testing.T, script, settings string) (stdout, stderr string) {
+	t.Helper()
+	out := filepath.Join(t.TempDir(), "out")
+	r := harness.Command{Env: append(f.eu.Clients[0].Env(), "SHEAF_TOKEN="+f.rootToken), Stdin: fmt.Sprintf(`
+job "elsewhere" {
+  multiregion {
+    region "us" {
+      count = 1
+    }
+  }
+  constraint {
+    attribute = "${node.name}"
+    value     = %q
+  }
+  retry {
+    attempts = 2
+    delay    = "10ms"
+  }
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-c", %q]
+    }
+    %s
+  }
+}`, f.us.Clients[0].Name, script, settings)}.Run("job", "run", "-o", out, "-")
+	if r.Code != 0 {
+		t.Fatal(r.Stderr)
+	}
+	return harness.ReadFile(t, out, "stdout"), r.Stderr
+}
+
+// workersElsewhere: a run gets no worker of an earlier one, because only its home knows whether it has -rerun.
+func workersElsewhere(f *federation, t *testing.T) {
+	const script = `echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
+while read -r line; do
+  n=$((n + 1)); echo $n
+  echo "$line" | sed 's/,.*/,"exit_code":0}/' >"$SHEAF_WORKER_OUT"
+done <"$SHEAF_WORKER_IN"`
+	for range 2 {
+		if got, _ := f.runElsewhere(t, script, "worker {}"); got != "1\n" {
+			t.Errorf("got request %q of a worker, want the first", got)
+		}
+	}
+}
+
+// warningsFromElsewhere: the home shows the warnings that arise in another region.
+func warningsFromElsewhere(f *federation, t *testing.T) {
+	const script = `cd "$SHEAF_CHECKPOINT_DIR"; test -e done || { touch done; echo lost; exit 1; }`
+	if _, stderr := f.runElsewhere(t, script, "checkpoint = true"); strings.Count(stderr, "continued from a checkpoint") != 1 {
+		t.Errorf("got %q, want one warning about the checkpoint", stderr)
+	}
+}
