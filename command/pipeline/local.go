@@ -63,19 +63,26 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	return nil
 }
 
-// AddEnv gives the exec tasks of a job those of the variables that they do not set.
+// AddEnv gives the tasks of a job those of the variables that they do not set. An image or a module has its own PATH.
 func AddEnv(job *sheaf.Job, env map[string]string) {
 	for _, task := range job.Tasks() {
-		if task.Driver != "exec" {
-			continue
-		}
 		merged := map[string]string{}
-		for name, value := range env {
-			merged[name] = sheaf.EscapeTemplate(value)
+		maps.Copy(merged, env)
+		if task.Driver != "exec" {
+			delete(merged, "PATH")
 		}
-		maps.Copy(merged, task.Env)
-		task.Env = merged
+		AddTaskEnv(task, merged)
 	}
+}
+
+// AddTaskEnv gives a task those of the variables that it does not set.
+func AddTaskEnv(task *sheaf.Task, env map[string]string) {
+	merged := map[string]string{}
+	for name, value := range env {
+		merged[name] = sheaf.EscapeTemplate(value)
+	}
+	maps.Copy(merged, task.Env)
+	task.Env = merged
 }
 
 // Run runs what has changed since the last time.

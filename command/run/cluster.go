@@ -202,18 +202,29 @@ func (t *clusterTarget) adapt(job *sheaf.Job, env map[string]string) {
 	if t.taskFlags.jobs > 0 {
 		job.Parallelism = &sheaf.Parallelism{Constant: t.taskFlags.jobs}
 	}
-	pipeline.AddEnv(job, env)
+	for _, task := range job.Tasks() {
+		if task.Driver == "exec" {
+			pipeline.AddTaskEnv(task, env)
+		}
+	}
 }
 
 // forwardedEnv returns the caller's variables that remote tasks get.
 func (r *Runner) forwardedEnv() (map[string]string, error) {
-	env := map[string]string{}
 	if r.taskFlags.on == slurmName && r.setupFlags.image.driver == "" { // its clients have them all, but not their containers
-		return env, nil
+		return map[string]string{}, nil
 	}
+	return callerEnv(func(name string) bool {
+		return name == "LANG" || name == "TZ" || strings.HasPrefix(name, "LC_") || slices.Contains(r.taskFlags.envText, name)
+	})
+}
+
+// callerEnv returns some of the caller's variables, to be sent with a job.
+func callerEnv(wanted func(name string) bool) (map[string]string, error) {
+	env := map[string]string{}
 	for _, variable := range os.Environ() {
 		name, value, _ := strings.Cut(variable, "=")
-		if name != "LANG" && name != "TZ" && !strings.HasPrefix(name, "LC_") && !slices.Contains(r.taskFlags.envText, name) {
+		if !wanted(name) {
 			continue
 		}
 		if !utf8.ValidString(value) { // a job is JSON

@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/pipeline"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -74,12 +76,10 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 		return t.runPipeline(c.Context(), file)
 	}
 	r.warnIgnoredRemote(c)
-	env, err := r.forwardedEnv()
+	env, err := r.flagEnv()
 	if err != nil {
 		return err
 	}
-	maps.DeleteFunc(env, func(name, _ string) bool { return !slices.Contains(r.taskFlags.envText, name) }) // the locale is inherited
-	maps.Copy(env, r.taskFlags.env)
 	l := &pipeline.Local{UI: r.UI, Conn: r.Conn, Start: r.WithAgent, Dir: r.outputFlags.dir, Cores: r.taskFlags.jobs,
 		Rerun: r.fileFlags.rerun, Env: env}
 	if err := l.Load(c.Context(), r.Builder, file, r.fileFlags.only); err != nil {
@@ -89,6 +89,25 @@ func (r *Runner) runFile(c *cobra.Command, file string) (err error) {
 		return l.Plan(c.Context())
 	}
 	return l.Run(c.Context())
+}
+
+// flagEnv returns the variables of -env.
+func (r *Runner) flagEnv() (map[string]string, error) {
+	env, err := callerEnv(func(name string) bool { return slices.Contains(r.taskFlags.envText, name) })
+	if err == nil {
+		maps.Copy(env, r.taskFlags.env)
+	}
+	return env, err
+}
+
+// addPipelineEnv gives the tasks of a job the variables of -env, and its exec tasks the functions that they call.
+func (t *clusterTarget) addPipelineEnv(job *sheaf.Job, env map[string]string) {
+	pipeline.AddEnv(job, env)
+	for _, task := range job.Tasks() {
+		if task.Driver == "exec" && !t.inheritsVariables() {
+			pipeline.AddTaskEnv(task, shellscript.ExportedFunctions([]string{fmt.Sprint(task.Config)}))
+		}
+	}
 }
 
 // runPipeline runs the jobs of a jobspec on the cluster, with the defaults that they have on this machine.
@@ -107,11 +126,14 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 	if err != nil {
 		return err
 	}
-	env, err := t.forwardedEnv()
+	env, err := t.flagEnv()
 	if err != nil {
 		return err
 	}
-	maps.Copy(env, t.taskFlags.env)
+	forwarded, err := t.forwardedEnv()
+	if err != nil {
+		return err
+	}
 	if name := jobs[0].Namespace; name != sheaf.DefaultNamespace { // further requests have to find the runs
 		t.Conn.Flags.Namespace = name
 	}
@@ -123,7 +145,8 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 	keeper := t.newKeeper(ctx)
 	defer keeper.Close()
 	for _, job := range jobs {
-		t.adapt(job, env)
+		t.addPipelineEnv(job, env)
+		t.adapt(job, forwarded)
 	}
 	t.notePipelineView(jobs)
 	t.warnPipelineVariables(jobs)
@@ -162,6 +185,10 @@ func (t *clusterTarget) hintUploads(err error, jobs []*sheaf.Job) error {
 // notePipelineView says what the exec tasks of a file find otherwise than on this machine.
 func (t *clusterTarget) notePipelineView(jobs []*sheaf.Job) {
 	var execs, uploads bool
+	more := ", and have the node's umask"
+	if slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return job.Task.Driver != "exec" }) {
+		more += "; containers and modules get only those of -env"
+	}
 	for _, job := range jobs {
 		if job.Task.Driver == "exec" {
 			execs, uploads = true, uploads || slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload })
@@ -171,6 +198,6 @@ func (t *clusterTarget) notePipelineView(jobs []*sheaf.Job) {
 		t.UI.Notef("uploaded inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
 	}
 	if execs {
-		t.noteVariables(", and have the node's umask")
+		t.noteVariables(more)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -117,8 +118,10 @@ func missingVariables(command, scripts []string, env map[string]string) []string
 	names := slices.DeleteFunc(implicitVariables(env), func(name string) bool { return strings.Contains(line, name+"=") })
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		if _, has := env[name]; !has && variableName.MatchString(name) && !envvar.IsAmbient(name) &&
-			slices.ContainsFunc(texts, func(text string) bool { return namesVariable(text, name) }) {
+		isRead := variableName.MatchString(name) && !envvar.IsAmbient(name) &&
+			slices.ContainsFunc(texts, func(text string) bool { return namesVariable(text, name) })
+		isCalled := slices.ContainsFunc(scripts, func(script string) bool { return shellscript.CallsFunction(script, name) })
+		if _, has := env[name]; !has && (isRead || isCalled) {
 			names = append(names, name)
 		}
 	}

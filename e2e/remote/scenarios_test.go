@@ -115,6 +115,11 @@ END
 		for on in local cluster; do for v in '1 1' '2 1' '2 ${x}'; do
 			APP_A=${v% *} agent run -on $on p.hcl -env APP_A -env "APP_B=${v#* }" | xargs; done; done`,
 		want: strings.Repeat("APP_A=1 APP_B=1\nAPP_A=2 APP_B=1\nAPP_A=2 APP_B=${x}\n", 2)},
+	{name: "exported functions", script: `sort() { command sort -n "$@"; }; export -f sort; echo 'seq 9 10 | sort' > s.sh
+		echo 'job "j" { shell = "seq 9 10 | sort" }' > p.hcl; remote p.hcl | xargs; echo 'job "k" { shell = "bash s.sh" }' > p.hcl
+		for args in p.hcl '-- bash s.sh'; do
+			remote $args 2>&1 | grep -o 'add -env.*'; remote -env BASH_FUNC_sort%% $args | xargs; done`,
+		want: "9 10\n" + strings.Repeat("add -env BASH_FUNC_sort%%\n9 10\n", 2)},
 	{name: "pipe", script: `remote -- mkfifo p 2>&1 | grep -o 'do not come back.*'`, want: "do not come back: \"p\"\n"},
 	{name: "item in a script", script: `touch a.json config.json; echo 'cat config.json' > s.sh
 		remote '*.json' -- sh s.sh {} 2>&1 | grep -o 'scripts name.*'`, want: "scripts name: \"config.json\"\n"},

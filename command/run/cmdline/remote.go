@@ -2,7 +2,6 @@ package cmdline
 
 import (
 	"maps"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -135,19 +134,9 @@ func (c *Command) ListsItemDir() bool {
 	return false
 }
 
-var functionCall = regexp.MustCompile(`\w[\w.:-]*`)
-
 // Functions returns the variables with the exported functions of bash that the command calls, directly or not.
 func (c *Command) Functions() map[string]string {
-	found := map[string]string{}
-	for texts := c.Typed(); len(texts) > 0; texts = texts[1:] {
-		for _, name := range functionCall.FindAllString(texts[0], -1) {
-			name = "BASH_FUNC_" + name + "%%"
-			if body := os.Getenv(name); body != "" && found[name] == "" {
-				found[name], texts = body, append(texts, body)
-			}
-		}
-	}
+	found := shellscript.ExportedFunctions(c.Typed())
 	maps.DeleteFunc(found, func(name, _ string) bool { return c.env[name] != nil })
 	return found
 }
