@@ -70,9 +70,17 @@ func CheckRegions(job *sheaf.Job) *sheaf.Error {
 
 // RegionWarnings reports how the result of a job may differ from that in one region, because each region splits its inputs separately.
 func RegionWarnings(job *sheaf.Job) (warnings []string) {
+	if job.Multiregion != nil && (job.Split == nil || job.Split.Columns() != nil) { // such inputs have no manifest
+		for _, in := range job.Inputs {
+			if strings.HasPrefix(in.Source, "file:") {
+				warnings = append(warnings, fmt.Sprintf("each region reads input %q from its own nodes, and the copies are not compared; "+
+					"keep them equal, or use a bucket", in.Name))
+			}
+		}
+	}
 	regions := InputRegions(job)
 	if job.Split == nil || len(regions) == 1 {
-		return nil
+		return warnings
 	}
 	const separately = "each region splits its own inputs, so "
 	if job.Split.GroupBy != "" {

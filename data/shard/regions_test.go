@@ -21,10 +21,14 @@ func regionalJob(split sheaf.Split, inputs string, outputs ...sheaf.Output) *she
 func TestRegionWarnings(t *testing.T) {
 	files := sheaf.Split{Glob: "/*/*"}
 	union := sheaf.Output{Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}
+	local := []sheaf.Input{{Name: "model", Source: "file:///model", Mount: "/model"}}
 	for i, tt := range []struct {
 		job  *sheaf.Job
 		want string
 	}{
+		{&sheaf.Job{Count: 2, Inputs: local, Multiregion: &sheaf.Multiregion{}}, "copies are not compared"},
+		{&sheaf.Job{Split: &files, Inputs: local, Multiregion: &sheaf.Multiregion{}}, ""},
+		{&sheaf.Job{Count: 2, Inputs: local}, ""},
 		{regionalJob(files, "/a=eu /b=us"), ""},
 		{regionalJob(files, "/b=eu /a=eu /c=us"), ""},
 		{regionalJob(sheaf.Split{Glob: "/*/*", GroupBy: "(.)$", Partitions: 1}, "/b=us /a=us"), ""},

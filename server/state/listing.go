@@ -2,6 +2,7 @@ package state
 
 import (
 	"encoding/json"
+	"maps"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
@@ -61,8 +62,21 @@ func (r *Run) LocalJob() *sheaf.Job {
 		return shard.ListingJob(r.Job, region)
 	}
 	clone := *r.Job
-	clone.Inputs = r.Job.InputsIn("", r.Spread.Home)
+	clone.Inputs, clone.Task.Env = r.Job.InputsIn("", r.Spread.Home), r.envIn(r.Spread.Home)
 	return &clone
+}
+
+// envIn returns the variables of the task in a region, with one for each input that it lacks: if that were unset, $SHEAF_INPUT_NAME/
+// would be the root directory.
+func (r *Run) envIn(region string) map[string]string {
+	env := map[string]string{}
+	for _, in := range r.Job.Inputs {
+		if in.Region != "" && in.Region != region {
+			env["SHEAF_INPUT_"+sheaf.VariableName(in.Name)] = "/nonexistent/input-of-region-" + in.Region
+		}
+	}
+	maps.Copy(env, r.Job.Task.Env)
+	return env
 }
 
 // ListingJSON returns the job for another region that lists its inputs.

@@ -95,7 +95,9 @@ func (s *Snapshot) Regions() []*Node {
 
 // ShareJSON returns the job for a region that runs partitions of the run.
 func (r *Run) ShareJSON(region string) []byte {
-	b, err := json.Marshal(r.Job.ShareOf(region, r.Counts().Total))
+	share := r.Job.ShareOf(region, r.Counts().Total)
+	share.Task.Env = r.envIn(region)
+	b, err := json.Marshal(share)
 	must(err) // the job was decoded from JSON
 	return b
 }
