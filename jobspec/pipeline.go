@@ -184,7 +184,7 @@ func (s *jobSorter) checkOutput(b jobBlock, dep dependency, producer *sheaf.Job)
 
 // localDefaults replaces the defaults of a cluster with those of a shell: see [Options.Local].
 func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
-	if !isSet("reuse") && j.Type == sheaf.JobBatch {
+	if !isSet("reuse") && j.Type == sheaf.JobBatch && j.Multiregion == nil {
 		j.Reuse = true
 	}
 	if !isSet("retry.attempts") {

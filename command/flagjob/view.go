@@ -177,8 +177,10 @@ func (d *specDir) unseen(job *sheaf.Job) (names []string) {
 			known = append(known, p)
 		}
 	}
-	for _, f := range job.Task.Files {
-		known = append(known, f.Path)
+	for _, task := range job.Tasks() {
+		for _, f := range task.Files {
+			known = append(known, f.Path)
+		}
 	}
 	for _, env := range d.linked {
 		covered := slices.ContainsFunc(job.Task.Files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path, env+"/") })

@@ -14,12 +14,12 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
@@ -54,11 +54,19 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 		return err
 	}
 	l.environments = b.Environments()
-	if l.jobs, err = Prepare(b, l.all, only); err != nil || len(l.Env) == 0 {
+	if l.jobs, err = Prepare(b, l.all, only); err != nil {
 		return err
 	}
-	for _, job := range l.jobs {
-		AddEnv(job, l.Env)
+	if l.jobs[0].Region != "" {
+		l.UI.Warnf("region in the jobspec has no effect without -on cluster")
+	}
+	if slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return job.Task.Driver != "exec" }) {
+		l.UI.Notef("containers and modules inherit none of your variables, not even LANG and TZ (-env NAME adds one)")
+	}
+	if len(l.Env) > 0 {
+		for _, job := range l.jobs {
+			AddEnv(job, l.Env)
+		}
 	}
 	return nil
 }
@@ -72,7 +80,21 @@ func AddEnv(job *sheaf.Job, env map[string]string) {
 			delete(merged, "PATH")
 		}
 		AddTaskEnv(task, merged)
+		if task.Setup != nil {
+			task.Setup = withSetupEnv(*task.Setup, env)
+		}
 	}
+}
+
+// withSetupEnv gives a setup the variables that it may read. Any other would build the environment again when it changes.
+func withSetupEnv(s sheaf.Setup, env map[string]string) *sheaf.Setup {
+	named := envvar.Compared(s.Command)
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		if envvar.IsForInstallers(name) || slices.Contains(named, name) {
+			s.Command = "export " + output.ShellQuote(name+"="+env[name]) + "; " + s.Command
+		}
+	}
+	return &s
 }
 
 // AddTaskEnv gives a task those of the variables that it does not set.
@@ -105,7 +127,7 @@ func (l *Local) Run(ctx context.Context) error {
 			reportVariables(runs)
 		}
 		if ctx.Err() != nil {
-			return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")
+			return p.interrupted()
 		}
 		if err != nil {
 			return err

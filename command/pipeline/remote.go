@@ -51,5 +51,13 @@ func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, d
 	if stopErr := p.stopAll(stopCtx, p.Runs); stopErr != nil || ctx.Err() == nil {
 		return errors.Join(err, stopErr)
 	}
-	return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\nrun the same command again to continue")
+	return p.interrupted()
+}
+
+func (p *Pipeline) interrupted() error {
+	hint := "run the same command again to continue"
+	if p.Rerun {
+		hint += ", without -rerun"
+	}
+	return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\n%s", hint)
 }

@@ -23,6 +23,7 @@ func TestRegions(t *testing.T) {
 		{"files of several regions", filesOverRegions, false},
 		{"workers in another region", workersElsewhere, false},
 		{"warnings of another region", warningsFromElsewhere, false},
+		{"a pipeline of another region", pipelineElsewhere, false},
 		{"rates of one and two regions", compareRates, true},
 		{"a region cut off", cutOff, false},
 		{"a region cut off one way", cutOneWay, true},

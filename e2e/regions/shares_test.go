@@ -64,3 +64,14 @@ func warningsFromElsewhere(f *federation, t *testing.T) {
 		t.Errorf("got %q, want one warning about the checkpoint", stderr)
 	}
 }
+
+// pipelineElsewhere: `agent run FILE` follows the region of the jobspec, and takes one with several regions.
+func pipelineElsewhere(f *federation, t *testing.T) {
+	for _, setting := range []string{`region = "us"`, "multiregion {\n region \"us\" {}\n}"} {
+		file := filepath.Join(t.TempDir(), "p.hcl")
+		harness.WriteFile(t, file, "job \"where\" {\n shell = \"echo ${node.name}\"\n"+setting+"\n}\n")
+		if got, err := f.command(f.eu.Clients[0], "run", "-on", "cluster", file); err != nil || !strings.HasPrefix(got, "us-") {
+			t.Errorf("%s: got %q (%v), want a node of us", setting, got, err)
+		}
+	}
+}

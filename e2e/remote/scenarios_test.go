@@ -115,6 +115,20 @@ END
 		for on in local cluster; do for v in '1 1' '2 1' '2 ${x}'; do
 			APP_A=${v% *} agent run -on $on p.hcl -env APP_A -env "APP_B=${v#* }" | xargs; done; done`,
 		want: strings.Repeat("APP_A=1 APP_B=1\nAPP_A=2 APP_B=1\nAPP_A=2 APP_B=${x}\n", 2)},
+	{name: "variables of a pipeline's setup", script: `cat > p.hcl <<'END'
+job "j" {
+  shell = "cat $SHEAF_SETUP_DIR/v"
+  task "t" {
+    setup { command = "echo $(printenv CFLAGS) $N > $SHEAF_SETUP_DIR/v" }
+  }
+}
+END
+		for v in 1 2; do remote p.hcl -env "CFLAGS=-a '$v'" -env N=$v; XDG_CACHE_HOME=$PWD/.c CFLAGS=-b$v agent run p.hcl -rerun; done`,
+		want: "-a '1' 1\n-b1\n-a '2' 2\n-b2\n"},
+	{name: "killed pipeline", script: `job() { printf 'job "killed" { shell = "%s" }' "$1" > p.hcl; }; job 'sleep 600'
+		running() { agent job list -t '{{range .}}{{.name}} {{.status}}{{println}}{{end}}' | grep -c 'killed running'; }
+		agent run -on cluster p.hcl & until running > /dev/null; do sleep 0.05; done; kill -9 $!; wait
+		job 'echo new'; remote p.hcl; while running > /dev/null; do sleep 0.05; done`, want: "new\n"},
 	{name: "exported functions", script: `sort() { command sort -n "$@"; }; export -f sort; echo 'seq 9 10 | sort' > s.sh
 		echo 'job "j" { shell = "seq 9 10 | sort" }' > p.hcl; remote p.hcl | xargs; echo 'job "k" { shell = "bash s.sh" }' > p.hcl
 		for args in p.hcl '-- bash s.sh'; do

@@ -16,7 +16,7 @@ var (
 	// connection matches the variables that tell any program how to reach a server.
 	connection = lazy(`(?i)^((http|https|all|no)_proxy|ssl_cert_(file|dir)|(requests|curl)_ca_bundle|node_extra_ca_certs)$`)
 	installer  = lazy(`(?i)^((uv|pip|conda|mamba|npm_config|cargo_registries|renv_config)_.*|` +
-		`(conda|mamba)rc|go(no)?(proxy|sumdb)|goprivate)$`)
+		`(conda|mamba)rc|go(no)?(proxy|sumdb)|goprivate|cc|cxx|fc|(c|cxx|cpp|f|ld|rust)flags|cmake_args|pkg_config_path)$`)
 	// private matches the exceptions: caches that namespaces would share, the agent's own environment, and credentials for publishing.
 	private = lazy(`(?i)cache|pkgs_dirs|prefix|_default_env|_shlvl|_publish_`)
 	// incidental matches the settings that choose no package, and what activating an environment sets.
