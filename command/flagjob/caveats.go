@@ -18,6 +18,6 @@ func (b *Builder) NoteCaveats(jobs ...*sheaf.Job) {
 	if slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return job.Task.Setup != nil }) {
 		b.UI.Notef("each node keeps what setup has built until its command or its files change, also with -rerun; " +
 			"what it downloads or reads at other paths is not compared, so unpinned versions may differ between nodes; " +
-			"of the task's files it sees only those that it lists, and of variables count only those of installers and compilers")
+			"it sees only the files that it lists, and may miss variables other than those of installers and compilers")
 	}
 }

@@ -137,10 +137,10 @@ func PathAdvice(jobs []*sheaf.Job, local bool) (clauses []string) {
 		whole = cmp.Or(whole, splittableReference(job))
 		pieces = pieces || splitsInput(job) && job.Split.Records != "" && (local || job.Task.IsShell())
 		split = split || splitsInput(job) && (local || job.Task.IsShell())
-		if !job.Task.IsShell() || len(job.Inputs) == 0 {
+		links = links || job.Task.IsShell() && len(job.Inputs) > 0
+		if !job.Task.IsShell() && (!local || job.Task.Driver != "exec") { // without root, exec has no mounts either
 			continue
 		}
-		links = true
 		for _, name := range []string{"item.path", "item.stem", "item.dir"} {
 			if ref := "${" + name + "}"; splitsInput(job) && sheaf.RefersTo(&job.Task, name) && !slices.Contains(paths, ref) {
 				paths = append(paths, ref)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +23,7 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/pysite"
+	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -65,32 +67,50 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	}
 	if len(l.Env) > 0 {
 		for _, job := range l.jobs {
-			AddEnv(job, l.Env)
+			AddEnv(l.UI, job, l.Env)
 		}
 	}
 	return nil
 }
 
 // AddEnv gives the tasks of a job those of the variables that they do not set. An image or a module has its own PATH.
-func AddEnv(job *sheaf.Job, env map[string]string) {
+func AddEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
 	for _, task := range job.Tasks() {
 		merged := map[string]string{}
 		maps.Copy(merged, env)
 		if task.Driver != "exec" {
 			delete(merged, "PATH")
 		}
+		for _, name := range slices.Sorted(maps.Keys(merged)) {
+			if own, set := task.Env[name]; set && own != sheaf.EscapeTemplate(merged[name]) {
+				ui.Warnf("-env %s has no effect on task %q of job %q, which sets it\nuse a variable of the jobspec, and -var",
+					output.Escape(name), task.Name, job.Name)
+			}
+		}
 		AddTaskEnv(task, merged)
 		if task.Setup != nil {
-			task.Setup = withSetupEnv(*task.Setup, env)
+			task.Setup = withSetupEnv(task, env)
 		}
 	}
 }
 
-// withSetupEnv gives a setup the variables that it may read. Any other would build the environment again when it changes.
-func withSetupEnv(s sheaf.Setup, env map[string]string) *sheaf.Setup {
-	named := envvar.Compared(s.Command)
+var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
+
+// withSetupEnv returns the setup of a task with the variables that it may read. Any other would build the environment again when it
+// changes.
+func withSetupEnv(task *sheaf.Task, env map[string]string) *sheaf.Setup {
+	s := *task.Setup
+	texts := []string{s.Command}
+	for _, f := range task.Files {
+		if s.Uses(f.Path) && scriptscan.IsScript(f.Path, string(f.Data)) {
+			texts = append(texts, string(f.Data))
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if envvar.IsForInstallers(name) || slices.Contains(named, name) {
+		if !shellVariable.MatchString(name) || name == "PATH" { // a setup has the agent's as well
+			continue
+		}
+		if envvar.IsForInstallers(name) || slices.ContainsFunc(texts, regexp.MustCompile(`\b`+name+`\b`).MatchString) {
 			s.Command = "export " + output.ShellQuote(name+"="+env[name]) + "; " + s.Command
 		}
 	}

@@ -104,7 +104,7 @@ func (r *Runner) flagEnv() (map[string]string, error) {
 
 // addPipelineEnv gives the tasks of a job the variables of -env, and its exec tasks the functions that they call.
 func (t *clusterTarget) addPipelineEnv(job *sheaf.Job, env map[string]string) {
-	pipeline.AddEnv(job, env)
+	pipeline.AddEnv(t.UI, job, env)
 	for _, task := range job.Tasks() {
 		if task.Driver == "exec" && !t.inheritsVariables() {
 			pipeline.AddTaskEnv(task, shellscript.ExportedFunctions([]string{fmt.Sprint(task.Config)}))

@@ -45,7 +45,7 @@ job "files" {
     driver = "exec"
     config {
       command = "sh"
-      args    = ["-c", "cat /in/*/*.log >/all/all; : $${SHEAF_INPUT_US:?} $${SHEAF_INPUT_EU:?}; echo ${node.name} >/nodes/${partition.index}"]
+      args    = ["-c", "cat /in/*/*.log >/all/all; set -u; : $SHEAF_INPUT_US $SHEAF_INPUT_EU; echo ${node.name} >/nodes/${partition.index}"]
     }
   }
   output "all" {

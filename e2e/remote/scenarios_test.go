@@ -119,12 +119,17 @@ END
 job "j" {
   shell = "cat $SHEAF_SETUP_DIR/v"
   task "t" {
-    setup { command = "echo $(printenv CFLAGS) $N > $SHEAF_SETUP_DIR/v" }
+    env = { OWN = "1" }
+    setup {
+      command = "echo $(env | sed -n s/^CF.*S=//p) $(sh n.sh) > $SHEAF_SETUP_DIR/v"
+      files   = ["n.sh"]
+    }
   }
 }
 END
+		echo 'echo $N' > n.sh; remote p.hcl -env OWN=2 2>&1 | grep -o 'OWN has no effect'
 		for v in 1 2; do remote p.hcl -env "CFLAGS=-a '$v'" -env N=$v; XDG_CACHE_HOME=$PWD/.c CFLAGS=-b$v agent run p.hcl -rerun; done`,
-		want: "-a '1' 1\n-b1\n-a '2' 2\n-b2\n"},
+		want: "OWN has no effect\n-a '1' 1\n-b1\n-a '2' 2\n-b2\n"},
 	{name: "killed pipeline", script: `job() { printf 'job "killed" { shell = "%s" }' "$1" > p.hcl; }; job 'sleep 600'
 		running() { agent job list -t '{{range .}}{{.name}} {{.status}}{{println}}{{end}}' | grep -c 'killed running'; }
 		agent run -on cluster p.hcl & until running > /dev/null; do sleep 0.05; done; kill -9 $!; wait
