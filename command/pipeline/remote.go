@@ -22,7 +22,14 @@ func MarkUploads(jobs []*sheaf.Job) error {
 				"publish to a bucket, or get the outputs with -o", job.Name)
 		}
 		for i, in := range job.Inputs {
-			job.Inputs[i].Upload = in.Upload || strings.HasPrefix(in.Source, "file:")
+			if in.Region != "" || !strings.HasPrefix(in.Source, "file:") { // the files of a region stay there
+				continue
+			}
+			if job.Multiregion != nil {
+				return exit.Usagef("job %q runs in several regions, so its input %q cannot be uploaded\n"+
+					"copy it to a bucket; if the nodes have that path, give the input a region, or add -shared-fs", job.Name, in.Name)
+			}
+			job.Inputs[i].Upload = true
 		}
 	}
 	return nil

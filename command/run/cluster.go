@@ -30,8 +30,6 @@ import (
 const (
 	// clusterName is the value of -on for the cluster that the connection flags select.
 	clusterName = "cluster"
-	// unfinishedFile in the state directory has the ID of a remote run for as long as that may be running.
-	unfinishedFile = "unfinished"
 	// stopTimeout bounds the request that stops a run, which continues after Ctrl-C.
 	stopTimeout = 10 * time.Second
 	// flushTimeout bounds the wait for results before a run is stopped. Tasks that ignore SIGTERM delay Ctrl-C by that much.
@@ -336,20 +334,6 @@ func stopRun(ctx context.Context, client *api.Client, id string) error {
 		return err
 	}
 	return nil
-}
-
-// replaceUnfinished stops the run that a killed command has left, whose results nobody collects, and records the next one.
-func (t *clusterTarget) replaceUnfinished(ctx context.Context, next sheaf.RunID) error {
-	if t.state == nil || t.temporary != nil {
-		return nil
-	}
-	name := filepath.Join(t.state.Path, unfinishedFile)
-	if id, _ := os.ReadFile(name); len(id) > 0 { // usually there is none
-		if err := t.stop(ctx, string(id)); err != nil {
-			t.UI.Warnf("run %s of a killed command may continue: %v", output.Escape(string(id)), err)
-		}
-	}
-	return os.WriteFile(name, []byte(next), 0o600)
 }
 
 func (t *clusterTarget) printDetached(run sheaf.RunStub) error {

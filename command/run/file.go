@@ -14,9 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/pipeline"
-	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -182,41 +180,6 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 			return reply, err
 		})
 	})
-}
-
-// replaceKilledPipeline stops the runs that a killed command has left of a file: their later jobs would undo the work of this one.
-// record adds a run of this command. Commands may run the same file concurrently; only the first one is then tracked.
-func (t *clusterTarget) replaceKilledPipeline(ctx context.Context, file string) (record func(sheaf.RunID), release func(ended bool)) {
-	record, release = func(sheaf.RunID) {}, func(bool) {}
-	if t.temporary != nil {
-		return record, release
-	}
-	conf := t.Conn.Config()
-	state, err := statedir.Open("remote pipeline", filepath.Clean(file), conf.Address, conf.Region, t.namespace())
-	if err != nil {
-		t.UI.Warnf("other runs of %s may be under way, and change what this one does: %v", output.Escape(file), err)
-		return record, release
-	}
-	name := filepath.Join(state.Path, unfinishedFile)
-	old, _ := os.ReadFile(name) // usually there is none
-	for _, id := range slices.Backward(strings.Fields(string(old))) {
-		if err := t.stop(ctx, id); err != nil {
-			t.UI.Warnf("run %s of a killed command may continue: %v", output.Escape(id), err)
-		}
-	}
-	var ids []byte
-	record = func(id sheaf.RunID) {
-		ids = fmt.Appendln(ids, id)
-		if err := os.WriteFile(name, ids, 0o600); err != nil {
-			t.UI.Warnf("if this command is killed, stop run %s yourself: %v", id, err)
-		}
-	}
-	return record, func(ended bool) {
-		if ended {
-			_ = os.Remove(name) // otherwise the next command finds that they have ended
-		}
-		state.Close()
-	}
 }
 
 // hintUploads adds a remedy to the error that no node can run a job, if -shared-fs has kept local inputs from being sent.

@@ -2,7 +2,10 @@ package regions
 
 import (
 	"fmt"
+	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,13 +68,39 @@ func warningsFromElsewhere(f *federation, t *testing.T) {
 	}
 }
 
-// pipelineElsewhere: `agent run FILE` follows the region of the jobspec, and takes one with several regions.
+// pipelineElsewhere: `agent run FILE` follows the region of the jobspec, and takes one with several regions. It uploads no input of one.
 func pipelineElsewhere(f *federation, t *testing.T) {
-	for _, setting := range []string{`region = "us"`, "multiregion {\n region \"us\" {}\n}"} {
+	const spread = "multiregion {\n region \"us\" {}\n}\n"
+	dir := filepath.Join(f.us.Shared, "stays")
+	harness.WriteFile(t, filepath.Join(dir, "a"), "a")
+	input := fmt.Sprintf("input \"in\" {\n source = %q\n region = \"us\"\n}\nsplit { glob = \"*\" }", dir)
+	for _, setting := range []string{`region = "us"`, spread, spread + input} {
 		file := filepath.Join(t.TempDir(), "p.hcl")
 		harness.WriteFile(t, file, "job \"where\" {\n shell = \"echo ${node.name}\"\n"+setting+"\n}\n")
 		if got, err := f.command(f.eu.Clients[0], "run", "-on", "cluster", file); err != nil || !strings.HasPrefix(got, "us-") {
 			t.Errorf("%s: got %q (%v), want a node of us", setting, got, err)
 		}
 	}
+}
+
+// killedPipelineElsewhere: running a file again stops what a killed command has left, also in another region.
+func killedPipelineElsewhere(f *federation, t *testing.T) {
+	file, a := filepath.Join(t.TempDir(), "p.hcl"), f.eu.Clients[0]
+	waitStatus := func(want string) {
+		harness.WaitFor(t, "the run in us is "+want, func() bool {
+			got, _ := f.command(a, "job", "status", "-region", "us", "-t", "{{.status}}", "killed")
+			return strings.TrimSpace(got) == want
+		})
+	}
+	harness.WriteFile(t, file, `job "killed" { shell = "sleep 600" }`)
+	cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-region", "us", file)
+	cmd.Env = slices.Concat(os.Environ(), a.Env(), []string{"SHEAF_TOKEN=" + f.rootToken})
+	first := harness.StartDaemon(t, cmd)
+	waitStatus("running")
+	first.Kill()
+	harness.WriteFile(t, file, `job "killed" { shell = "true" }`)
+	if _, err := f.command(a, "run", "-on", "cluster", file); err != nil {
+		t.Fatal(err)
+	}
+	waitStatus("cancelled")
 }
