@@ -1,6 +1,7 @@
 package split
 
 import (
+	"context"
 	"fmt"
 	"net/url"
 	"path"
@@ -19,18 +20,19 @@ const maxJournalProbes = 256
 
 var databaseName = regexp.MustCompile(`(?i)db3?$|\.(sqlite3?|gpkg|mbtiles)$`)
 
-// journalSearch finds the first local database that a task gets without a journal that has content.
+// journalSearch finds the first local or uploaded database that a task gets without a journal that has content.
 type journalSearch struct {
 	sources  source.Config
 	inputs   []sheaf.Input
-	roots    map[string]string // the paths of the local inputs, by name
+	roots    map[string]string        // the paths of the local inputs, by name
+	uploads  map[string]source.Source // the uploaded inputs, by name; nil until one is needed
 	probes   int
 	warnings []string
 }
 
 // newJournalSearch checks the inputs that are single files.
 func newJournalSearch(job *sheaf.Job, sources source.Config) *journalSearch {
-	s := &journalSearch{sources: sources, inputs: job.Inputs, roots: map[string]string{}}
+	s := &journalSearch{sources: sources, inputs: job.Inputs, roots: map[string]string{}, uploads: map[string]source.Source{}}
 	for _, in := range job.Inputs {
 		if path.IsAbs(in.Source) {
 			s.roots[in.Name] = in.Source
@@ -39,25 +41,64 @@ func newJournalSearch(job *sheaf.Job, sources source.Config) *journalSearch {
 		}
 		if root := s.roots[in.Name]; root != "" {
 			s.check(in, root, func(string) bool { return false })
+		} else if strings.HasPrefix(in.Source, "upload:") && job.Task.Workspace == nil { // a workspace brings its journals
+			s.uploads[in.Name] = nil
 		}
 	}
 	return s
 }
 
 // add checks the files that a shard has without their directory.
-func (s *journalSearch) add(v *shard.View) {
+func (s *journalSearch) add(ctx context.Context, v *shard.View) {
 	for _, a := range v.Atoms {
 		root := s.roots[a.Input]
-		if a.Dir || root == "" || s.warnings != nil {
+		_, uploaded := s.uploads[a.Input]
+		if a.Dir || root == "" && !uploaded || s.warnings != nil {
 			continue
 		}
 		if s.probes++; s.probes <= maxJournalProbes || databaseName.MatchString(a.Path[max(len(a.Path)-len(".mbtiles"), 0):]) {
 			in := s.inputs[slices.IndexFunc(s.inputs, func(in sheaf.Input) bool { return in.Name == a.Input })]
-			s.check(in, path.Join(root, strings.TrimPrefix(a.Path, in.Mount)), func(suffix string) bool {
+			has := func(suffix string) bool {
 				return slices.ContainsFunc(v.Atoms, func(other shard.Atom) bool { return other.Path == a.Path+suffix })
-			})
+			}
+			if name := strings.TrimPrefix(a.Path, in.Mount); uploaded {
+				s.checkUpload(ctx, in, strings.TrimPrefix(name, "/"), has)
+			} else {
+				s.check(in, path.Join(root, name), has)
+			}
 		}
 	}
+}
+
+func (s *journalSearch) checkUpload(ctx context.Context, in sheaf.Input, name string, has func(suffix string) bool) {
+	if s.uploads[in.Name] == nil {
+		opened, err := source.Open(in.Source, s.sources)
+		if err != nil { // the listing reports it
+			return
+		}
+		s.uploads[in.Name] = opened
+	}
+	for _, suffix := range sheaf.JournalSuffixes {
+		if suffix == "-shm" {
+			continue
+		}
+		if e, err := s.uploads[in.Name].Stat(ctx, name+suffix); err == nil && e.Size > 0 && !has(suffix) {
+			s.warn(in, name+suffix)
+		}
+	}
+}
+
+func (s *journalSearch) close() {
+	for _, opened := range s.uploads {
+		if opened != nil {
+			_ = opened.Close() // only read
+		}
+	}
+}
+
+func (s *journalSearch) warn(in sheaf.Input, journal string) {
+	s.warnings = []string{fmt.Sprintf("tasks get a database of input %q without its journal %q, so they and reuse may miss its "+
+		"last changes; give them the whole directory, or checkpoint the database first", in.Name, journal)}
 }
 
 func (s *journalSearch) check(in sheaf.Input, name string, has func(suffix string) bool) {
@@ -73,8 +114,7 @@ func (s *journalSearch) check(in sheaf.Input, name string, has func(suffix strin
 		}
 		if tree, err := source.OpenTree([]sheaf.Input{in}, s.sources); err == nil { // else the job may not read it
 			_ = tree.Close() // only opened
-			s.warnings = []string{fmt.Sprintf("tasks get a database of input %q without its journal %q, so they and reuse may miss its "+
-				"last changes; give them the whole directory, or checkpoint the database first", in.Name, name+suffix)}
+			s.warn(in, name+suffix)
 		}
 	}
 }

@@ -22,8 +22,9 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	ctx, paths := withPathSearch(ctx, job, sources)
 	journals := newJournalSearch(job, sources)
+	defer journals.close()
 	stats, err := listShards(ctx, job, rows, sources, func(v *shard.View) error {
-		journals.add(v)
+		journals.add(ctx, v)
 		return sink(v)
 	})
 	stats.Warnings = append(stats.Warnings, journals.warnings...)

@@ -26,6 +26,8 @@ type Builder struct {
 	ResultDir string
 	// LinkEnvironments means that exec tasks find the environments next to their jobspec as links, so no files of them are sent.
 	LinkEnvironments bool
+	// UploadsInputs means that the inputs on this machine will be uploaded.
+	UploadsInputs bool
 	// Local means that the job runs on this machine, so a missing program is an error.
 	Local bool
 	// Params holds the values of -param. They apply to one run, so the caller applies them.

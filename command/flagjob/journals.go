@@ -9,11 +9,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// journalWarnings names the journals that inputs of single files leave out. For a job whose inputs are listed, the split does that.
-func journalWarnings(job *sheaf.Job) (warnings []string) {
+// journalWarnings names the journals that inputs of single files leave out. For a job whose inputs are listed, the split does that,
+// unless the file is uploaded, as with uploadsAll.
+func journalWarnings(job *sheaf.Job, uploadsAll bool) (warnings []string) {
 	for _, in := range job.Inputs {
 		source, err := url.Parse(in.Source)
-		if err != nil || source.Scheme != "file" || job.Splits() {
+		if err != nil || source.Scheme != "file" || job.Splits() && !in.Upload && !uploadsAll {
 			continue
 		}
 		database, err := filepath.EvalSymlinks(filepath.FromSlash(source.Path))

@@ -25,7 +25,7 @@ func explainLink(job *sheaf.Job, message string) string {
 	mounted, _ := strconv.Unquote(before[start:]) // "" is in no input
 	for _, in := range job.Inputs {
 		source, err := url.Parse(in.Source)
-		if err != nil || source.Scheme != "file" || !sheaf.PathWithin(mounted, in.Mount) {
+		if err != nil || source.Scheme != "file" || job.Multiregion != nil || !sheaf.PathWithin(mounted, in.Mount) {
 			continue
 		}
 		link := filepath.Join(source.Path, strings.TrimPrefix(mounted, in.Mount))

@@ -27,7 +27,7 @@ func MarkUploads(jobs []*sheaf.Job) error {
 			}
 			if job.Multiregion != nil {
 				return exit.Usagef("job %q runs in several regions, so its input %q cannot be uploaded\n"+
-					"copy it to a bucket; if the nodes have that path, give the input a region, or add -shared-fs", job.Name, in.Name)
+					"copy it to a bucket; if the nodes have that path, add -shared-fs", job.Name, in.Name)
 			}
 			job.Inputs[i].Upload = true
 		}

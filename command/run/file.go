@@ -112,7 +112,7 @@ func (t *clusterTarget) addPipelineEnv(job *sheaf.Job, env map[string]string) {
 
 // runPipeline runs the jobs of a jobspec on the cluster, with the defaults that they have on this machine.
 func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error) {
-	t.Builder.ResultDir = t.outputFlags.dir
+	t.Builder.ResultDir, t.Builder.UploadsInputs = t.outputFlags.dir, !t.remoteFlags.sharedFS
 	jobs, err := t.Builder.LoadAll(ctx, file, true)
 	if err == nil {
 		jobs, err = pipeline.Prepare(t.Builder, jobs, t.fileFlags.only)

@@ -130,6 +130,10 @@ END
 		echo 'echo $N' > n.sh; remote p.hcl -env OWN=2 2>&1 | grep -o 'OWN has no effect'
 		for v in 1 2; do remote p.hcl -env "CFLAGS=-a '$v'" -env N=$v; XDG_CACHE_HOME=$PWD/.c CFLAGS=-b$v agent run p.hcl -rerun; done`,
 		want: "OWN has no effect\n-a '1' 1\n-b1\n-a '2' 2\n-b2\n"},
+	{name: "journal in a pipeline", script: `mkdir e; echo 1 > e/x.db; echo 1 > e/x.db-wal
+		for c in 'e *.db' 'e/x.db *' 'e/x.db' '. */' e; do set -f -- $c
+			printf 'job "j" {\ninput "in" { source = "%s" }\n%s\nshell = "true"\n}' $1 "${2:+split { glob = \"$2\" \}}" > p.hcl
+			remote p.hcl 2>&1 | grep -c 'its journal.*x.db-wal'; done | xargs`, want: "1 1 1 0 0\n"},
 	{name: "killed pipeline", script: `job() { printf 'job "killed" { shell = "%s" }' "$1" > p.hcl; }; job 'sleep 600'
 		running() { agent job list -t '{{range .}}{{.name}} {{.status}}{{println}}{{end}}' | grep -c 'killed running'; }
 		agent run -on cluster p.hcl & until running > /dev/null; do sleep 0.05; done; kill -9 $!; wait
