@@ -1,7 +1,9 @@
 package flagjob
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -20,4 +22,30 @@ func (b *Builder) NoteCaveats(jobs ...*sheaf.Job) {
 			"what it downloads or reads at other paths is not compared, so unpinned versions may differ between nodes; " +
 			"it sees only the files that it lists, and may miss variables other than those of installers and compilers")
 	}
+}
+
+// SetupTexts returns the command of a task's setup, and the content of its files.
+func SetupTexts(t *sheaf.Task) []string {
+	texts := []string{t.Setup.Command}
+	for _, f := range t.Files {
+		if t.Setup.Uses(f.Path) {
+			texts = append(texts, string(f.Data))
+		}
+	}
+	return texts
+}
+
+// setupWarnings names the first file of a task that its setup mentions and does not get.
+func setupWarnings(job *sheaf.Job, t *sheaf.Task) []string {
+	if t.Setup == nil {
+		return nil
+	}
+	named := namedPaths(".", strings.Join(SetupTexts(t), "\n"))
+	for _, f := range t.Files {
+		if _, found := slices.BinarySearch(named, f.Path); found && !t.Setup.Uses(f.Path) {
+			return []string{fmt.Sprintf("the setup of job %q mentions %q, but does not see it\nif it reads that, add it to the setup's files",
+				job.Name, f.Path)}
+		}
+	}
+	return nil
 }

@@ -57,7 +57,7 @@ var (
 	// shortOptions matches the letters that a path may be attached to, as in -fa.awk.
 	shortOptions = regexp.MustCompile(`^-[A-Za-z]{1,8}`)
 	// moduleOption matches the module that Python runs.
-	moduleOption = regexp.MustCompile(`\s-m\s+([\w.]+)`)
+	moduleOption = regexp.MustCompile(`(?:^|\s)-m\s+([\w.]+)`)
 )
 
 // attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The

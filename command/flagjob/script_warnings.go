@@ -133,6 +133,7 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, optionWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, linkWarnings(job, t)...)
+		warnings = append(warnings, setupWarnings(job, t)...)
 		if t.IsShell() {
 			if w := shellscript.PipefailWarning(strings.ReplaceAll(taskArgv(t)[2], "$${", "${"), os.Getenv); w != "" {
 				warnings = append(warnings, fmt.Sprintf("job %q: %s", job.Name, w))

@@ -238,6 +238,9 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 		clauses = append(clauses, fmt.Sprintf("tasks see only their inputs%s and the files that their job names%s; to send one, %s",
 			linked, b.dir.listUnseen(sent), remedy))
 	}
+	if slices.ContainsFunc(sent, func(job *sheaf.Job) bool { return job.Reduce != nil }) {
+		clauses = append(clauses, `a reduce sees only those that it names itself (add file "NAME" {} to its task)`)
+	}
 	if slices.ContainsFunc(sent, namesParent) {
 		clauses = append(clauses, "nothing above the jobspec's directory is sent (for ../, write an absolute path)")
 	}

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
@@ -23,7 +24,6 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/pysite"
-	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -65,12 +65,27 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	if slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return job.Task.Driver != "exec" }) {
 		l.UI.Notef("containers and modules inherit none of your variables, not even LANG and TZ (-env NAME adds one)")
 	}
-	if len(l.Env) > 0 {
-		for _, job := range l.jobs {
+	for _, job := range l.jobs {
+		if job.Task.Setup != nil {
+			job.Task.Setup = withSetupEnv(&job.Task, l.inheritedBySetup(&job.Task))
+		}
+		if len(l.Env) > 0 {
 			AddEnv(l.UI, job, l.Env)
 		}
 	}
 	return nil
+}
+
+// inheritedBySetup returns the caller's variables that a setup spells out. As a part of its command, they are compared.
+func (l *Local) inheritedBySetup(task *sheaf.Task) map[string]string {
+	env := map[string]string{}
+	for _, name := range envvar.Compared(strings.Join(flagjob.SetupTexts(task), "\n")) {
+		if value, set := os.LookupEnv(name); set && !envvar.IsAmbient(name) && utf8.ValidString(value) {
+			env[name] = value
+		}
+	}
+	maps.DeleteFunc(env, func(name, _ string) bool { _, given := l.Env[name]; return given })
+	return env
 }
 
 // AddEnv gives the tasks of a job those of the variables that they do not set. An image or a module has its own PATH.
@@ -100,12 +115,7 @@ var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 // changes.
 func withSetupEnv(task *sheaf.Task, env map[string]string) *sheaf.Setup {
 	s := *task.Setup
-	texts := []string{s.Command}
-	for _, f := range task.Files {
-		if s.Uses(f.Path) && scriptscan.IsScript(f.Path, string(f.Data)) {
-			texts = append(texts, string(f.Data))
-		}
-	}
+	texts := flagjob.SetupTexts(task)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		if !shellVariable.MatchString(name) || name == "PATH" { // a setup has the agent's as well
 			continue
