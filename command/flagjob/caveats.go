@@ -43,7 +43,7 @@ func setupWarnings(job *sheaf.Job, t *sheaf.Task) []string {
 	named := namedPaths(".", strings.Join(SetupTexts(t), "\n"))
 	for _, f := range t.Files {
 		if _, found := slices.BinarySearch(named, f.Path); found && !t.Setup.Uses(f.Path) {
-			return []string{fmt.Sprintf("the setup of job %q mentions %q, but does not see it\nif it reads that, add it to the setup's files",
+			return []string{fmt.Sprintf("the setup of job %q mentions %q, but does not see it\nif it reads that, add it to files",
 				job.Name, f.Path)}
 		}
 	}
