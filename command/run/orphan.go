@@ -33,6 +33,7 @@ const (
 // orphan is a run whose tasks may write to the user's files after its command has ended.
 type orphan struct {
 	Run          string // "" on a temporary cluster, which nobody can query later
+	Region       string // as selected for the run
 	Pieces       bool   // they are cut again, so its results do not count
 	Staging      string // "" without {out}
 	KeepReplaced bool
@@ -45,7 +46,7 @@ func (t *clusterTarget) recordOrphan(id sheaf.RunID) error {
 	}
 	o := orphan{Pieces: t.pieces != nil}
 	if t.temporary == nil {
-		o.Run = string(id)
+		o.Run, o.Region = string(id), t.Conn.Config().Region
 	}
 	if t.command.UsesOut() {
 		o.Staging, o.KeepReplaced = t.out.StagingName(), t.out.KeepReplaced
@@ -90,7 +91,7 @@ func (r *Runner) adoptOrphan(ctx context.Context) error {
 	case r.outputFlags.dryRun:
 		r.UI.Warnf("run %s has outlived its command: without -dry-run, it is stopped, and what it has finished counts", id)
 	default:
-		client, end, err := r.stopOrphan(ctx, o.Run)
+		client, end, err := r.stopOrphan(ctx, o.Region, o.Run)
 		if err == nil && !o.Pieces {
 			err = r.collectOrphan(ctx, client, o, end)
 		}
@@ -112,10 +113,10 @@ func (r *Runner) adoptOrphan(ctx context.Context) error {
 }
 
 // stopOrphan returns when the tasks of a run have ended, with the time after which they have written nothing. After an error, that is now.
-func (r *Runner) stopOrphan(ctx context.Context, id string) (client *api.Client, end time.Time, err error) {
+func (r *Runner) stopOrphan(ctx context.Context, region, id string) (client *api.Client, end time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, orphanTimeout)
 	defer cancel()
-	if client, err = r.Conn.Client(); err != nil {
+	if client, err = r.Conn.RegionClient(region); err != nil {
 		return nil, time.Now(), err
 	}
 	s, _, err := client.Summary(ctx, id, api.Read{})

@@ -35,6 +35,9 @@ func (r *Runner) targetKind() string {
 	if r.remoteFlags.sharedFS && kind != localName && kind != slurmName {
 		kind += " -shared-fs"
 	}
+	if region := r.Conn.Config().Region; region != "" && r.taskFlags.on == clusterName {
+		kind += " -region " + region
+	}
 	return "-on " + kind
 }
 

@@ -70,12 +70,14 @@ func CheckRegions(job *sheaf.Job) *sheaf.Error {
 
 // RegionWarnings reports how the result of a job may differ from that in one region, because each region splits its inputs separately.
 func RegionWarnings(job *sheaf.Job) (warnings []string) {
-	if job.Multiregion != nil && (job.Split == nil || job.Split.Columns() != nil) { // such inputs have no manifest
-		for _, in := range job.Inputs {
-			if strings.HasPrefix(in.Source, "file:") {
-				warnings = append(warnings, fmt.Sprintf("each region reads input %q from its own nodes, and the copies are not compared; "+
-					"keep them equal, or use a bucket", in.Name))
-			}
+	check := "are compared only by size and time"
+	if job.Split == nil || job.Split.Columns() != nil { // there is no manifest
+		check = "are not compared"
+	}
+	for _, in := range job.Inputs {
+		if job.Multiregion != nil && in.Region == "" && strings.HasPrefix(in.Source, "file:") {
+			warnings = append(warnings, fmt.Sprintf("each region reads input %q from its own nodes, and the copies %s; "+
+				"keep them equal, or use a bucket", in.Name, check))
 		}
 	}
 	regions := InputRegions(job)

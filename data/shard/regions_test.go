@@ -27,7 +27,7 @@ func TestRegionWarnings(t *testing.T) {
 		want string
 	}{
 		{&sheaf.Job{Count: 2, Inputs: local, Multiregion: &sheaf.Multiregion{}}, "copies are not compared"},
-		{&sheaf.Job{Split: &files, Inputs: local, Multiregion: &sheaf.Multiregion{}}, ""},
+		{&sheaf.Job{Split: &files, Inputs: local, Multiregion: &sheaf.Multiregion{}}, "only by size and time"},
 		{&sheaf.Job{Count: 2, Inputs: local}, ""},
 		{regionalJob(files, "/a=eu /b=us"), ""},
 		{regionalJob(files, "/b=eu /a=eu /c=us"), ""},

@@ -25,6 +25,7 @@ func TestRegions(t *testing.T) {
 		{"warnings of another region", warningsFromElsewhere, false},
 		{"a pipeline of another region", pipelineElsewhere, false},
 		{"a killed pipeline of another region", killedPipelineElsewhere, false},
+		{"resuming in another region", resumeElsewhere, false},
 		{"rates of one and two regions", compareRates, true},
 		{"a region cut off", cutOff, false},
 		{"a region cut off one way", cutOneWay, true},

@@ -104,3 +104,30 @@ func killedPipelineElsewhere(f *federation, t *testing.T) {
 	}
 	waitStatus("cancelled")
 }
+
+// resumeElsewhere: -resume collects a killed command's run from its own region, and says that the results are from there.
+func resumeElsewhere(f *federation, t *testing.T) {
+	dir := filepath.Join(f.us.Shared, "resume")
+	harness.WriteFile(t, filepath.Join(dir, "a"), "")
+	run := func(region string) *exec.Cmd {
+		cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-region", region, "-shared-fs", "-resume", "a", "--",
+			"echo {} >> count; until [ -e go ]; do sleep 0.05; done")
+		cmd.Dir, cmd.Env = dir, slices.Concat(os.Environ(), f.eu.Clients[0].Env(), []string{"SHEAF_TOKEN=" + f.rootToken})
+		return cmd
+	}
+	first := harness.StartDaemon(t, run("us"))
+	harness.WaitFor(t, "the task runs", func() bool {
+		_, err := os.Stat(filepath.Join(dir, "count"))
+		return err == nil || !first.Running()
+	})
+	first.Kill()
+	harness.WriteFile(t, filepath.Join(dir, "go"), "")
+	harness.WaitFor(t, "the run has succeeded", func() bool {
+		got, _ := f.command(f.us.Clients[0], "job", "list", "-t", "{{range .}}{{.name}} {{.status}},{{end}}")
+		return strings.Contains(got, "bash succeeded,")
+	})
+	out, err := run("eu").CombinedOutput()
+	if got := harness.ReadFile(t, dir, "count"); err != nil || got != "a\n" || !strings.Contains(string(out), "-region us, where") {
+		t.Errorf("got %q, %v and %s, want one execution, and a note about its region", got, err, out)
+	}
+}
