@@ -28,6 +28,8 @@ type Builder struct {
 	LinkEnvironments bool
 	// UploadsInputs means that the inputs on this machine will be uploaded.
 	UploadsInputs bool
+	// Env has the variables that the caller will add to the tasks of a jobspec. The files that they name are sent.
+	Env map[string]string
 	// Local means that the job runs on this machine, so a missing program is an error.
 	Local bool
 	// Params holds the values of -param. They apply to one run, so the caller applies them.

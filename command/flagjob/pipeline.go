@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -74,6 +75,11 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 	refs.names = namedPaths(".", fmt.Sprintln(args...))
 	for _, arg := range args {
 		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
+	}
+	for _, env := range []map[string]string{t.Env, b.Env} {
+		for _, value := range slices.Sorted(maps.Values(env)) {
+			refs.names = append(refs.names, path.Clean(value))
+		}
 	}
 	warn := func(name string) {
 		b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path",

@@ -51,7 +51,7 @@ type Local struct {
 
 // Load reads the file, and selects the jobs of -only.
 func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only []string) (err error) {
-	l.file, b.ResultDir, b.LinkEnvironments = file, l.Dir, true
+	l.file, b.ResultDir, b.LinkEnvironments, b.Env = file, l.Dir, true, l.Env
 	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	}
 	for _, job := range l.jobs {
 		if job.Task.Setup != nil {
-			job.Task.Setup = withSetupEnv(&job.Task, l.inheritedBySetup(&job.Task))
+			job.Task.Setup = withSetupEnv(&job.Task, l.inheritedBySetup())
 		}
 		if len(l.Env) > 0 {
 			AddEnv(l.UI, job, l.Env)
@@ -76,15 +76,17 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	return nil
 }
 
-// inheritedBySetup returns the caller's variables that a setup spells out. As a part of its command, they are compared.
-func (l *Local) inheritedBySetup(task *sheaf.Task) map[string]string {
+// inheritedBySetup returns the caller's variables that a setup may read, other than those that its digest covers. Those that it
+// names become a part of its command, so they are compared.
+func (l *Local) inheritedBySetup() map[string]string {
 	env := map[string]string{}
-	for _, name := range envvar.Compared(strings.Join(flagjob.SetupTexts(task), "\n")) {
-		if value, set := os.LookupEnv(name); set && !envvar.IsAmbient(name) && utf8.ValidString(value) {
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		if _, given := l.Env[name]; !given && len(envvar.Compared("$"+name)) > 0 && !envvar.IsAmbient(name) &&
+			!envvar.IsForInstallers(name) && utf8.ValidString(value) {
 			env[name] = value
 		}
 	}
-	maps.DeleteFunc(env, func(name, _ string) bool { _, given := l.Env[name]; return given })
 	return env
 }
 

@@ -113,6 +113,9 @@ func (t *clusterTarget) addPipelineEnv(job *sheaf.Job, env map[string]string) {
 // runPipeline runs the jobs of a jobspec on the cluster, with the defaults that they have on this machine.
 func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error) {
 	t.Builder.ResultDir, t.Builder.UploadsInputs = t.outputFlags.dir, !t.remoteFlags.sharedFS
+	if t.Builder.Env, err = t.flagEnv(); err != nil {
+		return err
+	}
 	jobs, err := t.Builder.LoadAll(ctx, file, true)
 	if err == nil {
 		jobs, err = pipeline.Prepare(t.Builder, jobs, t.fileFlags.only)
@@ -123,10 +126,6 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 	if err == nil && !t.remoteFlags.sharedFS {
 		err = pipeline.MarkUploads(jobs)
 	}
-	if err != nil {
-		return err
-	}
-	env, err := t.flagEnv()
 	if err != nil {
 		return err
 	}
@@ -152,7 +151,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 	keeper := t.newKeeper(ctx)
 	defer keeper.Close()
 	for _, job := range jobs {
-		t.addPipelineEnv(job, env)
+		t.addPipelineEnv(job, t.Builder.Env)
 		t.adapt(job, forwarded)
 	}
 	t.notePipelineView(jobs)
