@@ -35,8 +35,12 @@ func SetupTexts(t *sheaf.Task) []string {
 	return texts
 }
 
-// setupWarnings names the first file of a task that its setup mentions and does not get.
+// setupWarnings names the first file of a task that its setup mentions and does not get, and a reduce that lacks the job's setup.
 func setupWarnings(job *sheaf.Job, t *sheaf.Task) []string {
+	if t.Setup == nil && job.Task.Setup != nil && t.Driver == "exec" {
+		return []string{fmt.Sprintf("the reduce of job %q gets neither the programs nor the variables of its setup\n"+
+			"if it needs them, repeat the setup block in its task", job.Name)}
+	}
 	if t.Setup == nil {
 		return nil
 	}

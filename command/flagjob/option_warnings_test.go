@@ -40,6 +40,17 @@ func TestOptionsInOneValue(t *testing.T) {
 	}
 }
 
+// TestReduceWithoutSetup: it would run the system's program instead of a pinned one.
+func TestReduceWithoutSetup(t *testing.T) {
+	job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Setup: &sheaf.Setup{Command: "true"}},
+		Reduce: &sheaf.Reduce{Task: sheaf.Task{Driver: "exec"}}}
+	var stderr strings.Builder
+	(&Builder{UI: &output.UI{Stderr: &stderr, Quiet: true}}).WarnJob(job)
+	if got := stderr.String(); strings.Count(got, "neither the programs") != 1 {
+		t.Errorf("got %q, want one warning about the reduce", got)
+	}
+}
+
 // TestAdviceOnValuesAndPieces: a loop over a list or a glob finds nothing, and succeeds.
 func TestAdviceOnValuesAndPieces(t *testing.T) {
 	const rows = `split { rows = "s.csv" }` + "\n"
