@@ -4,11 +4,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// NamedMount is an input or output whose path appears in a task's config or env.
+// NamedMount is an input or output whose path appears in a task's config, env or text files.
 type NamedMount struct {
 	Task     string
 	Driver   string
@@ -26,6 +27,11 @@ func NamedMounts(job *sheaf.Job) []NamedMount {
 	}
 	for _, j := range jobs {
 		strs := taskStrings(&j.Task)
+		for _, f := range j.Task.Files {
+			if !j.Task.IsShell() && utf8.Valid(f.Data) { // the scripts of shell use its links
+				strs = append(strs, string(f.Data))
+			}
+		}
 		add := func(prefix, name, path string) {
 			if path != "" && path != "/" && path != sheaf.WorkingDir &&
 				slices.ContainsFunc(strs, func(s string) bool { return containsPath(s, path) }) {

@@ -18,6 +18,10 @@ func TestNamedMounts(t *testing.T) {
 		if (len(got) == 1) != want || want && got[0] != (NamedMount{"t", "exec", "/in", "SHEAF_INPUT_MY_IN"}) {
 			t.Errorf("%q: got %+v, want %v", text, got, want)
 		}
+		job.Task.Config, job.Task.Files = nil, []sheaf.JobFile{{Path: "t.sh", Data: []byte(text)}}
+		if got := NamedMounts(job); (len(got) == 1) != want {
+			t.Errorf("%q in a file: got %+v, want %v", text, got, want)
+		}
 	}
 	reducing := &sheaf.Job{
 		Outputs: []sheaf.Output{{Name: "parts", Path: "/parts"}},

@@ -239,7 +239,7 @@ func (b *Builder) HintUnseen(jobs []*sheaf.Job) {
 			linked, b.dir.listUnseen(sent), remedy))
 	}
 	if slices.ContainsFunc(sent, func(job *sheaf.Job) bool { return job.Reduce != nil }) {
-		clauses = append(clauses, `a reduce sees only those that it names itself (add file "NAME" {} to its task)`)
+		clauses = append(clauses, `a reduce gets the job's outputs, but not its inputs, env or files (add file "NAME" {} to its task)`)
 	}
 	if slices.ContainsFunc(sent, namesParent) {
 		clauses = append(clauses, "nothing above the jobspec's directory is sent (for ../, write an absolute path)")
