@@ -112,7 +112,11 @@ func (z *Reader) Read(p []byte) (int, error) {
 			} else if err != nil {
 				return 0, z.wrapError(err)
 			}
-			if err := z.member.next(); err != nil {
+			err := z.member.next()
+			if errors.Is(err, errPadding) {
+				return 0, io.EOF // callers such as io.Copy compare with ==
+			}
+			if err != nil {
 				return 0, z.wrapError(unexpectedEOF(err))
 			}
 			z.open = true
@@ -129,7 +133,7 @@ func (z *Reader) Read(p []byte) (int, error) {
 
 // unexpectedEOF converts the error for the end of a file within a member.
 func unexpectedEOF(err error) error {
-	if errors.Is(err, io.EOF) && !errors.Is(err, errPadding) {
+	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
 	}
 	return err
@@ -188,7 +192,7 @@ func (g *gzipMember) end() error {
 }
 
 // errPadding ends a file that is padded with zeros, as tapes and some tools do.
-var errPadding = fmt.Errorf("zeros until the end: %w", io.EOF)
+var errPadding = errors.New("zeros until the end")
 
 func (g *gzipMember) next() error {
 	if b, _ := g.in.Peek(1); g.Reader != nil && b[0] != 0x1f { // no member begins here

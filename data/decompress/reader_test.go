@@ -48,6 +48,7 @@ func TestBgzipNeedsItsEndMarker(t *testing.T) {
 		"whole":              {slices.Concat(block, block, marker), false},
 		"two files":          {slices.Concat(block, marker, block, marker), false},
 		"gzip":               {slices.Concat(plain, plain), false},
+		"zero bytes":         {slices.Concat(plain, make([]byte, 512)), false},
 		"cut":                {slices.Concat(block, block), true},
 		"second file cut":    {slices.Concat(block, marker, block), true},
 		"cut and zero bytes": {slices.Concat(block, make([]byte, 99)), true},
