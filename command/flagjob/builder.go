@@ -62,8 +62,8 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	if err := b.rows.check(args); err != nil {
 		return nil, err
 	}
-	var err error
-	if b.flags.rows, err = b.readRows(c.Context()); err != nil {
+	err := b.readRows(c.Context())
+	if err != nil {
 		return nil, err
 	}
 	dash := c.ArgsLenAtDash()
@@ -88,6 +88,9 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 		return nil, err
 	}
 	b.UI.Warn(b.flags.warnings...)
+	if err := checkOmitted(job, b.rows.table); err != nil {
+		return nil, err
+	}
 	if err := b.rows.apply(job); err != nil {
 		return nil, err
 	}

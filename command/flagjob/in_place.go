@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -50,7 +51,7 @@ func (p InPlace) Build(configure func(*sheaf.Job)) (*sheaf.Job, error) {
 }
 
 // ReadRows reads the table of -rows. The name - stands for stdin.
-func (b *Builder) ReadRows(ctx context.Context, name string, o rows.Options) (*sheaf.Rows, error) {
+func (b *Builder) ReadRows(ctx context.Context, name string, o rows.Options) (*rows.Table, error) {
 	f := rowFlags{file: name, dialect: o.Settings}
 	if err := f.check(nil); err != nil {
 		return nil, err
@@ -78,6 +79,14 @@ func ParseMemory(flag, value string) (sheaf.Size, error) {
 		return 0, exit.Usagef("-%s %s: must be %s", flag, value, e.Limit)
 	}
 	return size, nil
+}
+
+// ParseMaxBytes parses the value of -max-bytes. Its name gives a plain number its unit.
+func ParseMaxBytes(value string) (sheaf.Size, error) {
+	if bytes, err := strconv.ParseUint(value, 10, 63); err == nil {
+		return sheaf.Size(bytes), nil
+	}
+	return ParseSize("max-bytes", value)
 }
 
 // ParseSize parses the value of a flag.

@@ -30,7 +30,7 @@ func (f *recordFlags) apply(s *sheaf.Split) error {
 		s.Records, s.BatchSize = f.kind, max(s.BatchSize, 1)
 	}
 	if f.maxBytes != "" {
-		size, err := ParseSize("max-bytes", f.maxBytes)
+		size, err := ParseMaxBytes(f.maxBytes)
 		if err != nil {
 			return err
 		}

@@ -33,6 +33,8 @@ type rowFlags struct {
 	noHeader bool
 	null     bool
 	dialect  dialect.Settings
+
+	table *rows.Table // once it was read
 }
 
 func (f *rowFlags) bind(c *cobra.Command) {
@@ -78,21 +80,40 @@ func (f *rowFlags) apply(job *sheaf.Job) error {
 	return nil
 }
 
-// readRows reads the table of -rows. It returns nil without that flag.
-func (b *Builder) readRows(ctx context.Context) (*sheaf.Rows, error) {
+// readRows reads the table of -rows, if that flag is set.
+func (b *Builder) readRows(ctx context.Context) error {
 	f := b.rows
 	if f.file == "" {
-		return nil, nil
+		return nil
 	}
-	t, err := b.readTable(ctx, f.file, userfile.ExpandHome(f.file), rows.Options{Settings: f.dialect, NoHeader: f.noHeader, Null: f.null})
-	if err == nil && (f.noHeader || f.null) {
-		t.File = "" // a jobspec would read the file differently, so -print writes the rows themselves
+	o := rows.Options{Settings: f.dialect, NoHeader: f.noHeader, Null: f.null, NullFlag: "-null"}
+	t, err := b.readTable(ctx, f.file, userfile.ExpandHome(f.file), o)
+	if err != nil {
+		return err
 	}
-	return t, err
+	b.rows.table = t
+	b.flags.rows = t.Rows
+	if f.noHeader || f.null || t.Numbers.HasGaps() {
+		plain := *t.Rows
+		plain.File = "" // a jobspec would read the file differently, so -print writes the rows themselves
+		b.flags.rows = &plain
+	}
+	return nil
+}
+
+// checkOmitted returns an error if a row omits a column that the job's task refers to. The table may be nil.
+func checkOmitted(job *sheaf.Job, t *rows.Table) error {
+	if t == nil {
+		return nil
+	}
+	return t.CheckUsed(func(column int) bool {
+		name := t.Rows.Columns[column]
+		return sheaf.RefersTo(&job.Task, sheaf.RowReference(name)) || sheaf.RefersTo(&job.Task, sheaf.FirstReference(name))
+	})
 }
 
 // readTable reads a table. name is the file as the user wrote it, and path its location.
-func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Options) (*sheaf.Rows, error) {
+func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Options) (*rows.Table, error) {
 	in := b.UI.Stdin
 	if name != "-" {
 		f, err := os.Open(path)
@@ -102,9 +123,12 @@ func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Optio
 		defer f.Close()
 		in = f
 	}
-	t, warnings, err := rows.Read(ctx, name, in, o)
-	b.UI.Warn(warnings...)
-	return t, err
+	t, err := rows.Read(ctx, name, in, o)
+	if err != nil {
+		return nil, err
+	}
+	b.UI.Warn(t.Warnings...)
+	return t, nil
 }
 
 // loadTable reads the table that a jobspec names. Only then is it known whether the job refers to columns that exist.
@@ -119,13 +143,13 @@ func (b *Builder) loadTable(ctx context.Context, job *sheaf.Job, dir string, dri
 	}
 	settings := dialect.Settings{Separator: cmp.Or(b.rows.dialect.Separator, job.Split.Separator),
 		Quotes: cmp.Or(b.rows.dialect.Quotes, job.Split.Quotes)}
-	t, err := b.readTable(ctx, name, path, rows.Options{Settings: settings})
+	t, err := b.readTable(ctx, name, path, rows.Options{Settings: settings, KeepBlank: true})
 	if err != nil {
 		return err
 	}
-	job.Split.Rows = t
+	job.Split.Rows = t.Rows
 	if err := jobspec.CheckLocal(job, drivers); err != nil {
 		return FormatDiagnostics(err)
 	}
-	return nil
+	return checkOmitted(job, t)
 }

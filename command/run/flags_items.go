@@ -55,7 +55,7 @@ func (f *itemFlags) check(flags *pflag.FlagSet, pieces bool) (err error) {
 	if f.maxBytesText == "" {
 		return nil
 	}
-	if f.maxBytes, err = flagjob.ParseSize("max-bytes", f.maxBytesText); err == nil && f.maxBytes == 0 {
+	if f.maxBytes, err = flagjob.ParseMaxBytes(f.maxBytesText); err == nil && f.maxBytes == 0 {
 		return exit.Usagef("-max-bytes %s: must be more than 0", f.maxBytesText)
 	}
 	return err

@@ -73,8 +73,6 @@ func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
 	switch {
 	case r.taskFlags.on == localName:
 		r.UI.WarnIgnored(c, "without -on: tasks run in your directory", "project", "shared-fs")
-	case r.outputFlags.dryRun:
-		r.UI.WarnIgnored(c, "with -dry-run", "on", "project", "shared-fs", "detach")
 	case r.remoteFlags.detach:
 		r.UI.WarnIgnored(c, "with -detach", "project", "unordered", "tag", "with")
 	case r.taskFlags.on == slurmName:

@@ -65,9 +65,6 @@ func (r *Runner) checkImage() error {
 	} else if info, err := os.Stat(f.text); err == nil && !info.IsDir() && strings.Contains(f.text, ".t") { // .tar, .tgz
 		return exit.Usagef("-image %q: it is a file\nwrite -image %s", f.text, output.ShellQuote("docker-archive:"+f.text))
 	}
-	if r.outputFlags.dryRun && !r.resumeFlags.resume && !r.resumeFlags.onlyFailed {
-		r.UI.Warnf("-image has no effect with -dry-run, unless you add -resume")
-	}
 	if _, err := exec.LookPath(apptainer); err == nil || r.taskFlags.on != localName || r.outputFlags.dryRun {
 		return nil
 	}

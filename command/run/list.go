@@ -38,11 +38,11 @@ func (r *Runner) listItems(ctx context.Context, args, command []string) (list *i
 	switch {
 	case f.rows != "":
 		r.fromStdin = f.rows == "-"
-		f.table.Names = cmdline.Names(words...)
+		f.table.Names, f.table.NullFlag = cmdline.Names(words...), "-0"
 		if o.Rows, err = r.Builder.ReadRows(ctx, f.rows, f.table); err != nil {
 			return nil, err
 		}
-		r.noteHeader(o.Rows)
+		r.noteHeader(o.Rows.Rows)
 	case len(args) == 0 && len(o.Sweep) == 0 && !isTerminal(r.UI.Stdin) &&
 		(f.needItems() || r.workerFlags.enabled || cmdline.HasPlaceholder(words...)):
 		r.fromStdin, o.Stdin = true, r.UI.Stdin

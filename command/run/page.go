@@ -28,7 +28,6 @@ const (
 // runWithPage is Run with -ui. Every agent serves the page, so it prints the address of the one that has the run.
 func (r *Runner) runWithPage(c *cobra.Command, args []string) error {
 	if r.outputFlags.dryRun {
-		r.UI.WarnIgnored(c, "with -dry-run", "ui")
 		return r.run(c, args)
 	}
 	if r.taskFlags.on == clusterName {

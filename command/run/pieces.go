@@ -37,7 +37,7 @@ func (f *pieceFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.pipe, "pipe", false, "cut the files, or stdin, between records, and give each task a piece on its stdin")
 	flags.StringVar(&f.kind, "records", "",
 		"cut between records of this `KIND`: lines, csv, jsonl, fasta, fastq or parquet; without -pipe, {} is the piece")
-	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: 1 for CSV and TSV")
+	flags.IntVar(&f.headerLines, "header", 0, "begin each piece with the first `N` lines of its file; default: up to the column names")
 }
 
 // isSet reports whether the items are pieces.
@@ -104,12 +104,9 @@ func (r *Runner) listPieces(ctx context.Context, args, command []string) (*items
 		return nil, err
 	}
 	r.UI.Warn(r.pieces.Warnings...)
-	if name, line := r.pieces.DoubtfulHeader(ctx); name != "" {
-		r.UI.Warnf("the first line of %q is repeated in each piece: %q; if it is no header, add -no-header, or else -header 1", name,
-			output.Shorten(line, maxMessageBytes))
-	} else if name, count := r.pieces.DefaultHeader(); name != "" {
-		r.UI.Notef("each of the %s pieces of %q begins with its header, so the output has it wherever a task prints it; "+
-			"-no-header gives it only to the first, and -header 1 silences this", output.Comma(count), name)
+	if name, line, number := r.pieces.DoubtfulHeader(); name != "" {
+		r.UI.Warnf("line %d of %q is repeated in each piece: %q\nif it is no header, add -header %d, or else -header %[1]d", number, name,
+			output.Shorten(line, maxMessageBytes), number-1)
 	}
 	if name := r.pieces.TableCutAsLines(); name != "" {
 		r.UI.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+

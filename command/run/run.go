@@ -166,15 +166,6 @@ func (r *Runner) warnIgnored(c *cobra.Command) {
 	if r.warnIgnoredRemote(c); !r.remoteFlags.detach {
 		r.UI.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
 	}
-	if r.outputFlags.dryRun {
-		r.UI.WarnIgnored(c, "with -dry-run", "j", "cores", "gpus", "memory", "max-memory", "retries", "checkpoint", "timeout", "tolerate",
-			"stop-after",
-			"unordered",
-			"tag")
-		if !r.resumeFlags.resume && !r.resumeFlags.onlyFailed {
-			r.UI.WarnIgnored(c, "with -dry-run, unless you add -resume", "with", "python", "conda")
-		}
-	}
 	if r.once() {
 		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
 		if !r.setupFlags.isSet() && !r.uploadsFiles() { // it may name the installer

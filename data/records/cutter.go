@@ -49,6 +49,7 @@ type boundary struct {
 	offset     int64 // in the content
 	from, skip int64 // in a compressed file: where its member begins, and the content from there to offset
 	read       int64 // compressed bytes needed for the content before offset
+	invalid    error // why the file must not be cut here
 }
 
 // NewCutter returns a cutter that passes pieces to yield. It does not set their File, Identity and Compression.
@@ -77,7 +78,7 @@ func (c *Cutter) Member(b []byte, from, read int64) error {
 		if c.seeking && c.recordEnd == c.pos {
 			c.seeking = false
 			c.digests.block(b, c.pos)
-			if err := c.candidate(c.boundaryAt(c.pos)); err != nil {
+			if err := c.candidate(c.boundaryAt(c.pos, b)); err != nil {
 				return err
 			}
 		}
@@ -217,7 +218,8 @@ func (c *Cutter) scanUnquoted(b []byte, from, to int) error {
 	}
 	if c.seeking {
 		c.seeking = false
-		return c.candidate(c.boundaryAt(c.pos + int64(from+bytes.IndexByte(b[from:to], c.newline)+1)))
+		next := from + bytes.IndexByte(b[from:to], c.newline) + 1
+		return c.candidate(c.boundaryAt(c.pos+int64(next), b[next:]))
 	}
 	return nil
 }
@@ -261,9 +263,14 @@ func (c *Cutter) greedy(b []byte, from, to int) error {
 	}
 }
 
-// boundaryAt returns the boundary at an offset in the current member.
-func (c *Cutter) boundaryAt(offset int64) boundary {
-	return boundary{offset: offset, from: c.member.from, skip: offset - c.member.offset, read: c.member.read}
+// boundaryAt returns the boundary at an offset in the current member. after is the content from there that is at hand.
+func (c *Cutter) boundaryAt(offset int64, after []byte) boundary {
+	m := boundary{offset: offset, from: c.member.from, skip: offset - c.member.offset, read: c.member.read}
+	// The line before the boundary began in another member, so the next one shows whether lines are records.
+	if line, _, whole := bytes.Cut(after, []byte{c.newline}); whole {
+		m.invalid = c.rule.checkRecord(line, offset+int64(len(line))+1)
+	}
+	return m
 }
 
 // candidate adds a boundary at which the file can be cut.
@@ -282,6 +289,9 @@ func (c *Cutter) candidate(m boundary) error {
 
 // cut ends the current piece. If its end is in the current block b, the last line is checked.
 func (c *Cutter) cut(m boundary, b []byte) error {
+	if m.invalid != nil {
+		return m.invalid
+	}
 	p := sheaf.Piece{Header: c.header, Offset: c.start.offset, Length: m.offset - c.start.offset, SHA256: c.digests.cut(m.offset)}
 	if c.compressed {
 		p.From, p.Skip, p.To = c.start.from, c.start.skip, m.read

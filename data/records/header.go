@@ -17,14 +17,34 @@ var (
 	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
 	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
 	columnName   = regexp.MustCompile(`^[\pL_#][^@:]{0,39}$`)
-
-	// headerMarks has what the header lines of a format begin with.
-	headerMarks = map[string]string{".vcf": "#", ".sam": "@"}
 )
+
+// markedFormat is a format of lines whose header lines begin with a mark.
+type markedFormat struct {
+	suffix    string
+	firstLine *regexp.Regexp // identifies a stream
+	mark      string
+}
+
+var headerMarks = []markedFormat{
+	{".vcf", regexp.MustCompile(`^##fileformat=VCF`), "#"},
+	{".sam", regexp.MustCompile(`^@(HD\tVN|SQ\tSN|RG\tID|PG\tID):`), "@"},
+}
+
+// headerMark returns what the header lines of a file begin with, or "" if its format has no such lines.
+func headerMark(name string, prefix []byte) string {
+	suffix := strings.ToLower(path.Ext(decompress.TrimSuffix(name)))
+	for _, format := range headerMarks {
+		if suffix == format.suffix || format.firstLine.Match(prefix) {
+			return format.mark
+		}
+	}
+	return ""
+}
 
 // UnsetHeader returns the first line of a file if that looks like a header which the rule does not repeat, and otherwise "".
 func UnsetHeader(ctx context.Context, s Source, rule Rule) string {
-	mark := headerMarks[strings.ToLower(path.Ext(decompress.TrimSuffix(s.Name)))]
+	mark := headerMark(s.Name, nil)
 	namedLikeTable := mark != "" || KindByName(s.Name) == sheaf.RecordsCSV
 	if rule.Header > 0 || rule.Kind != sheaf.RecordsCSV && (rule.Kind != sheaf.RecordsLines || !namedLikeTable) {
 		return ""

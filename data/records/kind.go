@@ -48,6 +48,8 @@ func DetectKind(ctx context.Context, s Source) (string, error) {
 		return sheaf.RecordsFASTA, err
 	case fastqPrefix.Match(text):
 		return sheaf.RecordsFASTQ, err
+	case dialect.HasSeparatorLine(prefix):
+		return sheaf.RecordsCSV, err
 	case dialect.BinaryFormat(prefix) == dialect.Parquet:
 		return sheaf.RecordsParquet, err
 	}

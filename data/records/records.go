@@ -90,7 +90,16 @@ func (r *Rule) checkLine(b []byte, end int64) error {
 		return nil
 	}
 	from := bytes.LastIndexByte(b[:len(b)-1], '\n')
-	if line := bytes.TrimSpace(b[from+1:]); from < 0 || len(line) == 0 || json.Valid(line) {
+	if from < 0 {
+		return nil
+	}
+	return r.checkRecord(b[from+1:], end)
+}
+
+// checkRecord checks a whole line, which ends at byte end of its file.
+func (r *Rule) checkRecord(line []byte, end int64) error {
+	line = bytes.TrimSpace(line)
+	if r.Kind != sheaf.RecordsJSONL || len(line) == 0 || json.Valid(line) {
 		return nil
 	}
 	return sheaf.Invalid.Errorf("the line that ends at byte %d is not a JSON value", end).WithField("split.records").

@@ -156,7 +156,7 @@ func (c *Cutter) scanSequences(b []byte) error {
 	skip := min(max(c.bomLen-c.pos, 0), int64(len(b)))
 	return c.sequences.scan(b[skip:], func(i int) {
 		if c.record = (boundary{offset: c.pos + skip + int64(i)}); c.compressed {
-			c.record = c.boundaryAt(c.record.offset)
+			c.record = c.boundaryAt(c.record.offset, nil)
 		}
 		c.recordCounts = !c.compressed || c.seeking
 	}, func() error {

@@ -23,6 +23,8 @@ func (r *reader) readCSV(name string, o Options) error {
 	if err != nil {
 		return err
 	}
+	comments, commentLines := dialect.Comments(name, blocks[0])
+	blocks[0] = blocks[0][comments:]
 	detect := func(settings dialect.Settings) dialect.Result {
 		readers := make([]io.Reader, len(blocks))
 		for i, b := range blocks {
@@ -45,8 +47,10 @@ func (r *reader) readCSV(name string, o Options) error {
 	t.scanner = dialect.NewScanner(detected.Dialect)
 	t.scanner.Keep = maxLine
 	if detected.Preamble > len(dialect.ByteOrderMark) {
-		t.scanner.Line, t.scanner.RecordLine = 2, 2
+		commentLines++
 	}
+	t.scanner.Line += int64(commentLines)
+	t.scanner.RecordLine = t.scanner.Line
 	blocks[0] = blocks[0][detected.Preamble:]
 	for i, b := range blocks {
 		for blocks[i] = nil; len(b) > 0; {
@@ -130,6 +134,9 @@ func (t *csvReader) record() error {
 		row[i] = bytes.ReplaceAll(row[i], placeholder, t.wideSeparator)
 	}
 	if t.out.Columns == nil && !t.noHeader {
+		if isBlankRow(row) {
+			return nil
+		}
 		var names []string
 		for i, name := range row {
 			if t.unnamed++; len(bytes.TrimSpace(name)) > 0 {
@@ -156,6 +163,9 @@ func (t *csvReader) record() error {
 	}
 	t.names = nil
 	n := len(t.out.Columns)
+	if len(row) != n && isBlankRow(row) { // spreadsheets do not always fill an empty row
+		row = make([][]byte, n)
+	}
 	if len(row) < n || len(row) > n+t.unnamed {
 		return t.invalid(line, fmt.Sprintf("the table has %d columns, and this row has %d", n, len(row)), t.raggedHint(len(row)))
 	}
@@ -176,7 +186,7 @@ func (t *csvReader) hasRowNames(row [][]byte) bool {
 
 // raggedHint returns the remedy for a row with the wrong number of values.
 func (t *csvReader) raggedHint(values int) string {
-	switch first := t.out.Count+t.empty == 0 && !t.noHeader; {
+	switch first := t.out.Count+t.blank == 0 && !t.noHeader; {
 	case first && len(t.out.Columns) == 1:
 		return "the first line must name the columns: delete any title above it; or set separator (-separator)"
 	case first && values == len(t.out.Columns)+1:

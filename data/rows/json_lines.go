@@ -9,57 +9,125 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
-// readJSONLines reads a JSON object from each line. The first one names the columns. Numbers keep their spelling.
+// readJSONLines reads a JSON object from each line. The columns are all their names, in the order of first use. Numbers keep their
+// spelling.
 func (r *reader) readJSONLines(end byte) error {
-	const sameNames = "give each row the same names; null is an empty value"
-	r.keepEmpty = true
-	var keys []string // of the first row
-	var row [][]byte
-	column := map[string]int{}
-	return r.eachLine(end, func(line int64, text []byte) error {
-		if len(bytes.TrimSpace(text)) == 0 {
-			return nil
+	r.objects, r.omitted = true, map[int]int64{}
+	o := &objectReader{reader: r, columns: map[string]int{}}
+	if err := r.eachLine(end, o.line); err != nil || o.firstLine == 0 {
+		return err
+	}
+	if o.widened {
+		if err := o.fillRows(); err != nil {
+			return err
 		}
-		if !utf8.Valid(text) {
-			return r.invalid(line, "this line is not UTF-8 text", "save the file as UTF-8")
+	}
+	return r.header(o.firstLine, r.out.Columns)
+}
+
+// objectReader turns objects into rows.
+type objectReader struct {
+	*reader
+	columns   map[string]int
+	row       [][]byte
+	firstLine int64 // of the first object that has names
+	widened   bool  // a later object has added a column
+}
+
+func (o *objectReader) line(line int64, text []byte) error {
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil
+	}
+	if !utf8.Valid(text) {
+		return o.invalid(line, "this line is not UTF-8 text", "save the file as UTF-8")
+	}
+	if escape := LoneSurrogate(text); escape != "" {
+		return o.invalid(line, "the lone surrogate "+escape+" is not UTF-8 text", "write the character that it stands for")
+	}
+	names, values, err := parseObject(text)
+	if errors.Is(err, errTooWide) {
+		return o.longRow(line)
+	}
+	if err != nil {
+		return o.invalid(line, err.Error(), `write an object on each line, as in {"name": "a", "size": 3}`)
+	}
+	if len(names) == 0 {
+		o.blank++
+		return nil
+	}
+	if o.firstLine == 0 {
+		o.firstLine = line
+	}
+	clear(o.row)
+	for i, name := range names {
+		column := o.column(name, line)
+		if o.row[column] != nil {
+			return o.invalid(line, fmt.Sprintf("%q is given twice", name), "remove one of them")
 		}
-		if escape := LoneSurrogate(text); escape != "" {
-			return r.invalid(line, "the lone surrogate "+escape+" is not UTF-8 text", "write the character that it stands for")
+		o.row[column] = append([]byte{}, values[i]...)
+	}
+	if len(o.row) > maxColumns {
+		return o.longRow(line)
+	}
+	if len(names) < len(o.row) && !o.isBlank(o.row, 0) {
+		o.noteOmitted(line)
+	}
+	return o.add(line, o.row)
+}
+
+// column returns the index of the column with this name, which it adds if it is new.
+func (o *objectReader) column(name string, line int64) int {
+	column, known := o.columns[name]
+	if known {
+		return column
+	}
+	column = len(o.row)
+	o.columns[name] = column
+	o.out.Columns = append(o.out.Columns, name)
+	o.row = append(o.row, nil)
+	if o.out.Count > 0 && line > o.firstLine {
+		o.omitted[column], o.widened = o.firstLine, true
+	}
+	return column
+}
+
+func (o *objectReader) noteOmitted(line int64) {
+	for column, value := range o.row {
+		if value == nil && o.omitted[column] == 0 {
+			o.omitted[column] = line
 		}
-		names, values, err := parseObject(text)
-		if errors.Is(err, errTooWide) {
-			return r.longRow(line)
+	}
+}
+
+// fillRows packs all rows again, with an empty value in each column that was added after them.
+func (o *objectReader) fillRows() error {
+	o.flush()
+	blocks := o.out.Packed
+	o.out.Packed, o.out.Count, o.size = nil, 0, 0
+	for i, block := range blocks {
+		var rows [][]string
+		if err := json.Unmarshal(slices.Concat([]byte("["), block, []byte("]")), &rows); err != nil {
+			return err
 		}
-		if err != nil {
-			return r.invalid(line, err.Error(), `write an object on each line, as in {"name": "a", "size": 3}`)
-		}
-		if r.out.Columns == nil {
-			keys, row = names, make([][]byte, len(names))
-			for i, name := range names {
-				column[name] = i
+		blocks[i] = nil
+		for _, values := range rows {
+			clear(o.row)
+			for column, value := range values {
+				o.row[column] = []byte(value)
 			}
-			if err := r.header(line, slices.Clone(names)); err != nil {
+			if keyLength(o.row) > sheaf.MaxRowKey {
+				return o.longRow(0)
+			}
+			if err := o.pack(o.row); err != nil {
 				return err
 			}
 		}
-		clear(row)
-		for i, name := range names {
-			index, ok := column[name]
-			if !ok {
-				return r.invalid(line, fmt.Sprintf("the first row has no %q", name), sameNames)
-			}
-			if row[index] != nil {
-				return r.invalid(line, fmt.Sprintf("%q is given twice", name), "remove one of them")
-			}
-			row[index] = append([]byte{}, values[i]...)
-		}
-		if index := slices.IndexFunc(row, func(v []byte) bool { return v == nil }); index >= 0 {
-			return r.invalid(line, fmt.Sprintf("this row has no %q", keys[index]), sameNames)
-		}
-		return r.add(line, row)
-	})
+	}
+	return nil
 }
 
 // errTooWide aborts reading an object with more values than fit into a row.

@@ -36,62 +36,84 @@ type Options struct {
 	dialect.Settings      // if one is set, a file of any name is a table with separators
 	NoHeader         bool // the first row has values; the columns are called 1, 2 and so on
 	Null             bool // values end with NUL bytes, not with lines
+	KeepBlank        bool // blank rows between others count, as they do in the rows of a jobspec
+
+	// NullFlag is the caller's flag for Null, which errors suggest. It is empty if there is none.
+	NullFlag string
 
 	// Names are columns that the caller would use. A file of any name whose first line has one of them is a table.
 	Names []string
 }
 
+// Table is a table as it was read from a file.
+type Table struct {
+	Rows     *sheaf.Rows
+	Numbers  Numbering
+	Warnings []string
+
+	omitted map[int]int64 // for each column that some object of JSON Lines omits, the line of the first such object
+}
+
+// CheckUsed returns an error if a row omits a column that the caller uses.
+func (t *Table) CheckUsed(used func(column int) bool) error {
+	for _, column := range slices.Sorted(maps.Keys(t.omitted)) {
+		if used(column) {
+			problem := fmt.Sprintf("this row has no %q", t.Rows.Columns[column])
+			return invalid(t.Rows.File, t.omitted[column], problem, "give each row the names that the command uses; null is an empty value")
+		}
+	}
+	return nil
+}
+
 // Read reads a table in the format that its name implies: CSV, tab-separated values (.tsv, .tab), or an object on each line (.jsonl,
 // .ndjson). Any other file has one value on each line. It may be compressed by gzip or zstd. All values are text, and the
-// result has them in Packed. Errors and warnings name the file and the line.
-func Read(ctx context.Context, name string, in io.Reader, o Options) (table *sheaf.Rows, warnings []string, err error) {
-	r := &reader{name: name, out: &sheaf.Rows{File: name}}
-	err = r.read(ctx, in, o)
-	if errors.Is(err, errTooLong) {
-		return nil, nil, r.tooLarge("")
+// result has them in Packed. Blank rows are left out. Errors and warnings name the file and the line.
+func Read(ctx context.Context, name string, in io.Reader, o Options) (*Table, error) {
+	r := &reader{name: name, options: o, out: &sheaf.Rows{File: name}}
+	err := r.read(ctx, in, o)
+	if errors.Is(err, ErrTooLong) {
+		return nil, r.tooLarge("")
 	}
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if r.out.Count == 0 {
-		return nil, nil, r.invalid(0, "has no rows", "add at least one")
+		return nil, r.invalid(0, "has no rows", "add at least one")
 	}
 	r.flush()
+	r.warnLeadingSpaces()
 	shared := sheaf.SharedVariables(r.out.Columns)
 	if len(shared) > 0 {
 		v := slices.Min(slices.Collect(maps.Keys(shared)))
 		r.warn(fmt.Sprintf("columns %q and %q share the variable %s, so tasks do not get it\nuse {%s} or ${row[%q]} instead",
 			shared[v][0], shared[v][1], v, shared[v][0], shared[v][0]))
 	}
-	return r.out, r.warnings, nil
+	return &Table{Rows: r.out, Numbers: r.numbers, Warnings: r.warnings, omitted: r.omitted}, nil
 }
 
 type reader struct {
-	name      string
-	in        *bufio.Reader
-	out       *sheaf.Rows
-	warnings  []string
-	keepEmpty bool   // rows without any value count, also at the end
-	empty     int    // rows without any value that wait for another row
-	block     []byte // rows that are not in out.Packed yet
-	size      int    // of out.Packed
+	name     string
+	options  Options
+	in       *bufio.Reader
+	out      *sheaf.Rows
+	numbers  Numbering
+	omitted  map[int]int64 // see Table
+	warnings []string
+	objects  bool      // the file has JSON Lines
+	spaces   []spacing // of each column
+	blank    int       // blank rows since the last other row
+	block    []byte    // rows that are not in out.Packed yet
+	size     int       // of out.Packed
 }
 
 func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
-	prefix, err := r.open(&limitedReader{ctx: ctx, in: in, remaining: MaxTable})
+	text, err := OpenText(ctx, in, o.Null)
 	if err != nil {
-		return err
+		return r.readError(err)
 	}
-	if compression := decompress.Detect(prefix); compression != "" {
-		z, err := decompress.NewReader(ctx, r.in, compression, 0)
-		if err != nil {
-			return err
-		}
-		defer z.Close()
-		if prefix, err = r.open(&limitedReader{ctx: ctx, in: z, remaining: MaxTable}); err != nil {
-			return err
-		}
-	}
+	defer text.Close()
+	r.in = text.Reader
+	prefix, _ := r.in.Peek(blockSize) // OpenText has reported its errors
 	name := decompress.TrimSuffix(r.name)
 	kind := strings.ToLower(filepath.Ext(name))
 	if kind == ".xlsx" || kind == ".xls" || kind == ".ods" {
@@ -105,15 +127,8 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 		return r.invalid(0, "has neither separators nor quotes to set", "leave out separator and quotes")
 	}
 	if o.Null {
-		r.keepEmpty = true
 		return r.readList(0)
 	}
-	if e := dialect.DetectEncoding(prefix); e.Width > 1 {
-		if _, err := r.open(&limitedReader{ctx: ctx, in: newDecoder(r.in, e), remaining: MaxTable}); err != nil {
-			return err
-		}
-	}
-	prefix, _ = r.in.Peek(blockSize) // open has reported its errors
 	hasHeader := false
 	if !separated && !objects && !o.NoHeader {
 		hasHeader, objects = findNames(prefix, o.Names)
@@ -125,17 +140,14 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 	case kind == ".json" && !objects:
 		return r.invalid(0, "is not a table", "write an object on each line, and name the file .jsonl: `jq -c '.[]'` does that")
 	}
-	end := dialect.LineEnd(prefix)
-	if bytes.HasPrefix(prefix, []byte(dialect.ByteOrderMark)) {
-		_, _ = r.in.Discard(len(dialect.ByteOrderMark)) // they are buffered
-	}
+	text.SkipByteOrderMark()
 	if !objects {
-		return r.readList(end)
+		return r.readList(text.LineEnd)
 	}
 	if o.NoHeader {
 		r.warn("-no-header has no effect on JSON Lines")
 	}
-	return r.readJSONLines(end)
+	return r.readJSONLines(text.LineEnd)
 }
 
 // findNames reports whether the first line has one of the names, as a column of a header or as a key of a JSON object.
@@ -151,23 +163,17 @@ func findNames(prefix []byte, names []string) (inHeader, inObject bool) {
 	return slices.ContainsFunc(fields, func(field string) bool { return slices.Contains(names, strings.Trim(field, "\" \r")) }), false
 }
 
-// open continues with another reader, and returns its first bytes.
-func (r *reader) open(in io.Reader) ([]byte, error) {
-	r.in = bufio.NewReaderSize(in, blockSize)
-	prefix, err := r.in.Peek(blockSize)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return nil, r.readError(err)
-	}
-	return prefix, nil
-}
-
 func (r *reader) readError(err error) error { return fmt.Errorf("read %s: %w", r.name, err) }
 
 func (r *reader) warn(text string) { r.warnings = append(r.warnings, r.name+": "+text) }
 
 // invalid returns an error for a line, or for the whole file if line is 0.
 func (r *reader) invalid(line int64, problem, hint string) *sheaf.Error {
-	position := r.name
+	return invalid(r.name, line, problem, hint)
+}
+
+func invalid(file string, line int64, problem, hint string) *sheaf.Error {
+	position := file
 	if line > 0 {
 		position += ":" + strconv.FormatInt(line, 10) + ":"
 	}
@@ -195,32 +201,36 @@ func (r *reader) add(line int64, row [][]byte) error {
 		size += len(v)
 		if bytes.IndexByte(v, 0) >= 0 {
 			return r.invalid(line, fmt.Sprintf("column %q has a NUL byte, which no program takes as an argument", r.out.Columns[i]),
-				"if NUL bytes end the values, as with find -print0, add -null")
+				r.nulHint())
 		}
 		if !utf8.Valid(v) {
 			return r.invalid(line, fmt.Sprintf("column %q is not UTF-8 text", r.out.Columns[i]), notUTF8)
 		}
 	}
-	if size == 0 && !r.keepEmpty {
-		r.empty++
+	if r.isBlank(row, size) {
+		r.blank++
 		return nil
 	}
 	if len(row)+len(`\x00`)*size > sheaf.MaxRowKey && keyLength(row) > sheaf.MaxRowKey {
 		return r.longRow(line)
 	}
-	if r.out.Count+r.empty >= sheaf.MaxPartitions {
+	if r.numbers.Number(r.out.Count)+r.blank > sheaf.MaxPartitions {
 		e := r.invalid(0, "has more rows than a run may have partitions", "divide them among several runs")
 		e.Class, e.Limit = sheaf.TooLarge, fmt.Sprintf("%d rows", sheaf.MaxPartitions)
 		return e
 	}
-	if r.empty > 0 {
-		for blank := make([][]byte, len(row)); r.empty > 0; r.empty-- {
-			if err := r.pack(blank); err != nil {
-				return err
-			}
-		}
+	if err := r.endBlankRows(len(row)); err != nil {
+		return err
 	}
+	r.noteSpaces(row)
 	return r.pack(row)
+}
+
+func (r *reader) nulHint() string {
+	if r.options.NullFlag == "" || r.objects {
+		return "remove it"
+	}
+	return "if NUL bytes end the values, as with find -print0, add " + r.options.NullFlag
 }
 
 // keyLength returns the length of a row's key.
@@ -308,29 +318,4 @@ func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) e
 			return err
 		}
 	}
-}
-
-// errTooLong aborts reading a table that is too large.
-var errTooLong = errors.New("the table is too large")
-
-// limitedReader fails after remaining bytes, and when its context is done. Its first error is sticky: a terminal would wait for
-// more input after EOF.
-type limitedReader struct {
-	ctx       context.Context
-	in        io.Reader
-	remaining int64
-	err       error
-}
-
-func (l *limitedReader) Read(b []byte) (n int, err error) {
-	if l.err == nil {
-		n, l.err = l.in.Read(b)
-	}
-	if l.remaining -= int64(n); l.remaining < 0 {
-		return 0, errTooLong
-	}
-	if err := l.ctx.Err(); err != nil { // Ctrl-C also ends the writer of a pipe, so the table may be incomplete
-		return 0, err
-	}
-	return n, l.err
 }

@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"reflect"
 	"slices"
@@ -42,13 +43,19 @@ func TestRead(t *testing.T) {
 		"tabs in a CSV file":        {"runs.csv", "a\tb\n1,5\t2\n", Options{}, ab, [][]string{{"1,5", "2"}}},
 		"a column that was emptied": {"runs.csv", "a,b,,\n1,2,,\n3,4,,\n", Options{}, ab, [][]string{{"1", "2"}, {"3", "4"}}},
 		"spaces in the header":      {"runs.csv", "a, b\n1,2", Options{}, ab, [][]string{{"1", "2"}}},
+		"comments":                  {"t.csv", "# by x\n\n# a; b; c\na;b\n1;2\n", Options{}, ab, [][]string{{"1", "2"}}},
+		"names with a mark":         {"t.csv", "# by x\n#a,b\n1,2\n", Options{}, []string{"#a", "b"}, [][]string{{"1", "2"}}},
 		"no header": {"runs.csv", "x,1\ny,2\n", Options{NoHeader: true}, []string{"1", "2"},
 			[][]string{{"x", "1"}, {"y", "2"}}},
-		"an empty row in between": {"runs.csv", "a,b\n1,2\n,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
+		"empty rows": {"runs.csv", ",\na,b\n1,2\n,\n , \n,,\n3,4\n\n\n", Options{}, ab, [][]string{{"1", "2"}, {"3", "4"}}},
+		"empty rows in a jobspec": {"runs.csv", "a,b\n1,2\n,\n3,4\n,\n", Options{KeepBlank: true}, ab,
+			[][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
+		"optional names": {"t.jsonl", `{"a":1}` + "\n" + `{"b":2,"a":3}` + "\n{}\n" + `{"a":null}` + "\n" + `{"b":4}`, Options{}, ab,
+			[][]string{{"1", ""}, {"3", "2"}, {"", "4"}}},
 		"objects": {"runs.jsonl",
 			`{"a": 1.10, "b": "x\ty"}` + "\n\n" + `{"b": null, "a": 1e5}` + "\r\n" + `{"a": true, "b": [1, {"c": 2}]}`, Options{}, ab,
 			[][]string{{"1.10", "x\ty"}, {"1e5", ""}, {"true", `[1,{"c":2}]`}}},
-		"lines":              {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {""}, {`"3"`}}},
+		"lines":              {"-", "1\n2 x,y\n\n\"3\"\r\n\n", Options{}, []string{"1"}, [][]string{{"1"}, {"2 x,y"}, {`"3"`}}},
 		"no newline at last": {"names.txt", "x\ny", Options{}, []string{"1"}, [][]string{{"x"}, {"y"}}},
 		"quotes in TSV are text": {"t.tsv", "a\tb\n1\t{\"x\":1}\n2\t\"Big\" disk\n", Options{}, ab,
 			[][]string{{"1", `{"x":1}`}, {"2", `"Big" disk`}}},
@@ -79,11 +86,12 @@ func TestRead(t *testing.T) {
 			[][]string{{"r1", "x", "2"}}},
 		"find -print0": {"-", "x\ny\x00z\r\x00", Options{Null: true}, []string{"1"}, [][]string{{"x\ny"}, {"z\r"}}},
 	} {
-		got, _, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
+		table, err := Read(t.Context(), tc.file, iotest.HalfReader(strings.NewReader(tc.text)), tc.o)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
+		got := table.Rows
 		values := slices.Collect(got.All())
 		if got.File != tc.file || got.Len() != len(values) || !slices.Equal(got.Columns, tc.columns) ||
 			!reflect.DeepEqual(values, tc.values) {
@@ -104,6 +112,8 @@ func TestAmbiguitiesAreReported(t *testing.T) {
 		{"t.csv", "a,a\n1,2\n", `the second is called "2"`},
 		{"t.csv", "0.1,1\n0.2,2\n", "-no-header"},
 		{"t.csv", "101\n102\n", "-no-header"},
+		{"t.csv", "sample, city\ns1, Paris\ns2,\ns3, Rome\n", `column "city" begins with a space`},
+		{"t.csv", "sample,city\ns1, Paris\ns2,Rome\n", ""},
 		{"t.csv", "country,2019\nfr,2\n", ""},
 		{"t.tsv", "id\tcode\r\n1\t\"if x:\n\treturn 1\"\r\n2\ty\r\n", "-quotes none"}, // read with quotes, as Python wrote it
 		{"t.tsv", "\"a\"\t\"b\"\n\"x\"\t1\n", ""},
@@ -111,9 +121,41 @@ func TestAmbiguitiesAreReported(t *testing.T) {
 		{"t.csv", "a;b\n1,5;5\" disk\n", ""},
 		{"t.csv", "a,b\n\"x;y\",\"C:\\\\\"\n", ""},
 	} {
-		_, warnings, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
-		if got := strings.Join(warnings, "\n"); err != nil || !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
-			t.Errorf("%s %q: got %q, %v, want %q", tc.file, tc.text, got, err, tc.want)
+		table, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(table.Warnings, "\n"); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
+			t.Errorf("%s %q: got %q, want %q", tc.file, tc.text, got, tc.want)
+		}
+	}
+}
+
+// TestRowsKeepTheirNumbers: a blank line was a row, so that rm -rf res/{} removed all of res. The outputs of the others have their numbers.
+func TestRowsKeepTheirNumbers(t *testing.T) {
+	table, err := Read(t.Context(), "names.txt", strings.NewReader("\na\nb\n\n \t\nc\n\nd\n\n"), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []int
+	for i := range table.Rows.Len() {
+		got = append(got, table.Numbers.Number(i))
+	}
+	if want := []int{2, 3, 6, 8}; !slices.Equal(got, want) {
+		t.Errorf("got the numbers %v, want %v", got, want)
+	}
+}
+
+func TestUsedColumnsMayNotBeOmitted(t *testing.T) {
+	const text = `{"a":1,"b":2}` + "\n" + `{"a":1,"c":3}` + "\n"
+	table, err := Read(t.Context(), "t.jsonl", strings.NewReader(text), Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for column, want := range []string{"<nil>", `t.jsonl:2: this row has no "b"`, `t.jsonl:1: this row has no "c"`} {
+		err := table.CheckUsed(func(c int) bool { return c == column })
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("column %d: got %v, want %s", column, err, want)
 		}
 	}
 }
@@ -139,17 +181,17 @@ func TestLimitsApplyWhileReading(t *testing.T) {
 		maxRead                     int
 	}{
 		{"t.txt", "", strings.Repeat("x", 999), "t.txt:1: the row is too long", 2 * maxLine},
-		{"t.txt", "a\n" + strings.Repeat("\t", 13_000), "\n", "t.txt:2: the row is too long", 2 * maxLine},
+		{"t.txt", "a\n" + strings.Repeat("\t", 13_000), "x\n", "t.txt:2: the row is too long", 2 * maxLine},
 		{"t.jsonl", "{", strings.Repeat(`"a":1,`, 999), "t.jsonl:1: the row is too long", 2 * maxLine},
 		{"t.csv", "", strings.Repeat("1,0\n", 9999), "t.csv is too large", MaxTable + maxLine},
 	} {
 		in := &endlessReader{text: tc.repeated}
-		_, _, err := Read(t.Context(), tc.file, io.MultiReader(strings.NewReader(tc.begin), in), Options{})
+		_, err := Read(t.Context(), tc.file, io.MultiReader(strings.NewReader(tc.begin), in), Options{})
 		if sheaf.ClassOf(err) != sheaf.TooLarge || !strings.Contains(err.Error(), tc.want) || in.read > tc.maxRead {
 			t.Errorf("got %v after %d bytes, want %q after at most %d", err, in.read, tc.want, tc.maxRead)
 		}
 	}
-	r := &reader{name: "t", out: &sheaf.Rows{Columns: numberedColumns(1)}, empty: sheaf.MaxPartitions}
+	r := &reader{name: "t", out: &sheaf.Rows{Columns: numberedColumns(1)}, blank: sheaf.MaxPartitions}
 	if err := r.add(1, [][]byte{[]byte("x")}); sheaf.ClassOf(err) != sheaf.TooLarge || r.out.Count > 0 {
 		t.Errorf("a row after too many empty ones: got %v with %d rows, want the limit with none", err, r.out.Count)
 	}
@@ -178,12 +220,10 @@ func TestReadRejects(t *testing.T) {
 		"a list":             {"r.json", "[]", "r.json is not a table"},
 		"no object":          {"r.jsonl", "{\"a\":1}\n[1]\n", "r.jsonl:2: this is not a JSON object"},
 		"an object cut off":  {"r.jsonl", "{\"a\":1}\n{\"a\":1\n", "r.jsonl:2: this object does not end"},
-		"a missing name":     {"r.jsonl", "{\"a\":1,\"b\":2}\n{\"a\":1}\n", `r.jsonl:2: this row has no "b"`},
-		"a name too many":    {"r.jsonl", "{\"a\":1}\n{\"a\":1,\"b\":2}\n", `r.jsonl:2: the first row has no "b"`},
 		"a name twice":       {"r.jsonl", "{\"a\":1,\"a\":2}\n", `r.jsonl:1: "a" is given twice`},
 		"two objects a line": {"r.jsonl", "{\"a\":1} {\"a\":2}\n", "r.jsonl:1: there is more than one value"},
 	} {
-		got, _, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
+		got, err := Read(t.Context(), tc.file, strings.NewReader(tc.text), Options{})
 		if err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: got %v, %v, want %q", name, got, err, tc.want)
 		}
@@ -199,10 +239,11 @@ func FuzzRead(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, kind uint8, text []byte) {
 		name := []string{"r.csv", "r.tsv", "r.jsonl", "-"}[kind%4]
-		got, _, err := Read(t.Context(), name, bytes.NewReader(text), Options{NoHeader: kind&4 > 0, Null: kind&8 > 0})
+		table, err := Read(t.Context(), name, bytes.NewReader(text), Options{NoHeader: kind&4 > 0, Null: kind&8 > 0})
 		if err != nil {
 			return
 		}
+		got := table.Rows
 		got.Values = slices.Collect(got.All())
 		for i, row := range got.Values {
 			if len(row) != len(got.Columns) {

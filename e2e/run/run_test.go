@@ -94,3 +94,22 @@ func TestFailures(t *testing.T) {
 			"error: cannot run \"./p\": it is not executable\nchmod +x ./p\n2\n"},
 	})
 }
+
+func TestLists(t *testing.T) {
+	const optional = `printf '{"a":1}\n{"a":2,"b":3}\n' > t.jsonl; `
+	runScenarios(t, []scenario{
+		{"blank line", `mkdir -p res/a res/b res/keep; printf 'a\n\nb\n' > names; agent run -rows names -- rm -r res/{}; ls res`, "keep\n"},
+		{"numbers", `printf 'a\n\n \nb\n' > names; agent run -rows names -o o -- 'echo {#} $SHEAF_PARTITION_INDEX | tee {out}'; ls o`,
+			"1 0\n4 3\n1\n4\nresults.csv\n"},
+		{"blank line in a job", `printf 'a\n\nb\n' > names; agent job run -local -q -rows names -o o -- echo [{}] >/dev/null; cat o/stdout`,
+			"[a]\n[b]\n"},
+		{"optional key", optional + `agent run -rows t.jsonl -- echo {a}; agent run -rows t.jsonl -- echo {b}; echo $?`, "1\n2\n2\n"},
+		{"optional key in a job", optional + `for c in a b; do agent job run -print -rows t.jsonl -- echo {$c} >/dev/null; echo $?; done`,
+			"0\n2\n"},
+		{"hint", `printf 'a\0b\0' > names; agent run $(agent run -rows names -- echo 2>&1 | grep -o '[^ ]*$' | tail -1) -rows names -- echo`,
+			"a\nb\n"},
+		{"bytes without a unit", `seq 4 | agent run -max-bytes 2 -- echo {}`, "1 2\n3 4\n"},
+		{"dry run of a real command", `agent run -sweep x=1 -dry-run -j2 -retries 1 -timeout 1m -tag -on slurm -nodes 2 -- echo {x} 2>&1`,
+			"echo 1\n"},
+	})
+}

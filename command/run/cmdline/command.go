@@ -81,6 +81,9 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 			return nil, err
 		}
 	}
+	if err := list.CheckColumns(c.usesColumn); err != nil {
+		return nil, err
+	}
 	c.checkPrograms()
 	var typed []word
 	call, hasScript := shellscript.FindShell(c.Typed())
@@ -110,6 +113,13 @@ func (c *Command) words(args []word) []word {
 		words = append(words, c.env[name])
 	}
 	return append(words, c.request.words()...)
+}
+
+// usesColumn reports whether a placeholder stands for the values of a column.
+func (c *Command) usesColumn(column int) bool {
+	return slices.ContainsFunc(slices.Concat(c.words(c.typed)...), func(p part) bool {
+		return p.source == fromRow || p.source == fromColumn && p.column == column
+	})
 }
 
 // needsShell reports whether the only argument of a command is a script.

@@ -187,7 +187,7 @@ func (c *Command) value(p part, at position) string {
 			return p.modifier.Apply(c.taskPath(c.list.Values(first + p.column)[0], at))
 		}
 	case fromNumber:
-		return strconv.Itoa(at.item + 1)
+		return strconv.Itoa(c.list.Number(at.item))
 	case fromKey:
 		return p.modifier.Apply(c.list.Key(at.item))
 	case fromOut:

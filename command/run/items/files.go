@@ -1,8 +1,6 @@
 package items
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,8 +12,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/dialect"
-	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -114,81 +110,9 @@ func (l *List) sortedMembers(key func(member int32) string) []int32 {
 	return order
 }
 
-// readLines reads the items from stdin. They are files if all of them exist.
-func (l *List) readLines(ctx context.Context) error {
-	l.Kind = Lines
-	end := byte('\n')
-	if l.options.Null {
-		end = 0
-	}
-	in := bufio.NewScanner(l.options.Stdin)
-	in.Buffer(make([]byte, 2*sheaf.MaxRowKey), 0)
-	in.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if i := bytes.IndexByte(data, end); i >= 0 {
-			return i + 1, data[:i], nil
-		} else if atEOF && len(data) > 0 {
-			return len(data), data, nil
-		}
-		return 0, nil, nil
-	})
-	size, line := 0, 1
-	for ; in.Scan() && ctx.Err() == nil; line++ {
-		value := in.Text()
-		if !l.options.Null {
-			if line == 1 {
-				value = strings.TrimPrefix(value, dialect.ByteOrderMark)
-			}
-			if value = trimCarriageReturn(value); value == "" {
-				continue
-			}
-		}
-		size += len(value)
-		switch {
-		case strings.IndexByte(value, 0) >= 0:
-			return sheaf.Invalid.Errorf("line %d of stdin has a NUL byte", line).
-				WithHint("add -0 if NUL bytes end the items, as with find -print0; save a list in UTF-16 as UTF-8")
-		case len(value) > sheaf.MaxRowKey:
-			return l.longLineError(line)
-		case size > rows.MaxTable:
-			return sheaf.TooLarge.New("the list on stdin is too large").WithLimitf("%d MiB", rows.MaxTable>>20).
-				WithHint("add -pipe to give the tasks pieces of stdin, or divide the list among several runs")
-		case len(l.values) == sheaf.MaxPartitions:
-			return tooManyError()
-		}
-		l.values = append(l.values, l.arena.join(value, ""))
-	}
-	switch err := in.Err(); {
-	case ctx.Err() != nil: // Ctrl-C also stops the writer of a pipe, so the list may be incomplete
-		return ctx.Err()
-	case errors.Is(err, bufio.ErrTooLong):
-		return l.longLineError(line)
-	case err != nil:
-		return fmt.Errorf("read the items from stdin: %w", err)
-	}
-	l.piped = len(l.values) > 0
-	return l.detectFiles(ctx)
-}
-
-// trimCarriageReturn drops the first half of a Windows line end, unless it is part of a file's name.
-func trimCarriageReturn(line string) string {
-	trimmed, ok := strings.CutSuffix(line, "\r")
-	if ok && !exists(line) {
-		return trimmed
-	}
-	return line
-}
-
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-func (l *List) longLineError(line int) error {
-	hint := "add -0 if NUL bytes end the items, or -pipe to give the tasks pieces of stdin"
-	if l.options.Null {
-		hint = "leave out -0 if newlines end the items"
-	}
-	return sheaf.TooLarge.Errorf("item %d of stdin is too long", line).WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint(hint)
 }
 
 // detectFiles turns lines into files if all of them exist.

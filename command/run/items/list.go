@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -33,7 +34,7 @@ type Options struct {
 	Args  []string  // globs, paths and URLs
 	Stdin io.Reader // a value on each line
 	Null  bool      // the values of Stdin end with NUL bytes
-	Rows  *sheaf.Rows
+	Rows  *rows.Table
 	Sweep []sheaf.Parameter
 
 	BatchSize int   // -n
@@ -61,6 +62,7 @@ type List struct {
 
 	options Options
 	arena   arena
+	numbers rows.Numbering // of rows and lines
 	values  []string       // of all members, one after the other
 	sizes   []int64        // of each member's file, with -max-bytes
 	skips   []uint16       // for each file of a glob, the length of the glob's fixed prefix; else listedPath
@@ -90,8 +92,9 @@ func Read(ctx context.Context, o Options) (*List, error) {
 	case len(o.Args) > 0:
 		err = l.readArgs(ctx)
 	case o.Rows != nil:
-		l.Kind, l.Columns = Rows, o.Rows.Columns
-		for row := range o.Rows.All() {
+		l.Kind, l.Columns = Rows, o.Rows.Rows.Columns
+		l.numbers = o.Rows.Numbers
+		for row := range o.Rows.Rows.All() {
 			l.addRow(row)
 		}
 	case len(o.Sweep) > 0:
@@ -167,6 +170,22 @@ func (l *List) memberCount() int {
 		return 1
 	}
 	return len(l.values) / len(l.Columns)
+}
+
+// Number returns the number of an item, from 1. Blank rows have no item, but the rows after them keep their numbers.
+func (l *List) Number(item int) int {
+	if l.starts != nil {
+		return item + 1
+	}
+	return l.numbers.Number(item)
+}
+
+// CheckColumns returns an error if a row omits a column that the command uses.
+func (l *List) CheckColumns(used func(column int) bool) error {
+	if l.options.Rows == nil {
+		return nil
+	}
+	return l.options.Rows.CheckUsed(used)
 }
 
 // Members returns the range of an item's members.

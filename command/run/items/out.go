@@ -77,7 +77,7 @@ func (l *List) Out(item int) string {
 	case l.Kind == Sweep:
 		return l.assignments(item, escapeName)
 	case l.Kind != Files:
-		return strconv.Itoa(item + 1)
+		return strconv.Itoa(l.Number(item))
 	}
 	path := l.values[item]
 	if l.skips[item] == listedPath {

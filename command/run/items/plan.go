@@ -75,7 +75,7 @@ func (p *Plan) Add(number int, items []int32) {
 func (p *Plan) Number(partition int) int {
 	switch {
 	case p.starts == nil:
-		return int(p.items[partition])
+		return p.List.Number(int(p.items[partition])) - 1
 	case p.numbers != nil:
 		return int(p.numbers[partition])
 	}
@@ -85,7 +85,7 @@ func (p *Plan) Number(partition int) int {
 // Total returns the number of the partitions of all items.
 func (p *Plan) Total() int {
 	if p.starts == nil {
-		return p.List.Len()
+		return p.List.Number(p.List.Len() - 1)
 	}
 	return max(p.total, p.Len())
 }

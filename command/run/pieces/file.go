@@ -31,7 +31,7 @@ type file struct {
 	size       int64 // of the file or its spool
 	compressed bool
 	kind       string
-	header     int
+	header     records.Header
 	mayBeTable bool // its kind is unknown, and it begins like a table
 
 	pieces   []sheaf.Piece
@@ -187,7 +187,12 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 			f.mayBeTable = looksLikeTable(head)
 		}
 	}
-	if err := f.applyOptions(o); err != nil {
+	if o.Header != nil {
+		f.header.Lines = *o.Header
+	} else if f.header, err = records.DetectHeader(ctx, src, f.kind); err != nil {
+		return err
+	}
+	if err := f.checkOptions(o); err != nil {
 		return err
 	}
 	compression, inBlocks := src.Compression()
@@ -207,18 +212,13 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 	return err
 }
 
-// applyOptions sets the header, and rejects the options that do not suit the kind of records.
-func (f *file) applyOptions(o *Options) error {
-	if o.Header != nil {
-		f.header = *o.Header
-	} else if f.kind == sheaf.RecordsCSV {
-		f.header = 1
-	}
+// checkOptions rejects the options that do not suit the kind of records.
+func (f *file) checkOptions(o *Options) error {
 	switch {
 	case f.kind == sheaf.RecordsParquet && o.Pipe:
 		return sheaf.Invalid.New("a Parquet file cannot be read from stdin, because readers begin at its end").
 			WithHint("replace -pipe by -records parquet, and write {} for the piece")
-	case f.header > 0 && (f.kind == sheaf.RecordsParquet || f.kind == sheaf.RecordsFASTA || f.kind == sheaf.RecordsFASTQ):
+	case f.header.Lines > 0 && (f.kind == sheaf.RecordsParquet || f.kind == sheaf.RecordsFASTA || f.kind == sheaf.RecordsFASTQ):
 		return sheaf.Invalid.Errorf("-header is set, but %s has no header lines", f.kind).WithHint("leave it out")
 	case f.kind != sheaf.RecordsCSV && (o.Separator != "" || o.Quotes != ""):
 		return sheaf.Invalid.Errorf("-separator and -quotes are for CSV, but its records are %s", f.kind).WithHint("add -records csv")
@@ -242,7 +242,7 @@ func (f *file) find(ctx context.Context, o *Options, maxBytes int64) (err error)
 		src.Name = stem + ext
 	}
 	found, warnings, err := records.Find(ctx, src,
-		records.Rule{Kind: f.kind, Header: f.header, MaxBytes: maxBytes, MaxPieces: maxPieces, Settings: o.Settings})
+		records.Rule{Kind: f.kind, Header: f.header.Lines, MaxBytes: maxBytes, MaxPieces: maxPieces, Settings: o.Settings})
 	if err != nil {
 		return err
 	}

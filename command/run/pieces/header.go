@@ -2,12 +2,8 @@ package pieces
 
 import (
 	"bytes"
-	"context"
 	"encoding/csv"
 	"io"
-	"strings"
-
-	"github.com/sheaf-run/agent/data/records"
 )
 
 const (
@@ -17,39 +13,21 @@ const (
 	tableRows = 5
 )
 
-// DoubtfulHeader returns a file whose first line is repeated in its pieces by default and may be a record, and that line.
-func (s *Set) DoubtfulHeader(ctx context.Context) (name, line string) {
+// DoubtfulHeader returns a file whose pieces repeat a line that may be a record instead of the names of its columns, that line,
+// and its number.
+func (s *Set) DoubtfulHeader() (name, line string, lines int) {
 	for _, f := range s.files {
-		if s.options.Header != nil || f.header == 0 || len(f.pieces) < 2 {
-			continue
-		}
-		in, err := f.open()
-		if err != nil {
-			continue // its tasks report it
-		}
-		var head headWriter
-		_, _ = records.Write(ctx, &head, f.source(in), &f.pieces[0]), f.release(in) // likewise; a full head ends the copy
-		if lines := strings.SplitN(string(head), "\n", 3); len(lines) < 2 || !records.IsHeader(lines[0], lines[1]) {
-			return f.name, strings.TrimSpace(lines[0])
+		if f.header.DoubtfulNames != "" && len(f.pieces) > 1 {
+			return f.name, f.header.DoubtfulNames, f.header.Lines
 		}
 	}
-	return "", ""
-}
-
-// DefaultHeader returns a file whose first line is repeated in its pieces by default, and the number of these.
-func (s *Set) DefaultHeader() (name string, pieces int) {
-	for _, f := range s.files {
-		if s.options.Header == nil && f.header > 0 && len(f.pieces) > 1 {
-			return f.name, len(f.pieces)
-		}
-	}
-	return "", 0
+	return "", "", 0
 }
 
 // TableCutAsLines returns a file or stream that begins like a table, but is cut as lines because no name tells its kind.
 func (s *Set) TableCutAsLines() (name string) {
 	for _, f := range s.files {
-		if f.mayBeTable && s.options.Header == nil && len(f.pieces) > 1 {
+		if f.mayBeTable && f.header.Lines == 0 && s.options.Header == nil && len(f.pieces) > 1 {
 			return f.name
 		}
 	}

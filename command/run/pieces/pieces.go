@@ -46,7 +46,7 @@ type Options struct {
 	Shared   bool   // tasks run on other machines, so all pieces have files, which are in the working directory
 	Kind     string // of the records; "" detects it for each file
 	MaxBytes int64  // 0 chooses a size that keeps all tasks busy
-	Header   *int   // lines that each piece begins with; nil is 1 for CSV, and 0 otherwise
+	Header   *int   // lines that each piece begins with; nil detects them
 	dialect.Settings
 	Tasks int       // how many run at a time
 	Stdin io.Reader // cut if the list has no files
@@ -151,8 +151,8 @@ func (s *Set) defaultSize() int64 {
 		if total += f.size; f.compressed {
 			total += (compressionRatio - 1) * f.size
 		}
-		if f.header > 0 {
-			smallest = minTableBytes
+		if f.header.Lines > 0 {
+			smallest = max(smallest, minTableBytes, 2*f.header.Bytes)
 		}
 	}
 	if earlier := s.options.EarlierBytes; earlier >= smallest && total/earlier <= maxEarlierPieces {
