@@ -95,6 +95,10 @@ func (a *API) login(ctx context.Context, in *struct{ Body api.LoginRequest }) (*
 	if err := a.checkIdentity(id); err != nil {
 		return nil, err
 	}
+	if id.UnconfirmedEmail {
+		a.Logger.Warn("granted policies by an email address that the provider has not verified: match sub or groups in acl.oidc instead",
+			"provider", p.Name, "name", id.Name)
+	}
 	token := sheaf.Token{Name: id.Name, Type: sheaf.TokenClient, Policies: id.Policies, Global: p.Global}
 	token, secret, missing, err := a.Server.CreateToken(ctx, token, p.TTL)
 	if err != nil {

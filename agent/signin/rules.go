@@ -22,12 +22,14 @@ type Rule struct {
 type Identity struct {
 	Name     string // begins with that of the provider, so that none can name the users of another
 	Policies []string
+	// UnconfirmedEmail means that a rule has matched an address of which the provider does not say whether it was verified.
+	UnconfirmedEmail bool
 }
 
 // claims has the values of each claim: one, or the items of a list. The names of nested claims are joined by dots.
 type claims map[string][]string
 
-// UnmarshalJSON implements json.Unmarshaler. It drops an email address that the provider marks as not verified: anybody can enter one.
+// UnmarshalJSON implements json.Unmarshaler.
 func (c claims) UnmarshalJSON(data []byte) error {
 	var object map[string]any
 	d := json.NewDecoder(bytes.NewReader(data))
@@ -37,9 +39,6 @@ func (c claims) UnmarshalJSON(data []byte) error {
 	}
 	for name, value := range object {
 		c.add(name, value)
-	}
-	if slices.Contains(c["email_verified"], "false") {
-		c["email"] = nil
 	}
 	return nil
 }
@@ -61,6 +60,23 @@ func (c claims) add(name string, value any) {
 }
 
 func (c claims) first(name string) string { return cmp.Or(c[name]...) }
+
+// dropUnverifiedEmail drops an address that the provider marks as not verified: anybody can enter one.
+func (c claims) dropUnverifiedEmail() {
+	if c["email_verified"] != nil && !strings.EqualFold(c.first("email_verified"), "true") {
+		c["email"] = nil
+	}
+}
+
+// hasUnconfirmedEmail reports whether there is an address, and no claim says whether it was verified.
+func (c claims) hasUnconfirmedEmail() bool { return c["email"] != nil && c["email_verified"] == nil }
+
+func (r Rule) usesEmail() bool {
+	_, uses := r.Claims["email"]
+	return uses
+}
+
+func (p *Provider) authorizesByEmail() bool { return slices.ContainsFunc(p.Rules, Rule.usesEmail) }
 
 func (r Rule) matches(c claims) bool {
 	for name, pattern := range r.Claims {
@@ -85,6 +101,7 @@ func (p *Provider) missingClaims(c claims) []string {
 
 // identify applies the rules to verified claims. If none matches, the error comes with the name, for the audit log.
 func (p *Provider) identify(c claims) (Identity, error) {
+	c.dropUnverifiedEmail()
 	name := cmp.Or(c.first("email"), c.first("sub"))
 	if p.NameClaim != "" {
 		name = c.first(p.NameClaim)
@@ -98,6 +115,9 @@ func (p *Provider) identify(c claims) (Identity, error) {
 	for _, r := range p.Rules {
 		if r.matches(c) {
 			id.Policies = append(id.Policies, r.Policies...)
+			if r.usesEmail() && c.hasUnconfirmedEmail() {
+				id.UnconfirmedEmail = true
+			}
 		}
 		for name := range r.Claims {
 			compared[name] = c[name]

@@ -28,7 +28,7 @@ func TestIdentify(t *testing.T) {
 		if err := json.Unmarshal([]byte(input), &c); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := p.identify(c); fmt.Sprint(got) != want || (err == nil) != (len(got.Policies) > 0) {
+		if got, err := p.identify(c); fmt.Sprintf("{%s %v}", got.Name, got.Policies) != want || (err == nil) != (len(got.Policies) > 0) {
 			t.Errorf("%s: got %v and error %v, want %s, and an error without policies", input, got, err, want)
 		}
 	}
