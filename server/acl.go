@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/internal/acl"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -189,13 +190,30 @@ func (s *Server) DeletePolicy(ctx context.Context, name string) (uint64, error) 
 
 // PutNamespace creates or replaces a namespace.
 func (s *Server) PutNamespace(ctx context.Context, n sheaf.Namespace) (uint64, error) {
+	if err := s.revokeOrphanedGrants(ctx); err != nil { // an earlier namespace may have had this name
+		return 0, err
+	}
 	return s.writeReplicated(ctx, &fsm.WriteNamespace{Name: n.Name, Description: n.Description})
 }
 
-// DeleteNamespace deletes a namespace with its secrets and finished runs. If a run is still active, it returns a
+// DeleteNamespace deletes a namespace with its secrets, finished runs and join tokens. If a run is still active, it returns a
 // Conflict that names the run.
 func (s *Server) DeleteNamespace(ctx context.Context, name string) (uint64, error) {
-	return s.writeReplicated(ctx, &fsm.WriteNamespace{Name: name, Delete: true})
+	index, err := s.writeReplicated(ctx, &fsm.WriteNamespace{Name: name, Delete: true})
+	if err == nil {
+		_ = s.revokeOrphanedGrants(ctx) // the leader keeps trying
+	}
+	return index, err
+}
+
+func (s *Server) revokeOrphanedGrants(ctx context.Context) error {
+	for _, command := range leader.OrphanedGrants(s.Snapshot()) {
+		_, err := s.write(ctx, command)
+		if err != nil && sheaf.ClassOf(err) != sheaf.NotFound { // the leader's loop may have been faster
+			return err
+		}
+	}
+	return nil
 }
 
 // writeReplicated applies a change that is replicated to other regions, and waits briefly until they have it.

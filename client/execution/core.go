@@ -55,7 +55,8 @@ type Core struct {
 	ratesUpdated    time.Time // when rates were last updated
 	rate            rate
 	minPass         float64   // the minimum pass of the runs that began recently: new runs start here
-	guaranteedUntil time.Time // Run.guaranteed applies before this time
+	guaranteedUntil time.Time // Run.guaranteed and kept apply before this time
+	kept            []keptSpace
 
 	fx Effects
 }

@@ -18,10 +18,14 @@ const guaranteeTimeout = 3 * time.Second
 func (c *Core) Guarantee(g *wire.Guarantees, now time.Time) {
 	covered := map[*Run]int{}
 	var owners []*Run
+	c.kept = nil
 	for _, x := range g.GetRuns() {
 		if r := c.runs[RunKey(sheaf.RunID(x.GetRun()), x.GetKind())]; r != nil {
 			covered[r] = int(x.GetExecutions())
 			owners = append(owners, r)
+			if x.GetKeepSpace() {
+				c.kept = append(c.kept, keptSpace{run: r, executions: covered[r]})
+			}
 		}
 	}
 	for _, r := range c.runs {
@@ -146,6 +150,32 @@ func (c *Core) chooseGuaranteed(now time.Time) (next *Run, waits bool) {
 		}
 	}
 	return nil, waits
+}
+
+// keptSpace is the part of the node that stays with a guarantee when its executions end. The work that follows them may be queued on
+// another node. A borrower that began in the meantime would only be preempted again.
+type keptSpace struct {
+	run        *Run
+	executions int
+}
+
+// leavesKeptSpace reports whether an execution of r that fits now would also fit if all kept space were in use.
+func (c *Core) leavesKeptSpace(r *Run, need Need, now time.Time) bool {
+	if len(c.kept) == 0 || !now.Before(c.guaranteedUntil) {
+		return true
+	}
+	free := &capacity{c.account, deviceAllocator{c.devices.all, maps.Clone(c.devices.held)}}
+	for _, k := range c.kept {
+		unused := k.executions - k.run.holding
+		if k.run == r && unused > 0 {
+			return true
+		}
+		for range unused {
+			free.admit(k.run, k.run.Need, nil)
+		}
+	}
+	_, fits := free.admit(r, need, nil)
+	return fits
 }
 
 // MaxPreemptionGrace is how long a preempted task may take to exit, however long its kill_timeout is: another team waits for it.

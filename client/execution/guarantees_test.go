@@ -75,3 +75,28 @@ func TestGuarantee(t *testing.T) {
 		})
 	}
 }
+
+// TestGuaranteeKeepsSpace: a borrower began in each gap between two guaranteed executions, and was preempted again.
+func TestGuaranteeKeepsSpace(t *testing.T) {
+	c := New(NewAccountant(Need{CPU: 2}, 0))
+	c.Welcome(&wire.Welcome{LeaseMs: 60_000}, t0)
+	add := func(id string, count uint32) *Execution {
+		s := spec(id)
+		s.Need.CPU = 1
+		addPreparedRun(c, s, count, t0)
+		return effects(c, t0).Start[0]
+	}
+	owner, borrower := add("owner", 1), add("borrower", 9)
+	c.Guarantee(&wire.Guarantees{Runs: []*wire.Guarantees_Run{{Run: "owner", Executions: 1, KeepSpace: true}}}, t0)
+	exit(c, owner)
+	if got := len(effects(c, t0).Start); got != 0 {
+		t.Errorf("in the guaranteed space: got %d starts, want none", got)
+	}
+	exit(c, borrower)
+	if got := len(effects(c, t0).Start); got != 1 {
+		t.Errorf("in the borrower's space: got %d starts, want 1", got)
+	}
+	if got := len(effects(c, t0.Add(guaranteeTimeout)).Start); got != 1 {
+		t.Errorf("once the leader no longer claims it: got %d starts, want 1", got)
+	}
+}

@@ -73,6 +73,9 @@ func (c *Core) choose(now time.Time) *Run {
 			}
 			continue
 		}
+		if c.account.Fits(need) && !c.leavesKeptSpace(r, need, now) {
+			continue
+		}
 		if best == nil || hasPrecedence(r, best) {
 			best = r
 		}

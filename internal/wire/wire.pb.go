@@ -10,11 +10,12 @@
 package wire
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -7610,6 +7611,7 @@ type Guarantees_Run struct {
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	Kind          Kind                   `protobuf:"varint,2,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition or reduce
 	Executions    uint32                 `protobuf:"varint,3,opt,name=executions,proto3" json:"executions,omitempty"`
+	KeepSpace     bool                   `protobuf:"varint,4,opt,name=keep_space,json=keepSpace,proto3" json:"keep_space,omitempty"` // its namespace has waiting work, so no other run may begin in the space of those that end
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7663,6 +7665,13 @@ func (x *Guarantees_Run) GetExecutions() uint32 {
 		return x.Executions
 	}
 	return 0
+}
+
+func (x *Guarantees_Run) GetKeepSpace() bool {
+	if x != nil {
+		return x.KeepSpace
+	}
+	return false
 }
 
 var File_wire_proto protoreflect.FileDescriptor
@@ -7841,16 +7850,18 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"guarantees\x18\x16 \x01(\v2\x19.sheaf.wire.v1.GuaranteesH\x00R\n" +
 	"guaranteesB\x06\n" +
-	"\x04body\"\xa1\x01\n" +
+	"\x04body\"\xc0\x01\n" +
 	"\n" +
 	"Guarantees\x121\n" +
-	"\x04runs\x18\x01 \x03(\v2\x1d.sheaf.wire.v1.Guarantees.RunR\x04runs\x1a`\n" +
+	"\x04runs\x18\x01 \x03(\v2\x1d.sheaf.wire.v1.Guarantees.RunR\x04runs\x1a\x7f\n" +
 	"\x03Run\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x1e\n" +
 	"\n" +
 	"executions\x18\x03 \x01(\rR\n" +
-	"executions\"\x19\n" +
+	"executions\x12\x1d\n" +
+	"\n" +
+	"keep_space\x18\x04 \x01(\bR\tkeepSpace\"\x19\n" +
 	"\x05Evict\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\"\xa3\x01\n" +
 	"\bExpected\x123\n" +

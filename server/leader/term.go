@@ -156,7 +156,8 @@ func New(c Config) *Term {
 	t.components = append(t.components,
 		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer,
-		notify.NewDispatcher(env, c.Post), tokenReaper{env}, &nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
+		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env},
+		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
 	)
 	return t
 }

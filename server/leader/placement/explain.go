@@ -34,6 +34,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if len(r.WaitsFor) > 0 {
 		addf("it comes after runs that have not succeeded yet: %s", describeDependencies(snap, r))
 	}
+	firstPassing := len(waits) // from here on, the reasons pass by themselves
 	nowMs := e.Clock.NowMs()
 	need := r.Need(nowMs)
 	if cause := e.Broker.LastError(r.ID); cause != "" {
@@ -61,6 +62,11 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions); ok {
 		plan := multiregion.Schedule(snap, r, req)
 		explanation = plan.Explanation
+		var poolWaits []string
+		var poolSupplies bool
+		if !explanation.Placeable() || len(plan.Placements) == 0 {
+			poolWaits, poolSupplies = e.poolWaits(snap, r)
+		}
 		switch {
 		case req.Bound != nil:
 			waits = append(waits, boundNodeWaits(snap, r)...)
@@ -68,14 +74,13 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 			if len(multiregion.Unregistered(snap, r)) == 0 { // else the regions' wait reasons explain it
 				addf("there is no node yet")
 			}
+		case !explanation.Placeable() && poolSupplies: // the present nodes are not meant for it
 		case !explanation.Placeable():
-			addf("none of %d nodes can take it: %s", explanation.Nodes, explanation.Text())
+			waits = slices.Insert(waits, firstPassing, fmt.Sprintf("none of %d nodes can take it: %s", explanation.Nodes, explanation.Text()))
 		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
 			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
-		if !explanation.Placeable() || len(plan.Placements) == 0 {
-			waits = append(waits, e.poolWaits(snap, r)...)
-		}
+		waits = append(waits, poolWaits...)
 	} else if r.Status == sheaf.RunRunning { // everything is placed: at least explain why these nodes were preferred
 		req := scheduler.Request{Job: r.LocalJob(), Nodes: e.describeNodes(snap, r.LocalJob(), r, nowMs)}
 		explanation.Preferred = scheduler.Schedule(req).Explanation.Preferred

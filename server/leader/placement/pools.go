@@ -197,21 +197,21 @@ func summarizePool(s sheaf.PoolStatus) string {
 	return strings.TrimSuffix(fmt.Sprintf("%s, %d are starting and %d are queued: %s", has, r.Starting, r.Queued, r.Message), ": ")
 }
 
-// poolWaits explains what the pools do for a run's waiting work.
-func (e *Evaluator) poolWaits(snap *state.Snapshot, r *state.Run) (waits []string) {
+// poolWaits explains what the pools do for a run's waiting work, and reports whether one supplies nodes for it.
+func (e *Evaluator) poolWaits(snap *state.Snapshot, r *state.Run) (waits []string, supplies bool) {
 	if r.Paused() || len(r.WaitsFor) > 0 { // Explain says so already
-		return nil
+		return nil, false
 	}
 	snap, demands := e.demand(snap)
 	for p := range snap.Pools() {
 		switch d := demands[p.Name]; {
 		case d.Counted[r.ID]:
-			return []string{fmt.Sprintf("it counts for pool %s: %s", p.Name, e.poolStatus(snap, p, d).Summary)}
+			return []string{fmt.Sprintf("it counts for pool %s: %s", p.Name, e.poolStatus(snap, p, d).Summary)}, true
 		case d.Excluded[r.ID] != "" && len(waits) < maxListed:
 			waits = append(waits, fmt.Sprintf("pool %s starts no nodes for it: %s", p.Name, d.Excluded[r.ID]))
 		}
 	}
-	return waits
+	return waits, false
 }
 
 // withPools returns the explanation x of a request that no node can take, with each pool whose template can as a feasible node.

@@ -56,8 +56,12 @@ func (p *Preemptor) Run(ctx context.Context) error {
 func (p *Preemptor) claim(ctx context.Context, snap *state.Snapshot) (active bool, err error) {
 	claims := map[sheaf.RunID]*quota.Run{}
 	var live []*state.Run
+	waiting := map[string]bool{} // the namespaces with work that does not run yet
 	if len(snap.Quotas()) > 0 {
 		for r := range snap.LiveRuns() {
+			if len(snap.Quota(r.Job.Namespace).Guarantee) > 0 && r.Need(p.Clock.NowMs()).Ready > 0 {
+				waiting[r.Job.Namespace] = true
+			}
 			if r.InFlight() > 0 || r.Reduce.Active {
 				live, active = append(live, r), active || len(snap.Quota(r.Job.Namespace).Guarantee) > 0
 			}
@@ -75,6 +79,9 @@ func (p *Preemptor) claim(ctx context.Context, snap *state.Snapshot) (active boo
 	for _, r := range byPriority(live) {
 		x := p.describe(snap, r)
 		x.Continue((*p.claims.Load())[r.ID])
+		if x.HasQueued() {
+			waiting[x.Namespace] = true
+		}
 		if x.Reduce {
 			reduces = append(reduces, x)
 		} else {
@@ -84,24 +91,27 @@ func (p *Preemptor) claim(ctx context.Context, snap *state.Snapshot) (active boo
 	runs = append(reduces, runs...)
 	quota.Claim(snap.Quotas(), nodes, runs)
 
-	messages, claimed := map[sheaf.NodeID]*wire.Guarantees{}, map[sheaf.NodeID]bool{}
+	messages, notified := map[sheaf.NodeID]*wire.Guarantees{}, map[sheaf.NodeID]bool{}
 	for _, r := range runs {
 		for node, n := range r.Covered {
 			if messages[node] == nil {
 				messages[node] = &wire.Guarantees{}
 			}
-			x := &wire.Guarantees_Run{Run: string(r.ID), Executions: uint32(n)}
+			x := &wire.Guarantees_Run{Run: string(r.ID), Executions: uint32(n), KeepSpace: waiting[r.Namespace]}
+			if x.KeepSpace {
+				notified[node] = true
+			}
 			if r.Reduce {
 				x.Kind = wire.Kind_KIND_REDUCE
 			}
 			messages[node].Runs = append(messages[node].Runs, x)
 		}
 		for node := range r.Claimed {
-			claims[r.ID], claimed[node] = r, true
+			claims[r.ID], notified[node] = r, true
 		}
 	}
 	p.claims.Store(&claims)
-	for node := range claimed {
+	for node := range notified {
 		p.hub.Guarantee(node, messages[node])
 	}
 	for id, r := range claims {

@@ -41,6 +41,9 @@ func (r *Run) Continue(previous *Run) {
 	}
 }
 
+// HasQueued reports whether an assigned execution is not known to run.
+func (r *Run) HasQueued() bool { return total(r.Queued) > 0 }
+
 // Execution is a running execution.
 type Execution struct {
 	Node  sheaf.NodeID

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -49,7 +50,7 @@ func (r *Reaper) relieveDiskPressure(ctx context.Context) error {
 		}
 		runs := r.history.takeToFree(r.Clock.NowMs(), report, batchSize, func(id sheaf.RunID) (string, bool) {
 			if run := snap.Run(id); run != nil {
-				return run.Job.Namespace, storedOn(run, n)
+				return cmp.Or(run.Job.Namespace, sheaf.DefaultNamespace), storedOn(run, n)
 			}
 			return "", false
 		})
@@ -86,14 +87,17 @@ func storedOn(r *state.Run, n *state.Node) bool {
 }
 
 // takeToFree takes finished runs that are stored on a node, until they free the space that it needs or there are limit of them, and
-// subtracts their usage from need. Each is the oldest of the namespace that stores the most there, among those that have such a run. It
-// stops at one that is younger than MinAge, so that others do not lose theirs instead. lookup returns the namespace of a run, and whether
-// the log places anything of it on the node.
+// subtracts their usage from need. Each is the oldest of the namespace that stores the most there, unfinished runs included. It stops if
+// that namespace has no such run, or only ones younger than MinAge, so that others do not lose theirs instead. lookup returns the
+// namespace of a run, or "" if it is deleted, and whether the log places anything of it on the node.
 func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup func(sheaf.RunID) (string, bool)) (runs []sheaf.RunID) {
 	usages, totals := make(map[sheaf.RunID]*wire.Kept, len(need.Runs)), map[string]*wire.Crowded{}
 	for _, usage := range need.Runs {
 		usages[sheaf.RunID(usage.Run)] = usage
 		namespace, _ := lookup(sheaf.RunID(usage.Run))
+		if namespace == "" {
+			continue
+		}
 		total := totals[namespace]
 		totals[namespace] = &wire.Crowded{Bytes: total.GetBytes() + usage.Bytes, Files: total.GetFiles() + usage.Files}
 	}
@@ -114,14 +118,22 @@ func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup 
 			candidates[namespace] = append(candidates[namespace], f)
 		}
 	}
-	for (need.Bytes > 0 || need.Files > 0) && len(runs) < limit && len(candidates) > 0 {
-		namespace := slices.MaxFunc(slices.Sorted(maps.Keys(candidates)), func(a, b string) int {
-			return cmp.Or(cmp.Compare(size(a), size(b)), cmp.Compare(candidates[b][0].endedMs, candidates[a][0].endedMs))
-		})
-		f := candidates[namespace][0]
-		if candidates[namespace] = candidates[namespace][1:]; len(candidates[namespace]) == 0 {
-			delete(candidates, namespace)
+	oldest := func(namespace string) int64 {
+		if len(candidates[namespace]) == 0 {
+			return math.MaxInt64
 		}
+		return candidates[namespace][0].endedMs
+	}
+	namespaces := slices.Sorted(maps.Keys(totals))
+	for (need.Bytes > 0 || need.Files > 0) && len(runs) < limit && len(namespaces) > 0 {
+		namespace := slices.MaxFunc(namespaces, func(a, b string) int {
+			return cmp.Or(cmp.Compare(size(a), size(b)), cmp.Compare(oldest(b), oldest(a)))
+		})
+		if len(candidates[namespace]) == 0 {
+			break
+		}
+		f := candidates[namespace][0]
+		candidates[namespace] = candidates[namespace][1:]
 		usage := usages[f.id]
 		if min(need.Bytes, usage.Bytes) == 0 && min(need.Files, usage.Files) == 0 {
 			continue

@@ -148,7 +148,7 @@ func TestTakeToFree(t *testing.T) {
 	} {
 		h := historyWith(5, Policy{MinAge: tt.minAge})
 		h.remove(tt.retried)
-		got := h.takeToFree(10_000, tt.need, tt.limit, func(id sheaf.RunID) (string, bool) { return "", id != tt.elsewhere })
+		got := h.takeToFree(10_000, tt.need, tt.limit, func(id sheaf.RunID) (string, bool) { return "default", id != tt.elsewhere })
 		if fmt.Sprint(got) != tt.want {
 			t.Errorf("%s: got %v, want %s", name, got, tt.want)
 		}

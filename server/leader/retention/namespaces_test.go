@@ -38,3 +38,16 @@ func TestLargestNamespaceLosesRuns(t *testing.T) {
 		}
 	}
 }
+
+// TestUnfinishedRunsCountOnAFullDisk: a run that filled the disk deleted another team's result, because it had not finished.
+func TestUnfinishedRunsCountOnAFullDisk(t *testing.T) {
+	for unfinished, want := range map[uint64]string{70: "[]", 10: "[b0]"} {
+		h := historyWith(0, Policy{MaxRuns: 9, MaxAge: time.Hour})
+		h.insert(finishedRun{"b0", 0})
+		need := &wire.Crowded{Bytes: 5, Runs: []*wire.Kept{{Run: "a0", Bytes: unfinished}, {Run: "b0", Bytes: 20}}}
+		got := h.takeToFree(10_000, need, 9, func(id sheaf.RunID) (string, bool) { return string(id[:1]), true })
+		if fmt.Sprint(got) != want {
+			t.Errorf("beside an unfinished run of %d bytes: got %v, want %s", unfinished, got, want)
+		}
+	}
+}
