@@ -7,12 +7,14 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// DefaultMemory is the memory of a task that sets none, in bytes.
+const DefaultMemory = 128 << 20
+
 // Defaults of the jobspec language.
 const (
 	defaultNamespace   = "default"
 	defaultPriority    = 50
 	defaultCPU         = 100 // MHz
-	defaultMemory      = 128 << 20
 	defaultDisk        = 256 << 20
 	defaultPids        = 256
 	defaultAttempts    = 3
@@ -105,7 +107,7 @@ func taskDefaults(path string, t *sheaf.Task, isSet func(string) bool) {
 	secretDefaults(path+".secrets", t.Secrets, isSet)
 	path += ".resources"
 	setDefault(isSet, path+".cpu", &t.Resources.CPU, defaultCPU)
-	setDefault(isSet, path+".memory", &t.Resources.Memory, defaultMemory)
+	setDefault(isSet, path+".memory", &t.Resources.Memory, DefaultMemory)
 	setDefault(isSet, path+".disk", &t.Resources.Disk, defaultDisk)
 	setDefault(isSet, path+".pids", &t.Resources.Pids, defaultPids)
 }

@@ -76,7 +76,7 @@ func (w *writer) resources(r sheaf.Resources) {
 	w.open("resources", "")
 	w.intArg("cpu", r.CPU, defaultCPU)
 	w.intArg("cores", r.Cores, 0)
-	w.sizeArg("memory", r.Memory, defaultMemory)
+	w.sizeArg("memory", r.Memory, DefaultMemory)
 	w.sizeArg("disk", r.Disk, defaultDisk)
 	w.intArg("pids", r.Pids, defaultPids)
 	w.stringListArg("unlimited", r.Unlimited)

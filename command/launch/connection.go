@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/tunnel"
 )
 
 const (
@@ -29,8 +30,6 @@ const (
 )
 
 const (
-	// connectTimeout limits TCP and the greeting of the SSH server.
-	connectTimeout = 10 * time.Second
 	// silenceTimeout is how long each end waits for a silent other one.
 	silenceTimeout = 45 * time.Second
 	// exitTimeout is how long ssh may take to exit after the end of its stdin, and killDelay after SIGTERM, at which it restores the
@@ -40,8 +39,6 @@ const (
 	maxBanner = 1 << 20
 	// replyPrefix starts the replies of bootstrap.sh.
 	replyPrefix = "sheaf-ssh: "
-	// sshFailed is the exit code for the errors of ssh itself.
-	sshFailed = 255
 )
 
 //go:embed bootstrap.sh
@@ -81,17 +78,7 @@ func (c *Connector) Connect(ctx context.Context, host, name string, node Node, m
 	if err != nil {
 		return nil, err
 	}
-	// Logins run concurrently, except those that need the terminal.
-	began := time.Now()
-	conn, facts, err := login(ctx, host, "-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%.0f", connectTimeout.Seconds()))
-	if e, ok := errors.AsType[*exitError](err); ok && e.code == sshFailed && time.Since(began) < connectTimeout && mayPrompt &&
-		canPrompt() {
-		c.prompt.Lock()
-		if err = ctx.Err(); err == nil {
-			conn, facts, err = login(ctx, host)
-		}
-		c.prompt.Unlock()
-	}
+	conn, facts, err := c.login(ctx, host, mayPrompt && canPrompt())
 	if err != nil {
 		return nil, err
 	}
@@ -102,49 +89,11 @@ func (c *Connector) Connect(ctx context.Context, host, name string, node Node, m
 		defer close(conn.done)
 		err := c.Serve(context.WithoutCancel(ctx), pipe{conn}, token, conn.leave)
 		conn.err = cmp.Or(conn.close(exitTimeout), err)
+		if errors.Is(err, tunnel.ErrForeignOutput) {
+			conn.err = fmt.Errorf("%w\nredirect the output of what the shell's startup file there runs in the background", err)
+		}
 	}()
 	return conn, nil
-}
-
-func canPrompt() bool {
-	tty, err := os.Open("/dev/tty")
-	if err == nil {
-		_ = tty.Close() // not used
-	}
-	return err == nil || os.Getenv("SSH_ASKPASS") != ""
-}
-
-// hostFacts is what the shell on a host reports.
-type hostFacts struct{ system, machine, path string }
-
-// login starts a shell on a host.
-func login(ctx context.Context, host string, options ...string) (*Connection, hostFacts, error) {
-	cmd := exec.Command("sh")
-	if detach(cmd); host != LocalHost {
-		if _, err := exec.LookPath("ssh"); err != nil {
-			return nil, hostFacts{}, errors.New("ssh is not installed on this machine")
-		}
-		if strings.Count(host, ":") == 1 { // with a port
-			host = "ssh://" + host
-		}
-		// ssh needs the terminal, but must outlast Ctrl-C. The remote command is a word that every login shell understands.
-		cmd = exec.Command("sh", slices.Concat([]string{"-c", `trap '' HUP INT TERM; exec ssh "$@"`, "sh", "-T", "-x",
-			"-o", "ClearAllForwardings=yes", "-o", "RemoteCommand=none", "-o", "ServerAliveCountMax=3",
-			"-o", fmt.Sprintf("ServerAliveInterval=%.0f", silenceTimeout.Seconds()/3)}, options, []string{"--", host, "sh"})...)
-		dieWithParent(cmd)
-	}
-	conn, err := startConnection(cmd)
-	if err != nil {
-		return nil, hostFacts{}, err
-	}
-	var facts hostFacts
-	err = conn.during(ctx, func() error {
-		reply, err := conn.request(strings.NewReader(bootstrap + `reply "$(uname -s) $(uname -m) $PATH"` + "\n"))
-		facts.system, reply, _ = strings.Cut(reply, " ")
-		facts.machine, facts.path, _ = strings.Cut(reply, " ")
-		return err
-	})
-	return conn, facts, err
 }
 
 // startClient gives a host its binary, and starts that.

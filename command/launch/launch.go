@@ -6,6 +6,7 @@ package launch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -27,6 +28,9 @@ type Launcher interface {
 	// Cancel withdraws a launch, unless it has begun to run.
 	Cancel(ctx context.Context, name string) error
 }
+
+// ErrBusy marks an error of a scheduler that did not reply in time. It says nothing about the request, which may even have succeeded.
+var ErrBusy = errors.New("the scheduler is busy")
 
 // Launch is a request for one node.
 type Launch struct {

@@ -2,6 +2,7 @@ package launch
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -46,6 +47,7 @@ type Event struct {
 	Kind    EventKind
 	Launch  string // its name, if it has one
 	Message string
+	Busy    bool // the launch has failed with ErrBusy
 }
 
 // entry is a launch that has not ended.
@@ -89,15 +91,16 @@ func (l *ledger) touch(now time.Time) {
 }
 
 // fail records the failure of a launch that began in a round.
-func (l *ledger) fail(now time.Time, round int, name, message string) {
+func (l *ledger) fail(now time.Time, round int, name string, err error) {
+	message := err.Error()
 	if round != l.round || l.paused() {
 		return
 	}
 	l.round, l.failures, l.message = l.round+1, l.failures+1, message
 	l.notBefore = now.Add(wait.Backoff(baseBackoff, maxBackoff, l.failures-1))
-	l.emit(Event{EventFailed, name, message})
+	l.emit(Event{Kind: EventFailed, Launch: name, Message: message, Busy: errors.Is(err, ErrBusy)})
 	if l.paused() {
-		l.emit(Event{EventPaused, name, message})
+		l.emit(Event{Kind: EventPaused, Launch: name, Message: message})
 	}
 }
 
@@ -121,11 +124,11 @@ func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
 		}
 		e.pending = false
 		if n.Mismatch != "" {
-			l.fail(now, e.round, e.Name, fmt.Sprintf("node %s differs from the template: %s", n.Name, n.Mismatch))
+			l.fail(now, e.round, e.Name, fmt.Errorf("node %s differs from the template: %s", n.Name, n.Mismatch))
 			continue
 		}
 		l.failures, l.notBefore = 0, time.Time{}
-		l.emit(Event{EventJoined, e.Name, "as node " + n.Name})
+		l.emit(Event{Kind: EventJoined, Launch: e.Name, Message: "as node " + n.Name})
 	}
 }
 
@@ -137,7 +140,7 @@ func (l *ledger) observeStart(now time.Time, round int, name string, err error) 
 		if l.failures == l.maxFailures-1 && l.failures > 0 && l.hasGoodNode() { // a quota: it must not pause a pool that works
 			l.failures--
 		}
-		l.fail(now, round, name, err.Error())
+		l.fail(now, round, name, err)
 		return
 	}
 	e := l.launches[name] // it may have been listed meanwhile
@@ -186,7 +189,7 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 	if x.State == Done || x.State == Failed {
 		delete(l.launches, x.Name)
 		if e != nil && e.pending && x.State == Failed {
-			l.fail(now, e.round, x.Name, "it ended before its node joined: "+cmp.Or(x.Message, "the launcher gives no reason"))
+			l.fail(now, e.round, x.Name, fmt.Errorf("it ended before its node joined: %s", cmp.Or(x.Message, "the launcher gives no reason")))
 		}
 		return
 	}
@@ -195,11 +198,11 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 		l.launches[x.Name] = e
 	}
 	if x.State == Queued && x.Message != "" && x.Message != e.Message {
-		l.emit(Event{EventWaiting, x.Name, x.Message})
+		l.emit(Event{Kind: EventWaiting, Launch: x.Name, Message: x.Message})
 	}
 	if e.Launch, e.listed = x, true; x.State == Rejected && e.pending {
 		e.pending = false
-		l.fail(now, e.round, x.Name, "it can never run: "+x.Message)
+		l.fail(now, e.round, x.Name, fmt.Errorf("it can never run: %s", x.Message))
 	}
 }
 
@@ -207,7 +210,7 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 func (l *ledger) observeCancel(now time.Time, name string, err error) {
 	l.touch(now)
 	if err != nil {
-		l.emit(Event{EventWarning, name, err.Error()})
+		l.emit(Event{Kind: EventWarning, Launch: name, Message: err.Error()})
 		return
 	}
 	delete(l.launches, name)

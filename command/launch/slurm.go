@@ -3,7 +3,6 @@ package launch
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -74,36 +73,6 @@ export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(end_time)}"
 exec ` + strings.Join(words, " ") + " -launch " + launch + "\n"
 }
 
-// sbatchArgs returns the arguments of sbatch. Later ones override earlier ones.
-func (s *Slurm) sbatchArgs() []string {
-	sets := func(prefixes ...string) bool { // for options that exclude each other
-		return slices.ContainsFunc(s.Sbatch, func(arg string) bool {
-			return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(arg, prefix) })
-		})
-	}
-	args, t := []string{"--no-requeue", "--chdir=" + s.Dir}, s.Template
-	if t.Cores > 0 && !sets("--cpus-per-gpu") {
-		args = append(args, fmt.Sprintf("--cpus-per-task=%d", t.Cores))
-	}
-	if t.Memory > 0 && !sets("--mem=", "--mem-per-") {
-		args = append(args, fmt.Sprintf("--mem=%dM", (t.Memory+1<<20-1)>>20))
-	}
-	gpus := 0
-	for _, d := range t.Devices {
-		if strings.HasSuffix(d.Kind, "/gpu") {
-			gpus += d.Count
-		}
-	}
-	if gpus > 0 && !sets("--gres", "--gpus", "-G") {
-		args = append(args, fmt.Sprintf("--gres=gpu:%d", gpus))
-	}
-	if s.Lifetime > 0 {
-		args = append(args, fmt.Sprintf("--time=%.0f", math.Ceil(s.Lifetime.Minutes())))
-	}
-	return slices.Concat(args, s.Sbatch, []string{"--parsable", "--nodes=1", "--ntasks=1", "--job-name=" + s.Group,
-		"--output=" + filepath.Join(strings.ReplaceAll(s.Dir, "%", "%%"), "%j.log")})
-}
-
 // jobID matches the output of sbatch --parsable. Wrappers of sites print further lines.
 var jobID = regexp.MustCompile(`(?m)^(\d+)(;.*)?$`)
 
@@ -114,7 +83,7 @@ func (s *Slurm) Start(ctx context.Context) (string, error) {
 	}
 	out, err := runProgram(ctx, s.script(`"$SLURM_JOB_ID"`), sbatchEnv(), "sbatch", s.sbatchArgs()...)
 	if err != nil {
-		return "", fmt.Errorf("sbatch: %w", err)
+		return "", slurmError("sbatch", err)
 	}
 	match := jobID.FindStringSubmatch(out)
 	if match == nil {
@@ -123,20 +92,31 @@ func (s *Slurm) Start(ctx context.Context) (string, error) {
 	return match[1], nil
 }
 
-// permanentReason matches the reasons for which a pending job never starts, although sbatch has accepted it.
-var permanentReason = regexp.MustCompile(
-	`^(Partition(Time|Node)Limit|PartitionConfig|Invalid(Account|QOS)|BadConstraints|(QOS|Assoc)Max\w+Per(Job|Node)\w*|QOSMin\w+)$`)
+// These match the reasons for which a pending job never starts, although sbatch has accepted it.
+var (
+	invalidJob       = regexp.MustCompile(`^(Invalid(Account|QOS)|DependencyNeverSatisfied)$`)
+	invalidPartition = regexp.MustCompile(`^(Partition(Time|Node)Limit|PartitionConfig|BadConstraints|MaxMemPerLimit|` +
+		`(QOS|Account)NotAllowed|(QOS|Assoc)Max\w+Per(Job|Node)\w*|QOSMin\w+)$`)
+)
+
+// job is a line of squeue.
+type job struct{ id, state, partitions, reason string }
+
+// neverStarts reports whether a pending job waits in vain. A job with several partitions shows the reason of any one of them.
+func (j job) neverStarts() bool {
+	return invalidJob.MatchString(j.reason) || invalidPartition.MatchString(j.reason) && !strings.Contains(j.partitions, ",")
+}
 
 // List implements Launcher.
 func (s *Slurm) List(ctx context.Context) (list []Launch, err error) {
 	out, err := control(ctx, "squeue", "--noheader", "--all", fmt.Sprintf("--user=%d", os.Getuid()), "--name="+s.Group,
-		"--states=all", "--format=%i %T %r")
+		"--states=all", "--format=%i %T %P %r")
 	if err != nil {
 		return nil, err
 	}
 	for line := range strings.Lines(out) {
-		if f := strings.Fields(line); len(f) >= 3 && jobID.MatchString(f[0]) {
-			list = append(list, s.describe(f[0], f[1], strings.Join(f[2:], " ")))
+		if f := strings.Fields(line); len(f) >= 4 && jobID.MatchString(f[0]) {
+			list = append(list, s.describe(job{id: f[0], state: f[1], partitions: f[2], reason: strings.Join(f[3:], " ")}))
 		}
 	}
 	if slices.ContainsFunc(list, func(x Launch) bool { return x.State == Queued }) {
@@ -146,7 +126,8 @@ func (s *Slurm) List(ctx context.Context) (list []Launch, err error) {
 }
 
 // describe returns the launch of a job. It removes the log of one that has succeeded.
-func (s *Slurm) describe(id, state, reason string) Launch {
+func (s *Slurm) describe(j job) Launch {
+	id, state, reason := j.id, j.state, j.reason
 	log := filepath.Join(s.Dir, id+".log")
 	if state == "CANCELLED" || state == "PREEMPTED" {
 		// A job that was stopped while it ran has not failed. Its node may have joined and left between two reads of the pool.
@@ -159,14 +140,14 @@ func (s *Slurm) describe(id, state, reason string) Launch {
 		if reason == "None" {
 			reason = ""
 		}
-		if permanentReason.MatchString(reason) {
+		if j.neverStarts() {
 			return Launch{id, Rejected, "Slurm reports " + reason}
 		}
 		return Launch{id, Queued, reason}
 	case "COMPLETED":
 		_ = os.Remove(log) // an earlier list may have removed it
 		return Launch{Name: id, State: Done}
-	case "FAILED", "CANCELLED", "TIMEOUT", "NODE_FAIL", "BOOT_FAIL", "DEADLINE", "OUT_OF_MEMORY", "PREEMPTED", "REVOKED", "SPECIAL_EXIT":
+	case "FAILED", "CANCELLED", "TIMEOUT", "NODE_FAIL", "BOOT_FAIL", "DEADLINE", "OUT_OF_MEMORY", "PREEMPTED", "SPECIAL_EXIT":
 		message := fmt.Sprintf("Slurm reports %s (%s)", state, reason)
 		if f, err := os.Open(log); err == nil {
 			defer f.Close()
@@ -181,11 +162,11 @@ func (s *Slurm) describe(id, state, reason string) Launch {
 		}
 		return Launch{id, Failed, message}
 	}
-	return Launch{Name: id, State: Running}
+	return Launch{Name: id, State: Running} // also REVOKED: another cluster of the federation has started it
 }
 
-// Cancel implements Launcher.
+// Cancel implements Launcher. With SLURM_CLUSTERS, an unrelated job on another cluster may have the same ID.
 func (s *Slurm) Cancel(ctx context.Context, name string) error {
-	_, err := control(ctx, "scancel", "--state=PENDING", name)
+	_, err := control(ctx, "scancel", "--state=PENDING", fmt.Sprintf("--user=%d", os.Getuid()), "--name="+s.Group, name)
 	return err
 }

@@ -2,10 +2,15 @@ package launch
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
 )
 
 // unsafeSbatch lists the variables that would make sbatch block, submit an array, or redirect the streams of a job. No argument undoes
@@ -32,11 +37,52 @@ func controlEnv() []string {
 	return env
 }
 
-// control runs squeue or scancel.
-func control(ctx context.Context, name string, args ...string) (string, error) {
-	out, err := runProgram(ctx, "", controlEnv(), name, args...)
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", name, err)
+// gpuShares lists the variables by which srun would give a step the GPUs of one task, or those of all nodes.
+var gpuShares = []string{"SLURM_GPUS", "SLURM_GPUS_PER_TASK", "SLURM_GPUS_PER_SOCKET", "SLURM_NTASKS_PER_GPU", "SLURM_CPUS_PER_GPU",
+	"SLURM_TRES_PER_TASK", "SLURM_GPU_BIND", "SLURM_TRES_BIND"}
+
+// srunEnv returns the variables of a step that gets everything that the allocation has on its node.
+func srunEnv() []string {
+	env := slices.DeleteFunc(os.Environ(), func(entry string) bool {
+		key, _, _ := strings.Cut(entry, "=")
+		return key == "SHEAF_TOKEN" || slices.Contains(gpuShares, key)
+	})
+	// The step shares its CPUs with the one that runs this command. Versions that have no --overlap always do so, and ignore the variable.
+	return append(env, "SLURM_OVERLAP=1")
+}
+
+const (
+	// maxControlAttempts limits how often squeue and scancel are tried while the controller is busy. Each attempt waits for 10 s or more.
+	maxControlAttempts = 5
+	// The delay between them doubles from baseControlDelay to maxControlDelay.
+	baseControlDelay, maxControlDelay = time.Second, 8 * time.Second
+)
+
+// busyController matches Slurm's messages about a controller that is overloaded, restarting or failing over.
+var busyController = regexp.MustCompile(`Socket timed out|Unable to contact slurm controller|Zero Bytes were transmitted|` +
+	`Resource temporarily unavailable|temporarily unable to accept job|in standby mode`)
+
+// slurmError names the program of Slurm that has failed, and marks a failure that is likely to pass.
+func slurmError(name string, err error) error {
+	if busyController.MatchString(err.Error()) {
+		return fmt.Errorf("%w: %s: %w", ErrBusy, name, err)
 	}
-	return out, nil
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+// control runs squeue or scancel, again if the controller is busy.
+func control(ctx context.Context, name string, args ...string) (string, error) {
+	for attempt := 1; ; attempt++ {
+		out, err := runProgram(ctx, "", controlEnv(), name, args...)
+		if err == nil {
+			return out, nil
+		}
+		err = slurmError(name, err)
+		if !errors.Is(err, ErrBusy) || attempt == maxControlAttempts {
+			return "", err
+		}
+		if wait.Sleep(ctx, wait.Backoff(baseControlDelay, maxControlDelay, attempt-1)) != nil {
+			return "", err
+		}
+	}
 }

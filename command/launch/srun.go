@@ -33,6 +33,9 @@ func CurrentAllocation() (*Allocation, error) {
 	if a.ID == "" {
 		return nil, nil
 	}
+	if components, _ := strconv.Atoi(os.Getenv("SLURM_HET_SIZE")); components > 1 { // it is unset in other jobs
+		return nil, fmt.Errorf("cannot run tasks in Slurm job %q: it is heterogeneous, with %d components", a.ID, components)
+	}
 	list := os.Getenv("SLURM_JOB_CPUS_PER_NODE") // as in 72(x2),36
 	for group := range strings.SplitSeq(list, ",") {
 		first, repeat, repeated := strings.Cut(strings.TrimSuffix(group, ")"), "(x")
@@ -98,9 +101,7 @@ func (s *Srun) Start(ctx context.Context) (string, error) {
 	cmd := exec.CommandContext(life, "srun", "--nodes=1", "--ntasks=1", "--ntasks-per-node=1", fmt.Sprint("--relative=", node),
 		fmt.Sprint("--cpus-per-task=", s.Allocation.CPUs[node]), "--cpu-bind=none", "--mpi=none", "--export=ALL", "--input=none",
 		"--job-name="+s.Slurm.Group, "/bin/bash", "-c", s.Slurm.script(name))
-	// The step shares its CPUs with the one that runs this command. Versions that have no --overlap always do so, and ignore the variable.
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SHEAF_TOKEN=") }),
-		"SLURM_OVERLAP=1")
+	cmd.Env = srunEnv()
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = log, log, stepTimeout
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	detach(cmd)

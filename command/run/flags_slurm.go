@@ -129,16 +129,7 @@ func (f *slurmFlags) parseSbatch() error {
 
 // sbatchOption returns the last value of an option in -sbatch.
 func (f *slurmFlags) sbatchOption(short, long string) (value string, found bool) {
-	for i, word := range f.sbatch {
-		if word == short || word == long {
-			value, found = strings.Join(f.sbatch[i+1:min(i+2, len(f.sbatch))], ""), true
-		} else if rest, ok := strings.CutPrefix(word, long+"="); ok {
-			value, found = rest, true
-		} else if rest, ok := strings.CutPrefix(word, short); ok && short != long {
-			value, found = rest, true
-		}
-	}
-	return value, found
+	return launch.SbatchOption(f.sbatch, short, long)
 }
 
 // warnIgnoredSlurm warns about the flags of Slurm that have no effect.
@@ -146,8 +137,6 @@ func (r *Runner) warnIgnoredSlurm(c *cobra.Command) {
 	switch a := r.remoteFlags.slurm.allocation; {
 	case r.taskFlags.on != slurmName:
 		r.UI.WarnIgnored(c, "without -on slurm", slurmFlagNames...)
-	case r.outputFlags.dryRun:
-		r.UI.WarnIgnored(c, "with -dry-run", slurmFlagNames...)
 	case a != nil:
 		r.UI.WarnIgnored(c, "inside a Slurm job, whose nodes run the tasks\nto submit new jobs, unset SLURM_JOB_ID", "nodes", "walltime",
 			"sbatch")

@@ -24,6 +24,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -112,7 +113,10 @@ func (s *slurmSupply) largestTask() sheaf.PoolNode {
 		for _, task := range job.Tasks() {
 			r := task.Resources
 			n.Cores = max(n.Cores, r.Cores, (r.CPU+slowestCore-1)/slowestCore)
-			n.Memory = max(n.Memory, r.Memory, job.Retry.MaxMemory)
+			n.Memory = max(n.Memory, job.Retry.MaxMemory)
+			if r.Memory != jobspec.DefaultMemory { // otherwise the site's default applies, as it does to a command
+				n.Memory = max(n.Memory, r.Memory)
+			}
 			for _, d := range r.Devices {
 				gpus = max(gpus, d.Count)
 			}
@@ -351,7 +355,8 @@ func (s *slurmSupply) observe(e launch.Event) error {
 			s.UI.Hintf("waiting in Slurm's queue: %s", message)
 		}
 	case launch.EventFailed, launch.EventPaused:
-		if e.Kind == launch.EventPaused || s.joined == 0 && (e.Launch != "" || s.submitted.Load() == 0) {
+		neverWorked := s.joined == 0 && (e.Launch != "" || s.submitted.Load() == 0)
+		if e.Kind == launch.EventPaused || neverWorked && !e.Busy {
 			return exit.Errorf(exit.Unplaced, "-on slurm: %s", message)
 		}
 		s.UI.Warnf("-on slurm: %s", message)

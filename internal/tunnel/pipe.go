@@ -26,6 +26,9 @@ const (
 	pipeWindow = 4 << 20
 )
 
+// ErrForeignOutput is the error of [ServePipe] if the pipe carries more than the client's output.
+var ErrForeignOutput = errors.New("another process prints into the connection")
+
 // Pipe is the client's end of a pipe.
 type Pipe struct{ session *yamux.Session }
 
@@ -58,7 +61,7 @@ func (p *Pipe) AwaitLeave() bool {
 
 // ServePipe sends a join token to the client at the other end of a pipe, and calls serve concurrently for each of the client's
 // connections. It returns when ctx is done or the pipe has ended, and closes the pipe. Closing must interrupt a Read. The error is nil if
-// a client has responded. Closing leave makes the client leave in order.
+// a client has responded, and nothing else has. Closing leave makes the client leave in order.
 func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}, serve func(net.Conn)) error {
 	defer func() { _ = pipe.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = pipe.Close() })()
@@ -93,6 +96,9 @@ func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, leave
 	})
 	for {
 		conn, err := session.Accept()
+		if errors.Is(err, yamux.ErrInvalidVersion) || errors.Is(err, yamux.ErrInvalidMsgType) {
+			return ErrForeignOutput
+		}
 		if err != nil {
 			return nil //nolint:nilerr // the pipe has ended
 		}

@@ -1,0 +1,147 @@
+package launch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+const (
+	// connectTimeout limits TCP and the greeting of the SSH server, unless the user's configuration has a limit.
+	connectTimeout = 10 * time.Second
+	// sshFailed is the exit code for the errors of ssh itself.
+	sshFailed = 255
+)
+
+// hostFacts is what the shell on a host reports.
+type hostFacts struct{ system, machine, path string }
+
+// login starts a shell on a host. Logins run concurrently, except those that may need the terminal.
+func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Connection, hostFacts, error) {
+	if host == LocalHost {
+		cmd := exec.Command("sh")
+		detach(cmd)
+		return startShell(ctx, cmd)
+	}
+	if _, err := exec.LookPath("ssh"); err != nil {
+		return nil, hostFacts{}, errors.New("ssh is not installed on this machine")
+	}
+	destination := sshDestination(host)
+	config := readSSHConfig(ctx, destination)
+	// BatchMode does not reach the login to a jump host, and a timeout would run while the user types.
+	if !mayPrompt || !config.hasProxy() {
+		timeout, began := config.connectTimeout(), time.Now()
+		batch := []string{"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%.0f", timeout.Seconds())}
+		conn, facts, err := startShell(ctx, sshCommand(config.options(), batch, destination))
+		exit, exited := errors.AsType[*exitError](err)
+		rejected := exited && exit.code == sshFailed && time.Since(began) < timeout
+		if !rejected || !mayPrompt {
+			return conn, facts, err
+		}
+	}
+	c.prompt.Lock()
+	defer c.prompt.Unlock()
+	if err := ctx.Err(); err != nil {
+		return nil, hostFacts{}, err
+	}
+	return startShell(ctx, sshCommand(config.options(), nil, destination))
+}
+
+func canPrompt() bool {
+	tty, err := os.Open("/dev/tty")
+	if err == nil {
+		_ = tty.Close() // not used
+	}
+	return err == nil || os.Getenv("SSH_ASKPASS") != ""
+}
+
+// sshDestination returns the last arguments of ssh for [USER@]HOST[:PORT]. An IPv6 address needs brackets only before a port.
+func sshDestination(host string) []string {
+	at := strings.LastIndexByte(host, '@') + 1
+	user, address := host[:at], host[at:]
+	name, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return []string{"--", user + strings.Trim(address, "[]")}
+	}
+	return []string{"-p", port, "--", user + name}
+}
+
+// sshCommand returns the command that starts a shell. ssh needs the terminal, but must outlast Ctrl-C. The remote command is a word
+// that every login shell understands.
+func sshCommand(options, more, destination []string) *exec.Cmd {
+	wrapper := []string{"-c", `trap '' HUP INT TERM; exec ssh "$@"`, "sh"}
+	cmd := exec.Command("sh", slices.Concat(wrapper, options, more, destination, []string{"sh"})...)
+	dieWithParent(cmd)
+	return cmd
+}
+
+// startShell starts a command that runs a shell, and defines the functions of bootstrap.sh in it.
+func startShell(ctx context.Context, cmd *exec.Cmd) (*Connection, hostFacts, error) {
+	conn, err := startConnection(cmd)
+	if err != nil {
+		return nil, hostFacts{}, err
+	}
+	var facts hostFacts
+	err = conn.during(ctx, func() error {
+		reply, err := conn.request(strings.NewReader(bootstrap + `reply "$(uname -s) $(uname -m) $PATH"` + "\n"))
+		facts.system, reply, _ = strings.Cut(reply, " ")
+		facts.machine, facts.path, _ = strings.Cut(reply, " ")
+		return err
+	})
+	return conn, facts, err
+}
+
+// sshConfig has the settings that ssh would use for a host, by their names in lower case.
+type sshConfig map[string]string
+
+// readSSHConfig has ssh evaluate the user's and the site's configuration. If that fails, the login reports why.
+func readSSHConfig(ctx context.Context, destination []string) sshConfig {
+	out, _ := runProgram(ctx, "", launchEnv(), "ssh", append([]string{"-G"}, destination...)...)
+	config := sshConfig{}
+	for line := range strings.Lines(out) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		config[name] = value
+	}
+	return config
+}
+
+func (c sshConfig) hasProxy() bool { return c["proxyjump"] != "" || c["proxycommand"] != "" }
+
+func (c sshConfig) seconds(name string) time.Duration {
+	seconds, _ := strconv.Atoi(c[name]) // "none" is 0
+	return time.Duration(seconds) * time.Second
+}
+
+func (c sshConfig) connectTimeout() time.Duration {
+	if timeout := c.seconds("connecttimeout"); timeout > 0 {
+		return timeout
+	}
+	return connectTimeout
+}
+
+// options returns the options that make a connection a plain pipe to a shell.
+func (c sshConfig) options() []string {
+	// An existing master connection is used. This one must not become a master: it is killed at the end, with all sessions that share it.
+	settings := []string{"ClearAllForwardings=yes", "RemoteCommand=none", "ControlMaster=no"}
+	for _, setting := range []string{"StdinNull=no", "SessionType=default", "ForkAfterAuthentication=no"} {
+		name, _, _ := strings.Cut(setting, "=")
+		if c[strings.ToLower(name)] != "" { // versions before 8.7 reject them
+			settings = append(settings, setting)
+		}
+	}
+	if c.seconds("serveraliveinterval") == 0 {
+		settings = append(settings, fmt.Sprintf("ServerAliveInterval=%.0f", silenceTimeout.Seconds()/3))
+	}
+	options := []string{"-T", "-x"}
+	for _, setting := range settings {
+		options = append(options, "-o", setting)
+	}
+	return options
+}
