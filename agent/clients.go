@@ -152,6 +152,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		conf.Joined = a.onClientJoined
 		conf.DataDir, conf.Unsynced = a.opts.ClientDir, a.opts.ClientDir != ""
 		conf.DeviceDirs = append([]string{"/etc/cdi", "/var/run/cdi"}, cc.DeviceDirs...) // further clients would share the devices
+		conf.DiscoverDevices = a.opts.Job != nil && needsDevices(append([]*sheaf.Job{a.opts.Job}, a.opts.MoreJobs...))
 	}
 	if a.conf.DataDir != "" {
 		conf.DataDir = dataPath(a.conf.DataDir, "client")
@@ -159,6 +160,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 			conf.DataDir = dataPath(a.conf.DataDir, fmt.Sprintf("client-%d", i+1))
 		}
 	}
+	conf.Unattended = a.opts.Job != nil
 	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
 	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) && a.opts.Job != nil { // these outlive a local run
 		conf.SetupDir, conf.ImageDir = filepath.Join(dir, "sheaf", "setup"), filepath.Join(dir, "sheaf", "images")
@@ -194,6 +196,13 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		addUserSources(&conf)
 	}
 	return conf, err
+}
+
+// needsDevices reports whether a task of some job requests devices. Discovering them takes seconds if cards have to wake up.
+func needsDevices(jobs []*sheaf.Job) bool {
+	return slices.ContainsFunc(jobs, func(job *sheaf.Job) bool {
+		return slices.ContainsFunc(job.Tasks(), func(task *sheaf.Task) bool { return len(task.Resources.Devices) > 0 })
+	})
 }
 
 // usesDriver reports whether a job has a task for a driver.

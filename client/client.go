@@ -16,6 +16,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -293,6 +294,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		CachedBytes: fileCache.BytesByOrigin,
 		Paused:      throttle.Paused, SharedSignal: c.cfg.Transient.mayShareSignal(),
 		Peer: peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
+		StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.Unattended,
+		FreeDisk:        func() { _, _ = fileCache.Shrink(math.MaxInt64) }, // the worker notices if that was not enough
 	})
 	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
 	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.dialServer, BootID: randomID(), Handler: h,

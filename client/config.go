@@ -69,6 +69,8 @@ type Config struct {
 	DataDir string
 	// Unsynced means that DataDir has to survive only the end of the process, not a power failure.
 	Unsynced bool
+	// Unattended means that the client is part of a command. Like a transient one, it fails if its disk stays full.
+	Unattended bool
 
 	// Resources override the fingerprint's measurements, field by field.
 	Resources sheaf.Resources
@@ -86,6 +88,8 @@ type Config struct {
 	// DeviceDirs are directories with CDI specifications of this node's devices. Later ones take precedence. Two clients on
 	// one machine must not have the same.
 	DeviceDirs []string
+	// DiscoverDevices also offers NVIDIA's cards without a specification, as a transient client always does.
+	DiscoverDevices bool
 
 	// Isolate hides the client's directory and Private from jobs, as far as the machine allows.
 	Isolate bool

@@ -13,6 +13,7 @@ import (
 // environments returns the store of what setups build, for a node with these attributes.
 func (c *Client) environments(attributes map[string]string) *setup.Store {
 	return &setup.Store{Dir: cmp.Or(c.cfg.SetupDir, filepath.Join(c.dir, "setup")), MaxBytes: c.cfg.CacheBytes, Logger: c.cfg.Logger,
+		Shared:   c.cfg.SetupDir != "",
 		Platform: attributes["cpu.arch"] + " " + attributes["os.distribution"] + " " + attributes["os.version"]}
 }
 

@@ -63,6 +63,9 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle, tab
 	if err != nil {
 		return source.Config{}, nil, err
 	}
+	if c.cfg.Transient != nil { // it has no limit of its disk, and TMPDIR is often small
+		fileCache.FreeSpace = c.freeSpace
+	}
 	results.Cache = fileCache
 	all := c.offer(throttle)
 	s, roots, err := c.provide(all, results, throttle)

@@ -91,16 +91,12 @@ func (c Config) dialServer(address string) (*grpc.ClientConn, error) {
 	})
 }
 
-// deviceReader returns the reader of the node's devices. A transient client has those of its allocation.
+// deviceReader returns the reader of the node's devices.
 func (c *Client) deviceReader() *devices.Reader {
 	r := devices.New(c.cfg.DeviceDirs, c.cfg.Logger)
-	if c.cfg.Transient == nil {
-		return r
-	}
-	if list, ok := os.LookupEnv("CUDA_VISIBLE_DEVICES"); ok {
-		r.Restrict(list)
-	}
-	if unix.Access(c.sockets()["containerd"], unix.W_OK) != nil { // containers would start without their devices
+	r.Restrict(os.LookupEnv)
+	hasContainerd := unix.Access(c.sockets()["containerd"], unix.W_OK) == nil
+	if (c.cfg.DiscoverDevices || c.cfg.Transient != nil) && !hasContainerd { // containers would start without their devices
 		r.Discover()
 	}
 	return r

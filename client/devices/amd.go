@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	specs "tags.cncf.io/container-device-interface/specs-go"
 )
@@ -17,31 +18,44 @@ type kfdGPU struct {
 	uniqueID uint64 // 0 if it has none; the partitions of a card share it
 }
 
-// probeAMD finds the names by which ROCm selects AMD's devices. Their specification has only device files.
+// probeAMD finds the names by which ROCm selects AMD's devices, and removes hidden ones. Their specification has only device files.
 func (r *Reader) probeAMD(v *Inventory) {
-	var gpus []kfdGPU
+	readGPUs := sync.OnceValue(r.kfdGPUs)
+	var hidden []*device
 	for _, d := range v.devices {
-		if !strings.HasPrefix(d.Kind, "amd.com/gpu") || isAll(d) {
+		if !strings.HasPrefix(d.Kind, "amd.com/gpu") {
 			continue
 		}
-		if gpus == nil {
-			gpus = r.kfdGPUs()
+		index := ""
+		if !isAll(d) {
+			d.variable = rocmVariable
+			d.visible, index = rocmName(d, readGPUs())
 		}
-		d.variable, d.visible = rocmVariable, shortName(d.Names[0]) // amd-ctk names devices by index
-		i := slices.IndexFunc(gpus, func(g kfdGPU) bool {
-			return slices.ContainsFunc(d.edits.DeviceNodes, func(n *specs.DeviceNode) bool { return n.Path == g.render })
-		})
-		if i < 0 {
-			continue
-		}
-		id := gpus[i].uniqueID
-		same := func(g kfdGPU) bool { return g.uniqueID == id }
-		if id == 0 || slices.ContainsFunc(gpus[:i], same) || slices.ContainsFunc(gpus[i+1:], same) {
-			d.visible = strconv.Itoa(i)
-		} else {
-			d.visible = fmt.Sprintf("GPU-%016x", id)
+		if r.isHiddenAMD(d, index) {
+			hidden = append(hidden, d)
 		}
 	}
+	v.remove(hidden)
+}
+
+// rocmName returns the name that selects a device, and its index among the GPUs. The index is "" if it is not among them.
+func rocmName(d *device, gpus []kfdGPU) (name, index string) {
+	name = shortName(d.Names[0]) // amd-ctk names devices by index
+	if len(gpus) == 0 {
+		return name, name
+	}
+	i := slices.IndexFunc(gpus, func(g kfdGPU) bool {
+		return slices.ContainsFunc(d.edits.DeviceNodes, func(n *specs.DeviceNode) bool { return n.Path == g.render })
+	})
+	if i < 0 {
+		return name, ""
+	}
+	id, index := gpus[i].uniqueID, strconv.Itoa(i)
+	same := func(g kfdGPU) bool { return g.uniqueID == id }
+	if id == 0 || slices.ContainsFunc(gpus[:i], same) || slices.ContainsFunc(gpus[i+1:], same) {
+		return index, index
+	}
+	return fmt.Sprintf("GPU-%016x", id), index
 }
 
 // kfdGPUs lists the GPUs in ROCm's order, which may differ from that of their device files.

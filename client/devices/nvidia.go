@@ -60,19 +60,21 @@ func (r *Reader) probeNVIDIA(ctx context.Context, v *Inventory) {
 			d.problem = "it is in MIG mode, and its specification lists no parts"
 		}
 	}
-	// The tools list a card in MIG mode alongside its instances.
-	var usable []*device
+	var unusable []*device
 	for _, d := range v.devices {
-		if isNVIDIA(d) && (r.isHidden(d, findCard(cards, d)) || !isMIGInstance(d) &&
-			slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isMIGInstance(p) && isInstanceOf(p, d) })) {
-			for _, name := range d.Names {
-				delete(v.byName, name)
-			}
-			continue
+		if isNVIDIA(d) && (r.isHidden(d, findCard(cards, d)) || v.hasInstances(d)) {
+			unusable = append(unusable, d)
 		}
-		usable = append(usable, d)
 	}
-	v.devices = usable
+	v.remove(unusable)
+}
+
+// hasInstances reports whether a card is in MIG mode. The tools list such a card alongside its instances.
+func (v *Inventory) hasInstances(d *device) bool {
+	if isMIGInstance(d) {
+		return false
+	}
+	return slices.ContainsFunc(v.devices, func(p *device) bool { return isNVIDIA(p) && isMIGInstance(p) && isInstanceOf(p, d) })
 }
 
 func isNVIDIA(d *device) bool { return strings.HasPrefix(d.Kind, "nvidia.com/") }

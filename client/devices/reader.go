@@ -30,8 +30,8 @@ type Reader struct {
 	dirs []string // later ones take precedence
 	log  *slog.Logger
 
-	visible  []string // see Restrict; nil: all
-	discover bool     // see Discover
+	visible  map[string][]string // the names that each variable allows; see Restrict
+	discover bool                // see Discover
 
 	root      string // of /proc and /sys; "" except in tests
 	smi       func(ctx context.Context, args ...string) (string, error)

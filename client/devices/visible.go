@@ -34,14 +34,26 @@ func (r *Reader) addDiscovered(ctx context.Context, v *Inventory) {
 	}
 }
 
-// Restrict hides NVIDIA's devices unless list, a value of CUDA_VISIBLE_DEVICES, names them: the others belong to other allocations.
-func (r *Reader) Restrict(list string) {
-	r.visible = strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+// Restrict hides the cards that belong to others, according to the variables of the client's process. Slurm sets these variables in a
+// job that has cards, and removes them in one that has none.
+func (r *Reader) Restrict(lookupEnv func(name string) (string, bool)) {
+	_, inSlurmJob := lookupEnv("SLURM_JOB_ID")
+	r.visible = map[string][]string{}
+	for _, variable := range []string{cudaVariable, rocmVariable} {
+		list, isSet := lookupEnv(variable)
+		if isSet || inSlurmJob {
+			r.visible[variable] = strings.Split(strings.ReplaceAll(list, " ", ""), ",")
+		}
+	}
 }
 
 // isHidden reports whether a device of NVIDIA is outside the allocation. The list has indexes, and UUIDs or their prefixes.
 func (r *Reader) isHidden(d *device, c card) bool {
-	return r.visible != nil && (isAll(d) || !slices.ContainsFunc(r.visible, func(name string) bool {
+	visible, restricted := r.visible[cudaVariable]
+	if !restricted {
+		return false
+	}
+	return isAll(d) || !slices.ContainsFunc(visible, func(name string) bool {
 		if strings.HasPrefix(name, "GPU-") || strings.HasPrefix(name, "MIG-") {
 			return strings.HasPrefix(d.visible, name)
 		}
@@ -49,5 +61,24 @@ func (r *Reader) isHidden(d *device, c card) bool {
 			return name == c.index
 		}
 		return r.lastList.output == "" && slices.ContainsFunc(d.Names, func(n string) bool { return shortName(n) == name })
-	}))
+	})
+}
+
+// isHiddenAMD reports whether a device of AMD is outside the allocation. index is ROCm's, or "" if ROCm does not see the device.
+func (r *Reader) isHiddenAMD(d *device, index string) bool {
+	visible, restricted := r.visible[rocmVariable]
+	if !restricted {
+		return false
+	}
+	return index == "" || !slices.Contains(visible, index) && !slices.Contains(visible, d.visible)
+}
+
+// remove takes devices out of the inventory.
+func (v *Inventory) remove(devices []*device) {
+	for _, d := range devices {
+		for _, name := range d.Names {
+			delete(v.byName, name)
+		}
+	}
+	v.devices = slices.DeleteFunc(v.devices, func(d *device) bool { return slices.Contains(devices, d) })
 }

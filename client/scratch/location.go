@@ -44,7 +44,10 @@ func lockDir(path string) (*os.File, error) {
 	if err == nil {
 		err = errors.Join(unix.Fstat(fd, &opened), unix.Lstat(path, &current))
 	}
-	inUse := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.ENOENT) || opened.Ino != current.Ino || int(opened.Uid) != os.Geteuid()
+	inUse := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.ENOENT)
+	if err == nil {
+		inUse = opened.Ino != current.Ino || int(opened.Uid) != os.Geteuid()
+	}
 	if err != nil || inUse {
 		f.Close()
 	}

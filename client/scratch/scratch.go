@@ -15,6 +15,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 const (
@@ -100,6 +101,9 @@ func (p location) create() (*Dir, error) {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil { // the cache may be missing
+		return nil, err
+	}
+	if err := filelock.Check(dir, "TMPDIR"); err != nil {
 		return nil, err
 	}
 	for range maxAttempts {

@@ -40,7 +40,7 @@ func newEnvironment(dir string, lock *os.File) (*Environment, error) {
 	if err != nil {
 		return nil, err
 	}
-	touch(lock)
+	touch(lock.Name())
 	e := &Environment{Dir: dir, mount: &driverpb.Mount{Source: dir, Target: dir, ReadOnly: true}, variables: variables, lock: lock}
 	if _, err := os.Lstat(dir + "/" + wrapperFile); err == nil {
 		e.wrapper = dir + "/" + wrapperFile
@@ -48,9 +48,9 @@ func newEnvironment(dir string, lock *os.File) (*Environment, error) {
 	return e, nil
 }
 
-func touch(lock *os.File) {
+func touch(lock string) {
 	now := time.Now()
-	_ = os.Chtimes(lock.Name(), now, now) // it only decides the order of eviction
+	_ = os.Chtimes(lock, now, now) // it only decides what is evicted
 }
 
 // readVariables reads the variables that a setup has left for its tasks. Of those with one name, the last counts.
@@ -151,7 +151,7 @@ func wrap(config []byte, program string) []byte {
 // Release allows the eviction of an environment, which may be nil.
 func (e *Environment) Release() {
 	if e != nil {
-		touch(e.lock)
+		touch(e.lock.Name())
 		_ = e.lock.Close() // nothing was written
 	}
 }

@@ -46,10 +46,10 @@ func (s *Store) evict(more func(total, freed int64) bool) (freed int64, err erro
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return a.lastUsed.Compare(b.lastUsed) })
 	for _, e := range entries {
-		if e.built && !more(total-freed, freed) {
+		if s.inGrace(e.lastUsed) || e.built && !more(total-freed, freed) {
 			continue
 		}
-		removed, removeErr := e.removeUnused()
+		removed, removeErr := s.removeUnused(e)
 		if err = errors.Join(err, removeErr); removed {
 			freed += e.bytes
 		}
@@ -57,7 +57,7 @@ func (s *Store) evict(more func(total, freed int64) bool) (freed int64, err erro
 	return freed, err
 }
 
-func (e entry) removeUnused() (bool, error) {
+func (s *Store) removeUnused(e entry) (bool, error) {
 	lock, err := os.OpenFile(e.home+lockSuffix, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -65,7 +65,7 @@ func (e entry) removeUnused() (bool, error) {
 		return false, err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
-	if locked, err := tryLock(lock, unix.LOCK_EX); !locked {
+	if locked, err := s.tryLock(lock, unix.LOCK_EX); !locked {
 		return false, err
 	}
 	if _, built := readMarker(e.home); built && !e.built { // finished since the listing

@@ -7,6 +7,9 @@
 //	KEY/built       names env-N/env; written last, after a sync
 //
 // Each build has a new N, so an installer that outlived a killed agent cannot write into the next build.
+//
+// The locks of a shared home directory may hold only within each node, or not at all. So a build changes nothing but its own directories
+// until it renames its marker into place, and a shared store removes nothing that was created or used recently.
 package setup
 
 import (
@@ -26,6 +29,7 @@ import (
 	"github.com/sheaf-run/agent/data/beneath"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -37,6 +41,8 @@ const (
 	environmentName = "env"
 	// lockPoll is the interval of attempts to lock. A blocking flock could not be cancelled.
 	lockPoll = 50 * time.Millisecond
+	// sharedGrace is how long another node may be building or using what it has touched. Few sites let a job run longer.
+	sharedGrace = 7 * 24 * time.Hour
 )
 
 // Store is a directory of environments. Its methods may be called concurrently.
@@ -44,6 +50,7 @@ type Store struct {
 	Dir      string // absolute; created at the first use
 	Platform string // what the programs of an environment depend on
 	MaxBytes int64  // above it, unused environments are removed after each build
+	Shared   bool   // other nodes may use Dir
 	Logger   *slog.Logger
 }
 
@@ -86,22 +93,22 @@ func (s *Store) tryAcquire(ctx context.Context, home string, build BuildFunc) (e
 			_ = lock.Close() // nothing was written
 		}
 	}()
-	if locked, err := tryLock(lock, unix.LOCK_SH); !locked {
+	if locked, err := s.tryLock(lock, unix.LOCK_SH); !locked {
 		return nil, err
 	}
-	if m, ok := readMarker(home); ok && isIntact(filepath.Join(home, m.Name)) {
+	if m, ok := readBuilt(home); ok {
 		return newEnvironment(filepath.Join(home, m.Name), lock)
 	}
-	if locked, err := tryLock(lock, unix.LOCK_EX); !locked {
+	if locked, err := s.tryLock(lock, unix.LOCK_EX); !locked {
 		return nil, err
 	}
-	m, ok := readMarker(home) // changing a lock is not atomic
-	if !ok || !isIntact(filepath.Join(home, m.Name)) {
-		if m, err = create(ctx, home, build); err != nil {
-			return nil, errors.Join(err, remove(home))
+	m, ok := readBuilt(home) // changing a lock is not atomic
+	if !ok {
+		if m, err = s.create(ctx, home, build); err != nil {
+			return nil, err
 		}
 	}
-	if locked, err := tryLock(lock, unix.LOCK_SH); !locked {
+	if locked, err := s.tryLock(lock, unix.LOCK_SH); !locked {
 		return nil, err
 	}
 	if _, err := s.evict(func(total, _ int64) bool { return total > s.MaxBytes }); err != nil {
@@ -111,10 +118,13 @@ func (s *Store) tryAcquire(ctx context.Context, home string, build BuildFunc) (e
 }
 
 // tryLock locks a file, unless someone else has locked or removed it.
-func tryLock(f *os.File, how int) (bool, error) {
-	if err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+func (s *Store) tryLock(f *os.File, how int) (bool, error) {
+	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
+	switch {
+	case errors.Is(err, unix.EWOULDBLOCK):
 		return false, nil
-	} else if err != nil {
+	case s.Shared && filelock.IsUnsupported(err):
+	case err != nil:
 		return false, fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
 	opened, err := f.Stat()
@@ -130,6 +140,12 @@ func readMarker(home string) (m marker, ok bool) {
 	return m, err == nil && json.Unmarshal(data, &m) == nil && filepath.IsLocal(m.Name)
 }
 
+// readBuilt returns the marker of an environment that can be used.
+func readBuilt(home string) (marker, bool) {
+	m, ok := readMarker(home)
+	return m, ok && isIntact(filepath.Join(home, m.Name))
+}
+
 // isIntact reports whether an environment still exists, and so does the interpreter outside of it that a virtualenv links to.
 func isIntact(dir string) bool {
 	path := filepath.Join(dir, "bin", "python")
@@ -140,24 +156,63 @@ func isIntact(dir string) bool {
 	return err == nil
 }
 
-// create builds an environment. The caller holds the exclusive lock.
-func create(ctx context.Context, home string, build BuildFunc) (m marker, err error) {
-	if err := removeMarker(home); err != nil {
-		return m, err
-	}
-	_ = rmtree.Tree(home) // an orphan may still write there; eviction removes the rest
+// create builds an environment and publishes it, unless another node has been faster. The caller holds the exclusive lock.
+func (s *Store) create(ctx context.Context, home string, build BuildFunc) (marker, error) {
+	s.removeRemains(home)
+	touch(home + lockSuffix)
 	if err := os.MkdirAll(home, 0o711); err != nil {
-		return m, err
+		return marker{}, err
 	}
 	parent, err := os.MkdirTemp(home, "env-")
 	if err != nil {
-		return m, err
+		return marker{}, err
 	}
+	m, err := fill(ctx, parent, build)
+	if err != nil {
+		return marker{}, errors.Join(err, s.abandon(parent))
+	}
+	if other, ok := readBuilt(home); ok {
+		return other, rmtree.Tree(parent)
+	}
+	data, err := json.Marshal(m)
+	if err == nil {
+		err = durable.WriteFile(filepath.Join(home, markerName), data)
+	}
+	if err != nil {
+		return marker{}, errors.Join(err, s.abandon(parent))
+	}
+	return m, nil
+}
+
+// inGrace reports whether another node may still need what was touched at a time.
+func (s *Store) inGrace(touched time.Time) bool { return s.Shared && time.Since(touched) < sharedGrace }
+
+// removeRemains removes what earlier builds have left. An orphan may still write there; eviction removes the rest.
+func (s *Store) removeRemains(home string) {
+	entries, _ := os.ReadDir(home) // it is missing at the first build
+	for _, e := range entries {
+		info, err := e.Info()
+		if err == nil && !s.inGrace(info.ModTime()) {
+			_ = rmtree.Tree(filepath.Join(home, e.Name()))
+		}
+	}
+}
+
+// abandon removes a failed build. The caller holds the exclusive lock.
+func (s *Store) abandon(parent string) error {
+	if s.Shared {
+		return rmtree.Tree(parent)
+	}
+	return remove(filepath.Dir(parent))
+}
+
+// fill builds an environment in its parent, and seals it.
+func fill(ctx context.Context, parent string, build BuildFunc) (m marker, err error) {
 	dir := filepath.Join(parent, environmentName)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return m, err
 	}
-	scratch, err := os.MkdirTemp(home, "tmp-")
+	scratch, err := os.MkdirTemp(filepath.Dir(parent), "tmp-")
 	if err != nil {
 		return m, err
 	}
@@ -174,11 +229,7 @@ func create(ctx context.Context, home string, build BuildFunc) (m marker, err er
 	if m.Bytes, err = seal(dir); err != nil {
 		return m, fmt.Errorf("make the environment read-only: %w", err)
 	}
-	data, err := json.Marshal(m)
-	if err != nil {
-		return m, err
-	}
-	return m, durable.WriteFile(filepath.Join(home, markerName), data)
+	return m, nil
 }
 
 // reclaim takes the parent of an environment back from its setup, and leaves only the environment in it. That must be a directory: the

@@ -170,3 +170,27 @@ func TestVariables(t *testing.T) {
 		t.Errorf("setup: got %q, %v, want %q", s.GetEnv(), err, want)
 	}
 }
+
+// TestLocksOfOneNode: where flock holds only within a node, each node deleted the environment that the other was building.
+func TestLocksOfOneNode(t *testing.T) {
+	s := newTestStore(t)
+	s.Shared, s.MaxBytes = true, 1
+	var other *Environment
+	first, err := s.Acquire(t.Context(), "a", "1", func(_ context.Context, dir, _ string) error {
+		home := filepath.Dir(filepath.Dir(dir))
+		if err := os.Remove(home + lockSuffix); err != nil { // the other node gets a lock of its own
+			return err
+		}
+		other = s.acquire("a", "1")
+		return os.WriteFile(filepath.Join(dir, "data"), nil, 0o666)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	first.Release()
+	other.Release() // a third node cannot see whether it is in use
+	s.acquire("a", "2").Release()
+	if _, err := os.Stat(filepath.Join(other.Dir, "data")); err != nil || first.Dir != other.Dir {
+		t.Errorf("got %s and %s, %v, want one complete environment", first.Dir, other.Dir, err)
+	}
+}

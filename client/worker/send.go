@@ -2,6 +2,7 @@ package worker
 
 import (
 	"cmp"
+	"log/slog"
 	"math"
 	"slices"
 	"time"
@@ -109,7 +110,12 @@ func (w *Worker) setRejecting(err error) {
 	w.upstream.rejection = ""
 	if err != nil {
 		w.upstream.rejection = execution.Clip(err.Error(), execution.MaxMessage)
-		w.log.Error("not accepting new work", "error", err)
+		severity := slog.LevelError
+		if isNoSpace(err) && w.cfg.StopsOnFullDisk {
+			severity = slog.LevelWarn // it recovers, or its command reports the error
+			w.noteNoSpace(err)
+		}
+		w.log.Log(w.ctx, severity, "not accepting new work", "error", err)
 	} else {
 		w.log.Info("accepting new work again")
 	}

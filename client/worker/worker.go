@@ -91,6 +91,9 @@ type Config struct {
 	OnLateOutput func(launcher.LateOutput)
 	// Transient makes the worker push its results to other nodes, instead of storing them.
 	Transient bool
+	// StopsOnFullDisk makes Run fail if the disk stays full, although FreeDisk has removed what can be fetched again.
+	StopsOnFullDisk bool
+	FreeDisk        func()
 	// SharedSignal says that a SIGTERM for the client may reach its tasks too.
 	SharedSignal bool
 	// Keys are updated from the leader's messages.
@@ -135,6 +138,7 @@ type Worker struct {
 	setupCancels map[*context.CancelFunc]*execution.Run // of the runs that wait for an environment
 	upstream     upstream
 	diskWatch    diskWatch
+	fullDisk     fullDisk
 	pusher       pusher
 	holder       holder
 	orphans      orphanSet
@@ -305,6 +309,7 @@ func (w *Worker) tick() {
 	w.cancelSetups()
 	w.suspendIdle()
 	w.checkHealth()
+	w.checkFullDisk()
 	w.sendDeleted()
 	w.expireUnknown()
 	w.heartbeat(false)

@@ -112,5 +112,7 @@ func createFile(root *os.Root, name string, mode fs.FileMode, modified time.Time
 		return err
 	}
 	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close(), root.Chtimes(name, time.Time{}, modified))
+	err = errors.Join(err, f.Close())
+	_ = root.Chtimes(name, time.Time{}, modified) // some shares let only their owner set times
+	return err
 }

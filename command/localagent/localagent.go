@@ -2,6 +2,7 @@
 package localagent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,11 +12,15 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -88,6 +93,9 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	defer TerminateOnHangup()()
 	serverDir, clientDir := "", ""
 	if opts.DataDir != "" {
+		if err := filelock.Check(opts.location()); err != nil {
+			return err
+		}
 		serverDir, clientDir = filepath.Join(opts.DataDir, "server"), filepath.Join(opts.DataDir, "client")
 	} else if opts.ServerOnDisk {
 		dir, remove, err := agent.TempDir()
@@ -111,29 +119,71 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	}
 	agentCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	stopped := make(chan error, 1)
-	go func() { stopped <- a.Run(agentCtx) }()
+	running := startAgent(agentCtx, a)
 	select {
 	case <-a.Ready():
 	case <-ctx.Done():
 		stop()
-		return errors.Join(ctx.Err(), <-stopped)
-	case err := <-stopped:
-		return fmt.Errorf("start the local agent: %w", err)
+		<-running.Done()
+		return errors.Join(ctx.Err(), agentError(running, opts))
+	case <-running.Done():
+		return cmp.Or(agentError(running, opts), errStopped)
 	}
 	client, err := api.New(api.Config{Address: a.HTTPAddress()})
 	if err == nil {
-		err = exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
-			return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.GotCheckpoints,
-				a.Busy, a.Flush, saveGrace(job)})
+		err = exit.WithGrace(running, 0, nil, func() error { // without its agent, use would wait for a reply
+			return exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
+				return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.GotCheckpoints,
+					a.Busy, a.Flush, saveGrace(job)})
+			})
 		})
 		client.Close()
 	}
+	stoppedEarly := running.Err() != nil
 	stop()
-	if agentErr := <-stopped; agentErr != nil && err == nil {
-		return sheaf.Internal.New("the local agent failed").WithCause(agentErr)
+	<-running.Done()
+	agentErr := agentError(running, opts)
+	if agentErr != nil && (err == nil || stoppedEarly) {
+		return agentErr
 	}
 	return err
+}
+
+// errStopped is the cause with which an agent ends in order.
+var errStopped = errors.New("the agent has stopped")
+
+// startAgent runs an agent until ctx is done. The context that it returns ends when the agent has, with its error as the cause.
+func startAgent(ctx context.Context, a *agent.Agent) context.Context {
+	running, end := context.WithCancelCause(context.Background())
+	go func() { end(cmp.Or(a.Run(ctx), errStopped)) }()
+	return running
+}
+
+// agentError returns the error of an agent that has ended, or nil.
+func agentError(running context.Context, opts Options) error {
+	err := context.Cause(running)
+	switch {
+	case errors.Is(err, errStopped):
+		return nil
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		dir, variable := opts.location()
+		return sheaf.Unavailable.Errorf("no space left in %q, which has the logs and outputs of the run", dir).
+			WithHintf("free some space there, or set %s to a directory on a larger disk", variable)
+	}
+	return fmt.Errorf("the local agent failed: %w", err)
+}
+
+// location returns the directory in which the agent's data is, and the variable that chooses it.
+func (o Options) location() (dir, variable string) {
+	for _, root := range statedir.Roots() {
+		if strings.HasPrefix(o.DataDir, root+string(filepath.Separator)) {
+			return root, "XDG_STATE_HOME"
+		}
+	}
+	if o.DataDir != "" {
+		return filepath.Dir(o.DataDir), "TMPDIR"
+	}
+	return os.TempDir(), "TMPDIR"
 }
 
 // saveGrace returns how much longer than others the stopped tasks of a job may take, to save their checkpoints. job may be nil.

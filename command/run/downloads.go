@@ -182,7 +182,8 @@ func saveFile(name string, f sheaf.File, exact bool, open func(offset int64) (io
 	if err := errors.Join(copyFile(out, f, f.Size, open), out.Close()); err != nil {
 		return fmt.Errorf("download %q: %w", f.Path, err)
 	}
-	return os.Chtimes(name, time.Time{}, f.Modified)
+	_ = os.Chtimes(name, time.Time{}, f.Modified) // some shares let only their owner set times
+	return nil
 }
 
 // copyFile writes and verifies a file of at most limit bytes. It continues a broken transfer.

@@ -68,15 +68,19 @@ const partialSuffix = ".part"
 
 // Cache is a directory of fetched files. Its methods may be called concurrently.
 type Cache struct {
+	// FreeSpace, if set before the first fetch, returns the free bytes of the disk. The cache then makes way for other users of a small one.
+	FreeSpace func() (int64, error)
+
 	dir   string
 	limit int64 // bytes
 
-	mu       sync.Mutex
-	files    map[string]*file // by digest of the key
-	idle     *list.List       // of unused *file, most recently used first
-	bytes    int64            // total size of complete files
-	byOrigin map[string]int64 // bytes by origin, for files that have one
-	stats    Stats
+	mu         sync.Mutex
+	files      map[string]*file // by digest of the key
+	idle       *list.List       // of unused *file, most recently used first
+	bytes      int64            // total size of complete files
+	byOrigin   map[string]int64 // bytes by origin, for files that have one
+	stats      Stats
+	unmeasured int64 // bytes fetched since the last call of FreeSpace
 }
 
 // Stats counts requests by their result.
@@ -205,6 +209,7 @@ func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, rel
 
 // fetch fetches a file and wakes its waiters.
 func (c *Cache) fetch(ctx context.Context, f *file, key Key, fetch Fetch) {
+	c.makeSpace(max(key.Size, 0))
 	size, err := c.write(ctx, f, key, fetch)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -215,6 +220,7 @@ func (c *Cache) fetch(ctx context.Context, f *file, key Key, fetch Fetch) {
 	}
 	f.size = size
 	c.account(f, size)
+	c.unmeasured += max(size, minFileBytes)
 	f.err = c.evict()
 }
 

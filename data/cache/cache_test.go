@@ -295,3 +295,23 @@ func TestSizes(t *testing.T) {
 		t.Errorf("got %d files, %v, want 12", len(left), err)
 	}
 }
+
+// TestMakesWayOnASmallDisk: the copies of finished items filled the disk of an SSH host, and later items failed.
+func TestMakesWayOnASmallDisk(t *testing.T) {
+	const disk, size = 8 << 20, 1 << 20
+	c, err := Open(t.TempDir(), 1<<30)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.FreeSpace = func() (int64, error) { return disk - c.bytes, nil }
+	for i := range 10 {
+		_, release := c.mustGet(t, key(fmt.Sprint(i), size), fetchBytes(size))
+		release()
+		if free := disk - c.bytes; free < 3*size {
+			t.Fatalf("file %d: got %d free bytes, want space for its task", i, free)
+		}
+	}
+	if c.bytes < 2*size {
+		t.Errorf("got %d bytes in the cache, want it to keep what fits", c.bytes)
+	}
+}

@@ -94,7 +94,8 @@ func (t *Tree) wasOnlyRead(p string) bool {
 	if d.matches == [2]state{now, wal} {
 		return true
 	}
-	settled := time.Since(time.Unix(0, max(now.ctime, wal.ctime))) > clockTick // otherwise the next write may leave the same state
+	changed := max(now.ctime, wal.ctime)
+	settled := time.Since(time.Unix(0, changed)) > clockTick(changed) // otherwise the next write may leave the same state
 	same := d.sent != "" && d.sent == digestDatabase(t.at, db)
 	if same && settled {
 		d.matches = [2]state{now, wal}

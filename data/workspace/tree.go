@@ -17,8 +17,14 @@ import (
 	"github.com/sheaf-run/agent/data/rmtree"
 )
 
-// clockTick is more than the granularity of timestamps in file systems.
-const clockTick = 20 * time.Millisecond
+// clockTick returns more than the resolution of a file system's timestamps, given a change time in nanoseconds that it has set.
+// Lustre has whole seconds, and FAT even ones.
+func clockTick(ctime int64) time.Duration {
+	if ctime%int64(time.Second) == 0 {
+		return 2 * time.Second
+	}
+	return 20 * time.Millisecond
+}
 
 // Tree is a private copy of a template. Its methods must not be called concurrently.
 type Tree struct {
@@ -139,14 +145,14 @@ func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 	if err != nil {
 		return err
 	}
-	identity := ""
+	identity, tick := "", clockTick(st.Ctim.Nano())
 	if private && st.Mode&unix.S_IFMT == unix.S_IFREG {
 		identity = identify(e)
 		mode := t.template.mode(p, st.Mode)
 		chmod := st.Mode&0o7777 != mode
-		recent := time.Since(time.Unix(st.Mtim.Unix())).Abs() < clockTick
+		recent := time.Since(time.Unix(st.Mtim.Unix())).Abs() < tick
 		if recent {
-			err = e.SetModTime(time.Now().Add(-clockTick).UnixNano())
+			err = e.SetModTime(time.Now().Add(-tick).UnixNano())
 		}
 		if chmod {
 			err = errors.Join(err, e.Chmod(mode))
@@ -162,7 +168,7 @@ func (t *Tree) record(in map[string]treeEntry, p string, private bool) error {
 		t.unsettled[p] = true
 	}
 	if st.Mode&unix.S_IFMT == unix.S_IFLNK { // a link that replaces it may get its inode
-		if err := e.SetModTime(cmp.Or(t.template.listed[p].Modified, time.Now().Add(-clockTick).UnixNano())); err != nil {
+		if err := e.SetModTime(cmp.Or(t.template.listed[p].Modified, time.Now().Add(-tick).UnixNano())); err != nil {
 			return err
 		}
 		if st, err = e.Lstat(); err != nil {

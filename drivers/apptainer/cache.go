@@ -24,18 +24,28 @@ import (
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// lockPoll is how often a process checks whether another one has finished its download.
-const lockPoll = 50 * time.Millisecond
+const (
+	// lockPoll is how often a process checks whether another one has finished its download.
+	lockPoll = 50 * time.Millisecond
+	// downloadPrefix begins the name of a download's directory.
+	downloadPrefix = "tmp"
+	// maxDownloadAge is the age at which such a directory must be that of a killed process.
+	maxDownloadAge = 24 * time.Hour
+)
 
 // cache is a directory of unpacked images:
 //
 //	HEX/root, HEX/config.json   an image, by its digest; users hold a shared lock of config.json, whose time is that of the last use
 //	ref-HEX                     a link to the digest that a reference or an archive had last
-//	lock, tmp                   held and used by the one process that changes the cache
+//	lock                        held by the process that downloads, so that others do not repeat its work
+//	tmp-N                       one download
+//
+// In a shared home directory, locks may hold only within each node, or not at all. So an image appears by a rename, and is never replaced.
 type cache struct {
 	dir     string
 	fetcher *containerd.Fetcher
@@ -77,11 +87,12 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 		return nil, "", fmt.Errorf("lock the cache of images: %w", err)
 	}
 	defer unlock()
-	tmp := filepath.Join(c.dir, "tmp")
-	if err := rmtree.Tree(tmp); err != nil { // of a killed process
+	c.removeKilledDownloads()
+	tmp, err := os.MkdirTemp(c.dir, downloadPrefix+"-")
+	if err != nil {
 		return nil, "", err
 	}
-	defer func() { _ = rmtree.Tree(tmp) }() // otherwise the next download removes it
+	defer func() { _ = rmtree.Tree(tmp) }() // otherwise a later download removes it
 	store, err := local.NewStore(filepath.Join(tmp, "content"))
 	if err != nil {
 		return nil, "", err
@@ -118,6 +129,24 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 	return img, found.Warning, nil
 }
 
+func (c cache) removeKilledDownloads() {
+	entries, _ := os.ReadDir(c.dir) // the download reports the error
+	for _, e := range entries {
+		info, err := e.Info()
+		if err == nil && strings.HasPrefix(e.Name(), downloadPrefix) && time.Since(info.ModTime()) > maxDownloadAge {
+			_ = rmtree.Tree(filepath.Join(c.dir, e.Name())) // the next download tries again
+		}
+	}
+}
+
+// flock locks a file, if its file system has locks.
+func flock(f *os.File, how int) error {
+	if err := unix.Flock(int(f.Fd()), how); !filelock.IsUnsupported(err) {
+		return err
+	}
+	return nil
+}
+
 // lock waits until no other download changes the cache.
 func (c cache) lock(ctx context.Context) (unlock func(), err error) {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
@@ -128,7 +157,7 @@ func (c cache) lock(ctx context.Context) (unlock func(), err error) {
 		return nil, err
 	}
 	for {
-		if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err == nil {
+		if err = flock(f, unix.LOCK_EX|unix.LOCK_NB); err == nil {
 			return func() { _ = f.Close() }, nil
 		}
 		if errors.Is(err, unix.EWOULDBLOCK) {
@@ -151,9 +180,10 @@ func (c cache) open(id string) (*image, error) {
 		return nil, err
 	}
 	var spec v1.Image
-	err = errors.Join(unix.Flock(int(f.Fd()), unix.LOCK_SH), json.NewDecoder(f).Decode(&spec))
+	err = errors.Join(flock(f, unix.LOCK_SH), json.NewDecoder(f).Decode(&spec))
 	if err == nil {
-		err = os.Chtimes(f.Name(), time.Time{}, time.Now()) // fails if it was removed before the lock
+		_ = os.Chtimes(f.Name(), time.Time{}, time.Now()) // otherwise it is removed earlier
+		_, err = os.Stat(f.Name())                        // it may have been removed before the lock
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -177,9 +207,24 @@ func (c cache) add(ctx context.Context, store content.Store, found *containerd.I
 			return fmt.Errorf("unpack layer %s into %s: %w", layer.Digest, c.dir, err)
 		}
 	}
-	final := filepath.Join(c.dir, digest.Digest(found.Digest).Encoded())
-	if err := errors.Join(addMountPoints(root), os.WriteFile(filepath.Join(tmp, "config.json"), config, 0o600), syncTree(tmp),
-		rmtree.Tree(final)); err != nil {
+	if err := errors.Join(addMountPoints(root), os.WriteFile(filepath.Join(tmp, "config.json"), config, 0o600), syncTree(tmp)); err != nil {
+		return err
+	}
+	return c.publish(tmp, found.Digest)
+}
+
+// publish renames an unpacked image into the cache, unless another node has been faster. It replaces only one that cannot be used.
+func (c cache) publish(tmp, id string) error {
+	final := filepath.Join(c.dir, digest.Digest(id).Encoded())
+	err := os.Rename(tmp, final)
+	if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	if img, err := c.open(id); err == nil {
+		img.close()
+		return nil
+	}
+	if err := rmtree.Tree(final); err != nil {
 		return err
 	}
 	return os.Rename(tmp, final)
@@ -254,7 +299,7 @@ func (c cache) removeUnused(trash string) error {
 			continue // not an image
 		}
 		if info, statErr := f.Stat(); statErr == nil && time.Since(info.ModTime()) > c.fetcher.TTL &&
-			unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil {
+			flock(f, unix.LOCK_EX|unix.LOCK_NB) == nil {
 			err = errors.Join(err, os.MkdirAll(trash, 0o700), os.Rename(name, filepath.Join(trash, e.Name())))
 		}
 		_ = f.Close() // nothing was written

@@ -79,7 +79,7 @@ func (t *slot) execute(e *execution) bool {
 	t.leaveView(reusable)
 	x.StartedUnixMs, x.DurationMs = startTime.UnixMilli(), time.Since(startTime).Milliseconds()
 	t.session.remove(e)
-	clean := t.dirsClean(startTime) && t.canMeasure()
+	clean := t.dirsClean() && t.canMeasure()
 	x.LeftFiles = c != nil && c.hasUncollectedFiles(e.start.GetWorkDir() == "" && t.work != nil && t.work.clean)
 	keepSlot := reusable && clean && t.session.putIdle(t)
 	if c != nil {

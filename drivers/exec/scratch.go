@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // An execution has its own writable directories: one for temporary files and, unless the client provides one,
@@ -62,6 +63,9 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 	if err == nil {
 		// The lock marks the directory as in use, for removeAbandoned and for systemd-tmpfiles.
 		r.lock, err = lockDir(r.tmp, unix.LOCK_SH)
+		if filelock.IsUnsupported(err) { // then removeAbandoned cannot lock it either
+			err = nil
+		}
 	}
 	if err == nil { // programs may change their user
 		err = errors.Join(os.Symlink(r.work, filepath.Join(r.tmp, workLink)), os.Chmod(r.work, rootMode), os.Chmod(r.tmp, rootMode))
@@ -128,12 +132,8 @@ func removeStaleRoots(state string) error {
 	return errors.Join(errs...)
 }
 
-const (
-	// clockTick is more than the granularity of timestamps in file systems.
-	clockTick = 20 * time.Millisecond
-	// recheckAfter is how long a directory is assumed to exist after it was last seen.
-	recheckAfter = time.Second
-)
+// recheckAfter is how long a directory is assumed to exist after it was last seen.
+const recheckAfter = time.Second
 
 // scratchDir is a directory that each execution finds empty.
 type scratchDir struct {
@@ -141,7 +141,7 @@ type scratchDir struct {
 	mode        uint32
 	owner       uint32      // user and group; 0 is this process's
 	dir         int         // open; -1 if there is none
-	cleanStat   unix.Stat_t // its state when it was last known to be as new
+	cleanStat   unix.Stat_t // its state when it was new
 	lastChecked time.Time   // time of the last check
 	clean       bool        // it was as new then
 }
@@ -164,13 +164,13 @@ func (s *scratchDir) pathMatches(stat *unix.Stat_t) bool {
 	return unix.Lstat(s.path, &pathStat) == nil && pathStat.Ino == stat.Ino && pathStat.Dev == stat.Dev
 }
 
-// checkClean reports whether the directory is still as new after an execution that started at the given time.
-func (s *scratchDir) checkClean(startTime time.Time) bool {
-	s.clean = s.isClean(startTime)
+// checkClean reports whether the directory is still as new after an execution.
+func (s *scratchDir) checkClean() bool {
+	s.clean = s.isClean()
 	return s.clean
 }
 
-func (s *scratchDir) isClean(startTime time.Time) bool {
+func (s *scratchDir) isClean() bool {
 	if s.dir < 0 {
 		return true
 	}
@@ -179,15 +179,11 @@ func (s *scratchDir) isClean(startTime time.Time) bool {
 		return false
 	}
 	s.lastChecked = time.Now()
-	// Most programs write nothing, and then its times are older than the program's start.
-	if stat == s.cleanStat && startTime.Sub(time.Unix(stat.Ctim.Unix())) > clockTick {
-		return true
-	}
 	if stat.Mode != s.cleanStat.Mode || stat.Uid != s.cleanStat.Uid || stat.Gid != s.cleanStat.Gid || !s.pathMatches(&stat) {
 		return false
 	}
-	empty, err := rmtree.Empty(s.dir)
-	return err == nil && empty && unix.Fstat(s.dir, &s.cleanStat) == nil
+	empty, err := rmtree.Empty(s.dir) // unchanged times prove nothing: some file systems have only whole seconds
+	return err == nil && empty
 }
 
 // recreate replaces the directory with a new one.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -220,12 +219,12 @@ func (t *slot) resolveInView(dir string) (string, []string) {
 	return dir, defaultEnv("")
 }
 
-// dirsClean reports whether an execution that started at the given time left nothing in its directories.
-func (t *slot) dirsClean(startTime time.Time) bool {
+// dirsClean reports whether an execution left nothing in its directories.
+func (t *slot) dirsClean() bool {
 	if t.tmp == nil {
 		return true
 	}
-	tmp, work := t.tmp.checkClean(startTime), t.work.checkClean(startTime)
+	tmp, work := t.tmp.checkClean(), t.work.checkClean()
 	return tmp && work
 }
 

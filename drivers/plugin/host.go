@@ -26,7 +26,7 @@ type Config struct {
 	Name         string        // of the driver, for errors and logs
 	Command      []string      // program and arguments, as in {"/usr/bin/agent", "plugin", "exec"}
 	Env          []string      // NAME=value, added to the few inherited ones (PATH, proxies, Go's own)
-	SocketDir    string        // for sockets; "", or a path too long for a socket, is the system's temporary directory
+	SocketDir    string        // for sockets; "", or a path too long for a socket, is a temporary directory of the system
 	Log          *slog.Logger  // nil is slog's default
 	StartTimeout time.Duration // 0 is DefaultStartTimeout
 	Checksum     []byte        // sha256 of the program, checked at every start; nil is unchecked

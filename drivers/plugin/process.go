@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	goplugin "github.com/hashicorp/go-plugin"
 	"github.com/hashicorp/go-plugin/runner"
+	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -93,11 +94,8 @@ func (p *process) clientConfig() *goplugin.ClientConfig {
 		Stderr:           &p.stderr,
 		AutoMTLS:         p.cfg.MTLS,
 		SkipHostEnv:      true,
-		UnixSocketConfig: &goplugin.UnixSocketConfig{},
+		UnixSocketConfig: &goplugin.UnixSocketConfig{TempDir: socketParent(p.cfg.SocketDir)},
 		GRPCDialOptions:  []grpc.DialOption{grpc.WithStaticStreamWindowSize(flowWindow), grpc.WithStaticConnWindowSize(flowWindow)},
-	}
-	if len(p.cfg.SocketDir) <= maxSocketDir {
-		cfg.UnixSocketConfig.TempDir = p.cfg.SocketDir
 	}
 	if !p.cfg.MTLS {
 		cfg.GRPCDialOptions = append(cfg.GRPCDialOptions, grpc.WithTransportCredentials(requirePeer(p.runner.pid)))
@@ -108,6 +106,16 @@ func (p *process) clientConfig() *goplugin.ClientConfig {
 		return p.runner, nil
 	}
 	return cfg
+}
+
+// socketParent returns the first directory whose path is short enough for sockets. TMPDIR is often a long path on a scratch file system.
+func socketParent(preferred string) string {
+	for _, dir := range []string{preferred, os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"} {
+		if dir != "" && len(dir) <= maxSocketDir && unix.Access(dir, unix.W_OK) == nil {
+			return dir
+		}
+	}
+	return "/tmp" // the start reports what is wrong with it
 }
 
 // start starts the process and waits until it has responded a call.

@@ -258,7 +258,8 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 	if err != nil {
 		return nil, nil, err
 	}
-	n.store = &checkedStore{base: base, name: path, fatal: n.fatal, onAppend: n.checkLogSize, onConfiguration: n.writeServers}
+	n.store = &checkedStore{base: base, name: path, fatal: n.fatal, temporary: n.config.Temporary,
+		onAppend: n.checkLogSize, onConfiguration: n.writeServers}
 	defer func() {
 		if err != nil {
 			n.store.Close()

@@ -34,6 +34,7 @@ type checkedStore struct {
 	base            store
 	name            string // name of the file, for errors
 	fatal           func(error)
+	temporary       bool                     // a full disk is fatal too: no operator watches it, and a command waits for it
 	onAppend        func()                   // called after entries were appended
 	onConfiguration func(raft.Configuration) // if set, called with each configuration that is appended
 
@@ -143,7 +144,8 @@ func (s *checkedStore) DeleteRange(minIndex, maxIndex uint64) error {
 // which data is durable.
 func (s *checkedStore) writeError(step string, err error) error {
 	err = fmt.Errorf("%s to %s: %w", step, s.name, err)
-	if !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+	if !full || s.temporary {
 		s.fatal(err)
 	}
 	return err

@@ -113,7 +113,7 @@ func (d *Dir) Close() error {
 		spare := d.AbsStaging(<-d.spares)
 		committed[filepath.Base(spare)] = os.Remove(spare) != nil // a process that outlived its task has written there
 	}
-	err := d.rescuer.discardAll(true, committed)
+	err := d.rescuer.discardAll(d.lock, true, committed)
 	if err == nil && d.OnClose != nil {
 		d.OnClose()
 	}

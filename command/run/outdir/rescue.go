@@ -194,7 +194,7 @@ func (r *rescuer) checkRetry(partition int) error {
 
 // discardAll removes the staging directory of the run. place is that of clear. committed has the names of directories whose tasks have
 // succeeded.
-func (r *rescuer) discardAll(place bool, committed map[string]bool) error {
+func (r *rescuer) discardAll(lock *os.File, place bool, committed map[string]bool) error {
 	dir, suffix := r.tasks, TaskSuffix
 	if _, err := os.Lstat(r.root); err != nil {
 		dir, suffix = r.staging, ""
@@ -214,7 +214,23 @@ func (r *rescuer) discardAll(place bool, committed map[string]bool) error {
 	if err := r.clear(place); err != nil {
 		return err
 	}
-	return statedir.RemoveAll(r.staging)
+	return removeStaging(r.staging, lock)
+}
+
+// removeStaging removes a staging directory, and closes its lock before that is removed: NFS keeps a removed file under a hidden name
+// while it is open, and its directory with it.
+func removeStaging(staging string, lock *os.File) error {
+	entries, _ := os.ReadDir(staging) // the last step reports the error
+	for _, e := range entries {
+		if e.Name() == lockName {
+			continue
+		}
+		if err := statedir.RemoveAll(join(staging, e.Name())); err != nil {
+			return err
+		}
+	}
+	_ = lock.Close() // it is empty
+	return statedir.RemoveAll(staging)
 }
 
 // Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
@@ -224,7 +240,7 @@ func Recover(dir string) (restored []string) {
 		if f, err := lock(join(path, lockName)); err == nil {
 			if r := (&rescuer{staging: userfile.RealPath(path)}); r.staging != "" {
 				r.mirror = newMirror(r.staging)
-				_ = r.discardAll(false, nil)
+				_ = r.discardAll(f, false, nil)
 				restored = append(restored, r.restored...)
 			}
 			_ = f.Close() // it is empty

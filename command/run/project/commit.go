@@ -430,9 +430,12 @@ func copyAcross(from, to string) error {
 	}
 	defer func() { _ = os.Remove(out.Name()) }() // it is gone after the rename
 	_, err = io.Copy(out, in)
-	if err := errors.Join(err, out.Chmod(info.Mode()), out.Close(), os.Chtimes(out.Name(), info.ModTime(), info.ModTime())); err != nil {
+	if err := errors.Join(err, out.Close()); err != nil {
 		return err
 	}
+	// Some shares let only their owner set these.
+	_ = os.Chmod(out.Name(), info.Mode())
+	_ = os.Chtimes(out.Name(), info.ModTime(), info.ModTime())
 	return os.Rename(out.Name(), to)
 }
 

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package filelock
+
+func probe(string) error { return nil }
