@@ -11,7 +11,9 @@ import (
 
 // IDs of the fields in parquet.thrift that a piece changes or that rule pieces out.
 const (
-	fileRows, fileRowGroups, fileEncryption = 3, 4, 8
+	fileRows, fileRowGroups, fileKeyValues, fileEncryption = 3, 4, 5, 8
+
+	entryKey, entryValue = 1, 2
 
 	groupColumns, groupRows, groupOffset, groupOrdinal = 1, 3, 5, 7
 
@@ -133,8 +135,8 @@ func (l *layout) size() int64 {
 }
 
 // newLayout returns the piece with the row groups whose metadata is in groups. skeleton is the original footer with an empty list of
-// row groups.
-func newLayout(ctx context.Context, skeleton, groups []byte) (layout, error) {
+// row groups, and firstRow is where the piece begins in the file.
+func newLayout(ctx context.Context, skeleton, groups []byte, firstRow int64) (layout, error) {
 	var l layout
 	var rows int64
 	scan, rewrite := newTranscoder(ctx, groups), newTranscoder(ctx, groups)
@@ -148,6 +150,10 @@ func newLayout(ctx context.Context, skeleton, groups []byte) (layout, error) {
 			continue
 		}
 		l.pages, rows, start = append(l.pages, g.pages), rows+g.rows, start+g.pages.size()
+	}
+	skeleton, err := sliceIndex(ctx, skeleton, rowSpan{first: firstRow, count: rows})
+	if err != nil {
+		return layout{}, err
 	}
 	t := newTranscoder(ctx, skeleton)
 	t.eachField(func(f field) {

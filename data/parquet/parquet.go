@@ -146,10 +146,14 @@ func Cut(ctx context.Context, f File, maxBytes int64, digests bool, yield func(*
 		return corruptError(err)
 	}
 	skeleton := slices.Concat(footer[:list.from], []byte{emptyList}, footer[list.to:])
+	emptyFooter, err := sliceIndex(ctx, skeleton, rowSpan{})
+	if err != nil {
+		return corruptError(err)
+	}
 	for row := int64(0); ctx.Err() == nil; {
 		p := sheaf.Piece{RowGroups: sheaf.RowGroups{FirstRow: row, ListFrom: at.from + list.from, ListTo: at.from + list.to}}
 		metadata := extent{list.to, list.to}
-		size := int64(len(magic)+len(skeleton)+tailSize) + binary.MaxVarintLen32 // the list's length grows
+		size := int64(len(magic)+len(emptyFooter)+tailSize) + binary.MaxVarintLen32 // the list's length grows
 		for ; len(groups) > 0; groups = groups[1:] {
 			g := groups[0]
 			if size += g.pages.size() + g.metadata.size(); p.RowGroups.Rows == 0 {
@@ -160,7 +164,7 @@ func Cut(ctx context.Context, f File, maxBytes int64, digests bool, yield func(*
 			metadata.to = g.metadata.to
 			p.RowGroups.Rows += g.rows
 		}
-		l, err := newLayout(ctx, skeleton, footer[metadata.from:metadata.to])
+		l, err := newLayout(ctx, skeleton, footer[metadata.from:metadata.to], row)
 		if err != nil {
 			return corruptError(err)
 		}
@@ -196,7 +200,7 @@ func Write(ctx context.Context, w io.Writer, f File, p *sheaf.Piece) error {
 			return err
 		}
 	}
-	l, err := newLayout(ctx, slices.Concat(parts[0], []byte{emptyList}, parts[2]), parts[1])
+	l, err := newLayout(ctx, slices.Concat(parts[0], []byte{emptyList}, parts[2]), parts[1], p.RowGroups.FirstRow)
 	if err != nil {
 		return corruptError(err)
 	}

@@ -14,8 +14,8 @@ import (
 )
 
 // samples has the rows of the files in testdata. That of pyarrow has page indexes, a list column and an empty row group; that of DuckDB
-// has Bloom filters.
-var samples = map[string]int64{"pyarrow": 200, "duckdb": 8192, "empty": 0}
+// has Bloom filters; that of pandas has the index RangeIndex(5, -10, -3, name="id"), and two rows in a row group.
+var samples = map[string]int64{"pyarrow": 200, "duckdb": 8192, "pandas": 5, "empty": 0}
 
 func readSample(t testing.TB, name string) []byte {
 	t.Helper()

@@ -96,6 +96,16 @@ func (t *transcoder) integer(f field, replace func(int64) int64) {
 	}
 }
 
+// binary replaces the value of a string field.
+func (t *transcoder) binary(f field, replace func([]byte) []byte) {
+	if !t.begin(f, thrift.STRING) {
+		return
+	}
+	if v, err := t.in.ReadBinary(t.ctx); t.ok(err) {
+		t.ok(t.out.WriteBinary(t.ctx, replace(v)))
+	}
+}
+
 // eachStruct copies a list of structs. visit must consume one.
 func (t *transcoder) eachStruct(f field, visit func()) {
 	if !t.begin(f, thrift.LIST) {
