@@ -1,6 +1,7 @@
 """The results that `resume` keeps, in a database that only the user can read."""
 
 import contextlib
+import errno
 import functools
 import os
 import pickle
@@ -65,6 +66,7 @@ class Store:
         os.makedirs(state, 0o700, exist_ok=True)
         if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
             raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
+        _require_locks(state)
         self._code, self._settings, self._cwd = code, settings, os.getcwd()
         self._in_place, self._same_machine, self._loads = in_place, same_machine, loads
         path = os.path.join(state, digest(ascii([self._cwd, sys.version_info[:2], identity]).encode()).hex())
@@ -353,6 +355,20 @@ class Store:
             self._leave((path, kind_of(old)) for path, old in self._observations()[1])
             for path, in self._db.execute(f"SELECT DISTINCT path FROM ({_SHARERS})").fetchall():
                 self._remember(path, _mark(path))
+
+
+def _require_locks(directory: str) -> None:
+    """Without locks, SQLite would report a disk I/O error, or wait until its timeout."""
+    if sys.platform == "win32":
+        return
+    import fcntl
+    with tempfile.TemporaryFile(dir=directory) as probe:  # closing a database would release the locks of this process
+        try:
+            fcntl.lockf(probe, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except OSError as error:
+            if error.errno in (errno.ENOSYS, errno.ENOLCK, errno.EOPNOTSUPP):
+                raise SheafError(f"cannot resume: the file system of {directory} has no locks: {error.strerror}\n"
+                                 "set XDG_STATE_HOME to a directory on another file system") from None
 
 
 def _state(path: bytes, kind: str) -> bytes | None:

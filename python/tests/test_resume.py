@@ -1,5 +1,6 @@
 """A resumed map equals a fresh one, and runs only what it has to."""
 
+import errno
 import os
 import subprocess
 import sys
@@ -90,3 +91,14 @@ def test_absolute_result(on, kind, capsys):
     exist = all([os.path.exists(path) for path in sheaf.map(work, "ab", on=on)])
     warnings = capsys.readouterr().err.count("absolute paths of a node's workspace")
     assert warnings == 1 or (exist and not warnings)
+
+
+@pytest.mark.parametrize("code", [errno.ENOSYS, errno.ENOLCK, errno.EOPNOTSUPP])
+def test_state_directory_without_locks(code, monkeypatch):
+    def lockf(*_):
+        raise OSError(code, os.strerror(code))
+
+    monkeypatch.setattr("fcntl.lockf", lockf)
+    with pytest.raises(sheaf.SheafError, match="set XDG_STATE_HOME") as caught:
+        list(sheaf.map(abs, [-1], resume="v1"))
+    assert os.environ["XDG_STATE_HOME"] in str(caught.value)
