@@ -36,6 +36,33 @@ def is_importable(value: Any) -> bool:
     return found is value and value.__module__ != "__main__"
 
 
+def has_lazy_annotations(owner: object) -> bool:
+    return sys.version_info >= (3, 14) and getattr(owner, "__annotate__", None) is not None
+
+
+def _annotations(owner: object) -> Any:
+    """Names that are undefined, such as those imported under TYPE_CHECKING, become forward references."""
+    import annotationlib
+    return annotationlib.get_annotations(owner, format=annotationlib.Format.FORWARDREF)
+
+
+def with_evaluated_annotations(function: Any) -> Any:
+    """Returns a copy of a function, whose lazy annotations are replaced by their values."""
+    copy = types.FunctionType(function.__code__, function.__globals__, function.__name__, function.__defaults__, function.__closure__)
+    for name in "__qualname__", "__module__", "__doc__", "__kwdefaults__", "__dict__":
+        setattr(copy, name, getattr(function, name))
+    copy.__annotations__ = _annotations(function)
+    return copy
+
+
+def evaluate_annotations(cls: type, members: dict[str, Any]) -> None:
+    """Replaces lazy annotations by their values in a copy of the members of a class."""
+    if has_lazy_annotations(cls):
+        members.pop("__annotate_func__", None)
+        members.pop("__annotations_cache__", None)
+        members["__annotations__"] = _annotations(cls)
+
+
 def global_generator(value: object) -> str:
     """Returns the name of the generator behind functions such as random.random, if it is one."""
     for module, name in ("random", "_inst"), ("numpy.random.mtrand", "_rand"):

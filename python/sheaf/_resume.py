@@ -24,7 +24,7 @@ from ._state import Survey, is_own
 _MAX_PATH_LENGTH = 4096
 DIGEST_BYTES = 16
 # Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
-_INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_"}
+_INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_", "__annotations_cache__"}
 _HEAP_TYPE = 1 << 9  # the flag of classes that are created at run time
 
 
@@ -86,6 +86,7 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
         return [value.__module__, value.__qualname__]
     if issubclass(kind, type):
         members = {key: member for key, member in vars(value).items() if key not in _INCIDENTAL}
+        _objects.evaluate_annotations(value, members)
         if "__dataclass_fields__" in members and str(value.__doc__).startswith(value.__name__ + "("):
             del members["__doc__"]  # it is generated from the defaults, with their addresses and set order
         return [value.__qualname__, kind, value.__bases__, members]

@@ -15,6 +15,7 @@ import faulthandler
 import functools
 import gc
 import importlib
+import importlib.machinery
 import io
 import json
 import operator
@@ -198,7 +199,22 @@ def pickler() -> Any:
         held = {name: objects.attributes(member) for name, member in members.items()}
         return create_once, (create, *args), (rest[-1], state, held), None, None, fill_enum
 
-    class Pickler(cloudpickle.CloudPickler):  # type: ignore[misc]
+    class AnnotationPickler(cloudpickle.CloudPickler):  # type: ignore[misc]
+        """Since Python 3.14 annotations are lazy. cloudpickle drops those of classes, and fails if those of a function are undefined."""
+
+        def reducer_override(self, obj: Any) -> Any:
+            kind = type(obj)
+            if kind.__name__ == "ForwardRef" and kind.__module__ == "annotationlib":  # it holds all variables of its module
+                return functools.partial(kind, module=obj.__forward_module__), (obj.__forward_arg__,)
+            if kind is FUNCTION and objects.has_lazy_annotations(obj) and not objects.is_importable(obj):
+                obj = objects.with_evaluated_annotations(obj)
+            reduced = super().reducer_override(obj)
+            by_value = reduced is not NotImplemented and len(reduced) > 2
+            if by_value and issubclass(kind, type):
+                objects.evaluate_annotations(obj, reduced[2][0])
+            return reduced
+
+    class Pickler(AnnotationPickler):
         def __init__(self, file: IO[bytes], visit: Any = None, main_classes: Container[str] | None = None) -> None:
             super().__init__(file)
             self.visit, self.main_classes = visit, main_classes
@@ -584,6 +600,9 @@ def load_and_keep(function: bytes) -> Any:
 
 def main() -> None:
     faulthandler.enable(2)
+    # With this name, the children of spawn and forkserver do not run this file again. They could not import the modules beside it.
+    script = sys.modules["__main__"]
+    script.__spec__ = importlib.machinery.ModuleSpec("__main__", script.__loader__)  # type: ignore[arg-type]
     with open(os.environ["SHEAF_WORKER_IN"]) as requests, open(os.environ["SHEAF_WORKER_OUT"], "w", buffering=1) as replies:
         worker = Worker(os.path.dirname(os.path.abspath(__file__)))
         replies.write('{"ready":1}\n')

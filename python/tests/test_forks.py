@@ -6,6 +6,8 @@ import sys
 import types
 from pathlib import Path
 
+import pytest
+
 import sheaf
 from conftest import processes, run_script, start_script, wait_until, write
 
@@ -80,3 +82,15 @@ def test_dropped_executor():
     future = sheaf.Executor(1).submit(abs, -1)
     assert future.result() == 1
     wait_until(lambda: not processes(), "end of the workers")
+
+
+@pytest.mark.parametrize("method", ["spawn", "forkserver"])
+def test_child_that_is_a_new_interpreter(method, on):
+    write("numbers_of_mine.py", "def double(x): return 2 * x")
+    assert run_script(f"""
+        import concurrent.futures, multiprocessing, numbers_of_mine, sheaf
+        def work(x):
+            with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context({method!r})) as pool:
+                return pool.submit(numbers_of_mine.double, x).result()
+        print(*sheaf.map(work, [1, 2], on={on!r}))
+        """) == "2 4\n"
