@@ -25,40 +25,47 @@ type result struct {
 	info fs.FileInfo
 }
 
-// tracked returns the paths that Git tracks and that options of `git ls-files` select. Without Git there are none.
-func (w *walker) tracked(options ...string) (paths []string) {
-	if !hasMarker(w.rules.top, ".git") {
-		return nil
-	}
-	cmd := exec.Command("git", append([]string{"ls-files", "-z", "--cached"}, options...)...)
-	cmd.Dir = w.local(w.root)
+// trackedIgnored returns the paths below a directory that its repository tracks although .gitignore matches them. Without Git there are
+// none.
+func (w *walker) trackedIgnored(dir string) (paths []string) {
+	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
+	cmd.Dir = w.local(dir)
 	out, _ := cmd.Output()
 	for name := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
-		paths = append(paths, w.path(path.Join(w.root, name)))
+		paths = append(paths, w.path(path.Join(dir, name)))
 	}
 	return paths
 }
 
-// addTracked adds the files that Git tracks although .gitignore matches them.
+// addTracked adds the files and submodules that Git tracks although .gitignore matches them.
 func (w *walker) addTracked() error {
 	if !w.ignoredAny {
 		return nil
 	}
-	for _, p := range w.tracked("--ignored", "--exclude-standard") {
-		info, err := os.Lstat(w.local(p))
-		for dir := p; err == nil && dir != w.root && !isAncestor(dir); dir = path.Dir(dir) {
-			if w.omitted[dir] || w.values[dir] || dir != p && isToolDir(w.local(dir)) {
-				err = fs.ErrNotExist
+	for i := 0; i < len(w.repositories); i++ { // adding a submodule extends the list
+		for _, p := range w.trackedIgnored(w.repositories[i]) {
+			if err := w.addTrackedPath(p); err != nil {
+				return err
 			}
-		}
-		if _, known := w.entries[p]; err != nil || known || info.IsDir() || w.rules.forbids(w.local(p), false) || w.leadsToSecret(p) {
-			continue
-		}
-		if err := w.addIncluded(p, info); err != nil {
-			return err
 		}
 	}
 	return nil
+}
+
+func (w *walker) addTrackedPath(p string) error {
+	info, err := os.Lstat(w.local(p))
+	if err != nil || info.IsDir() && !hasMarker(w.local(p), ".git") {
+		return nil //nolint:nilerr // the user has deleted or replaced it
+	}
+	for dir := p; dir != w.root && !isAncestor(dir); dir = path.Dir(dir) {
+		if w.omitted[dir] || w.values[dir] || dir != p && isToolDir(w.local(dir)) {
+			return nil
+		}
+	}
+	if _, known := w.entries[p]; known || w.rules.forbids(w.local(p), info.IsDir()) || w.leadsToSecret(p) {
+		return nil
+	}
+	return w.addIncluded(p, info)
 }
 
 // searchIgnored adds the ignored directories without their content, the upper ones first, and finds the results in them.

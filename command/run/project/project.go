@@ -60,6 +60,9 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 		return sendError(p, err)
 	}
 	t.rules, t.roots = append(t.rules, w.rules), append(t.roots, p)
+	if hasMarker(w.rules.top, ".git") {
+		w.repositories = []string{p}
+	}
 	if err = w.walk(); err == nil {
 		err = w.addTracked()
 	}
@@ -109,39 +112,39 @@ func (w *walker) checkSize(incomplete bool) error {
 
 // rules are the ignore files that apply to a project.
 type rules struct {
-	matcher *gitignore.Matcher
-	own     *gitignore.Matcher // only .sheafignore
-	top     string             // the patterns are relative to it
-	limited bool
-	digests []uint64 // of the ignore files
+	matchers map[string]*gitignore.Matcher // of top, and of each repository below it
+	own      *gitignore.Matcher            // only .sheafignore
+	ownFiles []patterns                    // the files that own has
+	top      string                        // the patterns are relative to it
+	limited  bool
+	digests  []uint64 // of the ignore files
+}
+
+func emptyRules(top string, limited bool) *rules {
+	return &rules{matchers: map[string]*gitignore.Matcher{top: gitignore.New("")}, own: gitignore.New(""), top: top, limited: limited}
 }
 
 // newRules returns the rules that a directory inherits from its repository. One that is ignored as a whole inherits none.
 func newRules(dir string, limited bool) (*rules, error) {
-	own := &rules{matcher: gitignore.New(""), own: gitignore.New(""), top: dir, limited: limited}
-	r := *own
+	top := dir
 	var ancestors []string
-	for !hasMarker(r.top, ".git") {
-		if filepath.Dir(r.top) == r.top {
-			return own, nil
+	for !hasMarker(top, ".git") {
+		if filepath.Dir(top) == top {
+			return emptyRules(dir, limited), nil
 		}
-		r.top = filepath.Dir(r.top)
-		ancestors = append(ancestors, r.top)
+		top = filepath.Dir(top)
+		ancestors = append(ancestors, top)
 	}
-	r.matcher, r.own = gitignore.New(""), gitignore.New("")
-	if data, err := os.ReadFile(filepath.Join(r.top, ".git", "info", "exclude")); err == nil { // .git may be a file
-		r.matcher.AddPatterns(data, "")
-		r.digests = append(r.digests, xxh3.Hash(data))
-	}
+	r := emptyRules(top, limited)
 	for _, ancestor := range slices.Backward(ancestors) {
 		if err := r.load(ancestor); err != nil {
 			return nil, err
 		}
 	}
-	if r.top != dir && r.matcher.MatchPath(r.relative(dir), true) {
-		return own, nil
+	if top != dir && r.matches(dir, true) {
+		return emptyRules(dir, limited), nil
 	}
-	return &r, nil
+	return r, nil
 }
 
 func (r *rules) relative(name string) string {
@@ -150,6 +153,9 @@ func (r *rules) relative(name string) string {
 
 // load reads the ignore files of a directory.
 func (r *rules) load(dir string) error {
+	if hasMarker(dir, ".git") {
+		r.addRepository(dir)
+	}
 	for _, name := range ignoreFiles {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || !info.Mode().IsRegular() {
 			continue
@@ -160,16 +166,17 @@ func (r *rules) load(dir string) error {
 		}
 		r.digests = append(r.digests, xxh3.HashString(r.relative(dir)+"/"+name+"\x00"+string(data)))
 		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
-		if r.matcher.AddPatterns(data, r.relative(dir)); name == ownIgnoreFile {
+		r.matcher(dir).AddPatterns(data, r.relative(dir))
+		if name == ownIgnoreFile {
 			r.own.AddPatterns(data, r.relative(dir))
+			r.ownFiles = append(r.ownFiles, patterns{data, r.relative(dir)})
 		}
 	}
 	return nil
 }
 
 func (r *rules) excludes(name string, info fs.FileInfo) bool {
-	return r.matcher.MatchPath(r.relative(name), info.IsDir()) || info.Name() == ".git" || sheaf.IsCache(info.Name()) ||
-		info.IsDir() && isToolDir(name)
+	return r.matches(name, info.IsDir()) || info.Name() == ".git" || sheaf.IsCache(info.Name()) || info.IsDir() && isToolDir(name)
 }
 
 // forbids reports whether .sheafignore excludes a file or one of its directories. Unlike .gitignore, it has no exceptions.

@@ -86,6 +86,34 @@ func TestIgnoresWhatGitIgnores(t *testing.T) {
 	})
 }
 
+// TestNestedRepositories has a submodule, another one in an ignored directory, and a repository that the outer one does not track.
+func TestNestedRepositories(t *testing.T) {
+	t.Chdir(t.TempDir())
+	create(t, map[string]string{".gitignore": "*.csv\nlib/\n", ".sheafignore": "*.big\n", "z.csv": "", "lib/own.py": "",
+		"sub/.gitignore": "*.log\n", "sub/a.csv": "", "sub/lib/m.py": "", "sub/new.csv": "", "sub/tracked.log": "", "sub/other.log": "",
+		"sub/a.big": "", "sub/excluded": "", "lib/dep/a.csv": "", "lib/clone/a": "", "clone/a.csv": ""})
+	script := exec.Command("sh", "-ec", `
+		commit() { git -C $1 init -q; (cd $1; shift; git add -f "$@"; git -c user.name=a -c user.email=a@example.com commit -qm a); }
+		git init -q; commit sub a.csv lib tracked.log; commit lib/dep .; commit lib/clone .; commit clone .
+		git submodule -q add ./sub sub; git submodule -q add -f ./lib/dep lib/dep; git submodule -q absorbgitdirs
+		mkdir -p .git/modules/sub/info; echo excluded > .git/modules/sub/info/exclude`)
+	script.Env = append(os.Environ(), "GIT_CONFIG_GLOBAL="+os.DevNull)
+	if out, err := script.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	tree := newTree(t)
+	must(t, tree.AddProject(".", true))
+	want := []string{".gitignore", ".gitmodules", ".sheafignore", "clone/a.csv", "lib/dep/a.csv",
+		"sub/.gitignore", "sub/a.csv", "sub/lib/m.py", "sub/new.csv", "sub/tracked.log"}
+	if got := names(tree, Private); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	behind := slices.Sorted(slices.Values(tree.ignoredBehind().all))
+	if want := []string{"lib/", "sub/excluded", "sub/other.log", "z.csv"}; !slices.Equal(behind, want) {
+		t.Errorf("got a warning about %q, want %q", behind, want)
+	}
+}
+
 func TestRelative(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	must(t, err)

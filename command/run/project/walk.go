@@ -27,10 +27,11 @@ type walker struct {
 	ancestors []fs.FileInfo // the directories that are being read
 
 	// A project's walk leaves these for its end.
-	results     []result
-	ignoredDirs []string
-	ignoredAny  bool
-	groups      map[string]string // the uppermost ignored directory of each of ignoredDirs
+	repositories []string // the root if it is in one, and those below it
+	results      []result
+	ignoredDirs  []string
+	ignoredAny   bool
+	groups       map[string]string // the uppermost ignored directory of each of ignoredDirs
 }
 
 // errTooMany ends the walk of a project that is far too large.
@@ -84,6 +85,9 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	}
 	if err != nil {
 		return sendError(p, err)
+	}
+	if w.rules != nil && p != w.root && w.rules.matchers[w.local(p)] != nil {
+		w.repositories = append(w.repositories, p)
 	}
 	for _, e := range list {
 		if err := w.addChild(w.literalPath(path.Join(p, e.Name())), e); err != nil {
