@@ -86,6 +86,11 @@ print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distribu
 			{ code; code; echo 22 > ../lib/l.py; code; UV_NO_DEV=1 code; } | uniq -c | awk '{print $1}'`, "2\n1\n1\n"},
 		{"activation", conda + `run -- sort a; X=high F=-mine run -- sort $'\xe9<'; run -env X=set -env F=-f -- sort`,
 			"own low -base  a\nown high -base -mine \xe9<\nown set -base -f \n"},
+		{"conda's files", conda + `export HOME=$PWD/../me XDG_CONFIG_HOME=$PWD/../config MAMBA_ROOT_PREFIX=$PWD/../root
+			files='~/.conda/.condarc ~/.mamba/mambarc.d/a.yml $XDG_CONFIG_HOME/conda/condarc $MAMBA_ROOT_PREFIX/.mambarc'
+			for f in $(eval echo $files); do mkdir -p ${f%/*}; echo ${f##*/} > $f; done
+			sed -i "1a [ \$1 != create ] || { mkdir \$5; cat $files > \$5/read; touch ~/.conda/environments.txt; }" bin/micromamba
+			run -- 'cat $CONDA_PREFIX/read'; ls -A ~/.conda`, ".condarc\na.yml\ncondarc\n.mambarc\n.condarc\n"},
 		{"suggestion with -shared-fs", `export VIRTUAL_ENV=/v; for env in A=1 PATH; do
 			agent run -on cluster -shared-fs -env $env -dry-run -- true 2>&1 | grep -o 'active environment.*' | cut -c1-36; done`,
 			"active environment /v; add -env PATH\n"},

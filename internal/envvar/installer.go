@@ -3,8 +3,10 @@ package envvar
 import (
 	"crypto/sha256"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"unicode"
 )
@@ -28,11 +30,43 @@ var (
 	urlCredentials = lazy(`://[^/\s]*@`)
 )
 
-// userConfigs has the configuration files of installers, by the variable that names their directory.
+// Patterns for the configuration files of installers in a directory.
+var (
+	condaConfigs = []string{".condarc", "condarc", "condarc.d/*.y*ml"}
+	mambaConfigs = []string{".mambarc", "mambarc", "mambarc.d/*.y*ml"}
+	rootConfigs  = slices.Concat(condaConfigs, []string{".mambarc"})
+	xdgConfigs   = slices.Concat([]string{"uv/uv.toml", "uv/.python-version", "pip/pip.conf"},
+		inDir("conda", condaConfigs), inDir("mamba", mambaConfigs))
+)
+
+// userConfigs has those patterns by the variable that names their directory.
 var userConfigs = map[string][]string{
-	"XDG_CONFIG_HOME": {"uv/uv.toml", "uv/.python-version", "pip/pip.conf", "conda/.condarc", "mamba/.mambarc"},
-	"HOME": {".config/uv/uv.toml", ".config/uv/.python-version", ".config/pip/pip.conf", ".config/conda/.condarc",
-		".config/mamba/.mambarc", ".pip/pip.conf", ".condarc", ".mambarc"},
+	"XDG_CONFIG_HOME":   xdgConfigs,
+	"MAMBA_ROOT_PREFIX": rootConfigs,
+	"HOME": slices.Concat([]string{".pip/pip.conf", ".condarc", ".mambarc"}, inDir(".config", xdgConfigs),
+		inDir(".conda", condaConfigs), inDir(".mamba", mambaConfigs),
+		inDir("micromamba", rootConfigs), inDir(".local/share/mamba", rootConfigs)),
+}
+
+func inDir(dir string, patterns []string) (joined []string) {
+	for _, pattern := range patterns {
+		joined = append(joined, dir+"/"+pattern)
+	}
+	return joined
+}
+
+// findConfigs returns the configuration files that exist in the directory that a variable names.
+func findConfigs(name, dir string) (paths []string) {
+	if !filepath.IsAbs(dir) {
+		return nil
+	}
+	for _, pattern := range userConfigs[name] {
+		files, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+		for _, file := range files {
+			paths = append(paths, filepath.Join(dir, file))
+		}
+	}
+	return paths
 }
 
 // IsForInstallers reports whether the setup of a task gets a variable.
@@ -57,12 +91,8 @@ func InstallerSettings(environ []string) map[string]string {
 	digests := map[string]string{}
 	for _, assignment := range environ {
 		name, value, _ := strings.Cut(assignment, "=")
-		for _, file := range userConfigs[name] {
-			if path := filepath.Join(value, file); filepath.IsAbs(path) {
-				if _, err := os.Stat(path); err == nil {
-					digests[path] = fmt.Sprintf("%x", sha256.Sum256(urlCredentials().ReplaceAll(appendFile(nil, path), []byte("://"))))
-				}
-			}
+		for _, path := range findConfigs(name, value) {
+			digests[path] = fmt.Sprintf("%x", sha256.Sum256(urlCredentials().ReplaceAll(appendFile(nil, path), []byte("://"))))
 		}
 		if !IsForInstallers(name) || connection().MatchString(name) || incidental().MatchString(name) || credential().MatchString(name) {
 			continue

@@ -1,9 +1,11 @@
 package envvar
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 )
 
@@ -26,6 +28,26 @@ func TestInstallerSettings(t *testing.T) {
 		}
 		if got, want := maps.Equal(before, settings("new")), name != "a.whl"; got != want {
 			t.Errorf("after a new %s: got equal settings: %t, want %t", name, got, want)
+		}
+	}
+}
+
+func TestCondaConfigsAreCompared(t *testing.T) {
+	for variable, files := range map[string][]string{
+		"HOME": {".condarc", ".conda/.condarc", ".conda/condarc", ".conda/condarc.d/a.yml", ".mamba/mambarc", ".mamba/mambarc.d/a.yaml",
+			".config/conda/condarc", ".config/mamba/mambarc", "micromamba/.mambarc", ".local/share/mamba/.condarc"},
+		"XDG_CONFIG_HOME":   {"conda/.condarc", "conda/condarc.d/a.yaml", "mamba/mambarc"},
+		"MAMBA_ROOT_PREFIX": {".condarc", ".mambarc", "condarc.d/a.yml"},
+	} {
+		dir := filepath.Join(t.TempDir(), "[a]")
+		for _, name := range append(files, ".conda/environments.txt") {
+			path := filepath.Join(dir, name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := InstallerSettings([]string{variable + "=" + dir}); len(got) != len(files) {
+			t.Errorf("%s: got %q, want %q", variable, slices.Sorted(maps.Keys(got)), files)
 		}
 	}
 }

@@ -18,10 +18,18 @@ import (
 //
 // If the activation does more than set conda's own variables, each task runs it, with bash as under micromamba run. It also runs once
 // here, because some scripts create files at their first use.
-const condaScript = `mkdir .sheaf-home
-for name in .condarc .mambarc .netrc .config .pip; do
-  if [ -e "$HOME/$name" ]; then ln -s "$HOME/$name" .sheaf-home/; fi
-done
+const condaScript = `link() {
+  mkdir -p ".sheaf-home/$2"
+  for name in $3; do
+    if [ -e "$1/$name" ]; then ln -s "$1/$name" ".sheaf-home/$2/"; fi
+  done
+}
+root=$HOME/micromamba
+[ -d "$root" ] || root=$HOME/.local/share/mamba
+link "$HOME" . '.condarc .mambarc .netrc .config .pip'
+link "$HOME/.conda" .conda '.condarc condarc condarc.d'
+link "$HOME/.mamba" .mamba '.mambarc mambarc mambarc.d'
+link "${MAMBA_ROOT_PREFIX:-$root}" mamba '.condarc condarc condarc.d .mambarc'
 export HOME="$PWD/.sheaf-home" MAMBA_ROOT_PREFIX="$PWD/.sheaf-home/mamba" CONDA_PKGS_DIRS="$PWD/.sheaf-home/mamba/pkgs"
 rmdir "$SHEAF_SETUP_DIR"
 micromamba create --yes --always-copy --prefix "$SHEAF_SETUP_DIR" --file %s >/dev/null
