@@ -30,6 +30,7 @@ const (
 type task struct {
 	Argv, Env []string
 	Dir       string
+	Mounts    []checkedMount
 }
 
 // InitMain is the first program in a container. It returns only if it cannot become the task's program.
@@ -47,6 +48,11 @@ func execute(control *os.File) error {
 		return fmt.Errorf("start the container: %w", err)
 	}
 	unix.CloseOnExec(controlFD)
+	for _, m := range t.Mounts {
+		if err := m.verify(); err != nil {
+			return fmt.Errorf("mount %s: %w", m.Target, err)
+		}
+	}
 	if err := os.Chdir(t.Dir); err != nil {
 		return fmt.Errorf("enter the working directory: %w", err)
 	}

@@ -17,7 +17,6 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
-	"github.com/sheaf-run/agent/drivers/mount"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 
@@ -66,16 +65,17 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	if gpus {
 		argv = append(argv, "--nv")
 	}
+	t := task{Argv: img.argv(conf), Env: environment(l.Start, img, gpus), Dir: dir}
 	for _, m := range mounts {
 		if p := m.GetSource() + m.GetTarget(); !utf8.ValidString(p) || strings.Contains(p, "\r") {
 			return nil, fmt.Errorf("apptainer cannot mount %q: the path is not UTF-8, or has a carriage return", m.GetSource())
 		}
-		if m.GetNoSymlinks() { // a race remains, but host_paths lets a job mount any directory anyway
-			source, err := mount.OpenNoSymlinks(m.GetSource())
+		if m.GetNoSymlinks() {
+			checked, err := newCheckedMount(m)
 			if err != nil {
 				return nil, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
 			}
-			_ = source.Close() // read-only
+			t.Mounts = append(t.Mounts, checked)
 		}
 		spec := "type=bind," + quote("source="+m.GetSource()) + "," + quote("destination="+m.GetTarget())
 		if m.GetReadOnly() {
@@ -84,7 +84,7 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 		argv = append(argv, "--mount", spec)
 	}
 	argv = append(argv, img.root(), initPath, "plugin", InitName)
-	return newCommand(l, argv, task{Argv: img.argv(conf), Env: environment(l.Start, img, gpus), Dir: dir})
+	return newCommand(l, argv, t)
 }
 
 // quote quotes a field of --mount, which is CSV.

@@ -1,0 +1,38 @@
+package apptainer
+
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/mount"
+)
+
+// checkedMount is a mount with no_symlinks, and the directory that the driver found at its source. Apptainer mounts by name and follows
+// links, so init checks that the container has this very directory.
+type checkedMount struct {
+	Source, Target string
+	Device, Inode  uint64
+}
+
+func newCheckedMount(m *driverpb.Mount) (checkedMount, error) {
+	source, err := mount.OpenNoSymlinks(m.GetSource())
+	if err != nil {
+		return checkedMount{}, err
+	}
+	defer source.Close()
+	var st unix.Stat_t
+	err = unix.Fstat(int(source.Fd()), &st)
+	return checkedMount{Source: m.GetSource(), Target: m.GetTarget(), Device: st.Dev, Inode: st.Ino}, err
+}
+
+// verify runs in the container.
+func (m checkedMount) verify() error {
+	var st unix.Stat_t
+	if err := unix.Stat(m.Target, &st); err != nil {
+		return err
+	}
+	if st.Dev != m.Device || st.Ino != m.Inode {
+		return mount.ReplacedError(m.Source)
+	}
+	return nil
+}
