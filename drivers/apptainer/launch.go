@@ -30,6 +30,9 @@ const (
 	maxMessage = 2 << 10
 )
 
+// netNamespaceLimitFile is the setting with which sites disable network namespaces. Tests replace it.
+var netNamespaceLimitFile = "/proc/sys/user/max_net_namespaces"
+
 // runtime implements [exec.Runtime].
 type runtime struct{ *Driver }
 
@@ -56,9 +59,13 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	argv := []string{program, "--silent", "exec", "--contain", "--ipc", "--cleanenv", "--no-eval", "--no-umask", "--cwd", "/",
+	// --pwd is the name of --cwd that versions before 1.3 know too.
+	argv := []string{program, "--silent", "exec", "--contain", "--ipc", "--cleanenv", "--no-eval", "--no-umask", "--pwd", "/",
 		"--no-mount", "home,tmp,cwd,hostfs"}
 	if l.Start.GetNetwork() != "host" {
+		if err := checkNetNamespaces(); err != nil {
+			return nil, err
+		}
 		argv = append(argv, "--net", "--network", "none")
 	}
 	gpus := slices.ContainsFunc(l.Start.GetDevices().GetNames(), func(name string) bool { return strings.HasPrefix(name, "nvidia.com/") })
@@ -85,6 +92,16 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	}
 	argv = append(argv, img.root(), initPath, "plugin", InitName)
 	return newCommand(l, argv, t)
+}
+
+// checkNetNamespaces returns an error if the node cannot run a container without a network.
+func checkNetNamespaces() error {
+	limit, _ := os.ReadFile(netNamespaceLimitFile) // without it, Apptainer reports what fails
+	if strings.TrimSpace(string(limit)) != "0" {
+		return nil
+	}
+	return errors.New("cannot isolate the task from the network: this node disables network namespaces (user.max_net_namespaces is 0)\n" +
+		`set network = "host" in the task to give it the node's network, or have an administrator raise that limit`)
 }
 
 // quote quotes a field of --mount, which is CSV.

@@ -75,3 +75,24 @@ func TestInputIsReplacedWhileApptainerStarts(t *testing.T) {
 		t.Errorf("got %v, want an error that the directory was replaced", x)
 	}
 }
+
+func TestVersionsWithoutCwd(t *testing.T) {
+	const script = `for arg; do [ "$arg" != --cwd ] || { echo "unknown flag: --cwd" >&2; exit 1; }; done`
+	wantSuccess(t, launch(t, script, &driverpb.Start{Network: "host"}))
+}
+
+func TestNodeWithoutNetworkNamespaces(t *testing.T) {
+	original := netNamespaceLimitFile
+	t.Cleanup(func() { netNamespaceLimitFile = original })
+	netNamespaceLimitFile = filepath.Join(t.TempDir(), "limit")
+	if err := os.WriteFile(netNamespaceLimitFile, []byte("0\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	wantSuccess(t, launch(t, "", &driverpb.Start{Network: "host"}))
+	x := launch(t, "", &driverpb.Start{})
+	for _, want := range []string{"user.max_net_namespaces", `network = "host"`} {
+		if !x.GetNotStarted() || !strings.Contains(x.GetError(), want) {
+			t.Errorf("got %v, want not started with %s", x, want)
+		}
+	}
+}
