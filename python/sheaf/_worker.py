@@ -254,6 +254,8 @@ def pickler() -> Any:
                 return operator.getitem, (kind, obj._name_)  # its value may have changed
             elif kind is functools.cached_property:  # without its lock
                 return kind, (obj.func,), {"attrname": obj.attrname}
+            elif kind is functools.partialmethod:  # since Python 3.14, __new__ needs the function
+                return kind, (obj.func,), vars(obj)
             elif kind.__name__ in ("Random", "RandomState") and objects.global_generator(obj):  # each worker has seeded its own
                 return by_name(objects.global_generator(obj))
             elif issubclass(kind, BaseException) and isinstance(kind.__init__, types.FunctionType) and kind not in self.dispatch_table:
