@@ -2,15 +2,14 @@
 
 import sys
 
-import pytest
-
 from conftest import run_script
 
-pytestmark = pytest.mark.skipif(sys.version_info < (3, 14), reason="annotations are evaluated immediately")
+# Earlier versions have no lazy annotations, but postponed ones.
+PRELUDE = "" if sys.version_info >= (3, 14) else "        from __future__ import annotations"
 
 
 def test_names_that_only_type_checkers_know():
-    assert run_script("""
+    assert run_script(PRELUDE + """
         import dataclasses, functools, sheaf, threading, typing
         if typing.TYPE_CHECKING:
             from decimal import Decimal
@@ -28,15 +27,16 @@ def test_names_that_only_type_checkers_know():
 
 
 def test_workers_can_read_annotations():
-    assert run_script("""
+    assert run_script(PRELUDE + """
         import sheaf
         class Row:
             size: int
             price: Unknown
         def work(x: float, y: Unknown = 0):
-            return Row.__annotations__["size"], work.__annotations__["x"]
+            hints = Row.__annotations__["size"], work.__annotations__["x"]
+            return [getattr(hint, "__name__", hint) for hint in hints]
         print(*sheaf.map(work, [1]))
-        """) == "(<class 'int'>, <class 'float'>)\n"
+        """) == "['int', 'float']\n"
 
 
 def test_reading_annotations_is_no_change_of_code():
