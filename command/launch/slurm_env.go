@@ -37,10 +37,6 @@ func controlEnv() []string {
 	return env
 }
 
-// gpuShares lists the variables by which srun would give a step the GPUs of one task, or those of all nodes.
-var gpuShares = []string{"SLURM_GPUS", "SLURM_GPUS_PER_TASK", "SLURM_GPUS_PER_SOCKET", "SLURM_NTASKS_PER_GPU", "SLURM_CPUS_PER_GPU",
-	"SLURM_TRES_PER_TASK", "SLURM_GPU_BIND", "SLURM_TRES_BIND"}
-
 // srunEnv returns the variables of a step that gets everything that the allocation has on its node.
 func srunEnv() []string {
 	env := slices.DeleteFunc(os.Environ(), func(entry string) bool {
@@ -52,7 +48,7 @@ func srunEnv() []string {
 }
 
 const (
-	// maxControlAttempts limits how often squeue and scancel are tried while the controller is busy. Each attempt waits for 10 s or more.
+	// maxControlAttempts limits how often a query is tried while the controller is busy. Each attempt waits for 10 s or more.
 	maxControlAttempts = 5
 	// The delay between them doubles from baseControlDelay to maxControlDelay.
 	baseControlDelay, maxControlDelay = time.Second, 8 * time.Second
@@ -70,7 +66,7 @@ func slurmError(name string, err error) error {
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-// control runs squeue or scancel, again if the controller is busy.
+// control runs squeue, scancel or scontrol, again if the controller is busy.
 func control(ctx context.Context, name string, args ...string) (string, error) {
 	for attempt := 1; ; attempt++ {
 		out, err := runProgram(ctx, "", controlEnv(), name, args...)

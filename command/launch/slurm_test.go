@@ -97,3 +97,24 @@ func TestHeterogeneousJobIsRejected(t *testing.T) {
 		t.Errorf("got %v, %v, want a rejection", a, err)
 	}
 }
+
+// TestStepsGetTheGPUsOfTheirNode: in salloc -N 2 --gpus=6 no step started, and with --gpus-per-task=1 each used one card.
+func TestStepsGetTheGPUsOfTheirNode(t *testing.T) {
+	t.Setenv("SLURM_GPUS", "9")
+	fakeProgram(t, "scontrol", `case $* in
+		*hostnames*n1) echo n1 ;;
+		*hostnames*) printf 'n2\nn3\n' ;;
+		*) echo '  JOB_GRES=gpu:9
+		  Nodes=n1 CPU_IDs=2-3 Mem=0 GRES=scratch(CNT:10),gpu:a100:4(IDX:0-2,5),gpu:l4:1(IDX:7)
+		  Nodes=n[2-3] CPU_IDs=0 Mem=0 GRES=gpu(IDX:0-1)' ;;
+		esac`)
+	for node, want := range []string{"--gpus=5", "--gpus=2", "--gpus=2"} {
+		got, err := (&Allocation{ID: "7"}).gpuOptions(t.Context(), node)
+		if err != nil || !slices.Equal(got, []string{want}) {
+			t.Errorf("node %d: got %q, %v, want %s", node, got, err, want)
+		}
+	}
+	if slices.Contains(srunEnv(), "SLURM_GPUS=9") {
+		t.Error("got SLURM_GPUS for srun, which reads it as an option")
+	}
+}

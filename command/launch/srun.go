@@ -92,15 +92,20 @@ func (s *Srun) Start(ctx context.Context) (string, error) {
 	if node < 0 {
 		return "", errors.New("each node of the allocation has a client")
 	}
+	gpus, err := s.Allocation.gpuOptions(ctx, node)
+	if err != nil {
+		return "", err
+	}
 	name := fmt.Sprintf("%s-%d", s.Allocation.ID, len(s.steps))
 	log, err := os.Create(filepath.Join(s.Slurm.Dir, name+".log"))
 	if err != nil {
 		return "", err
 	}
 	life, kill := context.WithCancel(context.WithoutCancel(ctx))
-	cmd := exec.CommandContext(life, "srun", "--nodes=1", "--ntasks=1", "--ntasks-per-node=1", fmt.Sprint("--relative=", node),
+	options := []string{"--nodes=1", "--ntasks=1", "--ntasks-per-node=1", fmt.Sprint("--relative=", node),
 		fmt.Sprint("--cpus-per-task=", s.Allocation.CPUs[node]), "--cpu-bind=none", "--mpi=none", "--export=ALL", "--input=none",
-		"--job-name="+s.Slurm.Group, "/bin/bash", "-c", s.Slurm.script(name))
+		"--job-name=" + s.Slurm.Group}
+	cmd := exec.CommandContext(life, "srun", slices.Concat(options, gpus, []string{"/bin/bash", "-c", s.Slurm.script(name)})...)
 	cmd.Env = srunEnv()
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = log, log, stepTimeout
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
