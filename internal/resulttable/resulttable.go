@@ -58,28 +58,35 @@ func wrapError(err error) error {
 
 // escapeCell puts an apostrophe before any text that a spreadsheet would run as a formula. A spreadsheet that splits lines
 // at semicolons or tabs ignores our quotes, so a cell can also begin after each of those and after a line end.
+// There a sign is common in data, such as a strand or an option. It counts only before a character with which a formula can
+// call a function or a program, or refer to another sheet.
 func escapeCell(s string) string {
 	var b strings.Builder
 	if strings.HasPrefix(s, "\t") || strings.HasPrefix(s, "\r") {
 		b.WriteByte('\'')
 	}
-	for s != "" {
-		end := strings.IndexAny(s, ";\t\r\n") + 1
-		if end == 0 {
-			end = len(s)
+	lastCall := strings.LastIndexAny(s, "(|!")
+	for start := 0; start < len(s); {
+		part := s[start:]
+		if i := strings.IndexAny(part, ";\t\r\n"); i >= 0 {
+			part = part[:i+1]
 		}
-		if isFormula(strings.TrimRight(s[:end], ";\t\r\n")) {
+		marks := "=@"
+		if start == 0 || start < lastCall {
+			marks = "=@+-"
+		}
+		if isFormula(strings.TrimRight(part, ";\t\r\n"), marks) {
 			b.WriteByte('\'')
 		}
-		b.WriteString(s[:end])
-		s = s[end:]
+		b.WriteString(part)
+		start += len(part)
 	}
 	return b.String()
 }
 
-// isFormula reports whether a cell begins like a formula, after any quotes and spaces. Numbers with a sign do not.
-func isFormula(s string) bool {
-	if s = strings.TrimLeft(s, `" `); s == "" || !strings.ContainsRune("=@+-", rune(s[0])) {
+// isFormula reports whether a cell begins with one of marks, after any quotes and spaces. Numbers with a sign do not.
+func isFormula(s, marks string) bool {
+	if s = strings.TrimLeft(s, `" `); s == "" || !strings.ContainsRune(marks, rune(s[0])) {
 		return false
 	}
 	_, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64)

@@ -13,6 +13,8 @@ func TestEscapeCell(t *testing.T) {
 		"": "", "x": "x", "007": "007", "-1.5e3": "-1.5e3", "-1,5": "-1,5", "+3": "+3",
 		"=1+1": "'=1+1", "@sum": "'@sum", "-1+2": "'-1+2", "+x": "'+x", "\t=1": "'\t'=1", "a=1": "a=1",
 		"a;=1+1;b": "a;'=1+1;b", "a\t@x": "a\t'@x", "a\r\n=1": "a\r\n'=1", `a;"=1"`: `a;'"=1"`, "a; =1": "a;' =1", "1;-2;+3": "1;-2;+3",
+		"chr1\t100\t+\tgeneA": "chr1\t100\t+\tgeneA", `{"flags": "-O2;-g"}`: `{"flags": "-O2;-g"}`, "f(x);-y": "f(x);-y",
+		"-x;-y": "'-x;-y", "a;+f(1)": "a;'+f(1)", "a;-cmd|b": "a;'-cmd|b", "a\t-b;c!A1": "a\t'-b;c!A1", "a;-2;f(x)": "a;-2;f(x)",
 	} {
 		if got := escapeCell(in); got != want {
 			t.Errorf("%q: got %q, want %q", in, got, want)
