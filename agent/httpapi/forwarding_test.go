@@ -1,13 +1,17 @@
 package httpapi
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/agent/httpapi/proxy"
 	"github.com/sheaf-run/agent/internal/gossip"
@@ -70,6 +74,57 @@ func TestClientForwardsToFederatedServers(t *testing.T) {
 		if got := strings.TrimSpace(w.Body.String()); w.Code != 200 || got != want {
 			t.Errorf("%s: got %d %s, want %s", path, w.Code, got, want)
 		}
+	}
+}
+
+// TestErrorDuringUploadIsForwarded: the leader rejects a request without reading its body, while the caller still sends that.
+func TestErrorDuringUploadIsForwarded(t *testing.T) {
+	const size, want = 32 << 20, "over the quota\n" // more than the buffers of the sockets hold
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, strings.TrimSpace(want), http.StatusRequestEntityTooLarge)
+	}))
+	t.Cleanup(leader.Close)
+	server := startGossip(t, gossip.Member{Name: "s", Server: "s", Address: "s", HTTP: leader.Listener.Addr().String()})
+	conf := bareAPI().Config
+	conf.Gossip = startGossip(t, gossip.Member{Name: "client"}, server.Address())
+	front := httptest.NewServer(New(conf).Handler())
+	t.Cleanup(front.Close)
+
+	for name, c := range map[string]struct {
+		header string
+		sent   int
+	}{
+		"the caller reads after sending": {"Expect: 100-continue\r\n", size},
+		"the caller is slow":             {"", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			conn, err := net.Dial("tcp", front.Listener.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			if err := conn.SetDeadline(time.Now().Add(bodyReadTimeout)); err != nil {
+				t.Fatal(err)
+			}
+			const request = "PUT %s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/octet-stream\r\n" +
+				"Content-Length: %d\r\n%s\r\n%s"
+			if _, err := fmt.Fprintf(conn, request, packPath, size, c.header, make([]byte, c.sent)); err != nil {
+				t.Fatalf("got %v while sending, want the connection open", err)
+			}
+			replies := bufio.NewReader(conn)
+			resp, err := http.ReadResponse(replies, nil)
+			for err == nil && resp.StatusCode == http.StatusContinue {
+				resp, err = http.ReadResponse(replies, nil)
+			}
+			if err != nil {
+				t.Fatalf("got %v, want a response", err)
+			}
+			defer resp.Body.Close()
+			got, err := io.ReadAll(resp.Body)
+			if err != nil || string(got) != want {
+				t.Errorf("got %s with %q, %v, want %q", resp.Status, got, err, want)
+			}
+		})
 	}
 }
 

@@ -8,6 +8,7 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
+	"io"
 	"net/http"
 	"net/http/httputil"
 	"strings"
@@ -25,6 +26,8 @@ const (
 	// maxHops is how often a request may be forwarded: from a client to a server, and from that server to the leader. It stops
 	// loops between two servers that each consider the other the leader.
 	maxHops = 2
+	// lingerTimeout is how long the rest of a rejected body is read. The caller needs that time to notice the response.
+	lingerTimeout = 5 * time.Second
 )
 
 // Leadership is a server's view of who leads its region.
@@ -107,11 +110,14 @@ func (p *Proxy) ToLeader(next http.Handler) http.Handler {
 
 // Forward forwards a request through a transport, which chooses the destination, and streams the response back.
 func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, transport http.RoundTripper) {
+	linger := false
 	reverse := &httputil.ReverseProxy{
 		Transport: transport, FlushInterval: -1,
 		Rewrite: func(req *httputil.ProxyRequest) {
 			req.Out.Header.Add(HeaderForwardedBy, p.conf.Self().Name)
 			req.Out.Header.Del("Origin")
+			// The transport does not wait for 100 Continue, and with this header a server resets the connection on an unread body.
+			req.Out.Header.Del("Expect")
 			p.conf.OnRequest(r.Context(), req.Out.Header)
 		},
 		ModifyResponse: func(resp *http.Response) error {
@@ -119,9 +125,25 @@ func (p *Proxy) Forward(w http.ResponseWriter, r *http.Request, transport http.R
 			for name := range w.Header() { // both agents set the security headers
 				resp.Header.Del(name)
 			}
+			linger = resp.StatusCode >= http.StatusBadRequest && hasBody(r) && r.ProtoMajor == 1
+			if linger { // to keep the connection, net/http would wait for more of the body before it sends the response
+				w.Header().Set("Connection", "close")
+			}
 			return nil
 		},
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) { p.conf.WriteError(w, err) },
 	}
 	reverse.ServeHTTP(w, r)
+	if linger {
+		discardBody(w, r)
+	}
+}
+
+// discardBody sends the response, and reads what the caller still sends. Closing a connection with unread data would reset it,
+// and the caller could lose the response. All errors mean that there is nothing left to wait for.
+func discardBody(w http.ResponseWriter, r *http.Request) {
+	control := http.NewResponseController(w)
+	_ = control.Flush()
+	_ = control.SetReadDeadline(time.Now().Add(lingerTimeout))
+	_, _ = io.Copy(io.Discard, r.Body)
 }
