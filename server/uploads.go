@@ -178,7 +178,12 @@ func (s *Server) freeSpace(ctx context.Context, node sheaf.NodeID) (int64, error
 
 // PutPack streams a pack to a node, and records it once it is durable there. Errors of the node have a gRPC status.
 func (s *Server) PutPack(ctx context.Context, namespace string, p Pack, node sheaf.NodeID, content io.Reader) error {
-	if n := s.store.Snapshot().Node(node); n == nil || !canStore(n) {
+	n := s.store.Snapshot().Node(node)
+	if n == nil {
+		return sheaf.Invalid.Errorf("node %q is not known", node).WithField("node").
+			WithHint("use the node that PUT /v1/uploads returns for this pack")
+	}
+	if !canStore(n) {
 		return sheaf.Unavailable.Errorf("node %s cannot store uploads", node).WithField("node").WithHint(sheaf.HintTryAgain)
 	}
 	conn, err := s.Node(node)
@@ -210,11 +215,17 @@ func sendPack(ctx context.Context, conn wire.NodesClient, piece *wire.PackPiece,
 	if err != nil {
 		return nil, err
 	}
-	buffer := make([]byte, min(piece.Size, packPiece))
-	for left := piece.Size; left > 0; piece = new(wire.PackPiece) {
+	size := piece.Size
+	buffer := make([]byte, min(size, packPiece))
+	for left := size; left > 0; piece = new(wire.PackPiece) {
 		piece.Data = buffer[:min(left, packPiece)]
-		left -= uint64(len(piece.Data))
-		if _, err := io.ReadFull(content, piece.Data); err != nil {
+		n, err := io.ReadFull(content, piece.Data)
+		left -= uint64(n)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, sheaf.Invalid.Errorf("the body has %d bytes, but size is %d", size-left, size).WithField("size").
+				WithHint("send the whole pack")
+		}
+		if err != nil {
 			return nil, sheaf.Unavailable.New("cannot read the pack from the request").WithCause(err)
 		}
 		if err := stream.Send(piece); errors.Is(err, io.EOF) {

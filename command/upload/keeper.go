@@ -178,7 +178,7 @@ func (k *Keeper) watchLoop(ctx context.Context) {
 			}
 			read.Index, checked = 0, nil
 			apiErr, _ := errors.AsType[*sheaf.Error](err)
-			if apiErr != nil && !isOutage(apiErr.Class) && !warned[err.Error()] {
+			if apiErr != nil && !isOutage(apiErr) && !warned[err.Error()] {
 				warned[err.Error()] = true
 				k.warn(err)
 			}

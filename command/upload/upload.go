@@ -166,7 +166,7 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 		}
 		apiErr, _ := errors.AsType[*sheaf.Error](err)
 		_, changed := errors.AsType[*changedError](err)
-		final := changed || apiErr != nil && (!isOutage(apiErr.Class) || apiErr.Unsent && !reached)
+		final := changed || apiErr != nil && (!isOutage(apiErr) || apiErr.Unsent && !reached)
 		if final || time.Since(lastProgress) > outageTimeout {
 			return "", err
 		}
@@ -178,8 +178,11 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 }
 
 // isOutage reports whether an error passes by itself. A server may lose the leadership while it receives a pack.
-func isOutage(class sheaf.Class) bool {
-	return class == sheaf.Unavailable || class == sheaf.TimedOut || class == sheaf.NotLeader
+func isOutage(err *sheaf.Error) bool {
+	if err.Class == sheaf.Invalid {
+		return err.Field == "node" // it was purged after the servers chose it, and they will choose another
+	}
+	return err.Class == sheaf.Unavailable || err.Class == sheaf.TimedOut || err.Class == sheaf.NotLeader
 }
 
 func (s *sender) sendPacks(ctx context.Context, packs []api.Pack, sources []packSource, missing []api.MissingPack) error {

@@ -16,8 +16,10 @@ import (
 
 // TestOutages has a server fail a pack after it has read it, as one does that loses the leadership meanwhile.
 func TestOutages(t *testing.T) {
-	for class, retried := range map[sheaf.Class]bool{
-		sheaf.NotLeader: true, sheaf.Unavailable: true, sheaf.TimedOut: true, sheaf.TooLarge: false, sheaf.Denied: false,
+	for failure, retried := range map[*sheaf.Error]bool{
+		sheaf.NotLeader.New("failed"): true, sheaf.Unavailable.New("failed"): true, sheaf.TimedOut.New("failed"): true,
+		sheaf.TooLarge.New("failed"): false, sheaf.Denied.New("failed"): false, sheaf.Invalid.New("failed"): false,
+		sheaf.Invalid.New("the node was purged").WithField("node"): true,
 	} {
 		var puts atomic.Int32
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -26,7 +28,7 @@ func TestOutages(t *testing.T) {
 			switch isPack := r.URL.Path == "/v1/uploads/pack"; {
 			case isPack && puts.Add(1) == 1:
 				w.WriteHeader(http.StatusServiceUnavailable)
-				reply = class.New("failed")
+				reply = failure
 			case isPack:
 				reply = api.Pack{}
 			case puts.Load() > 1:
@@ -39,8 +41,8 @@ func TestOutages(t *testing.T) {
 		must(t, err)
 		t.Cleanup(client.Close)
 		_, err = Send(t.Context(), client, Tree{Root: writeTree(t, map[string]string{"f": "x"})}, nil)
-		if retried && err != nil || !retried && sheaf.ClassOf(err) != class {
-			t.Errorf("%s: got the error %v, want a retry: %t", class, err, retried)
+		if retried && err != nil || !retried && sheaf.ClassOf(err) != failure.Class {
+			t.Errorf("%s: got the error %v, want a retry: %t", failure.Class, err, retried)
 		}
 	}
 }
