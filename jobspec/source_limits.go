@@ -71,9 +71,12 @@ type bracketFrame struct {
 }
 
 // checkComplexity rejects HCL that would make the parser or the evaluator exceed limits on recursion or work. It uses the
-// parser's own lexer, which is not recursive, so both see the same brackets.
+// parser's own lexer, which is not recursive, so both see the same brackets. It first applies [checkHeredocs] to those tokens.
 func checkComplexity(name string, src []byte) Diagnostics {
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
+	if ds := checkHeredocs(name, src, tokens); len(ds) > 0 {
+		return ds
+	}
 	reject := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {
 		return Diagnostics{diagnosticAt(name, src, t.Range.Start.Byte, t.Range.End.Byte,
 			sheaf.Invalid.New(msg).WithLimit(limit).WithHint(hint))}
