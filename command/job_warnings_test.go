@@ -26,6 +26,7 @@ func warningFiles() map[string]string {
 		return `{"name": "j", "task": {"name": "t", "driver": "exec", "config": {"command": "env", "args": ` + args + `}}` + more + "}"
 	}
 	const rows = `, "split": {"rows": {"columns": ["name"], "values": [["$(x)"]]}}`
+	const over = `{"kind": "over", "over": {"input": "i", "glob": "/*"}}`
 	return map[string]string{
 		"data/a": "", "list.txt": "a b\n", "t.csv": "name,city\n$(x),Paris\n",
 		"a/conf": "1", "b/conf": "2", "a/run*": "a", "here/run*": "b",
@@ -37,6 +38,8 @@ func warningFiles() map[string]string {
 		"reuse.json":   job(`[]`, `, "reuse": true, "keep": 2`),
 		"key.json": job(`["${item.key}"]`, `, "inputs": [{"name": "i", "source": "data", "mount": "/in"}],
 "split": {"glob": "/*", "each": true}`),
+		"cross.json": job(`["${item.key}"]`, `, "inputs": [{"name": "i", "source": "data", "mount": "/in"}],
+"split": {"each": true, "combine": {"kind": "cross", "of": [`+over+`, `+over+`]}}`),
 		"attribute.json": job(`["${node.attr.cpu.cores}", "${node.attr.rack}"]`, ""),
 		"twice.hcl":      strings.Replace(countJobspec, "count = 3", `meta = { a = 1, "a" = 2 }`, 1),
 		"caf\xe9/j.hcl":  strings.Replace(splitJobspec, "file:///srv/texts", ".", 1),
@@ -134,6 +137,7 @@ func TestWarnings(t *testing.T) {
 		{"-input data:/in -glob /* -- wc -l", "does not name the files"},
 		{"-input data:/in -glob /* -- /opt/count", ""},
 		{"-input data:/in -each key.json", "${item.key} is empty"},
+		{"cross.json", "${item.key} is empty"},
 		{"twice.hcl", `key "a" is set twice`},
 		{"-count 2 -- find . -exec cat {} +", ""},
 		{"-count 2 -- sh -c f()_{_:;_};_echo_${HOME}", ""},

@@ -122,8 +122,13 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	} else {
 		warnings = append(warnings, newPlaceholders(job.Split).jobspecWarnings(taskArgv(&job.Task))...)
 	}
-	if s := job.Split; s != nil && s.Columns() == nil && s.GroupBy == "" && s.Combine == nil && sheaf.RefersTo(&job.Task, "item.key") {
-		warnings = append(warnings, "${item.key} is empty: the split has no group_by")
+	if s := job.Split; s != nil && s.Columns() == nil && sheaf.RefersTo(&job.Task, "item.key") {
+		switch {
+		case s.Combine == nil && s.GroupBy == "":
+			warnings = append(warnings, "${item.key} is empty: the split has no group_by")
+		case s.Combine != nil && !shard.HasKey(s.Combine):
+			warnings = append(warnings, "${item.key} is empty: the split has no join or group")
+		}
 	}
 	if s := job.Split; s != nil && s.Records != "" && s.GroupBy != "" {
 		warnings = append(warnings, "records does not keep the groups of group_by together: each file is cut by itself, "+

@@ -23,6 +23,9 @@ const (
 type combination struct {
 	root   *expr
 	leaves []*selector // in the order written
+	// crossKeys gives the tuples of a cross the keys of its joins and groups. Keys are part of fingerprints, so it is set only if
+	// the task refers to its key: the outputs of other tasks stay reusable.
+	crossKeys bool
 }
 
 // expr is a block of a combination.
@@ -43,7 +46,8 @@ type selector struct {
 }
 
 // compileCombination compiles the split's combination.
-func (r *Rule) compileCombination(s *sheaf.Split) error {
+func (r *Rule) compileCombination(job *sheaf.Job) error {
+	s := job.Split
 	var errs []error
 	for _, x := range []struct{ name, value string }{{"glob", s.Glob}, {"base_path", s.BasePath}, {"match", s.Match}} {
 		if x.value != "" {
@@ -55,7 +59,7 @@ func (r *Rule) compileCombination(s *sheaf.Split) error {
 		errs = append(errs, invalid("split.group_by", fmt.Sprintf("group_by sees one path, and %s makes tuples of several", s.Combine.Kind),
 			"write key in a join or group"))
 	}
-	r.combination = &combination{}
+	r.combination = &combination{crossKeys: sheaf.RefersTo(&job.Task, "item.key")}
 	root, err := r.combination.compile(r, s.Combine, "split.combine", false)
 	if err == nil && root.kind == kindOver {
 		err = invalid("split.combine.kind", "over combines nothing", "write glob and base_path, or put it into cross, union, join or group")
@@ -80,7 +84,7 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 	}
 	keyed := 0
 	for i := range x.Of {
-		if hasKey(&x.Of[i]) {
+		if HasKey(&x.Of[i]) {
 			keyed++
 		}
 	}
@@ -94,7 +98,7 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 		case kindUnion:
 			needsKey = byKey
 		case kindCross:
-			needsKey = byKey && hasKey(&x.Of[i])
+			needsKey = byKey && HasKey(&x.Of[i])
 		}
 		part, err := c.compile(r, &x.Of[i], fmt.Sprintf("%s.of[%d]", path, i), needsKey)
 		if err != nil {
@@ -119,15 +123,15 @@ func (c *combination) compile(r *Rule, x *sheaf.Combine, path string, byKey bool
 	return e, nil
 }
 
-// hasKey reports whether the data of a block have a key.
-func hasKey(x *sheaf.Combine) bool {
+// HasKey reports whether the data of a block have a key.
+func HasKey(x *sheaf.Combine) bool {
 	switch x.Kind {
 	case kindOver:
 		return x.Over != nil && x.Over.Key != ""
 	case kindJoin, kindGroup:
 		return true
 	}
-	return slices.ContainsFunc(x.Of, func(part sheaf.Combine) bool { return hasKey(&part) })
+	return slices.ContainsFunc(x.Of, func(part sheaf.Combine) bool { return HasKey(&part) })
 }
 
 func (c *combination) compileOver(r *Rule, o *sheaf.Over, path string, byKey bool) (*expr, error) {

@@ -90,6 +90,39 @@ func TestCombinations(t *testing.T) {
 	}
 }
 
+// TestKeyOfCross: for a task with ${item.key}, a tuple has the keys of its joins and groups.
+func TestKeyOfCross(t *testing.T) {
+	list := slices.Concat(tree(0, "/a/", "/a/1", "/a/2"), tree(1, "/b/", "/b/1", "/b/2"))
+	a, b := leaf("a", "/*", "^/(.)"), leaf("b", "/*", "^/(.)")
+	join, group, whole := combine("join", a, b), combine("group", a, b), leaf("b", "/", "")
+	for _, c := range []struct {
+		cross sheaf.Combine
+		want  []string
+	}{
+		{combine("cross", join, whole), []string{"1", "2"}},
+		{combine("cross", whole, combine("cross", group, whole)), []string{"1", "2"}},
+		{combine("cross", join, whole, group), []string{"1/1", "1/2", "2/1", "2/2"}},
+		{combine("join", combine("cross", join, whole), b), []string{"1", "2"}},
+	} {
+		task := sheaf.Task{Env: map[string]string{"KEY": "${item.key}"}}
+		rule, err := Compile(&sheaf.Job{Inputs: twoInputs, Split: &sheaf.Split{Combine: &c.cross, Each: true}, Task: task})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		s := NewSplitter(rule, func(v *View) error {
+			got = append(got, v.Key)
+			return nil
+		})
+		if err := s.Add(list); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := s.Finish(); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("got keys %q, %v, want %q", got, err, c.want)
+		}
+	}
+}
+
 // userError returns the user error in err, or nil.
 func userError(err error) *sheaf.Error {
 	var e *sheaf.Error
@@ -202,7 +235,7 @@ func drawCombine(t *rapid.T, depth int, keyed bool) sheaf.Combine {
 	for i := range n {
 		needsKey := c.Kind == "join" || c.Kind == "group" || keyed && (c.Kind == "union" || i == chosen)
 		part := drawCombine(t, depth-1, needsKey)
-		for !needsKey && c.Kind == "cross" && keyed && hasKey(&part) {
+		for !needsKey && c.Kind == "cross" && keyed && HasKey(&part) {
 			part = drawCombine(t, 0, false) // one part of such a cross has the key
 		}
 		if c.Kind == "join" && part.Over != nil {

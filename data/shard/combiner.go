@@ -145,12 +145,17 @@ func (t *combiner) each(x *expr, key string, yield func(key string) error) error
 		}
 		return nil
 	case kindCross:
-		return t.product(x.operands, key, func() error { return yield(key) })
+		return t.product(x.operands, key, "", func(partKeys string) error {
+			if t.crossKeys && !x.byKey {
+				return yield(partKeys)
+			}
+			return yield(key)
+		})
 	}
 	for _, k := range t.iterationKeys(x, key) {
 		var err error
 		if x.kind == kindJoin {
-			err = t.product(t.joinOperands(x, k), k, func() error { return yield(k) })
+			err = t.product(t.joinOperands(x, k), k, "", func(string) error { return yield(k) })
 		} else {
 			err = t.groupDatum(x, k, yield)
 		}
@@ -169,16 +174,30 @@ func (t *combiner) iterationKeys(x *expr, key string) []string {
 	return t.keys(x)
 }
 
-// product generates the cartesian product of parts; the first part is the outermost loop.
-func (t *combiner) product(parts []*expr, key string, yield func() error) error {
+// product generates the cartesian product of parts; the first part is the outermost loop. yield gets the keys of a tuple's
+// parts, appended to prefix.
+func (t *combiner) product(parts []*expr, key, prefix string, yield func(partKeys string) error) error {
 	if len(parts) == 0 {
 		return nil
 	}
-	last := func(string) error { return yield() }
-	if len(parts) > 1 {
-		last = func(string) error { return t.product(parts[1:], key, yield) }
+	return t.each(parts[0], key, func(partKey string) error {
+		partKeys := prefix
+		if t.crossKeys {
+			partKeys = joinKeys(prefix, partKey)
+		}
+		if len(parts) == 1 {
+			return yield(partKeys)
+		}
+		return t.product(parts[1:], key, partKeys, yield)
+	})
+}
+
+// joinKeys joins two keys like the captures of one. Either may be empty.
+func joinKeys(a, b string) string {
+	if a == "" || b == "" {
+		return a + b
 	}
-	return t.each(parts[0], key, last)
+	return a + "\x00" + b
 }
 
 // joinOperands returns the parts of a join that form the tuples of a key: all parts if all have the key, else the outer

@@ -84,7 +84,7 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 		return r, userErrors(invalid("split", "split has nothing to split: all inputs of the job are broadcast",
 			"leave out broadcast for the input whose files to divide, or write count instead of split"), err)
 	case s.Combine != nil:
-		return r, userErrors(err, r.compileCombination(s))
+		return r, userErrors(err, r.compileCombination(job))
 	}
 	return r, userErrors(err, r.setGlob(s.BasePath, s.Glob, s.Match))
 }
