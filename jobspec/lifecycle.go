@@ -43,6 +43,9 @@ func (c *checker) reduce(j *sheaf.Job) {
 				c.fail(path+".name", "the job also has an output "+quoted(o.Name)+", and the result contains both", "",
 					"give it another name")
 			}
+			if !isMountPath(x.Mount) || !isMountPath(o.Path) { // other errors are reported separately
+				continue
+			}
 			if sheaf.PathWithin(x.Mount, o.Path) || sheaf.PathWithin(o.Path, x.Mount) {
 				c.fail(path+".path",
 					quoted(o.Path)+" overlaps "+quoted(x.Mount)+", where the reduce reads the job's output "+quoted(x.Name),

@@ -61,6 +61,9 @@ func (c *checker) mountPath(field, name, p, example string) bool {
 // maxPath leaves space for file names below the path within the kernel's limit of 4096 bytes.
 const maxPath = 1024
 
+// isMountPath reports whether a task can see a directory at a path.
+func isMountPath(p string) bool { return (&checker{}).mountPath("", "", p, "") }
+
 // mountPoint is a path at which the task sees a directory.
 type mountPoint struct{ field, owner, path string }
 
@@ -68,7 +71,7 @@ type mountPoint struct{ field, owner, path string }
 func (c *checker) overlap(job *sheaf.Job) {
 	var mounts []mountPoint
 	add := func(p mountPoint) {
-		if (&checker{}).mountPath("", "", p.path, "") { // other errors are reported separately
+		if isMountPath(p.path) { // other errors are reported separately
 			mounts = append(mounts, p)
 		}
 	}
