@@ -11,8 +11,12 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 )
 
-// commandLine matches possible command lines in a message, up to their flags and arguments, or through a leading -region.
-var commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+( -region )?`)
+var (
+	// commandLine matches possible command lines in a message, up to their flags and arguments.
+	commandLine = regexp.MustCompile(`\bagent( [a-z][a-z-]*)+`)
+	// regionArgument matches the flags and arguments of a command line if they include -region.
+	regionArgument = regexp.MustCompile("^[^\n`]* --?region[ =]")
+)
 
 // regionlessCommands are the commands and groups that use no agent, or always the connected one.
 var regionlessCommands = []string{
@@ -27,21 +31,33 @@ func addRegionFlag(root *cobra.Command, region, message string) string {
 	if region == "" || region == connection.All || region == api.FromEnvironment().Region {
 		return message
 	}
-	return commandLine.ReplaceAllStringFunc(message, func(line string) string {
-		words, command := strings.Fields(line)[1:], root
-		n := 0
-		for ; n < len(words); n++ { // arguments follow the command's name, or the sentence continues
-			sub := slices.IndexFunc(command.Commands(), func(c *cobra.Command) bool { return c.Name() == words[n] })
-			if sub < 0 {
-				break
-			}
-			command = command.Commands()[sub]
+	// From the end, so that the positions of the other matches stay valid.
+	end := len(message)
+	for _, match := range slices.Backward(commandLine.FindAllStringIndex(message, -1)) {
+		from, to := match[0], match[1]
+		if !regionArgument.MatchString(message[to:end]) {
+			message = message[:from] + insertRegionFlag(root, region, message[from:to]) + message[to:]
 		}
-		name := strings.Join(words[:n], " ")
-		if n == 0 || slices.Contains(words, "-region") || command.HasSubCommands() ||
-			slices.ContainsFunc(regionlessCommands, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
-			return line
+		end = from
+	}
+	return message
+}
+
+// insertRegionFlag adds -region after the name of the command in a match of commandLine, if that command takes it.
+func insertRegionFlag(root *cobra.Command, region, line string) string {
+	words, command := strings.Fields(line)[1:], root
+	n := 0
+	for ; n < len(words); n++ { // arguments follow the command's name, or the sentence continues
+		sub := slices.IndexFunc(command.Commands(), func(c *cobra.Command) bool { return c.Name() == words[n] })
+		if sub < 0 {
+			break
 		}
-		return strings.Join(append([]string{"agent", name, "-region", region}, words[n:]...), " ")
-	})
+		command = command.Commands()[sub]
+	}
+	name := strings.Join(words[:n], " ")
+	if n == 0 || command.HasSubCommands() ||
+		slices.ContainsFunc(regionlessCommands, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
+		return line
+	}
+	return strings.Join(append([]string{"agent", name, "-region", region}, words[n:]...), " ")
 }

@@ -181,6 +181,11 @@ func TestAddRegionFlag(t *testing.T) {
 		"start one with `agent dev`, or `agent tls cert -x`": "start one with `agent dev`, or `agent tls cert -x`",
 		"agent secret keygen":                                "agent secret keygen",
 		"agent standing delete -region us j":                 "agent standing delete -region us j",
+		"agent run -only-failed -on cluster -region eu -- x": "agent run -only-failed -on cluster -region eu -- x",
+		"agent run -resume --region=eu -- x":                 "agent run -resume --region=eu -- x",
+		"agent secret put KEY_1 -region eu":                  "agent secret put KEY_1 -region eu",
+		"agent job list · agent node list -region us":        "agent job list -region eu · agent node list -region us",
+		"`agent job list`, or add -region us":                "`agent job list -region eu`, or add -region us",
 	} {
 		if got := addRegionFlag(root, "eu", text); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
