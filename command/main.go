@@ -52,7 +52,7 @@ func Main(version string, args []string) int {
 }
 
 func newEnv(version string, ui *output.UI) *env {
-	return &env{version: version, ui: ui, conn: &connection.Settings{}}
+	return &env{version: version, ui: ui, conn: &connection.Settings{Notef: ui.Notef}}
 }
 
 // setArgs connects the root command to its arguments and streams.

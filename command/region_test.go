@@ -158,6 +158,10 @@ func TestRegions(t *testing.T) {
 		check("job status -region us there", 2, "", "`agent job list -region us` lists the runs")
 		t.Setenv("SHEAF_REGION", "global")
 		check("job list -q", 0, "here\n", "")
+		check("job plan "+named, 0, "", `SHEAF_REGION=global overrides region = "eu" in the jobspec`)
+		if got := runCLI(ctx, "job", "plan", "-region", "us", named); strings.Contains(got.err, "SHEAF_REGION") {
+			t.Errorf("with -region: got %q, want no note about the variable", got.err)
+		}
 	})
 
 	stopEU()

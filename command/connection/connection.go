@@ -31,6 +31,8 @@ type Settings struct {
 	Flags api.Config
 	// Used records that a client was created.
 	Used atomic.Bool
+	// Notef, if set, reports a fact to the user.
+	Notef func(format string, args ...any)
 }
 
 // Bind adds the connection flags.
@@ -91,6 +93,7 @@ func (s *Settings) RegionClient(region string) (*api.Client, error) {
 // the agent's. The client names it in every request, so that a repeated submission never creates a second run in another region,
 // even if another agent handles it.
 func (s *Settings) HomeClient(ctx context.Context, job *sheaf.Job) (*api.Client, error) {
+	s.noteOverriddenRegion(job)
 	if s.Config().Region != "" || job.Region == "" && job.Multiregion == nil {
 		return s.Client()
 	}
@@ -114,6 +117,16 @@ func (s *Settings) HomeClient(ctx context.Context, job *sheaf.Job) (*api.Client,
 		return local, err
 	}
 	return s.RegionClient(health.Region)
+}
+
+// noteOverriddenRegion reports that the environment selects another region than the job. Unlike a flag, the user may not see it.
+func (s *Settings) noteOverriddenRegion(job *sheaf.Job) {
+	if s.Notef == nil || s.Flags.Region != "" || job.Region == "" {
+		return
+	}
+	if region := s.Config().Region; region != "" && region != job.Region {
+		s.Notef("SHEAF_REGION=%s overrides region = %q in the jobspec", region, job.Region)
+	}
 }
 
 // RunArgs returns the arguments that name a run in a suggested command: its ID, after -namespace if the environment selects
