@@ -34,7 +34,7 @@ func (u *rollingUpgrade) joinFederation(old []finishedRun) {
 	s.Body += remote.ClientBlock()
 	federate(u.t, u.cluster, remote)
 	s.Spawn()
-	u.checkDowngradeRejected(u.Servers[0]) // which restarts it
+	u.checkDowngrade(u.Servers[0]) // which restarts it
 	for _, a := range u.Servers[1:] {
 		u.restart(a, harness.Binary)
 	}

@@ -25,10 +25,15 @@ type release struct {
 var releases = []*release{
 	{version: "0.1.0", commit: "b77c3661ca659ce4a14a7aaeb3035d0a99b1b030", level: level.First},
 	{version: "0.2.0", commit: "97760dd8427e5598bf232025a64e44323c728013", level: level.Starts},
+	{version: "0.3.0", commit: "4b6ace1fda2b0135068904b9071900b038715a74", level: level.Teams},
 }
 
-// eachRelease runs a subtest for each release, concurrently.
+// hasOlderLevel reports whether an upgrade from the release raises the level. If not, its servers can always go back.
+func (r *release) hasOlderLevel() bool { return r.level < level.Newest }
+
+// eachRelease runs a subtest for each release, concurrently with each other and with those of other tests.
 func eachRelease(t *testing.T, test func(*testing.T, *release)) {
+	t.Parallel()
 	for _, r := range releases {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()

@@ -16,15 +16,12 @@ import (
 // TestLogsApplyIdentically: a release and this version derive the same state from each entry of a log at the release's level, and
 // write the same snapshot. The logs come from simulations that use all parts of the protocol, with crashes and lost messages.
 func TestLogsApplyIdentically(t *testing.T) {
-	var logs [][][]byte
-	for seed := range harness.Scale[uint64](30, 500) {
-		out, err := simtest.RunAtLevel(seed, level.Starts)
-		if err != nil {
-			t.Fatal(err)
-		}
-		logs = append(logs, out.Log)
-	}
+	earlyLogs := simulate(t, level.Starts, harness.Scale[uint64](30, 500)) // the simulation uses no feature of levels 1 to 3
 	eachRelease(t, func(t *testing.T, r *release) {
+		logs := earlyLogs
+		if r.level > level.Starts {
+			logs = simulate(t, r.level, harness.Scale[uint64](10, 500))
+		}
 		raise, err := fsm.Encode(&fsm.Command{Body: &fsm.Command_RaiseLevel{RaiseLevel: &fsm.RaiseLevel{Level: uint32(r.level)}}})
 		if err != nil {
 			t.Fatal(err)
@@ -53,6 +50,19 @@ func TestLogsApplyIdentically(t *testing.T) {
 		}
 		t.Logf("%d entries of %d logs apply identically", entries, len(logs))
 	})
+}
+
+// simulate returns the logs of simulations that use no features above a level.
+func simulate(t *testing.T, maxLevel int, seeds uint64) (logs [][][]byte) {
+	t.Helper()
+	for seed := range seeds {
+		out, err := simtest.RunAtLevel(seed, uint32(maxLevel))
+		if err != nil {
+			t.Fatal(err)
+		}
+		logs = append(logs, out.Log)
+	}
+	return logs
 }
 
 func replay(t *testing.T, binary string, logs []byte) [][]byte {

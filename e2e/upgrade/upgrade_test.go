@@ -74,7 +74,11 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	}
 	u.checkMixedLeaders(first)
 	u.restart(u.nextServer(o), harness.Binary)
-	u.upgradeLastServer(u.nextServer(o), first)
+	if from.hasOlderLevel() {
+		u.upgradeLastServer(u.nextServer(o), first)
+	} else {
+		u.restart(u.nextServer(o), harness.Binary)
+	}
 	switch {
 	case o.clientsFirst:
 		u.checkTransientClient()
@@ -82,11 +86,13 @@ func upgradeAll(t *testing.T, from *release, o order) {
 	case from.level < level.Regions || harness.Long:
 		u.upgradeClients(func() { u.checkTransientClient(); u.joinFederation(old) })
 	default:
-		u.upgradeClients(func() { u.checkTransientClient(); u.checkDowngradeRejected(u.Servers[0]) })
+		u.upgradeClients(func() { u.checkTransientClient(); u.checkDowngrade(u.Servers[0]) })
 	}
 
 	u.checkStable()
-	checkOldServerRejected(c)
+	if from.hasOlderLevel() {
+		checkOldServerRejected(c)
+	}
 	u.workload.stop()
 	u.checkAll()
 	u.checkCommittedOnce()
@@ -126,7 +132,9 @@ func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 			break
 		}
 	}
-	u.checkSnapshotRejected(u.newerSnapshot)
+	if u.from.hasOlderLevel() {
+		u.checkSnapshotRejected(u.newerSnapshot)
+	}
 	harness.WaitFor(u.t, "the leader is named as the server to upgrade", func() bool {
 		l, err := harness.Probe(upgraded.API.Levels)
 		named := len(l.Waits) == 1 && l.Waits[0].Leader
@@ -134,8 +142,12 @@ func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 	})
 	u.checkStable()
 	u.transferLeadership(upgraded)
-	u.checkNoJoinTokens(upgraded)
-	u.checkSnapshotRejected(u.newerSnapshot)
+	if u.from.level < level.Pools {
+		u.checkNoJoinTokens(upgraded)
+	}
+	if u.from.hasOlderLevel() {
+		u.checkSnapshotRejected(u.newerSnapshot)
+	}
 	u.checkStable()
 }
 
@@ -212,6 +224,19 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	}
 	u.restart(down, harness.Binary)
 	u.checkStable()
+}
+
+// checkDowngrade starts the earlier release on the data of an upgraded server, and then this version again. The release must work
+// with that data, unless the level has risen.
+func (u *rollingUpgrade) checkDowngrade(s *harness.Agent) {
+	u.t.Helper()
+	if u.from.hasOlderLevel() {
+		u.checkDowngradeRejected(s)
+		return
+	}
+	u.restart(s, u.from.agent)
+	u.waitCompared()
+	u.restart(s, harness.Binary)
 }
 
 // upgradeClients upgrades the clients. Outputs move between clients of different versions, and a client can go back.
