@@ -3,4 +3,8 @@
 //
 // The short form upgrades in one order and is part of `make test`. The long form (`make upgrade-test`, the flag -long) upgrades in every
 // order that operators use.
+//
+// It also tests that this version continues from the local state of 0.3.0 and later: the journals of `agent run`, the outputs of
+// pipelines, and the results that Python has kept. The short form runs one scenario for each kind of item on each target, and the
+// long form all. Run that after a change to any of these formats: `go test ./e2e/upgrade -long -run 'Resumable|Pipelines'`.
 package upgrade

@@ -98,14 +98,15 @@ func (r *release) build() (agent, replay string, err error) {
 	return agent, replay, nil
 }
 
-// checkOut writes the files of a commit to a directory.
-func checkOut(commit, dir string) error {
+// checkOut writes the files of a commit to a directory: all, or those below some paths.
+func checkOut(commit, dir string, paths ...string) error {
 	root, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
 		return fmt.Errorf("find the root of the repository: %w", err)
 	}
 	var files, output bytes.Buffer
 	archive := exec.Command("git", "-C", strings.TrimSpace(string(root)), "archive", commit)
+	archive.Args = append(archive.Args, paths...)
 	archive.Stdout, archive.Stderr = &files, &output
 	if err := archive.Run(); err != nil {
 		return fmt.Errorf("read commit %.12s: %w\n%s", commit, err, output.Bytes())
