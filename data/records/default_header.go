@@ -79,51 +79,15 @@ func totalLength(lines []string) (length int64) {
 }
 
 func readTableHeader(in *bufio.Reader, name string, end byte) (Header, error) {
-	preamble, err := readLeading(in, end, func(line []byte) bool {
-		return line[0] == '#' || len(bytes.TrimSpace(line)) == 0 || dialect.HasSeparatorLine(line)
-	})
+	leading, err := readLeading(in, end, dialect.MayPrecedeNames)
 	if err != nil {
 		return Header{}, err
 	}
 	body, _ := in.Peek(nearCut) // cutting reports the error
-	if len(body) == 0 {
-		return Header{Lines: 1}, nil // every line begins with #, so none is a comment
-	}
-	lines := strings.SplitN(string(body)+string(end), string(end), 3)
-	names, record := lines[0], lines[1]
-	if !IsHeader(names, record) {
-		table := dialect.DetectPrefix(name, body, len(body) < nearCut).Dialect
-		if i := findMarkedNames(preamble, names, table); i >= 0 {
-			record = append(preamble, names)[i+1]
-			preamble, names = preamble[:i], preamble[i]
-		}
-	}
-	header := Header{Lines: len(preamble) + 1, Bytes: totalLength(preamble)}
-	if !IsHeader(strings.TrimSpace(names), strings.TrimSpace(record)) {
-		header.DoubtfulNames = strings.TrimSpace(names)
+	head := dialect.ReadHead(name, append([]byte(strings.Join(leading, "")), body...))
+	header := Header{Lines: len(head.Preamble) + 1, Bytes: totalLength(head.Preamble)}
+	if !dialect.IsHeader(head.Names, head.Record) {
+		header.DoubtfulNames = head.Names
 	}
 	return header, nil
-}
-
-// findMarkedNames returns the index of the line in a preamble that only looks like a comment, and names the columns as "#chrom,start"
-// does, or -1. next is the line after the preamble. Such a line has as many values as the table, and so have those below it.
-func findMarkedNames(preamble []string, next string, table dialect.Dialect) int {
-	width, found := table.CountValues(next), -1
-	for i := len(preamble) - 1; i >= 0; i-- {
-		line := strings.TrimSpace(preamble[i])
-		if line == "" {
-			continue
-		}
-		if line[0] != '#' || table.CountValues(line) != width {
-			break
-		}
-		if IsHeader(line, next) {
-			return i
-		}
-		if strings.HasPrefix(line, "# ") { // prose
-			break
-		}
-		found = i
-	}
-	return found
 }

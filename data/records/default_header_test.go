@@ -33,6 +33,8 @@ func TestDetectHeader(t *testing.T) {
 		"comments with CR":     {"t.csv", csv, "# by x\rid,name\r1,x\r", 2, ""},
 		"prose above text":     {"t.csv", csv, "# by x, y\nname,city\nx,y\n", 2, "name,city"},
 		"marked names":         {"t.tsv", csv, "## v2\n#chrom\tstart\nchr1\t5\nchr2\t6\n", 2, ""},
+		"an empty row":         {"t.csv", csv, "# by x,,\r\n,,\r\nid,a,b\r\nx,1,2\r\n", 3, ""},
+		"marked names of text": {"t.csv", csv, "# id, v\ns1,t1\ns2,t2\n", 1, "# id, v"},
 		"NumPy":                {"t.csv", csv, "# x,y\n1,2\n3,4\n", 1, ""},
 		"a column called #":    {"t.csv", csv, "#,name\n1,x\n2,y\n", 1, ""},
 		"values begin with #":  {"t.csv", csv, "#tag,kind\n#go,x\nrust,y\n", 1, "#tag,kind"},

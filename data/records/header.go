@@ -9,15 +9,11 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/decompress"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-var (
-	anySeparator = regexp.MustCompile(`[,;|\t]`)
-	number       = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$`)
-	missingValue = regexp.MustCompile(`(?i)^(|\.|-|na|n/a|nan|null|none)$`)
-	columnName   = regexp.MustCompile(`^[\pL_#][^@:]{0,39}$`)
-)
+var columnName = regexp.MustCompile(`^[\pL_#][^@:]{0,39}$`)
 
 // markedFormat is a format of lines whose header lines begin with a mark.
 type markedFormat struct {
@@ -56,7 +52,7 @@ func UnsetHeader(ctx context.Context, s Source, rule Rule) string {
 	})
 	lines := strings.SplitN(string(prefix), "\n", 3)
 	if mark != "" && strings.HasPrefix(lines[0], mark) ||
-		mark == "" && len(lines) > 1 && (IsHeader(lines[0], lines[1]) || isNames(lines[0])) {
+		mark == "" && len(lines) > 1 && (dialect.IsHeader(lines[0], lines[1]) || isNames(lines[0])) {
 		return strings.TrimSpace(lines[0])
 	}
 	return ""
@@ -64,22 +60,7 @@ func UnsetHeader(ctx context.Context, s Source, rule Rule) string {
 
 // isNames reports whether a line has only what may be the names of columns. Above records without numbers, that is the only sign.
 func isNames(line string) bool {
-	return !slices.ContainsFunc(anySeparator.Split(line, -1), func(cell string) bool {
+	return !slices.ContainsFunc(dialect.SplitCells(line), func(cell string) bool {
 		return !columnName.MatchString(strings.Trim(cell, "\ufeff\" \r"))
 	})
-}
-
-// IsHeader reports whether a record has numbers, and the line before it has names and no numbers in their places.
-func IsHeader(line, record string) (named bool) {
-	const padding = "\" \r"
-	names, values := anySeparator.Split(line, -1), anySeparator.Split(record, -1)
-	for i := range min(len(names), len(values)) {
-		if name := strings.Trim(names[i], padding); number.MatchString(strings.Trim(values[i], padding)) {
-			if number.MatchString(name) {
-				return false
-			}
-			named = named || !missingValue.MatchString(name)
-		}
-	}
-	return named
 }

@@ -23,8 +23,8 @@ func (r *reader) readCSV(name string, o Options) error {
 	if err != nil {
 		return err
 	}
-	comments, commentLines := dialect.Comments(name, blocks[0])
-	blocks[0] = blocks[0][comments:]
+	var commentLines int
+	blocks[0], commentLines = cutComments(name, blocks[0])
 	detect := func(settings dialect.Settings) dialect.Result {
 		readers := make([]io.Reader, len(blocks))
 		for i, b := range blocks {
@@ -66,6 +66,23 @@ func (r *reader) readCSV(name string, o Options) error {
 		return t.record()
 	}
 	return nil
+}
+
+// cutComments removes the comments above the names of a table's columns, and returns how many lines that were. The line "sep=;" stays.
+func cutComments(name string, text []byte) (rest []byte, lines int) {
+	unmarked := bytes.TrimPrefix(text, []byte(dialect.ByteOrderMark))
+	preamble := dialect.ReadHead(name, unmarked).Preamble
+	for len(preamble) > 0 && !strings.HasPrefix(preamble[len(preamble)-1], "#") {
+		preamble = preamble[:len(preamble)-1]
+	}
+	if len(preamble) == 0 {
+		return text, 0
+	}
+	rest = unmarked[len(strings.Join(preamble, "")):]
+	if dialect.HasSeparatorLine(unmarked) {
+		return append([]byte(preamble[0]), rest...), len(preamble) - 1
+	}
+	return rest, len(preamble)
 }
 
 type csvReader struct {

@@ -41,7 +41,7 @@ type Options struct {
 	// NullFlag is the caller's flag for Null, which errors suggest. It is empty if there is none.
 	NullFlag string
 
-	// Names are columns that the caller would use. A file of any name whose first line has one of them is a table.
+	// Names are columns that the caller would use. A file of any name whose header has one of them is a table.
 	Names []string
 }
 
@@ -150,17 +150,32 @@ func (r *reader) read(ctx context.Context, in io.Reader, o Options) error {
 	return r.readJSONLines(text.LineEnd)
 }
 
-// findNames reports whether the first line has one of the names, as a column of a header or as a key of a JSON object.
+// findNames reports whether a text has one of the names, as a column of its header or as a key of one of its first JSON objects.
 func findNames(prefix []byte, names []string) (inHeader, inObject bool) {
-	line, _, _ := bytes.Cut(bytes.TrimPrefix(prefix, []byte(dialect.ByteOrderMark)), []byte{dialect.LineEnd(prefix)})
-	if bytes.HasPrefix(line, []byte("{")) {
-		var object map[string]json.RawMessage
-		return false, json.Unmarshal(line, &object) == nil && slices.ContainsFunc(names, func(name string) bool {
-			return object[name] != nil
-		})
+	prefix = bytes.TrimPrefix(prefix, []byte(dialect.ByteOrderMark))
+	if bytes.HasPrefix(bytes.TrimSpace(prefix), []byte("{")) {
+		return false, hasKey(prefix, names)
 	}
-	fields := strings.FieldsFunc(string(line), func(r rune) bool { return strings.ContainsRune(",\t;|", r) })
-	return slices.ContainsFunc(fields, func(field string) bool { return slices.Contains(names, strings.Trim(field, "\" \r")) }), false
+	first, _, _ := bytes.Cut(prefix, []byte{dialect.LineEnd(prefix)})
+	cells := slices.Concat(dialect.SplitCells(string(first)), dialect.SplitCells(dialect.ReadHead("", prefix).Names))
+	return slices.ContainsFunc(cells, func(cell string) bool {
+		cell = strings.Trim(cell, "\" \r")
+		return cell != "" && slices.Contains(names, cell)
+	}), false
+}
+
+// hasKey reports whether one of the JSON objects that a text begins with has one of the names.
+func hasKey(text []byte, names []string) bool {
+	objects := json.NewDecoder(bytes.NewReader(text))
+	for {
+		var object map[string]json.RawMessage
+		if objects.Decode(&object) != nil {
+			return false
+		}
+		if slices.ContainsFunc(names, func(name string) bool { return object[name] != nil }) {
+			return true
+		}
+	}
 }
 
 func (r *reader) readError(err error) error { return fmt.Errorf("read %s: %w", r.name, err) }

@@ -53,15 +53,11 @@ func splitAt(end byte) bufio.SplitFunc {
 	}
 }
 
-// addLine adds the item of a line, unless that is blank. A line of spaces keeps its number, and an empty line has none.
+// addLine adds the item of a line, unless that is blank.
 func (l *List) addLine(value string, line int) error {
 	if !l.options.Null {
 		value = trimCarriageReturns(value)
-		if value == "" {
-			return nil
-		}
 		if strings.TrimSpace(value) == "" {
-			l.numbers.Skip(len(l.values), 1)
 			return nil
 		}
 	}

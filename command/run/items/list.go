@@ -62,7 +62,7 @@ type List struct {
 
 	options Options
 	arena   arena
-	numbers rows.Numbering // of rows and lines
+	numbers rows.Numbering // of rows
 	values  []string       // of all members, one after the other
 	sizes   []int64        // of each member's file, with -max-bytes
 	skips   []uint16       // for each file of a glob, the length of the glob's fixed prefix; else listedPath
