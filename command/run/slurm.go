@@ -165,6 +165,9 @@ func (s *slurmSupply) supply(ctx context.Context, a *localagent.Agent, ready fun
 	if err == nil {
 		err = a.Client.PutPool(ctx, pool)
 	}
+	if err == nil { // otherwise the first explanation would say that the pool has no launcher
+		err = a.Client.ReportLauncher(ctx, pool.Name, sheaf.LauncherReport{})
+	}
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -154,6 +155,9 @@ func (s *sshHosts) keep(ctx context.Context, host string, conn *launch.Connectio
 		case <-conn.Done():
 			if conn.Err() == nil { // somebody wants the machine back
 				return exitReason(conn)
+			}
+			if errors.Is(conn.Err(), tunnel.ErrForeignOutput) { // it would happen again after the next login
+				return conn.Err()
 			}
 			if ctx.Err() == nil {
 				s.warnBroken(host)
