@@ -144,10 +144,12 @@ func (r Read) values() url.Values {
 // do sends a request to the client's region and returns the reply if it succeeded. The caller closes its body. A request
 // body of type io.Reader is sent as is.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, body any, header http.Header) (*http.Response, error) {
+	send := c.doWithFailover
 	if c.conf.Region != "" {
-		return c.doInRegion(ctx, method, path, q, body, header)
+		send = c.doInRegion
 	}
-	return c.doWithFailover(ctx, method, path, q, body, header)
+	resp, err := send(ctx, method, path, q, body, header)
+	return resp, explainOldServers(body, err)
 }
 
 // roundTrip sends a request to one agent. An error response is returned as a *sheaf.Error.

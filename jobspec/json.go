@@ -139,7 +139,7 @@ func (r *jsonReader) value(s *jsonScanner, path string, v reflect.Value) {
 				start := s.pos
 				s.skipValue()
 				r.positions[path] = [2]int{start, s.pos}
-				r.report(path, sheaf.Invalid.Errorf("unknown key %s", quoted(key)).
+				r.report(path, sheaf.Invalid.New(sheaf.MsgUnknownKey+quoted(key)).
 					WithHint(didYouMean(key, slices.Collect(maps.Keys(fields)))))
 				return
 			}

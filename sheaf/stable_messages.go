@@ -8,6 +8,9 @@ const (
 	// MsgUnknownRoute, followed by the method and the path, is the message of the NotFound error for a route that an agent does
 	// not have. API clients recognize agents of 0.1.0 by it.
 	MsgUnknownRoute = "there is nothing at "
+	// MsgUnknownKey, followed by the key in quotes, is the message for a key that the JSON of a job cannot have. API clients
+	// recognize servers of an earlier version by it.
+	MsgUnknownKey = "unknown key "
 	// MsgChangedSinceSplit and MsgChangedSinceListing mark the failure of a partition whose input has changed. The replicated
 	// state keeps only the message, see [ErrorGroup.InputChanged].
 	MsgChangedSinceSplit   = "changed since the split"
