@@ -172,6 +172,20 @@ const steps = {
     await visit(page, ['/ui/run/' + encodeURIComponent('<b>x'), 'no run or job is called "<b>x"']);
   },
 
+  // This cluster has no node without drivers, so the agent's response is rewritten.
+  async 'an empty list may be null'() {
+    const page = await (await profile()).newPage();
+    await page.route(/\/v1\/nodes?\b/, async (route) => {
+      const response = await route.fetch();
+      await route.fulfill({ response, body: (await response.text()).replace(/"drivers":\[.*?\}\]/g, '"drivers":null') });
+    });
+    for (const name of ['cluster', 'node']) {
+      await visit(page, views[name]);
+      assert.deepEqual(await page.getByRole('alert').allTextContents(), []);
+    }
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  },
+
   // This cluster is in no federation, so the regions are added to the agent's response.
   async 'a run shows its regions'() {
     const page = await (await profile()).newPage();

@@ -57,6 +57,9 @@ export async function send(method, path, { query, body, signal, headers = {} } =
   throw new APIError(problem, response.status);
 }
 
+/** Parses JSON of the API, in which null is an empty list or map. Other values are left out if they are absent. @param {string} text */
+function parse(text) { return JSON.parse(text, (_, value) => value ?? []); }
+
 /** Parameters that a leader of version 0.2.0 rejects, with their substitutes. */
 const substitutes = new Map([['active_first', 'newest'], ['search', 'prefix'], ['fold', '']]);
 
@@ -75,7 +78,7 @@ function get(path, query, signal) {
  */
 export async function read(path, query = {}, signal) {
   const response = await get(path, query, signal);
-  const data = await response.json(), header = (/** @type {string} */ name) => response.headers.get('X-Sheaf-' + name) ?? '';
+  const data = parse(await response.text()), header = (/** @type {string} */ name) => response.headers.get('X-Sheaf-' + name) ?? '';
   signal?.throwIfAborted();
   return { data, index: header('Index'), next: header('NextToken'), total: Number(header('Total')), troubled: Number(header('Troubled')) };
 }
@@ -86,7 +89,7 @@ export async function* lines(response) {
   for await (const chunk of textChunks(response)) {
     const parts = (rest + chunk).split('\n');
     rest = parts.pop() ?? '';
-    for (const item of parts.filter(Boolean).map((line) => JSON.parse(line))) {
+    for (const item of parts.filter(Boolean).map(parse)) {
       if (item.error) throw new APIError(item.error, 200);
       yield item;
     }
