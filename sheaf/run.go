@@ -71,6 +71,9 @@ type RunSummary struct {
 	KeepOutput bool           `json:"keep_output,omitempty"` // the outputs of failed attempts are kept for a day
 	Regions    []RunRegion    `json:"regions,omitempty"`     // of a run over several regions, as in its job
 	Parameters []JobParameter `json:"parameters,omitempty"`  // of the job, with the values of this run
+	// RunningTotals has the number of running attempts at partitions, and what they have reserved so far. Totals counts them once
+	// they end.
+	RunningTotals *UsageTotals `json:"running_totals,omitempty"`
 }
 
 // LogGap has the number of bytes missing from a log, over all partitions: they printed more than the limit.

@@ -8,6 +8,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/data/rows"
@@ -305,6 +306,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 		out.ETALow, out.ETAHigh = &low, &high
 	}
 	out.Parameters = r.Job.Parameters
+	out.RunningTotals = runningTotals(a.Server.RunningAttempts(r), r.Job.Task.Resources, time.Now())
 	out.Reduce, out.Regions = snap.Reduce(r), a.Server.RunRegions(snap, r)
 	if r.Result.Sealed {
 		out.ResultSHA = hex.EncodeToString(r.Result.Digest[:])

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/server"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -112,4 +113,18 @@ func parseDay(field, value string, today int64) (int64, error) {
 
 func formatDay(day uint32) string {
 	return time.UnixMilli(int64(day) * state.DayMs).UTC().Format(time.DateOnly)
+}
+
+// runningTotals returns the usage of running attempts until now, or nil if there are none. Their CPU time is not known yet.
+func runningTotals(attempts []server.RunningAttempt, resources sheaf.Resources, now time.Time) *sheaf.UsageTotals {
+	if len(attempts) == 0 {
+		return nil
+	}
+	totals := sheaf.UsageTotals{Attempts: int64(len(attempts))}
+	for _, x := range attempts {
+		if !x.Since.IsZero() {
+			totals.DurationMs += max(now.Sub(x.Since).Milliseconds(), 0)
+		}
+	}
+	return new(totals.WithReserved(resources))
 }

@@ -130,8 +130,8 @@ const steps = {
     await page.getByRole('heading', { name: 'OSError: IMG_0040.heic is truncated' }).waitFor();
     await link(page.getByRole('article').first(), '/photos/IMG_0042.heic').waitFor();
     assert.ok(await page.getByRole('article').first().locator('pre').evaluate((e) => e.scrollTop > 0 && e.scrollTop + e.clientHeight >= e.scrollHeight - 1), 'stderr shows its end');
-    await waitForText(part('Speed'), /Partition 7: [\d.]+s on client-1/);
-    for (const text of [/CPU time[\d.]+m?s/, /Core-hours0\.\d+/, /iB of \d+ MiB requested/, /\d\.\d cores per task, [\d.]+ reserved/, '120 ended attempts']) await waitForText(part('Cost'), text);
+    await waitForText(part('Speed'), /^\/photos\/IMG_0007\.heic: [\d.]+s on client-1/);
+    for (const text of [/CPU time[\d.]+m?s/, /^Core-hours(<0\.01|0\.0?[1-9]\d*)$/, /iB of \d+ MiB requested/, /\d\.\d cores per task, [\d.]+ reserved/, '120 ended attempts']) await waitForText(part('Cost'), text);
     await waitForText(part('Job'), 'job://photos');
     await button(page, 'Show the jobspec').click();
     await waitForText(part('Job'), 'job "thumbnails" {');
@@ -206,7 +206,7 @@ const steps = {
     await page.keyboard.press('Enter');
     await waitForText(page, 'Stragglers');
     await picture(page, PICTURES, 'timeline');
-    await press(link(page, 'Partition 7'));
+    await press(link(page, '/photos/IMG_0007.heic'));
     await waitForText(dialog(page), 'IMG_0007');
     await page.goBack();
     await waitForText(page, 'Stragglers');
@@ -375,6 +375,8 @@ const steps = {
     await waitForText(row(page, 'typed-'), '1 running');
     await page.goto(PAGE + '/ui/?namespace=*');
     await press(page.getByRole('link', { name: /^typed-/ }));
+    await waitForText(page.getByRole('region', { name: 'Cost' }), /^Core-hours(<0\.01|0\.\d+)$/); // no attempt has ended
+    await picture(page, SCREENSHOTS, 'running');
     await press(link(page, 'Timeline'));
     await page.locator('.try.running').waitFor();
     await press(button(page, 'Logs'));

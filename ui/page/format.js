@@ -16,6 +16,9 @@ export function pluralize(n, one, many = one + 's') { return number(n) + ' ' + (
 /** Formats a measure with three significant digits, or more before the point. @param {number} n */
 export function amount(n) { return n >= 100 ? number(Math.round(n)) : measureFormat.format(n); }
 
+/** Formats reserved hours. As on the command line, a tiny amount has no digits of its own. @param {number} n */
+export function hours(n) { return n > 0 && n < 0.01 ? '<0.01' : amount(n); }
+
 /** Formats a size like the command line. @param {number} bytes */
 export function size(bytes) {
   if (bytes < 1024) return Math.round(bytes) + ' B';
@@ -42,9 +45,13 @@ export function duration(ms) {
 /** The milliseconds in text such as "1m30s". @param {string} text */
 export function parseDuration(text) { return [...text.matchAll(/([\d.]+)(ms|[hms])/g)].reduce((ms, [, n, unit]) => ms + Number(n) * unitMs[unit], 0); }
 
-/** Returns the reserved core-, GiB- and device-hours. @param {import('./types').UsageTotals} totals */
-export function reserved(totals) {
-  return { cores: totals.millicore_ms / 1000 / unitMs.h, memory: totals.memory_mib_ms / 1024 / unitMs.h, devices: totals.device_ms / unitMs.h };
+/**
+ * Returns the reserved core-, GiB- and device-hours.
+ * @param {import('./types').UsageTotals} totals @param {import('./types').UsageTotals} [running] Is added.
+ */
+export function reserved(totals, running) {
+  const sum = (/** @type {'millicore_ms' | 'memory_mib_ms' | 'device_ms'} */ key) => (totals[key] + (running?.[key] ?? 0)) / unitMs.h;
+  return { cores: sum('millicore_ms') / 1000, memory: sum('memory_mib_ms') / 1024, devices: sum('device_ms') };
 }
 
 /** @param {string} time */
@@ -90,6 +97,9 @@ export function repeatedAttempts({ totals, partitions }) { return totals ? total
 
 /** @param {import('./types').RunStub} run @param {Record<string, string>} [row] */
 export function rowText(run, row) { return oneLine(rowEntries(run, row).map(([k, v]) => `${k}=${v}`).join(' ')); }
+
+/** Names the files of a partition by the first. @param {{ path: string, more?: number }} input */
+export function filesText({ path, more }) { return oneLine(path) + (more ? ` and ${number(more)} more` : ''); }
 
 /** Escapes control characters and bidirectional overrides. Tabs and line ends stay. @param {string} text */
 export function escapeControl(text) {

@@ -30,8 +30,9 @@ export interface Job {
     driver: string; config?: { command?: string; args?: string[]; image?: string; module?: string };
     resources: { cpu: number; cores?: number; memory: string; devices?: { name: string; count: number }[] };
   };
-  inputs?: { source: string; mount: string }[]; outputs?: { path: string }[]; split?: { glob?: string; sweep?: { name: string; values: string[] }[] };
-  parameters?: { name: string; value?: string; default?: string }[];
+  inputs?: { source: string; mount: string; broadcast?: boolean }[]; outputs?: { path: string }[];
+  split?: { glob?: string; rows?: object; sweep?: { name: string; values: string[] }[] };
+  parameters?: { name: string; value?: string; default?: string }[]; meta?: Record<string, string>;
 }
 
 export interface Totals { total: number; status: Partial<Record<RunStatus, number>>; last_day: Partial<Record<RunStatus, number>> }
@@ -47,7 +48,9 @@ export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
-  regions?: Region[];
+  regions?: Region[]; running_totals?: UsageTotals;
+  /** Added by the page. */
+  job?: Job;
 }
 
 export interface Partition {

@@ -7,8 +7,9 @@ import { problemText } from '../problem.js';
 import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
 import { badge, barOrder, facts, figures, panel, partitionsLink, progress, time } from '../status.js';
-import { amount, duration, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
+import { amount, duration, hours, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
 import { jobFacts } from './job_facts.js';
+import { partitionLinks } from './partition_names.js';
 import { rerunHint } from './run_actions.js';
 import { failures } from './run_failures.js';
 import { head } from './run_head.js';
@@ -30,6 +31,7 @@ export async function view(context) {
   /** @type {import('../types').Timeline | undefined} */
   let timeline;
   let result = '', jobspec = '', readFor = '';
+  const partitionLink = partitionLinks(signal, () => draw(latest.run));
 
   /** @param {Summary} run */
   function draw(run) {
@@ -41,7 +43,7 @@ export async function view(context) {
       show(details, !run.failures?.length && h('p', {}, 'No partition has failed.'), link(base, 'Show everything'));
       return;
     }
-    show(details, h('div', { class: 'panels' }, panel('Speed', speed(run, timeline), link(base + '/timeline', 'Show the timeline')), panel('Cost', cost(run, job))),
+    show(details, h('div', { class: 'panels' }, panel('Speed', speed(run, timeline, partitionLink), link(base + '/timeline', 'Show the timeline')), panel('Cost', cost(run, job))),
       run.regions && panel('Regions', run.regions.map(region)),
       panel('Run', facts(runFacts(run, result && link(base + '/results', result)))),
       job && panel('Job', jobFacts(job, [], run.typed), jobspec ? h('pre', { class: 'log', tabindex: 0, 'data-key': 'jobspec' }, jobspec) : h('button', { onclick: () => readJobspec(run) }, 'Show the jobspec')));
@@ -78,8 +80,8 @@ export async function view(context) {
   });
 }
 
-/** @param {Summary} run @param {import('../types').Timeline | undefined} t */
-function speed(run, t) {
+/** @param {Summary} run @param {import('../types').Timeline | undefined} t @param {import('./partition_names.js').PartitionLink} partitionLink */
+function speed(run, t, partitionLink) {
   const active = !isTerminal(run.status), [low, high] = [run.eta_low, run.eta_high].map((eta) => eta && duration(parseDuration(eta)));
   const attempts = repeatedAttempts(run), complete = hasAllAttempts(run);
   const idle = complete && t?.idle?.reduce((sum, gap) => sum + gap.duration_ms, 0);
@@ -94,23 +96,26 @@ function speed(run, t) {
       ['Idle in between', idle && duration(idle)], ['Rate', active && run.rate > 0 && `${amount(run.rate)} partitions a second`],
       ['Repeated', attempts > 0 && partitionsLink(run, pluralize(attempts, 'attempt'), { repeated: 'true' })],
       ['Backups', run.backups && pluralize(run.backups, 'slow partition') + ' with a second attempt']]),
-    t?.slow ? stragglers(t, run, maxStragglers) : run.slowest && [h('p', { class: 'quiet' }, 'Running the longest:'),
-      h('ul', {}, run.slowest.map((p) => h('li', {}, partitionsLink(run, `Partition ${p.index}`, { partition: String(p.index) }), ', started ', time(p.started))))]];
+    t?.slow ? stragglers(t, run, maxStragglers, partitionLink) : run.slowest && [h('p', { class: 'quiet' }, 'Running the longest:'),
+      h('ul', { class: 'stragglers' }, run.slowest.map((p) => h('li', {}, partitionLink(run, p.index), ', started ', time(p.started))))]];
 }
 
 /** @param {Summary} run @param {Job | undefined} job */
-function cost({ totals, typed }, job) {
+function cost({ totals, running_totals: running, typed }, job) {
   if (!totals) return h('p', { class: 'quiet' }, 'The usage of this run is not recorded: it began before all servers were upgraded.');
-  const hours = reserved(totals), peak = totals.peak_memory_bytes, requested = !typed?.no_memory && parseBytes(job?.task.resources.memory ?? '0');
+  const { cores, memory, devices } = reserved(totals, running);
+  const peak = totals.peak_memory_bytes, requested = !typed?.no_memory && parseBytes(job?.task.resources.memory ?? '0');
   const { lost_attempts: lost, stopped_attempts: stopped, preempted_attempts: preempted } = totals;
   return [
-    figures([['CPU time', duration(totals.cpu_ms)], ['Core-hours', amount(hours.cores)], hours.devices ? ['Device-hours', amount(hours.devices)] : ['GiB-hours', typed?.no_memory ? '–' : amount(hours.memory)]]),
+    figures([['CPU time', running && !totals.cpu_ms ? '–' : duration(totals.cpu_ms)], ['Core-hours', hours(cores)],
+      devices ? ['Device-hours', hours(devices)] : ['GiB-hours', typed?.no_memory ? '–' : hours(memory)]]),
     facts([
       ['Peak memory', peak && (requested ? meter(peak, requested, `${size(peak)} of ${size(requested)} requested`) : size(peak))],
-      ['CPU use', hours.cores && meter(totals.cpu_ms, totals.millicore_ms / 1000,
+      ['CPU use', totals.millicore_ms && meter(totals.cpu_ms, totals.millicore_ms / 1000,
         `${(totals.cpu_ms / totals.duration_ms).toFixed(1)} cores per task, ${amount(totals.millicore_ms / 1000 / totals.duration_ms)} reserved`)],
-      ['GiB-hours', hours.devices && !typed?.no_memory && amount(hours.memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
+      ['GiB-hours', devices && !typed?.no_memory && hours(memory)], ['Stored', totals.stored_bytes && size(totals.stored_bytes)]]),
     h('p', { class: 'quiet' }, `Of ${pluralize(totals.attempts, 'ended attempt')}${preempted ? ` (${number(preempted)} preempted)` : ''}${stopped ? ` and ${number(stopped)} stopped` : ''}. Hours count what they reserved.`,
+      running && ` They include ${pluralize(running.attempts, 'running attempt')}, whose CPU time is not known yet.`,
       lost > 0 && ` Not counted: ${pluralize(lost, 'lost attempt')}.`)];
 }
 

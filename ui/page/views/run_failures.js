@@ -3,7 +3,7 @@ import { h, show } from '../element.js';
 import { requireCapability } from '../permissions.js';
 import { read, runPath } from '../request.js';
 import { partitionsLink } from '../status.js';
-import { countPartitions, pluralize, number, oneLine, parseRanges, rowText, terminalLines } from '../format.js';
+import { countPartitions, filesText, pluralize, number, parseRanges, rowText, terminalLines } from '../format.js';
 import { openLog } from './log.js';
 import { retryButton } from './run_actions.js';
 
@@ -47,7 +47,7 @@ function firstPartitions(g) {
 function items(run, g, rows) {
   return firstPartitions(g).map((partition, i) => {
     const input = g.inputs?.find((x) => x.partition === partition);
-    const name = input ? oneLine(input.path) + (input.more ? ` and ${number(input.more)} more` : '') : rows.get(partition) || i === 0 && g.row && rowText(run, g.row);
+    const name = input ? filesText(input) : rows.get(partition) || i === 0 && g.row && rowText(run, g.row);
     return { partition, name: name || `partition ${partition}` };
   });
 }

@@ -16,11 +16,10 @@ import { runBadge } from './run_row.js';
 /** @type {[string, string, string][]} */
 const views = [['', 'Overview', '1'], ['/partitions', 'Partitions', '2'], ['/timeline', 'Timeline', '3'], ['/results', 'Results', '4']];
 
-/** @param {Summary} run @param {AbortSignal} signal @returns {Promise<import('../types').Typed | undefined>} */
-async function readTyped(run, signal) {
-  const text = (await read(runPath(run), {}, signal)).data.job.meta?.agent_run;
+/** @param {import('../types').Job | undefined} job @returns {import('../types').Typed | undefined} */
+function parseTyped(job) {
   try {
-    const typed = JSON.parse(text);
+    const typed = JSON.parse(job?.meta?.agent_run ?? '');
     return typed.constructor === Object ? typed : undefined;
   } catch { // not a job of `agent run -ui`
     return undefined;
@@ -49,7 +48,8 @@ export function head({ root, params, query, signal }, activeTab, onSummary) {
     // A job's name means its latest run. The view stays with that one.
     const { data, index } = await read(runPath(latest?.run ?? { id: params.run }, 'summary'), {}, pollSignal);
     const run = /** @type {Summary} */ (data);
-    run.typed = latest ? latest.run.typed : await readTyped(run, pollSignal);
+    run.job = latest ? latest.run.job : (await read(runPath(run), {}, pollSignal)).data.job;
+    run.typed = parseTyped(run.job);
     show(title, run.id);
     document.title = run.id + ' · Sheaf';
     show(state, runBadge({ ...run, stuck: run.partitions.running || run.rate ? '' : run.waiting?.[0] }), progress(run.partitions));

@@ -6,10 +6,12 @@ import { read, runPath } from '../request.js';
 import { navigate, href } from '../router.js';
 import { panel, partitionsLink } from '../status.js';
 import { amount, pluralize, duration, fullTime, isTerminal, number, oneLine, repeatedAttempts } from '../format.js';
+import { partitionLinks } from './partition_names.js';
 import { head } from './run_head.js';
 
 /** @typedef {import('../types').Timeline} Timeline */
 /** @typedef {import('../types').Lane} Lane */
+/** @typedef {import('./partition_names.js').PartitionLink} PartitionLink */
 
 /** A server reads every partition for a timeline, so the view waits a millisecond for this many before it polls again. */
 const partitionsPerMs = 50;
@@ -21,7 +23,14 @@ export async function view(context) {
   const latest = await head(context, '/timeline');
   const problem = h('div'), content = h('div');
   context.root.append(problem, content);
-  pollTimeline(context.signal, problem, latest, {}, (t) => show(content, drawing(t, latest.run)));
+  /** @type {Timeline} */
+  let timeline;
+  const partitionLink = partitionLinks(context.signal, draw);
+  function draw() { show(content, drawing(timeline, latest.run, partitionLink)); }
+  pollTimeline(context.signal, problem, latest, {}, (data) => {
+    timeline = data;
+    draw();
+  });
 }
 
 /**
@@ -47,20 +56,20 @@ export function workMs({ start = '', end = '', idle = [] }) { return idle.reduce
 /** Whether a timeline has all attempts of a run. It lacks repeated and stopped ones. @param {import('../types').RunStub} run */
 export function hasAllAttempts(run) { return repeatedAttempts(run) <= 0 && !(run.totals?.stopped_attempts ?? run.partitions.cancelled); }
 
-/** Lists the longest attempts. @param {Timeline} t @param {{ id: string }} run @param {number} limit */
-export function stragglers(t, run, limit) {
+/** Lists the longest attempts. @param {Timeline} t @param {import('../types').Summary} run @param {number} limit @param {PartitionLink} partitionLink */
+export function stragglers(t, run, limit, partitionLink) {
   const slow = t.lanes.flatMap((l) => (l.tries ?? l.slowest ?? []).filter((x) => isSlow(x, t)).map((x) => ({ ...x, node: l.name })));
   const listed = slow.sort((a, b) => b.duration_ms - a.duration_ms).slice(0, limit);
   return [h('p', { class: 'quiet' }, `${pluralize(t.slow ?? 0, 'partition')} took over ${duration(t.slow_ms ?? 0)}, three times the median`, listed.length < (t.slow ?? 0) ? '. The longest:' : ':'),
-    h('ul', {}, listed.map((x) => h('li', { 'data-key': x.partition }, partitionsLink(run, `Partition ${x.partition}`, { partition: String(x.partition) }),
+    h('ul', { class: 'stragglers' }, listed.map((x) => h('li', { 'data-key': x.partition }, partitionLink(run, x.partition),
       `: ${x.running ? 'running for ' : ''}${duration(x.duration_ms)} on ${oneLine(x.node)}`)))];
 }
 
 /** @param {import('../types').TimelineAttempt} attempt @param {Timeline} t */
 function isSlow(attempt, t) { return attempt.duration_ms > (t.slow_ms ?? Infinity); }
 
-/** @param {Timeline} t @param {import('../types').Summary} run */
-function drawing(t, run) {
+/** @param {Timeline} t @param {import('../types').Summary} run @param {PartitionLink} partitionLink */
+function drawing(t, run, partitionLink) {
   const repeated = repeatedAttempts(run), stopped = run.totals?.stopped_attempts ?? 0, complete = hasAllAttempts(run), gap = complete ? 'idle period' : 'gap';
   const missing = [repeated > 0 && ['Not shown: ', partitionsLink(run, pluralize(repeated, 'earlier attempt'), { repeated: 'true' }), '. '],
     stopped > 0 && `Not shown: ${pluralize(stopped, 'stopped attempt')}. `];
@@ -81,7 +90,7 @@ function drawing(t, run) {
     h('div', { class: 'lane' }, h('span'), h('div', { class: 'axis quiet' }, [0, 1, 2, 3, 4].map((i) => h('span', {}, duration(length * i / 4))))),
     t.lanes.map((l) => lane(l, t, length, run)),
     h('p', { class: 'scale quiet' }, key('succeeded', 'succeeded'), key('running', 'running'), key('failed', 'failed'), key('slow', 'straggler'), idle.length > 0 && key('idle', gap))),
-    t.slow && panel('Stragglers', stragglers(t, run, maxListed)),
+    t.slow && panel('Stragglers', stragglers(t, run, maxListed, partitionLink)),
   ];
 }
 

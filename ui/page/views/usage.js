@@ -7,7 +7,7 @@ import { poll } from '../poll.js';
 import { read } from '../request.js';
 import { link, updateQuery } from '../router.js';
 import { figures, panel } from '../status.js';
-import { amount, duration, number, parseBytes, reserved, size } from '../format.js';
+import { amount, duration, hours, number, parseBytes, reserved, size } from '../format.js';
 
 /** @typedef {import('../types').UsageSum} UsageSum */
 
@@ -50,14 +50,15 @@ function overview(byDay, days) {
     return { title, value: day ? reserved(day).cores : 0 };
   });
   return panel(days === 1 ? 'Today (UTC)' : `The last ${days} days`,
-    figures([['Runs', number(sum((x) => x.runs))], ['CPU time', duration(sum((x) => x.cpu_ms))], ['Core-hours', amount(sum((x) => reserved(x).cores))],
-      ['GiB-hours', amount(sum((x) => reserved(x).memory))], ['Device-hours', amount(sum((x) => reserved(x).devices))]]),
-    days > 1 && columnChart({ label: 'Reserved core-hours of each day', columns, format: amount }, columns[0].title, 'today (UTC)'));
+    figures([['Runs', number(sum((x) => x.runs))], ['CPU time', duration(sum((x) => x.cpu_ms))], ['Core-hours', hours(sum((x) => reserved(x).cores))],
+      ['GiB-hours', hours(sum((x) => reserved(x).memory))], ['Device-hours', hours(sum((x) => reserved(x).devices))]]),
+    days > 1 && columnChart({ label: 'Reserved core-hours of each day', columns, format: hours }, columns[0].title, 'today (UTC)'));
 }
 
 /** @param {UsageSum} x @param {import('../element.js').Child} name */
 function sumRow(x, name) {
-  const hours = reserved(x), cells = [number(x.runs), duration(x.cpu_ms), amount(hours.cores), amount(hours.memory), amount(hours.devices), size(x.stored_bytes)];
+  const { cores, memory, devices } = reserved(x);
+  const cells = [number(x.runs), duration(x.cpu_ms), hours(cores), hours(memory), hours(devices), size(x.stored_bytes)];
   return h('tr', { 'data-key': x.namespace ?? x.submitter }, h('td', { class: 'broad' }, name), cells.map((text, i) => h('td', { class: 'nowrap', 'data-label': sumColumns[i] }, text)));
 }
 
