@@ -236,7 +236,8 @@ func TestUnusualTasks(t *testing.T) {
 		tree := newTree(t, newTemplate(t, maxScannedEntries))
 		pristine := snapshot(t, tree.dir)
 		for range 2 {
-			for time.Since(time.Unix(0, tree.placed["c"].ctime)) < clockTick { // or the file system's clock may not have moved
+			ctime := tree.placed["c"].ctime
+			for time.Since(time.Unix(0, ctime)) < clockTick(ctime) { // or the file system's clock may not have moved
 				time.Sleep(time.Millisecond)
 			}
 			shell(t, tree.dir, script)
