@@ -51,6 +51,19 @@ const (
 	xzSample   = "/Td6WFoAAATm1rRGAgAhARYAAAB0L+WjAQAHYSxiCjEsMgoAvpy9SbUSKv4AASAIuxnZux+2830BAAAAAARZWg=="
 )
 
+// TestZeroPaddedArchive: a .tar.gz with zeros at its end, as tapes and some tools write, was rejected although gzip -t accepts it.
+func TestZeroPaddedArchive(t *testing.T) {
+	want := map[string]string{"a.csv": "a,b\n", "b.csv": "1,2\n"}
+	padded := append(gz(t, string(tarFiles(t, want))), make([]byte, 512)...)
+	files, err := packAndOpen(t, padded, Limits{Name: "all.tar.gz"})
+	if err != nil {
+		t.Fatalf("got %v, want no error", err)
+	}
+	if got := contents(t, files); !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 // TestOneFile checks that a single compressed file is unpacked, not reported as a corrupt archive.
 func TestOneFile(t *testing.T) {
 	const content = "a,b\n1,2\n"
