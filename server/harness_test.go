@@ -162,16 +162,17 @@ type fakeClient struct {
 	// test waits for these calls before it ends.
 	phases sync.WaitGroup
 
-	mu        sync.Mutex
-	assigned  map[execution]int // number of times each was assigned
-	kills     map[execution]bool
-	retracted map[execution]bool // returned to the leader
-	verdicts  map[wire.Verdict]int
-	ended     map[sheaf.RunID]bool // true: deleted
-	specs     map[sheaf.RunID]*wire.RunSpec
-	expected  []*wire.Expected
-	session   uint64
-	servers   wire.ServersClient
+	mu         sync.Mutex
+	assigned   map[execution]int // number of times each was assigned
+	kills      map[execution]bool
+	retracted  map[execution]bool // returned to the leader
+	verdicts   map[wire.Verdict]int
+	ended      map[sheaf.RunID]bool // true: deleted
+	specs      map[sheaf.RunID]*wire.RunSpec
+	expected   []*wire.Expected
+	guarantees *wire.Guarantees // the last message
+	session    uint64
+	servers    wire.ServersClient
 
 	cancel context.CancelFunc
 	closed chan struct{}
@@ -370,6 +371,8 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 	case *wire.FromServer_End:
 		run := sheaf.RunID(b.End.Run)
 		f.update(func() { f.ended[run] = f.ended[run] || b.End.Delete }) // the end of a run may follow its deletion
+	case *wire.FromServer_Guarantees:
+		f.update(func() { f.guarantees = b.Guarantees })
 	case *wire.FromServer_Lease:
 		f.update(func() {})
 	}
