@@ -14,12 +14,17 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"bash", "ip", "nsenter", "ssh", "sshd"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{"bash", "ip", "nsenter", "ssh", "sshd", "strace"}}.Main(m)
 }
 
 const (
 	noexecHome = `mount -t tmpfs -o noexec none home`
 	fullHome   = `mount -t tmpfs -o size=1m none home`
+	smallTmp   = `mount -t tmpfs -o size=32m none tmp`
+	longTmp    = `echo 'export TMPDIR=$(printf %s/%090d $HOME 0 | head -c 90); mkdir -p $TMPDIR' > home/.bashrc`
+	// latePrint makes each login start a process that prints from the time that ~/print exists.
+	latePrint = `echo '(until [ -e ~/print ]; do sleep 0.02; done; while echo your quota is nearly used up; do sleep 0.02; done) &' \
+		> home/.bashrc`
 	// noSpace keeps the host's directory, which is below /tmp.
 	noSpace = `for d in home tmp /var/tmp /dev/shm; do mount -t tmpfs -o noexec none $d; done
 		mount --rbind /tmp /tmp; mount -o remount,bind,noexec /tmp; cd "$PWD"`
@@ -64,6 +69,28 @@ var scenarios = []struct {
 		{ head -c18 /bin/true; printf '\363\0'; tail -c+21 /bin/true; } > ../riscv; try ssh:h1 'h1: ' -agent-binary ../riscv
 		ssh h1 'cat .cache/sheaf/agents/*' | tail -c $(wc -c < ../riscv) | cmp - ../riscv`,
 		"1 1\n1 1\n1 1\n1 1\n2 1\n2 1\n2 1\n1 1\n1 1\n"},
+	// Each of these settings took stdin from the shell, or made the connection a master that ended the user's others with it.
+	{"configuration of the user", []string{""}, `ssh=$(command -v ssh); mkdir ../bin; PATH=$PWD/../bin:$PATH
+		printf '%s\n' 'StdinNull yes' 'SessionType none' 'ForkAfterAuthentication yes' 'ControlMaster auto' "ControlPath $S/master" \
+			"Include ${ssh%/bin/ssh}/config" > ~/config
+		printf '#!/bin/sh\nexec %s -F ~/config "$@"\n' $ssh > ../bin/ssh; chmod +x ../bin/ssh
+		agent run -on ssh:h1 -env S -- 'hostname; ls $(printenv S)'
+		agent run -on 'ssh:[::1]:2222' -- true 2>&1 | grep -o 'host ::1 port 2222'`, "h1\nhost ::1 port 2222\n"},
+	// The error did not name the cause.
+	{"the startup file prints late", []string{latePrint},
+		`agent run -on ssh:h1 -- 'touch ~/print; sleep 600' 2> ../err; echo $?; cat ../err >&2
+		tail -2 ../err | grep -o 'another process prints into the connection\|startup file'`,
+		"1\nanother process prints into the connection\nstartup file\n"},
+	// The path of the driver's socket was too long.
+	{"long TMPDIR", []string{longTmp}, `agent run -on ssh:h1 1.in -- cat`, "1\n"},
+	// The copies of finished items filled the disk. An item that does not fit must not hang the command.
+	{"small TMPDIR", []string{smallTmp}, `mkdir ../items; cd ../items; for i in $(seq 10); do yes $i | head -c 4M > $i.in; done
+		agent run -on ssh:h1 -j1 '*.in' -- 'wc -c < {}' | uniq -c | xargs
+		rm *.in; yes | head -c 24M > large; agent run -on ssh:h1 large -- 'cp {} copy' 2> ../err || echo failed; cat ../err >&2
+		grep -q 'no space left' ../err && echo reported`, "10 4194304\nfailed\nreported\n"},
+	// Outputs were discarded on a share that lets only its owner set times.
+	{"times cannot be set", []string{""}, `strace -f --seccomp-bpf -qq -o /dev/null -e trace=utimensat -e inject=utimensat:error=EPERM \
+		agent run -on ssh:h1 '*.in' -o out -- 'cp {} {out}; cp {} {}.copy'; echo $?; cat out/*.in *.copy | xargs`, "0\n1 2 3 1 2 3\n"},
 	{"ctrl-c", []string{""},
 		`agent run -on ssh:h1 "${third[@]}" > first & await_third; kill -INT %1; wait $!; echo $?; ls -A out; touch $S/go
 		agent run -on ssh:h1 -resume "${third[@]}"; xargs < $S/ran`, "130\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
