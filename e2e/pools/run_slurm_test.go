@@ -16,7 +16,7 @@ import (
 
 // slurmPrelude precedes each script. Each has its own account, by which it finds its jobs, and its own TMPDIR, by which it finds its
 // processes. clean checks that none of them and no file is left. count loops, because Slurm signals children first: a shell that only
-// waited for its child could exit before its own signal.
+// waited for its child could exit before its own signal. wrap runs a script before each call of a program.
 const slurmPrelude = `set -u; mkdir home tmp work; export HOME=$PWD/home TMPDIR=$PWD/tmp SBATCH_ACCOUNT=a$$; cd work; touch x
 slurm() { agent run -on slurm "$@"; }
 await() { until eval "$1"; do sleep 0.1; done; }
@@ -25,6 +25,7 @@ processes() { grep -lsxzF "MARK=$TMPDIR" /proc/[0-9]*/environ; }
 left() { queue; processes; ls -A "$TMPDIR"; find . -name '.sheaf*'; }
 clean() { await '[ -z "$(unset MARK; left)" ]'; echo clean; }
 fails() { "${@:2}" 2> ~/stderr; echo "exit $?"; grep -qE -- "$1" ~/stderr || cat ~/stderr; }
+wrap() { mkdir ~/bin; printf '#!/bin/sh\n%s\nexec %s "$@"\n' "$2" $(command -v $1) > ~/bin/$1; chmod +x ~/bin/$1; PATH=~/bin:$PATH; }
 export MARK=$TMPDIR
 count='n=$(cat $SHEAF_CHECKPOINT_DIR/n 2>/dev/null || echo 0); echo $n $SLURM_JOB_ID >> starts; [ -e started ] && exit 0
 	trap "echo 7 > $SHEAF_CHECKPOINT_DIR/n; exit" TERM; : > started; while :; do sleep 1 & wait; done; : {}'
@@ -45,6 +46,15 @@ var slurmScenarios = []struct {
 			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET; exit 7'; clean`},
 	{name: "request", want: "3 556M 5:00 short\n", script: `
 		slurm -walltime 5m -memory 100MiB -sbatch "-p 'short' -c3" -- 'squeue -h -j $SLURM_JOB_ID -o "%C %m %l %P"'`},
+	// A pipeline requested the default memory of a jobspec, far less than the default of a site.
+	{name: "pipeline without memory", want: "done\n0\n", script: `
+		wrap sbatch 'echo "$*" >> ~/requests'; echo 'job "a" { shell = "echo done" }' > p.hcl
+		slurm -q p.hcl 2> ~/err || cat ~/err; grep -c -e --mem ~/requests`},
+	// One timeout of a busy controller ended the command.
+	{name: "the first sbatch times out", want: "ran\nexit 0\n1\n", script: `
+		wrap sbatch 'mkdir ~/busy 2> /dev/null && {
+			echo "sbatch: error: Batch job submission failed: Socket timed out on send/recv operation" >&2; exit 1; }'
+		slurm -- echo ran 2> ~/err; echo "exit $?"; grep -c '^warning: .*Socket timed out' ~/err`},
 	{name: "invalid requests", want: "exit 2\nexit 5\nexit 5\nclean\n", script: `
 		fails 'cannot have --quiet or -Q' slurm -sbatch -Q -- true
 		fails 'invalid partition specified: nowhere' slurm -sbatch '-p nowhere' -- true
