@@ -12,7 +12,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-func TestMain(m *testing.M) { harness.Suite{Tools: []string{"bash", "script"}}.Main(m) }
+func TestMain(m *testing.M) {
+	harness.Suite{Tools: []string{"bash", "script", "strace", "bindfs", "mkfs.ext4"}}.Main(m)
+}
 
 // nobody is the user and group of the commands, if the tests run as root.
 const nobody = 65534
