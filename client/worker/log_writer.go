@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/sheaf-run/agent/client/driver"
 	"github.com/sheaf-run/agent/client/execution"
@@ -40,9 +41,10 @@ type logWriter struct {
 	logs        *store.Logs
 	masks       *[2]*secret.Masker
 	set         *secret.Set
-	collects    bool  // the collection of outputs follows, which may add a note and finalizes the logs
-	size        int   // bytes written
-	stdoutErr   error // why some of stdout was not stored
+	collects    bool          // the collection of outputs follows, which may add a note and finalizes the logs
+	size        int           // bytes written
+	stdoutErr   error         // why some of stdout was not stored
+	waited      time.Duration // for free space
 
 	mu      sync.Mutex
 	changed *sync.Cond // signals changes of the fields below
@@ -224,6 +226,10 @@ func (p *logWriter) waitForSpace(ctx context.Context, err error) bool {
 	hurried := p.noWait
 	p.mu.Unlock()
 	if sheaf.ClassOf(err) != sheaf.Unavailable || p.size > store.MaxStderr || hurried || ctx.Err() != nil {
+		return false
+	}
+	p.waited += noSpaceDelay
+	if p.w.cfg.StopsOnFullDisk && p.waited > 2*fullDiskTimeout { // its task counts as running, so the worker would wait for it
 		return false
 	}
 	p.postAsync(func() { p.w.setRejecting(err) })

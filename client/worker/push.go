@@ -159,6 +159,7 @@ func (w *Worker) pushBatch(ctx context.Context, job *pushJob) error {
 			job.rejected = r
 		case i < len(verdicts) && wire.Verdict(verdicts[i]) != wire.Verdict_VERDICT_PUSH:
 			job.decided = append(job.decided, r)
+			job.store.DropLogs(storeKey(r.Partition, r.Attempt))
 		}
 	}
 	if len(job.decided) < len(job.batch) {

@@ -66,6 +66,7 @@ type Connection struct {
 	stdin          io.WriteCloser
 	stdout, stderr *os.File
 	exited         chan struct{}
+	lastBanner     string // the last line on stdout since the last reply
 
 	leave, done chan struct{}
 	err         error // once done is closed
@@ -195,7 +196,11 @@ func (c *Connection) request(content io.Reader) (string, error) {
 	lines := bufio.NewScanner(io.LimitReader(c.stdout, maxBanner))
 	lines.Buffer(nil, maxBanner+1)
 	for lines.Scan() {
+		if line := strings.TrimSpace(lines.Text()); line != "" {
+			c.lastBanner = line
+		}
 		if reply, ok := strings.CutPrefix(lines.Text(), replyPrefix); ok {
+			c.lastBanner = ""
 			return reply, nil
 		}
 	}
@@ -227,7 +232,13 @@ func (c *Connection) close(timeout time.Duration) error {
 		return nil
 	}
 	message := output.Escape(strings.ReplaceAll(fileTail(c.stderr, ""), "\r", ""))
-	return &exitError{state.ExitCode(), cmp.Or(message, "the connection has ended with "+state.String())}
+	if message == "" {
+		message = "the connection has ended with " + state.String()
+		if c.lastBanner != "" { // nologin explains itself on stdout
+			message += fmt.Sprintf(", after the line %.200q", c.lastBanner)
+		}
+	}
+	return &exitError{state.ExitCode(), message}
 }
 
 // Done is closed when the client has exited, or the connection has failed.

@@ -12,6 +12,7 @@ func TestStepsGetAllGPUs(t *testing.T) {
 	for _, name := range []string{"SLURM_GPUS", "SLURM_GPUS_PER_TASK", "SLURM_NTASKS_PER_GPU", "SLURM_GPUS_PER_NODE"} {
 		t.Setenv(name, "2")
 	}
+	fakeProgram(t, "scontrol", "")
 	fakeProgram(t, "srun", "env | grep '^SLURM_.*GPU'")
 	slurm := &Slurm{Dir: t.TempDir(), Node: Node{Token: func(context.Context) (string, error) { return "token", nil }}}
 	s := &Srun{Slurm: slurm, Allocation: Allocation{ID: "7", CPUs: []int{4}}}

@@ -298,7 +298,7 @@ func TestSizes(t *testing.T) {
 
 // TestMakesWayOnASmallDisk: the copies of finished items filled the disk of an SSH host, and later items failed.
 func TestMakesWayOnASmallDisk(t *testing.T) {
-	const disk, size = 8 << 20, 1 << 20
+	const disk, size = 16 << 20, 1 << 20
 	c, err := Open(t.TempDir(), 1<<30)
 	if err != nil {
 		t.Fatal(err)
@@ -307,7 +307,7 @@ func TestMakesWayOnASmallDisk(t *testing.T) {
 	for i := range 10 {
 		_, release := c.mustGet(t, key(fmt.Sprint(i), size), fetchBytes(size))
 		release()
-		if free := disk - c.bytes; free < 3*size {
+		if free := disk - c.bytes; free < 12*size {
 			t.Fatalf("file %d: got %d free bytes, want space for its task", i, free)
 		}
 	}

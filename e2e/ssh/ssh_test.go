@@ -22,8 +22,8 @@ const (
 	fullHome   = `mount -t tmpfs -o size=1m none home`
 	smallTmp   = `mount -t tmpfs -o size=32m none tmp`
 	longTmp    = `echo 'export TMPDIR=$(printf %s/%090d $HOME 0 | head -c 90); mkdir -p $TMPDIR' > home/.bashrc`
-	// latePrint makes each login start a process that prints from the time that ~/print exists.
-	latePrint = `echo '(until [ -e ~/print ]; do sleep 0.02; done; while echo your quota is nearly used up; do sleep 0.02; done) &' \
+	// latePrint makes each login start a process that prints a line as soon as ~/print exists.
+	latePrint = `echo '(until [ -e ~/print ]; do sleep 0.02; done; echo your quota is nearly used up) 2> /dev/null &' \
 		> home/.bashrc`
 	// noSpace keeps the host's directory, which is below /tmp.
 	noSpace = `for d in home tmp /var/tmp /dev/shm; do mount -t tmpfs -o noexec none $d; done
@@ -88,6 +88,9 @@ var scenarios = []struct {
 		agent run -on ssh:h1 -j1 '*.in' -- 'wc -c < {}' | uniq -c | xargs
 		rm *.in; yes | head -c 24M > large; agent run -on ssh:h1 large -- 'cp {} copy' 2> ../err || echo failed; cat ../err >&2
 		grep -q 'no space left' ../err && echo reported`, "10 4194304\nfailed\nreported\n"},
+	// The stdout of finished tasks filled the disk, and the command hung.
+	{"stdout on a small TMPDIR", []string{smallTmp}, `agent run -on ssh:h1 -j1 -sweep i=1..20 -- 'head -c 3M /dev/zero; : {i}' | wc -c`,
+		"62914560\n"},
 	// Outputs were discarded on a share that lets only its owner set times.
 	{"times cannot be set", []string{""}, `strace -f --seccomp-bpf -qq -o /dev/null -e trace=utimensat -e inject=utimensat:error=EPERM \
 		agent run -on ssh:h1 '*.in' -o out -- 'cp {} {out}; cp {} {}.copy'; echo $?; cat out/*.in *.copy | xargs`, "0\n1 2 3 1 2 3\n"},

@@ -103,6 +103,14 @@ func (r *Run) Logs(k Key) (*Logs, error) {
 	return l, nil
 }
 
+// DropLogs deletes the log files of an ended attempt, which another node has now. Readers that have opened them continue.
+func (r *Run) DropLogs(k Key) {
+	r.logsMoved.Store(true)
+	for i := range 2 {
+		_ = os.Remove(r.logName(k, i)) // a short log has no file
+	}
+}
+
 // mayHaveLogs reports whether an earlier process left log files. It must be called before this process creates any.
 // The caller holds r.mu.
 func (r *Run) mayHaveLogs() bool {

@@ -9,6 +9,8 @@ import (
 	"io"
 	"io/fs"
 	"os"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Piece is a contiguous part of a log.
@@ -122,6 +124,9 @@ const maxVerifyOnOpen = MaxStderr
 func (r *Run) openLogFile(k Key, i int, part logPart) (*ring, error) {
 	name := r.logName(k, i)
 	f, err := os.Open(name)
+	if errors.Is(err, fs.ErrNotExist) && r.logsMoved.Load() {
+		return nil, sheaf.Unavailable.New("the log has moved to another node").WithHint(sheaf.HintTryAgain)
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, &Corruption{File: name, Reason: "the log is gone"}
 	}

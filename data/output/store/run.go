@@ -42,6 +42,9 @@ type Run struct {
 	waiting []pendingRecord
 	buf     []byte // records of waiting
 	live    map[Key]*Logs
+	// logsMoved means that some logs were deleted, because another node has them now.
+	logsMoved atomic.Bool
+
 	oldLogs *bool    // an earlier process left log files; nil until checked
 	ix      *index   // nil while closed
 	seg     *segment // the segment for appending; nil until the next flush creates one
