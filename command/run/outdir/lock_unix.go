@@ -4,6 +4,7 @@ package outdir
 
 import (
 	"errors"
+	"fmt"
 	"os"
 
 	"golang.org/x/sys/unix"
@@ -17,12 +18,27 @@ func lock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Other errors mean that the file system has no locks. Running without one is better than not running.
-	if err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	if errors.Is(err, unix.EWOULDBLOCK) || err != nil && !claim(f) {
 		return nil, errors.Join(errLocked, f.Close())
 	}
 	if _, err := os.Lstat(path); err != nil { // the previous holder has removed it
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
+}
+
+// claim stands in for a lock on a file system that has none. It writes the name of this process into the file, unless that names one which
+// may be alive. So only a run on the same host removes what a killed one has left.
+func claim(f *os.File) bool {
+	host, _ := os.Hostname() // then all hosts are alike
+	var ownerHost string
+	var pid int
+	if _, err := fmt.Fscanf(f, "%q %d", &ownerHost, &pid); err == nil {
+		if ownerHost != host || !errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
+			return false
+		}
+	}
+	_, err := f.WriteAt(fmt.Appendf(nil, "%q %d\n", host, os.Getpid()), 0)
+	return err == nil && f.Sync() == nil
 }

@@ -107,7 +107,7 @@ func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
 	}
-	defer func() { _, d.lock = d.lock.Close(), nil }() // the file is empty
+	defer func() { _, d.lock = d.lock.Close(), nil }() // only its lock matters
 	committed := map[string]bool{}
 	for len(d.spares) > 0 {
 		spare := d.AbsStaging(<-d.spares)

@@ -229,7 +229,7 @@ func removeStaging(staging string, lock *os.File) error {
 			return err
 		}
 	}
-	_ = lock.Close() // it is empty
+	_ = lock.Close() // only its lock matters
 	return statedir.RemoveAll(staging)
 }
 
@@ -243,7 +243,7 @@ func Recover(dir string) (restored []string) {
 				_ = r.discardAll(f, false, nil)
 				restored = append(restored, r.restored...)
 			}
-			_ = f.Close() // it is empty
+			_ = f.Close() // only its lock matters
 		}
 	}
 	return restored
