@@ -26,6 +26,8 @@ const (
 	partitionRingBytes = 16 << 20
 )
 
+const namespaceCreated = "NamespaceCreated"
+
 // Gap reports that events are missing, from entries after After up to Until.
 type Gap struct{ After, Until uint64 }
 
@@ -82,12 +84,25 @@ func (l *Log) add(index uint64, events []sheaf.Event) {
 	l.index = index
 	var topics []sheaf.Topic
 	for _, e := range events {
+		if e.Type == namespaceCreated {
+			l.forgetNamespace(e.Namespace)
+		}
 		l.rings[e.Topic].push(e)
 		if !slices.Contains(topics, e.Topic) {
 			topics = append(topics, e.Topic)
 		}
 	}
 	l.wake(topics)
+}
+
+// forgetNamespace drops the events of an earlier namespace, which the users of a new one of that name must not see.
+func (l *Log) forgetNamespace(name string) {
+	if name == sheaf.DefaultNamespace { // it existed before its row
+		return
+	}
+	for _, r := range l.rings {
+		r.forget(func(e sheaf.Event) bool { return e.Namespace == name })
+	}
 }
 
 // Index returns the index of the newest entry whose events were derived.

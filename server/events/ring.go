@@ -38,6 +38,18 @@ func (r *ring) push(e sheaf.Event) {
 	}
 }
 
+// forget drops the events that match. Readers may still have the old slice.
+func (r *ring) forget(matches func(sheaf.Event) bool) {
+	if !slices.ContainsFunc(r.events, matches) {
+		return
+	}
+	r.events = slices.DeleteFunc(slices.Clone(r.events), matches)
+	r.bytes = 0
+	for i := range r.events {
+		r.bytes += eventSize(&r.events[i])
+	}
+}
+
 // since returns the events of the entries after an index. It never splits the events of one entry. complete is the last entry whose events
 // are complete.
 func (r *ring) since(after uint64, limit int) (events []sheaf.Event, complete uint64) {
