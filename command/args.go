@@ -7,7 +7,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
 	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/run"
 
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/hostpath"
@@ -37,7 +40,9 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 			continue
 		}
 		i++
-		if next, _ := flagName(args[i]); c.Flag(next) != nil {
+		next, _ := flagName(args[i])
+		_, takesOptions := c.Flag(name).Annotations[run.TakesOptions]
+		if c.Flag(next) != nil && !takesOptions {
 			return normalized // the value was forgotten, as in -o -flat: pflag reports that
 		}
 		normalized = append(normalized, args[i])

@@ -20,6 +20,9 @@ import (
 // defaultNodes is enough to be worth the queue, and within the limits that sites set for a user.
 const defaultNodes = 10
 
+// TakesOptions is the annotation of a flag whose value is options of another program, which may look like flags of this one.
+const TakesOptions = "options"
+
 // slurmFlagNames apply only to -on slurm.
 var slurmFlagNames = []string{"nodes", "walltime", "sbatch", "advertise"}
 
@@ -58,6 +61,7 @@ func (f *slurmFlags) bind(flags *pflag.FlagSet) {
 	flags.Var((*walltime)(&f.walltime), "walltime",
 		"with -on slurm: the `DURATION` of each allocation, such as 2h, after which it is replaced; default: that of the partition")
 	flags.StringArrayVar(&f.sbatchText, "sbatch", nil, "with -on slurm: further `OPTIONS` of sbatch, such as '-p short -c 16'")
+	_ = flags.SetAnnotation("sbatch", TakesOptions, nil) // the flag exists
 	flags.StringVar(&f.advertise, "advertise", "",
 		"with -on slurm: the `HOST`, HOST:PORT or :PORT at which compute nodes reach this machine; default: any address, a random port")
 }

@@ -86,9 +86,9 @@ func (r *Runner) Bind(flags *pflag.FlagSet) {
 // Run runs the command after "--" on the items before it, or else the jobs of a file.
 func (r *Runner) Run(c *cobra.Command, args []string) error {
 	if r.outputFlags.page {
-		return r.runWithPage(c, args)
+		return r.explainLowSpace(r.runWithPage(c, args))
 	}
-	return r.run(c, args)
+	return r.explainLowSpace(r.run(c, args))
 }
 
 func (r *Runner) run(c *cobra.Command, args []string) error {

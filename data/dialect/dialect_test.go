@@ -75,10 +75,12 @@ func withHint(err error) string {
 
 // asRows returns how the rows differ from the table, and what was reported.
 func asRows(t *testing.T, s style, table [][]string, settings dialect.Settings) (problem, message string) {
-	got, warnings, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.compress(s.text(table))), rows.Options{Settings: settings})
+	o := rows.Options{Settings: settings, KeepBlank: true}
+	read, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.compress(s.text(table))), o)
 	if err != nil {
 		return "got an error, want the table", withHint(err)
 	}
+	got, warnings := read.Rows, read.Warnings
 	if all := slices.AppendSeq([][]string{got.Columns}, got.All()); !reflect.DeepEqual(all, table) {
 		problem = fmt.Sprintf("got  %q\nwant %q", all, table)
 	}
@@ -173,8 +175,8 @@ func TestListsReadBack(t *testing.T) {
 			v := pick(r, hardValues...)
 			want, text = append(want, []string{v}), append(append(text, v...), 0)
 		}
-		got, _, err := rows.Read(t.Context(), "-", bytes.NewReader(randomStyle(r).compress(text)), rows.Options{Null: true})
-		if err != nil || !reflect.DeepEqual(slices.Collect(got.All()), want) {
+		got, err := rows.Read(t.Context(), "-", bytes.NewReader(randomStyle(r).compress(text)), rows.Options{Null: true})
+		if err != nil || !reflect.DeepEqual(slices.Collect(got.Rows.All()), want) {
 			t.Fatalf("seed %d: got %+v, %v, want %q", seed, got, err, want)
 		}
 	}
@@ -186,8 +188,8 @@ func TestLateQuotesCount(t *testing.T) {
 		s.lineEnd = "\n"
 		table := slices.Repeat([][]string{{"id", strings.Repeat("x", 999)}}, 1500)
 		table = append(table, []string{"1", `"a`}, []string{"2", `b"`}, []string{"3", "c"})
-		got, _, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.text(table)), rows.Options{})
-		if err != nil || !reflect.DeepEqual(slices.Collect(got.All()), table[1:]) {
+		got, err := rows.Read(t.Context(), s.name(), bytes.NewReader(s.text(table)), rows.Options{})
+		if err != nil || !reflect.DeepEqual(slices.Collect(got.Rows.All()), table[1:]) {
 			t.Errorf("%+v: got other rows or %v, want the table", s, err)
 		}
 	}

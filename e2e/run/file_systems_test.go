@@ -69,3 +69,13 @@ func TestFullStateDirectory(t *testing.T) {
 			cat err >&2; grep -c "no space left in \"$DISK/sheaf\"" err; grep -c 'set XDG_STATE_HOME' err`, "failed\n1\n1\n"},
 	})
 }
+
+// TestSmallStateDirectory: a pipeline reported that a node has too little disk, and named neither the directory nor a remedy.
+func TestSmallStateDirectory(t *testing.T) {
+	t.Parallel()
+	disk := mount(t, "mount -t tmpfs -o size=60m none disk")
+	runScenarios(t, []scenario{
+		{"is named", disk + `echo 'job "a" { shell = "true" }' > p.hcl
+			XDG_STATE_HOME=$DISK agent run p.hcl 2>&1 | grep -c "$DISK/sheaf.*set XDG_STATE_HOME"`, "1\n"},
+	})
+}
