@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -125,7 +126,7 @@ func TestRead(t *testing.T) {
 		{Options{Args: args("{1..99999}{1..99999}")}, "!invalid glob"},
 		{stdin("a\x00b", Options{}), "!add -0"},
 		{stdin(strings.Repeat("a", 1<<20), Options{}), "!too long"},
-		{Options{Args: args("q"), Rows: &sheaf.Rows{}}, "!-rows and files cannot be combined"},
+		{Options{Args: args("q"), Rows: &rows.Table{Rows: &sheaf.Rows{}}}, "!-rows and files cannot be combined"},
 	} {
 		l, err := Read(t.Context(), c.options)
 		want, fails := strings.CutPrefix(c.want, "!")
