@@ -37,7 +37,8 @@ func (e *env) namespaceApply() *cobra.Command {
 
 func (e *env) namespaceDelete() *cobra.Command {
 	return e.apiCommand("delete NAME", "Delete a namespace",
-		"Deletes a namespace with its standing jobs, secrets, join tokens and finished runs. It fails if the namespace has unfinished runs.",
+		"Deletes a namespace with its standing jobs, secrets, join tokens and finished runs. "+
+			"It fails if the namespace has unfinished runs.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			jobs, listErr := standingPager(ctx, client, name).all(e.ui)
 			if err := client.DeleteNamespace(ctx, name); err != nil {

@@ -75,7 +75,8 @@ func (f fakeProvider) start(t *testing.T) Config {
 		"userinfo_endpoint":                     server.URL + "/userinfo",
 		"id_token_signing_alg_values_supported": []string{oidc.ES256},
 	})
-	mux.Handle("GET /keys", &oidctest.Server{PublicKeys: []oidctest.PublicKey{{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.ES256}}})
+	public := oidctest.PublicKey{PublicKey: key.Public(), KeyID: "k", Algorithm: oidc.ES256}
+	mux.Handle("GET /keys", &oidctest.Server{PublicKeys: []oidctest.PublicKey{public}})
 	serve("POST /device", object{"device_code": deviceCode, "user_code": "ABCD", "verification_uri": server.URL, "expires_in": 600})
 	serve("POST /token", object{"access_token": "access", "id_token": oidctest.SignIDToken(key, "k", oidc.ES256, string(payload))})
 	serve("GET /userinfo", userInfo)

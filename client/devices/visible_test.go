@@ -27,7 +27,8 @@ func TestAllocatedCards(t *testing.T) {
 		"GPU 2: NVIDIA A100 (UUID: GPU-cc33)\n  MIG 3g.20gb Device 0: (UUID: MIG-dd44)\n"
 	for _, specified := range []bool{false, true} {
 		for visible, want := range map[string]string{
-			"unset": "0 1 2:0", "unset by Slurm": "", "": "", "-1": "", "NoDevFiles": "", "1": "1", "1, 0": "0 1", "GPU-bb": "1", "MIG-dd44": "2:0", "7": "",
+			"unset": "0 1 2:0", "unset by Slurm": "", "": "", "-1": "", "NoDevFiles": "",
+			"1": "1", "1, 0": "0 1", "GPU-bb": "1", "MIG-dd44": "2:0", "7": "",
 		} {
 			r, dir, _ := newTestReader(t)
 			fakeSMI(t, r, "GPU-aa11, 23034, [N/A]\nGPU-bb22, 23034, [N/A]\nGPU-cc33, 40960, Enabled")(list, 0)

@@ -189,7 +189,8 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 	if x.State == Done || x.State == Failed {
 		delete(l.launches, x.Name)
 		if e != nil && e.pending && x.State == Failed {
-			l.fail(now, e.round, x.Name, fmt.Errorf("it ended before its node joined: %s", cmp.Or(x.Message, "the launcher gives no reason")))
+			reason := cmp.Or(x.Message, "the launcher gives no reason")
+			l.fail(now, e.round, x.Name, fmt.Errorf("it ended before its node joined: %s", reason))
 		}
 		return
 	}

@@ -45,9 +45,10 @@ func TestLoginSettings(t *testing.T) {
 		mayPrompt    bool
 		want         []string
 	}{
-		"defaults":             {"box", "", true, []string{"batchmode yes", "connecttimeout 10", "serveraliveinterval 15"}},
-		"timeout of the user":  {"box", "ConnectTimeout 60", true, []string{"batchmode yes", "connecttimeout 60"}},
-		"control master":       {"box", "ControlMaster auto\nControlPath /run/c", true, []string{"controlmaster false", "controlpath /run/c"}},
+		"defaults":            {"box", "", true, []string{"batchmode yes", "connecttimeout 10", "serveraliveinterval 15"}},
+		"timeout of the user": {"box", "ConnectTimeout 60", true, []string{"batchmode yes", "connecttimeout 60"}},
+		"control master": {"box", "ControlMaster auto\nControlPath /run/c", true,
+			[]string{"controlmaster false", "controlpath /run/c"}},
 		"jump host":            {"box", "ProxyJump gate", true, []string{"batchmode no", "connecttimeout none"}},
 		"unattended jump host": {"box", "ProxyJump gate", false, []string{"batchmode yes", "connecttimeout 10"}},
 		"IPv6":                 {"::1", "", true, []string{"hostname ::1", "port 22"}},

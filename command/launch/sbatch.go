@@ -87,5 +87,6 @@ func (s *Slurm) requestsGPUs() bool {
 			return true
 		}
 	}
-	return gpuResource.MatchString(s.setting("--gres", "--gres")) || gpuResource.MatchString(s.setting("--tres-per-task", "--tres-per-task"))
+	return gpuResource.MatchString(s.setting("--gres", "--gres")) ||
+		gpuResource.MatchString(s.setting("--tres-per-task", "--tres-per-task"))
 }

@@ -11,8 +11,8 @@ const (
 	copiesPerFile = 4
 )
 
-// makeSpace evicts unused files before a fetch of size bytes, until the disk has space for the task that reads it, and the cache has only its
-// share of it.
+// makeSpace evicts unused files before a fetch of size bytes, until the disk has space for the task that reads it, and the cache has
+// only its share of it.
 func (c *Cache) makeSpace(size int64) {
 	if c.FreeSpace == nil {
 		return

@@ -109,7 +109,8 @@ func TestLists(t *testing.T) {
 		{"hint", `printf 'a\0b\0' > names; agent run $(agent run -rows names -- echo 2>&1 | grep -o '[^ ]*$' | tail -1) -rows names -- echo`,
 			"a\nb\n"},
 		{"bytes without a unit", `seq 4 | agent run -max-bytes 2 -- echo {}`, "1 2\n3 4\n"},
-		{"dry run of a real command", `agent run -sweep x=1 -dry-run -j2 -retries 1 -timeout 1m -tag -on slurm -sbatch --gpus=2 -- echo {x} 2>&1`,
+		{"dry run of a real command",
+			`agent run -sweep x=1 -dry-run -j2 -retries 1 -timeout 1m -tag -on slurm -sbatch --gpus=2 -- echo {x} 2>&1`,
 			"echo 1\n"},
 	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -19,12 +20,12 @@ type failer interface {
 	Fatalf(format string, args ...any)
 }
 
-func table(columns string, rows ...string) items.Options {
+func table(columns string, lines ...string) items.Options {
 	t := &sheaf.Rows{Columns: strings.Split(columns, ",")}
-	for _, row := range rows {
+	for _, row := range lines {
 		t.Values = append(t.Values, strings.Split(row, ","))
 	}
-	return items.Options{Rows: t}
+	return items.Options{Rows: &rows.Table{Rows: t}}
 }
 
 func parse(t *testing.T, o items.Options, args ...string) (*Command, error) {
@@ -221,7 +222,7 @@ func TestArgumentLimit(t *testing.T) {
 	o := table("1")
 	o.BatchSize = 1 << 20
 	for i := range 3000 {
-		o.Rows.Values = append(o.Rows.Values, []string{strconv.Itoa(i) + strings.Repeat("x", 1000)})
+		o.Rows.Rows.Values = append(o.Rows.Rows.Values, []string{strconv.Itoa(i) + strings.Repeat("x", 1000)})
 	}
 	for _, args := range [][]string{{"true", "{}"}, {"env true {} {} {}"}, {"sh", "-c", "env true {} a{}"}} {
 		cmd, err := parse(t, o, args...)

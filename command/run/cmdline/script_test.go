@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -84,16 +85,16 @@ func TestScriptsInRealShells(t *testing.T) {
 		if f.bash {
 			shell = "bash"
 		}
-		o := items.Options{Rows: &sheaf.Rows{Columns: []string{"1"}}, BatchSize: 1}
+		o := items.Options{Rows: &rows.Table{Rows: &sheaf.Rows{Columns: []string{"1"}}}, BatchSize: 1}
 		if strings.Contains(f.want, "«") {
 			o.BatchSize = rapid.SampledFrom([]int{1, 2, 12}).Draw(t, "batch")
 		}
 		for _, v := range rapid.SliceOfN(awkward, 1, o.BatchSize).Draw(t, "values") {
-			o.Rows.Values = append(o.Rows.Values, []string{v})
+			o.Rows.Rows.Values = append(o.Rows.Rows.Values, []string{v})
 		}
 		want := ""
 		for i, piece := range strings.Split(strings.ReplaceAll(f.want, "»", "«"), "«") {
-			for _, row := range o.Rows.Values[:1+i%2*(len(o.Rows.Values)-1)] {
+			for _, row := range o.Rows.Rows.Values[:1+i%2*(len(o.Rows.Rows.Values)-1)] {
 				want += strings.ReplaceAll(piece, "V", row[0])
 			}
 		}
@@ -104,10 +105,10 @@ func TestScriptsInRealShells(t *testing.T) {
 		args := []string{shell, "-c", script}
 		if rapid.Bool().Draw(t, "arguments") {
 			args = []string{"env", shell, "-e", "-c", `printf %s "$0$1" $#; ` + script, "name", "x", "{}"}
-			want = "namex" + strconv.Itoa(1+len(o.Rows.Values)) + want
+			want = "namex" + strconv.Itoa(1+len(o.Rows.Rows.Values)) + want
 		}
 		cmd, err := parse(outer, o, args...)
-		if strings.Contains(script, "find . ") && slices.ContainsFunc(o.Rows.Values, func(row []string) bool {
+		if strings.Contains(script, "find . ") && slices.ContainsFunc(o.Rows.Rows.Values, func(row []string) bool {
 			return row[0] == ";" || strings.Contains(row[0], "{}")
 		}) {
 			if err == nil || !strings.Contains(err.Error(), "after -exec") {
