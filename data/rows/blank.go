@@ -43,12 +43,15 @@ func (n *Numbering) Number(index int) int {
 }
 
 // isBlank reports whether a row of size bytes has no value. Values that end with NUL bytes come from a program, and all count.
+// So do spaces in a string of JSON.
 func (r *reader) isBlank(row [][]byte, size int) bool {
 	switch {
 	case r.options.Null:
 		return false
 	case r.options.KeepBlank:
 		return size == 0 && !r.objects
+	case r.objects:
+		return !slices.ContainsFunc(row, func(v []byte) bool { return len(v) > 0 })
 	}
 	return isBlankRow(row)
 }
