@@ -121,6 +121,8 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^run -ui (data/|-- )`,
 	// -with shows in the next run with -resume, and -resume needs an earlier run.
 	`^run (-with more data/|-resume -dry-run )`,
+	// -dry-run is added to a real command, so it accepts the flags that say how tasks would run.
+	`^run -(checkpoint|cores|gpus|j|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,
 	// -q only silences hints here.
 	`-q .*-json |^(job run|standing start) -q .*(-detach|-hold)|^job results -q -(o|failed) |^(job init|gossip keygen) -q`,
 	// -stale permits stale reads, and these commands need no read.

@@ -247,8 +247,9 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 			status, body := s.send(row, "red", inRed[row.Capability])
 			// Reading the outputs gives 404, because the run has none yet.
 			missing := status == http.StatusNotFound && (row.Capability != acl.ReadOutputs || strings.Contains(body, "no run or job"))
-			if status == http.StatusUnauthorized || status == http.StatusForbidden ||
-				status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") || missing {
+			// The file and the node that these requests name do not exist.
+			invalid := status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") && row.Path != "/v1/uploads/pack"
+			if status == http.StatusUnauthorized || status == http.StatusForbidden || invalid || missing {
 				t.Errorf("%s %s in red, with %s there: got %d %s, want access", row.Method, row.Path, row.Capability, status, body)
 			}
 		}

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestStepsGetAllGPUs: srun read the allocation's variables as options, so a step got the GPUs of one task, or requested those of all nodes.
+// TestStepsGetAllGPUs: srun read the allocation's variables as options, so a step got the GPUs of one task, or requested
+// those of all nodes.
 func TestStepsGetAllGPUs(t *testing.T) {
 	for _, name := range []string{"SLURM_GPUS", "SLURM_GPUS_PER_TASK", "SLURM_NTASKS_PER_GPU", "SLURM_GPUS_PER_NODE"} {
 		t.Setenv(name, "2")

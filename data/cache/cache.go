@@ -68,7 +68,8 @@ const partialSuffix = ".part"
 
 // Cache is a directory of fetched files. Its methods may be called concurrently.
 type Cache struct {
-	// FreeSpace, if set before the first fetch, returns the free bytes of the disk. The cache then makes way for other users of a small one.
+	// FreeSpace, if set before the first fetch, returns the free bytes of the disk. The cache then makes way for other users of
+	// a small one.
 	FreeSpace func() (int64, error)
 
 	dir   string

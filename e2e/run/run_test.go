@@ -106,7 +106,8 @@ func TestLists(t *testing.T) {
 		{"optional key", optional + `agent run -rows t.jsonl -- echo {a}; agent run -rows t.jsonl -- echo {b}; echo $?`, "1\n2\n2\n"},
 		{"optional key in a job", optional + `for c in a b; do agent job run -print -rows t.jsonl -- echo {$c} >/dev/null; echo $?; done`,
 			"0\n2\n"},
-		{"hint", `printf 'a\0b\0' > names; agent run $(agent run -rows names -- echo 2>&1 | grep -o '[^ ]*$' | tail -1) -rows names -- echo`,
+		{"hint", `printf 'a\0b\0' > names
+			agent run $(agent run -rows names -- echo 2>&1 | grep -o '[^ ]*$' | tail -1) -rows names -- echo`,
 			"a\nb\n"},
 		{"bytes without a unit", `seq 4 | agent run -max-bytes 2 -- echo {}`, "1 2\n3 4\n"},
 		{"dry run of a real command",

@@ -76,7 +76,8 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 			}
 		case !explanation.Placeable() && poolSupplies: // the present nodes are not meant for it
 		case !explanation.Placeable():
-			waits = slices.Insert(waits, firstPassing, fmt.Sprintf("none of %d nodes can take it: %s", explanation.Nodes, explanation.Text()))
+			reason := fmt.Sprintf("none of %d nodes can take it: %s", explanation.Nodes, explanation.Text())
+			waits = slices.Insert(waits, firstPassing, reason)
 		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
 			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
