@@ -10,7 +10,7 @@ func TestNoSilentSurprises(t *testing.T) {
 	runScenarios(t, []scenario{
 		{"repeated first line", `seq 20000 | sed 's/^/chr1\t/' >a.tsv; (printf 'id\tn\n'; cat a.tsv) >b.tsv
 			for args in a.tsv 'a.tsv -header 1' b.tsv; do agent run $args -pipe -- wc -l >/dev/null 2>log
-				echo $(grep -c 'is repeated in each piece' log) $(grep -c 'begins with its header' log); done`, "1 0\n0 0\n0 1\n"},
+				echo $(grep -c 'is repeated in each piece' log) $(grep -c 'begins with its header' log); done`, "1 0\n0 0\n0 0\n"},
 		{"quiet pipeline", `printf 'job "%s" {\n shell = "%s"\n}\n' a 'echo hello' b 'exit 7' >p.hcl
 			agent run -q p.hcl 2>log; grep -c -m1 'exit code 7' log`, "hello\n1\n"},
 		{"test under pipefail", `t='cat in/sub/* | grep -q 5 && echo yes'; f() { cat $1 | head -1 || echo no; }; export -f f

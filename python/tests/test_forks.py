@@ -88,8 +88,9 @@ def test_dropped_executor():
 def test_child_that_is_a_new_interpreter(method, on):
     write("numbers_of_mine.py", "def double(x): return 2 * x")
     assert run_script(f"""
-        import concurrent.futures, multiprocessing, numbers_of_mine, sheaf
+        import concurrent.futures, multiprocessing, numbers_of_mine, sheaf, tempfile
         def work(x):
+            tempfile.tempdir = "/tmp"  # this test's own directory is too long for the path of a socket
             with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context({method!r})) as pool:
                 return pool.submit(numbers_of_mine.double, x).result()
         print(*sheaf.map(work, [1, 2], on={on!r}))
