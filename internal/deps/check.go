@@ -1,0 +1,264 @@
+package deps
+
+import (
+	"fmt"
+	"iter"
+	"maps"
+	"path"
+	"slices"
+)
+
+// maxCachedStamps bounds the memory for inputs that some tasks share, but that are in no set.
+const maxCachedStamps = 1 << 16
+
+// Cause says how a path differs.
+type Cause uint8
+
+// The causes.
+const (
+	Changed Cause = iota + 1
+	Gone
+	Appeared
+	OtherProgram // PATH finds another program of its name
+	Rewritten    // it is an output of a task that runs again
+	Incomplete   // a set of the trace is lost; there is no path
+)
+
+// Difference is the reason why a task has to run again. The zero value is none.
+type Difference struct {
+	Path  string
+	Cause Cause
+}
+
+func (d Difference) String() string {
+	switch d.Cause {
+	case Changed:
+		return fmt.Sprintf("%q changed", d.Path)
+	case Gone:
+		return fmt.Sprintf("%q is gone", d.Path)
+	case Appeared:
+		return fmt.Sprintf("%q is new", d.Path)
+	case OtherProgram:
+		return fmt.Sprintf("PATH no longer finds %q", d.Path)
+	case Rewritten:
+		return fmt.Sprintf("%q is written again", d.Path)
+	case Incomplete:
+		return "a part of a trace is lost"
+	}
+	return ""
+}
+
+// Task is a task that has succeeded.
+type Task struct {
+	Number int      // as in Writers.Add
+	Trace  *Trace   // nil if it has none
+	Items  []string // in the form of Access.Path
+	// Pinned says that it is not repeated for a difference, because it has changed its item or is no part of the next run.
+	Pinned bool
+	// Repeats reports whether it runs again for a reason outside its trace. It is called only if another task has read its outputs.
+	Repeats func() bool
+}
+
+// Run is the record of the tasks of a command.
+type Run struct {
+	Tasks   iter.Seq[Task] // it may be iterated twice
+	Sets    Sets
+	Writers *Writers // of all those tasks
+	Scope   *Scope
+	// IsItem reports whether a path is or was an item.
+	IsItem func(path string) bool
+	// IsOutput reports whether a task without a trace is known to have written a path.
+	IsOutput func(path string) bool
+}
+
+// Verdict is the result of [Check].
+type Verdict struct {
+	// Differences has the first difference of each task that has one, by its number.
+	Differences map[int]Difference
+	// MissingShared has the shared files that are gone, and to which tasks without a difference have contributed.
+	MissingShared []string
+}
+
+// Check compares the record of a run with the present files.
+func Check(run Run, files Files) Verdict {
+	c := checker{Run: run, files: files, stamps: map[string]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
+		listings: map[listingKey]*listingChanges{}, names: map[string][]string{}, readers: map[int][]reader{}}
+	differences, shared := map[int]Difference{}, map[string][]int{}
+	var repeated []int
+	for task := range run.Tasks {
+		if task.Trace == nil {
+			continue
+		}
+		if d := c.compare(task); d.Cause != 0 {
+			if differences[task.Number] = d; !task.Pinned {
+				repeated = append(repeated, task.Number)
+			}
+			continue
+		}
+		for _, a := range task.Trace.Accesses {
+			if a.IsWritten() && c.isMissingShared(a) {
+				shared[a.Path] = append(shared[a.Path], task.Number)
+			}
+		}
+	}
+	c.propagate(repeated, differences)
+	maps.DeleteFunc(shared, func(_ string, tasks []int) bool {
+		return !slices.ContainsFunc(tasks, func(task int) bool { return differences[task].Cause == 0 })
+	})
+	return Verdict{differences, slices.Sorted(maps.Keys(shared))}
+}
+
+// checker compares each shared set and each listing once.
+type checker struct {
+	Run
+	files    Files
+	stamps   map[string]Stamp
+	programs map[string]string
+	sets     map[SetID]*setState
+	listings map[listingKey]*listingChanges
+	names    map[string][]string
+	readers  map[int][]reader // by the task that has written what they read
+}
+
+// reader is a task that has read an output of another.
+type reader struct {
+	task   int
+	path   string
+	pinned bool
+}
+
+// setState has the inputs of a set that need a decision for each task. Mostly there are none.
+type setState struct {
+	difference Difference // of a path that no task has written
+	outputs    []Access
+}
+
+func (c *checker) compare(task Task) Difference {
+	for _, id := range task.Trace.Shared {
+		set := c.compareSet(id)
+		if set.difference.Cause != 0 {
+			return set.difference
+		}
+		if d := c.compareAccesses(task, set.outputs); d.Cause != 0 {
+			return d
+		}
+	}
+	if d := c.compareAccesses(task, task.Trace.Accesses); d.Cause != 0 {
+		return d
+	}
+	for _, l := range task.Trace.Listings {
+		if d := c.compareListing(task, l); d.Cause != 0 {
+			return d
+		}
+	}
+	return Difference{}
+}
+
+func (c *checker) compareSet(id SetID) *setState {
+	if state := c.sets[id]; state != nil {
+		return state
+	}
+	state := &setState{}
+	c.sets[id] = state
+	inputs, known := c.Sets[id]
+	if !known {
+		state.difference.Cause = Incomplete
+	}
+	for _, a := range inputs {
+		if c.Writers.Has(a.Path) {
+			state.outputs = append(state.outputs, a)
+		} else if state.difference = c.compareAccess(a); state.difference.Cause != 0 {
+			break
+		}
+	}
+	return state
+}
+
+func (c *checker) compareAccesses(task Task, list []Access) Difference {
+	for _, a := range list {
+		owner, isOutput := c.Writers.owner(a.Path)
+		isOwn := isOutput && owner == task.Number
+		isShared := a.Use&(Appended|Shared|Temporary) != 0 || isOutput && (owner == sharedFile || owner == transientFile)
+		if isShared || isOwn && !a.IsWritten() { // Sheaf has committed the latter since
+			continue
+		}
+		if d := c.compareAccess(a); d.Cause != 0 {
+			return d
+		}
+		hasContent := a.Stamp.Kind != Absent && a.Stamp.Kind != Dir
+		if isOutput && !a.IsWritten() && hasContent && !c.Scope.IsIgnored(a.Path) {
+			c.readers[owner] = append(c.readers[owner], reader{task.Number, a.Path, task.Pinned})
+		}
+	}
+	return Difference{}
+}
+
+func (c *checker) compareAccess(a Access) Difference {
+	cause := Cause(0)
+	switch now := c.stamp(a); {
+	case now.Equal(a.Stamp):
+		if a.Use&InPath != 0 && c.lookPath(path.Base(a.Path)) != a.Path {
+			cause = OtherProgram
+		}
+	case now.Kind == Absent:
+		cause = Gone
+	case a.Stamp.Kind == Absent:
+		cause = Appeared
+	default:
+		cause = Changed
+	}
+	if cause == 0 || !c.Scope.Counts(a.Path, a.Use) {
+		return Difference{}
+	}
+	return Difference{a.Path, cause}
+}
+
+func (c *checker) stamp(a Access) Stamp {
+	now, known := c.stamps[a.Path]
+	if known {
+		return now
+	}
+	if len(c.stamps) == maxCachedStamps {
+		clear(c.stamps)
+	}
+	now = c.files.Stamp(a.Path, a.Stamp)
+	c.stamps[a.Path] = now
+	return now
+}
+
+func (c *checker) lookPath(name string) string {
+	found, known := c.programs[name]
+	if !known {
+		found = c.files.LookPath(name)
+		c.programs[name] = found
+	}
+	return found
+}
+
+func (c *checker) isMissingShared(a Access) bool {
+	owner, _ := c.Writers.owner(a.Path)
+	return owner == sharedFile && a.Stamp.Kind != Absent && a.Stamp.Kind != Dir && c.stamp(a).Kind == Absent &&
+		c.Scope.Counts(a.Path, a.Use)
+}
+
+// propagate adds a difference for each task that has read an output of one that runs again.
+func (c *checker) propagate(repeated []int, differences map[int]Difference) {
+	if len(c.readers) == 0 {
+		return
+	}
+	for task := range c.Tasks {
+		if len(c.readers[task.Number]) > 0 && task.Repeats() {
+			repeated = append(repeated, task.Number)
+		}
+	}
+	for ; len(repeated) > 0; repeated = repeated[1:] {
+		for _, r := range c.readers[repeated[0]] {
+			if differences[r.task].Cause != 0 {
+				continue
+			}
+			if differences[r.task] = (Difference{r.path, Rewritten}); !r.pinned {
+				repeated = append(repeated, r.task)
+			}
+		}
+	}
+}

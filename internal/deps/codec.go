@@ -1,0 +1,171 @@
+package deps
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+)
+
+// An encoded trace is its version, a flag for Aborted, Gap, and then the lists Accesses, Shared, Listings and Sets. Lists and strings
+// begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one, and the rest.
+const traceVersion = 1
+
+// maxPathBytes bounds what a shared prefix can expand to. It is PATH_MAX, twice: a relative path begins at a directory.
+const maxPathBytes = 8 << 10
+
+var errInvalid = errors.New("the trace is invalid")
+
+// Encode returns the stored form of a trace.
+func (t *Trace) Encode() []byte {
+	b := appendString([]byte{traceVersion, boolByte(t.Aborted)}, t.Gap)
+	b = AppendSet(b, t.Accesses)
+	b = binary.AppendUvarint(b, uint64(len(t.Shared)))
+	for _, id := range t.Shared {
+		b = binary.LittleEndian.AppendUint64(b, uint64(id))
+	}
+	b = binary.AppendUvarint(b, uint64(len(t.Listings)))
+	for _, l := range t.Listings {
+		b = binary.LittleEndian.AppendUint64(appendString(b, l.Dir), uint64(l.Names))
+		b = binary.AppendUvarint(append(b, boolByte(l.Python)), uint64(len(l.Extensions)))
+		for _, ext := range l.Extensions {
+			b = appendString(b, ext)
+		}
+	}
+	b = binary.AppendUvarint(b, uint64(len(t.Sets)))
+	for _, id := range slices.Sorted(maps.Keys(t.Sets)) {
+		b = AppendSet(binary.LittleEndian.AppendUint64(b, uint64(id)), t.Sets[id])
+	}
+	return b
+}
+
+// AppendSet appends the stored form of a list of accesses.
+func AppendSet(b []byte, list []Access) []byte {
+	b = binary.AppendUvarint(b, uint64(len(list)))
+	previous := ""
+	for _, a := range list {
+		common := 0
+		for common < min(len(previous), len(a.Path), maxPathBytes) && previous[common] == a.Path[common] {
+			common++
+		}
+		b = appendString(binary.AppendUvarint(b, uint64(common)), a.Path[common:])
+		b = append(b, byte(a.Use), byte(a.Stamp.Kind))
+		if a.Stamp.Kind.hasContent() {
+			b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, a.Stamp.Content), a.Stamp.Version)
+		}
+		previous = a.Path
+	}
+	return b
+}
+
+// NewSetID returns the digest of a set.
+func NewSetID(list []Access) SetID { return SetID(xxh3.Hash(AppendSet(nil, list))) }
+
+func (k Kind) hasContent() bool { return k == File || k == LargeFile || k == Link }
+
+func appendString(b []byte, s string) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
+}
+
+func boolByte(v bool) byte {
+	if v {
+		return 1
+	}
+	return 0
+}
+
+// Decode reverses [Trace.Encode].
+func Decode(data []byte) (*Trace, error) {
+	d := decoder{rest: data}
+	if d.byte() != traceVersion {
+		return nil, errInvalid
+	}
+	t := &Trace{Aborted: d.byte() != 0, Gap: d.string(), Accesses: d.set()}
+	for range d.length() {
+		t.Shared = append(t.Shared, SetID(d.hash()))
+	}
+	for range d.length() {
+		l := Listing{Dir: d.string(), Names: SetID(d.hash()), Python: d.byte() != 0}
+		for range d.length() {
+			l.Extensions = append(l.Extensions, d.string())
+		}
+		t.Listings = append(t.Listings, l)
+	}
+	for range d.length() {
+		if t.Sets == nil {
+			t.Sets = Sets{}
+		}
+		id := SetID(d.hash())
+		t.Sets[id] = d.set()
+	}
+	return t, d.end()
+}
+
+// DecodeSet reverses [AppendSet].
+func DecodeSet(data []byte) ([]Access, error) {
+	d := decoder{rest: data}
+	list := d.set()
+	return list, d.end()
+}
+
+// decoder returns zeros after an error.
+type decoder struct {
+	rest    []byte
+	invalid bool
+}
+
+func (d *decoder) fail() { d.rest, d.invalid = nil, true }
+
+func (d *decoder) end() error {
+	if d.invalid || len(d.rest) > 0 {
+		return errInvalid
+	}
+	return nil
+}
+
+func (d *decoder) take(n int) []byte {
+	if n > len(d.rest) {
+		d.fail()
+		return make([]byte, n)
+	}
+	b := d.rest[:n]
+	d.rest = d.rest[n:]
+	return b
+}
+
+func (d *decoder) byte() byte { return d.take(1)[0] }
+
+func (d *decoder) hash() uint64 { return binary.LittleEndian.Uint64(d.take(8)) }
+
+func (d *decoder) string() string { return string(d.take(d.length())) }
+
+// length reads the length of a string or list, whose elements take at least a byte each.
+func (d *decoder) length() int { return d.number(len(d.rest) - 1) }
+
+func (d *decoder) number(limit int) int {
+	v, n := binary.Uvarint(d.rest)
+	if n <= 0 || v > uint64(limit) {
+		d.fail()
+		return 0
+	}
+	d.rest = d.rest[n:]
+	return int(v)
+}
+
+func (d *decoder) set() (list []Access) {
+	previous := ""
+	for count := d.length(); count > 0 && !d.invalid; count-- {
+		prefix := previous[:d.number(min(len(previous), maxPathBytes))]
+		a := Access{Path: prefix + string(d.take(d.length())), Use: Use(d.byte()), Stamp: Stamp{Kind: Kind(d.byte())}}
+		if a.Stamp.Kind.hasContent() {
+			a.Stamp.Content, a.Stamp.Version = d.hash(), d.hash()
+		}
+		if a.Path == "" || a.Stamp.Kind > Unknown {
+			d.fail()
+		}
+		list, previous = append(list, a), a.Path
+	}
+	return list
+}

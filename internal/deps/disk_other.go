@@ -1,0 +1,17 @@
+//go:build !linux
+
+package deps
+
+import "io/fs"
+
+// noPoll is a flag for opening files that only Linux needs.
+const noPoll = 0
+
+// InodeState has only the modification time to go by.
+func InodeState(info fs.FileInfo) (number uint64, changed int64) { return 0, info.ModTime().UnixNano() }
+
+// Refresh does nothing: only Linux can bypass the attribute cache.
+func Refresh(string) {}
+
+// IsOnNetwork reports false, so that only the working directory counts as shared.
+func IsOnNetwork(string) bool { return false }

@@ -1,0 +1,120 @@
+package deps
+
+import (
+	"path"
+	"slices"
+)
+
+type listingKey struct {
+	dir   string
+	names SetID
+}
+
+// listingChanges has the names that a directory has gained or lost since it was listed, without outputs and ignored paths.
+type listingChanges struct {
+	items, others nameChanges
+}
+
+// nameChanges keeps the first change of each class that the rules distinguish.
+type nameChanges struct {
+	first Difference
+	gone  Difference            // not a module
+	added map[string]Difference // by extension
+}
+
+func (n *nameChanges) add(d Difference) {
+	if n.first.Cause == 0 {
+		n.first, n.added = d, map[string]Difference{}
+	}
+	switch ext := path.Ext(d.Path); {
+	case IsModule(d.Path):
+	case d.Cause == Gone && n.gone.Cause == 0:
+		n.gone = d
+	case d.Cause == Appeared && n.added[ext].Cause == 0:
+		n.added[ext] = d
+	}
+}
+
+// find returns the first change that counts for a listing.
+func (n *nameChanges) find(l Listing) Difference {
+	if !l.Python {
+		return n.first
+	}
+	for _, ext := range l.Extensions {
+		if d, found := n.added[ext]; found {
+			return d
+		}
+	}
+	return n.gone
+}
+
+func (c *checker) compareListing(task Task, l Listing) Difference {
+	if _, known := c.Sets[l.Names]; !known {
+		return Difference{Cause: Incomplete}
+	}
+	changes := c.listingChanges(l)
+	if d := changes.others.find(l); d.Cause != 0 {
+		return d
+	}
+	if d := changes.items.find(l); d.Cause != 0 && c.openedOtherItem(task, l.Dir) {
+		return d
+	}
+	return Difference{}
+}
+
+func (c *checker) listingChanges(l Listing) *listingChanges {
+	key := listingKey{l.Dir, l.Names}
+	if changes := c.listings[key]; changes != nil {
+		return changes
+	}
+	changes := &listingChanges{}
+	c.listings[key] = changes
+	if !c.Scope.CountsListing(l.Dir) {
+		return changes
+	}
+	now, known := c.names[l.Dir]
+	if !known {
+		now = c.files.Names(l.Dir)
+		c.names[l.Dir] = now
+	}
+	for before := c.Sets[l.Names]; len(before)+len(now) > 0; {
+		switch {
+		case len(now) == 0 || len(before) > 0 && before[0].Path < now[0]:
+			c.addChange(changes, Difference{path.Join(l.Dir, before[0].Path), Gone})
+			before = before[1:]
+		case len(before) == 0 || now[0] < before[0].Path:
+			c.addChange(changes, Difference{path.Join(l.Dir, now[0]), Appeared})
+			now = now[1:]
+		default:
+			before, now = before[1:], now[1:]
+		}
+	}
+	return changes
+}
+
+func (c *checker) addChange(changes *listingChanges, d Difference) {
+	switch {
+	case c.Writers.Has(d.Path), !c.Scope.Counts(d.Path, 0):
+	case c.IsItem(d.Path):
+		changes.items.add(d)
+	case !c.IsOutput(d.Path):
+		changes.others.add(d)
+	}
+}
+
+// openedOtherItem reports whether a task has opened an item in a directory that is not its own, or a file in such an item.
+func (c *checker) openedOtherItem(task Task, dir string) bool {
+	for a := range task.Trace.All(c.Sets) {
+		if a.Use&Opened == 0 {
+			continue
+		}
+		name := a.Path
+		for path.Dir(name) != dir && path.Dir(name) != name {
+			name = path.Dir(name)
+		}
+		if path.Dir(name) == dir && c.IsItem(name) && !slices.Contains(task.Items, name) {
+			return true
+		}
+	}
+	return false
+}

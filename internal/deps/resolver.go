@@ -1,0 +1,76 @@
+package deps
+
+import (
+	"path/filepath"
+	"strings"
+)
+
+// Resolver gives the paths that a user has typed the form of [Access.Path].
+type Resolver struct {
+	dir  string
+	dirs map[string]string // the results for their directories
+}
+
+// NewResolver returns a resolver for a working directory without links. It resolves each directory once.
+func NewResolver(dir string) *Resolver { return &Resolver{dir, map[string]string{}} }
+
+// Resolve resolves the links above the last element of a path, which need not exist.
+func (r *Resolver) Resolve(path string) string {
+	dir, base := filepath.Split(strings.TrimRight(path, "/"))
+	if base == "" || base == "." || base == ".." {
+		return r.ResolveDir(path)
+	}
+	switch parent := r.ResolveDir(dir); {
+	case parent == ".":
+		return base
+	case filepath.IsAbs(parent):
+		return Relative(r.dir, filepath.Join(parent, base))
+	case len(dir) == len(parent)+1 && dir == parent+"/" && len(path) == len(dir)+len(base):
+		return path // saves an allocation for each of a million items
+	default:
+		return parent + "/" + base
+	}
+}
+
+// ResolveDir resolves all links of a path.
+func (r *Resolver) ResolveDir(dir string) string {
+	result, known := r.dirs[dir]
+	if known {
+		return result
+	}
+	absolute := dir
+	if !filepath.IsAbs(dir) {
+		absolute = r.dir + "/" + dir // Join would resolve .. before the links
+	}
+	resolved, err := filepath.EvalSymlinks(absolute)
+	switch absolute = filepath.Clean(absolute); {
+	case err == nil:
+		result = Relative(r.dir, resolved)
+	case absolute == filepath.Dir(absolute):
+		result = absolute
+	default:
+		result = r.Resolve(absolute)
+	}
+	r.dirs[dir] = result
+	return result
+}
+
+// Relative returns an absolute path as it is, or relative to dir if it is below that.
+func Relative(dir, path string) string {
+	switch {
+	case path == dir:
+		return "."
+	case IsBelow(path, dir):
+		return filepath.ToSlash(strings.TrimLeft(path[len(dir):], separators))
+	}
+	return path
+}
+
+// separators has the slash of traces, and the separator of this system.
+const separators = "/" + string(filepath.Separator)
+
+// IsBelow reports whether a path is dir, or is below it. Both must be clean.
+func IsBelow(path, dir string) bool {
+	rest, found := strings.CutPrefix(path, dir)
+	return found && (rest == "" || dir == "/" || strings.IndexByte(separators, rest[0]) >= 0)
+}
