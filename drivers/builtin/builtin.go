@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/plugin"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/drivers/supervisor"
+	"github.com/sheaf-run/agent/drivers/trace"
 	"github.com/sheaf-run/agent/drivers/wasm"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
@@ -68,6 +69,10 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 	}
 	if args[1] == exec.GuardName {
 		return true, exec.GuardMain()
+	}
+	if args[1] == trace.ProcessName {
+		launcher.Tune()
+		return true, trace.Main()
 	}
 	d, err := New(args[1])
 	if err != nil {

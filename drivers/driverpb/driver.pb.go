@@ -625,7 +625,8 @@ type Start struct {
 	SampleMemory bool   `protobuf:"varint,22,opt,name=sample_memory,json=sampleMemory,proto3" json:"sample_memory,omitempty"`
 	User         uint32 `protobuf:"varint,23,opt,name=user,proto3" json:"user,omitempty"` // the program's user and group ID; 0: the driver's. Only the exec driver gets it
 	// The execution ends only when the processes in the program's session have exited too. It has no effect on a worker.
-	AwaitBackground bool `protobuf:"varint,24,opt,name=await_background,json=awaitBackground,proto3" json:"await_background,omitempty"`
+	AwaitBackground bool     `protobuf:"varint,24,opt,name=await_background,json=awaitBackground,proto3" json:"await_background,omitempty"`
+	Tracing         *Tracing `protobuf:"bytes,25,opt,name=tracing,proto3" json:"tracing,omitempty"` // absent: the execution is not traced. Only the exec driver gets it
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -786,6 +787,187 @@ func (x *Start) GetAwaitBackground() bool {
 	return false
 }
 
+func (x *Start) GetTracing() *Tracing {
+	if x != nil {
+		return x.Tracing
+	}
+	return nil
+}
+
+// Tracing has the driver observe which files an execution uses. Its paths are absolute.
+type Tracing struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Roots         [][]byte               `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"` // they count even among the files of the operating system
+	Own           [][]byte               `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`     // they never count
+	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`   // the directory with copies of the user's files, if the task works there; other files then do not count
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Tracing) Reset() {
+	*x = Tracing{}
+	mi := &file_driver_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Tracing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Tracing) ProtoMessage() {}
+
+func (x *Tracing) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Tracing.ProtoReflect.Descriptor instead.
+func (*Tracing) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Tracing) GetRoots() [][]byte {
+	if x != nil {
+		return x.Roots
+	}
+	return nil
+}
+
+func (x *Tracing) GetOwn() [][]byte {
+	if x != nil {
+		return x.Own
+	}
+	return nil
+}
+
+func (x *Tracing) GetCopy() []byte {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
+// Cut requests the trace of a worker's last request. The driver replies with a Traced, unless it has sent the worker's Exited.
+type Cut struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Execution     string                 `protobuf:"bytes,1,opt,name=execution,proto3" json:"execution,omitempty"` // the worker
+	Items         [][]byte               `protobuf:"bytes,2,rep,name=items,proto3" json:"items,omitempty"`         // the values of the request
+	Succeeded     bool                   `protobuf:"varint,3,opt,name=succeeded,proto3" json:"succeeded,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cut) Reset() {
+	*x = Cut{}
+	mi := &file_driver_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cut) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cut) ProtoMessage() {}
+
+func (x *Cut) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cut.ProtoReflect.Descriptor instead.
+func (*Cut) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Cut) GetExecution() string {
+	if x != nil {
+		return x.Execution
+	}
+	return ""
+}
+
+func (x *Cut) GetItems() [][]byte {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+func (x *Cut) GetSucceeded() bool {
+	if x != nil {
+		return x.Succeeded
+	}
+	return false
+}
+
+type Traced struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Execution     string                 `protobuf:"bytes,1,opt,name=execution,proto3" json:"execution,omitempty"`
+	Trace         []byte                 `protobuf:"bytes,2,opt,name=trace,proto3" json:"trace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Traced) Reset() {
+	*x = Traced{}
+	mi := &file_driver_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traced) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traced) ProtoMessage() {}
+
+func (x *Traced) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traced.ProtoReflect.Descriptor instead.
+func (*Traced) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Traced) GetExecution() string {
+	if x != nil {
+		return x.Execution
+	}
+	return ""
+}
+
+func (x *Traced) GetTrace() []byte {
+	if x != nil {
+		return x.Trace
+	}
+	return nil
+}
+
 // Worker marks an execution as a worker: a program that handles many partitions, which the client gives it directly. The driver
 // sends no Log for it, does not keep its sandbox, and ends it when Execute returns.
 type Worker struct {
@@ -799,7 +981,7 @@ type Worker struct {
 
 func (x *Worker) Reset() {
 	*x = Worker{}
-	mi := &file_driver_proto_msgTypes[11]
+	mi := &file_driver_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +993,7 @@ func (x *Worker) String() string {
 func (*Worker) ProtoMessage() {}
 
 func (x *Worker) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[11]
+	mi := &file_driver_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +1006,7 @@ func (x *Worker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Worker.ProtoReflect.Descriptor instead.
 func (*Worker) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{11}
+	return file_driver_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Worker) GetStdout() string {
@@ -853,7 +1035,7 @@ type Devices struct {
 
 func (x *Devices) Reset() {
 	*x = Devices{}
-	mi := &file_driver_proto_msgTypes[12]
+	mi := &file_driver_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -865,7 +1047,7 @@ func (x *Devices) String() string {
 func (*Devices) ProtoMessage() {}
 
 func (x *Devices) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[12]
+	mi := &file_driver_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -878,7 +1060,7 @@ func (x *Devices) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Devices.ProtoReflect.Descriptor instead.
 func (*Devices) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{12}
+	return file_driver_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Devices) GetNames() []string {
@@ -914,7 +1096,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_driver_proto_msgTypes[13]
+	mi := &file_driver_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -926,7 +1108,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[13]
+	mi := &file_driver_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -939,7 +1121,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{13}
+	return file_driver_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Stop) GetExecution() string {
@@ -970,6 +1152,7 @@ type Command struct {
 	//	*Command_Start
 	//	*Command_Stop
 	//	*Command_Flow
+	//	*Command_Cut
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -977,7 +1160,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_driver_proto_msgTypes[14]
+	mi := &file_driver_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -989,7 +1172,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[14]
+	mi := &file_driver_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1002,7 +1185,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{14}
+	return file_driver_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Command) GetBody() isCommand_Body {
@@ -1039,6 +1222,15 @@ func (x *Command) GetFlow() *Flow {
 	return nil
 }
 
+func (x *Command) GetCut() *Cut {
+	if x != nil {
+		if x, ok := x.Body.(*Command_Cut); ok {
+			return x.Cut
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1055,11 +1247,17 @@ type Command_Flow struct {
 	Flow *Flow `protobuf:"bytes,3,opt,name=flow,proto3,oneof"`
 }
 
+type Command_Cut struct {
+	Cut *Cut `protobuf:"bytes,4,opt,name=cut,proto3,oneof"`
+}
+
 func (*Command_Start) isCommand_Body() {}
 
 func (*Command_Stop) isCommand_Body() {}
 
 func (*Command_Flow) isCommand_Body() {}
+
+func (*Command_Cut) isCommand_Body() {}
 
 // Flow acknowledges this many more log bytes. A driver may have at most 1 MiB unacknowledged for an execution, so that
 // a task that prints endlessly uses bounded memory.
@@ -1073,7 +1271,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_driver_proto_msgTypes[15]
+	mi := &file_driver_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1283,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[15]
+	mi := &file_driver_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1296,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{15}
+	return file_driver_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Flow) GetExecution() string {
@@ -1126,7 +1324,7 @@ type Started struct {
 
 func (x *Started) Reset() {
 	*x = Started{}
-	mi := &file_driver_proto_msgTypes[16]
+	mi := &file_driver_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1138,7 +1336,7 @@ func (x *Started) String() string {
 func (*Started) ProtoMessage() {}
 
 func (x *Started) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[16]
+	mi := &file_driver_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1151,7 +1349,7 @@ func (x *Started) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Started.ProtoReflect.Descriptor instead.
 func (*Started) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{16}
+	return file_driver_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Started) GetExecution() string {
@@ -1186,7 +1384,7 @@ type Log struct {
 
 func (x *Log) Reset() {
 	*x = Log{}
-	mi := &file_driver_proto_msgTypes[17]
+	mi := &file_driver_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1198,7 +1396,7 @@ func (x *Log) String() string {
 func (*Log) ProtoMessage() {}
 
 func (x *Log) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[17]
+	mi := &file_driver_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1211,7 +1409,7 @@ func (x *Log) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Log.ProtoReflect.Descriptor instead.
 func (*Log) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{17}
+	return file_driver_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Log) GetExecution() string {
@@ -1250,13 +1448,17 @@ type Exited struct {
 	StartedUnixMs   int64                  `protobuf:"varint,10,opt,name=started_unix_ms,json=startedUnixMs,proto3" json:"started_unix_ms,omitempty"`
 	DurationMs      int64                  `protobuf:"varint,11,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
 	LeftFiles       bool                   `protobuf:"varint,12,opt,name=left_files,json=leftFiles,proto3" json:"left_files,omitempty"` // the program left files in its working directory, and they are not an output
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	Trace           []byte                 `protobuf:"bytes,13,opt,name=trace,proto3" json:"trace,omitempty"`                           // if Start has requested one; internal/deps has its format
+	// Unless it is empty, the execution was killed because tracing would have changed its result, for this reason. Without an error, it
+	// may start again untraced.
+	TraceAbort    string `protobuf:"bytes,14,opt,name=trace_abort,json=traceAbort,proto3" json:"trace_abort,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Exited) Reset() {
 	*x = Exited{}
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1470,7 @@ func (x *Exited) String() string {
 func (*Exited) ProtoMessage() {}
 
 func (x *Exited) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1483,7 @@ func (x *Exited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exited.ProtoReflect.Descriptor instead.
 func (*Exited) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{18}
+	return file_driver_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Exited) GetExecution() string {
@@ -1368,6 +1570,20 @@ func (x *Exited) GetLeftFiles() bool {
 	return false
 }
 
+func (x *Exited) GetTrace() []byte {
+	if x != nil {
+		return x.Trace
+	}
+	return nil
+}
+
+func (x *Exited) GetTraceAbort() string {
+	if x != nil {
+		return x.TraceAbort
+	}
+	return ""
+}
+
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Body:
@@ -1375,6 +1591,7 @@ type Event struct {
 	//	*Event_Started
 	//	*Event_Log
 	//	*Event_Exited
+	//	*Event_Traced
 	Body          isEvent_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1382,7 +1599,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1611,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1624,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{19}
+	return file_driver_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Event) GetBody() isEvent_Body {
@@ -1444,6 +1661,15 @@ func (x *Event) GetExited() *Exited {
 	return nil
 }
 
+func (x *Event) GetTraced() *Traced {
+	if x != nil {
+		if x, ok := x.Body.(*Event_Traced); ok {
+			return x.Traced
+		}
+	}
+	return nil
+}
+
 type isEvent_Body interface {
 	isEvent_Body()
 }
@@ -1460,11 +1686,17 @@ type Event_Exited struct {
 	Exited *Exited `protobuf:"bytes,3,opt,name=exited,proto3,oneof"`
 }
 
+type Event_Traced struct {
+	Traced *Traced `protobuf:"bytes,4,opt,name=traced,proto3,oneof"`
+}
+
 func (*Event_Started) isEvent_Body() {}
 
 func (*Event_Log) isEvent_Body() {}
 
 func (*Event_Exited) isEvent_Body() {}
+
+func (*Event_Traced) isEvent_Body() {}
 
 // Commands is the client's message on the Execute stream. It carries many commands, so that a thousand short executions
 // do not need a thousand messages.
@@ -1478,7 +1710,7 @@ type Commands struct {
 
 func (x *Commands) Reset() {
 	*x = Commands{}
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1490,7 +1722,7 @@ func (x *Commands) String() string {
 func (*Commands) ProtoMessage() {}
 
 func (x *Commands) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1503,7 +1735,7 @@ func (x *Commands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commands.ProtoReflect.Descriptor instead.
 func (*Commands) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{20}
+	return file_driver_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Commands) GetCommands() []*Command {
@@ -1530,7 +1762,7 @@ type Events struct {
 
 func (x *Events) Reset() {
 	*x = Events{}
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1774,7 @@ func (x *Events) String() string {
 func (*Events) ProtoMessage() {}
 
 func (x *Events) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1787,7 @@ func (x *Events) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Events.ProtoReflect.Descriptor instead.
 func (*Events) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{21}
+	return file_driver_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Events) GetEvents() []*Event {
@@ -1580,7 +1812,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1592,7 +1824,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1605,7 +1837,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{22}
+	return file_driver_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Fault) GetClass() string {
@@ -1663,7 +1895,7 @@ type Stdin struct {
 
 func (x *Stdin) Reset() {
 	*x = Stdin{}
-	mi := &file_driver_proto_msgTypes[23]
+	mi := &file_driver_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1907,7 @@ func (x *Stdin) String() string {
 func (*Stdin) ProtoMessage() {}
 
 func (x *Stdin) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[23]
+	mi := &file_driver_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1920,7 @@ func (x *Stdin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stdin.ProtoReflect.Descriptor instead.
 func (*Stdin) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{23}
+	return file_driver_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Stdin) GetPath() []byte {
@@ -1766,7 +1998,7 @@ const file_driver_proto_rawDesc = "" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
 	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x1f\n" +
 	"\vno_symlinks\x18\x05 \x01(\bR\n" +
-	"noSymlinks\"\xcf\x04\n" +
+	"noSymlinks\"\x83\x05\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -1787,7 +2019,19 @@ const file_driver_proto_rawDesc = "" +
 	"\x06worker\x18\x15 \x01(\v2\x17.sheaf.driver.v1.WorkerR\x06worker\x12#\n" +
 	"\rsample_memory\x18\x16 \x01(\bR\fsampleMemory\x12\x12\n" +
 	"\x04user\x18\x17 \x01(\rR\x04user\x12)\n" +
-	"\x10await_background\x18\x18 \x01(\bR\x0fawaitBackground\"8\n" +
+	"\x10await_background\x18\x18 \x01(\bR\x0fawaitBackground\x122\n" +
+	"\atracing\x18\x19 \x01(\v2\x18.sheaf.driver.v1.TracingR\atracing\"E\n" +
+	"\aTracing\x12\x14\n" +
+	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x10\n" +
+	"\x03own\x18\x02 \x03(\fR\x03own\x12\x12\n" +
+	"\x04copy\x18\x03 \x01(\fR\x04copy\"W\n" +
+	"\x03Cut\x12\x1c\n" +
+	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
+	"\x05items\x18\x02 \x03(\fR\x05items\x12\x1c\n" +
+	"\tsucceeded\x18\x03 \x01(\bR\tsucceeded\"<\n" +
+	"\x06Traced\x12\x1c\n" +
+	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
+	"\x05trace\x18\x02 \x01(\fR\x05trace\"8\n" +
 	"\x06Worker\x12\x16\n" +
 	"\x06stdout\x18\x01 \x01(\tR\x06stdout\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\tR\x06stderr\"P\n" +
@@ -1799,11 +2043,12 @@ const file_driver_proto_rawDesc = "" +
 	"\x04Stop\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x19\n" +
-	"\bgrace_ms\x18\x03 \x01(\x03R\agraceMs\"\x9b\x01\n" +
+	"\bgrace_ms\x18\x03 \x01(\x03R\agraceMs\"\xc5\x01\n" +
 	"\aCommand\x12.\n" +
 	"\x05start\x18\x01 \x01(\v2\x16.sheaf.driver.v1.StartH\x00R\x05start\x12+\n" +
 	"\x04stop\x18\x02 \x01(\v2\x15.sheaf.driver.v1.StopH\x00R\x04stop\x12+\n" +
-	"\x04flow\x18\x03 \x01(\v2\x15.sheaf.driver.v1.FlowH\x00R\x04flowB\x06\n" +
+	"\x04flow\x18\x03 \x01(\v2\x15.sheaf.driver.v1.FlowH\x00R\x04flow\x12(\n" +
+	"\x03cut\x18\x04 \x01(\v2\x14.sheaf.driver.v1.CutH\x00R\x03cutB\x06\n" +
 	"\x04body\":\n" +
 	"\x04Flow\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
@@ -1815,7 +2060,7 @@ const file_driver_proto_rawDesc = "" +
 	"\x03Log\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\x81\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xb8\x03\n" +
 	"\x06Exited\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x16\n" +
@@ -1832,11 +2077,15 @@ const file_driver_proto_rawDesc = "" +
 	"\vduration_ms\x18\v \x01(\x03R\n" +
 	"durationMs\x12\x1d\n" +
 	"\n" +
-	"left_files\x18\f \x01(\bR\tleftFiles\"\xa2\x01\n" +
+	"left_files\x18\f \x01(\bR\tleftFiles\x12\x14\n" +
+	"\x05trace\x18\r \x01(\fR\x05trace\x12\x1f\n" +
+	"\vtrace_abort\x18\x0e \x01(\tR\n" +
+	"traceAbort\"\xd5\x01\n" +
 	"\x05Event\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x18.sheaf.driver.v1.StartedH\x00R\astarted\x12(\n" +
 	"\x03log\x18\x02 \x01(\v2\x14.sheaf.driver.v1.LogH\x00R\x03log\x121\n" +
-	"\x06exited\x18\x03 \x01(\v2\x17.sheaf.driver.v1.ExitedH\x00R\x06exitedB\x06\n" +
+	"\x06exited\x18\x03 \x01(\v2\x17.sheaf.driver.v1.ExitedH\x00R\x06exited\x121\n" +
+	"\x06traced\x18\x04 \x01(\v2\x17.sheaf.driver.v1.TracedH\x00R\x06tracedB\x06\n" +
 	"\x04body\"X\n" +
 	"\bCommands\x124\n" +
 	"\bcommands\x18\x01 \x03(\v2\x18.sheaf.driver.v1.CommandR\bcommands\x12\x16\n" +
@@ -1874,7 +2123,7 @@ func file_driver_proto_rawDescGZIP() []byte {
 	return file_driver_proto_rawDescData
 }
 
-var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_driver_proto_goTypes = []any{
 	(*FingerprintRequest)(nil),  // 0: sheaf.driver.v1.FingerprintRequest
 	(*FingerprintResponse)(nil), // 1: sheaf.driver.v1.FingerprintResponse
@@ -1887,51 +2136,57 @@ var file_driver_proto_goTypes = []any{
 	(*RecoverResponse)(nil),     // 8: sheaf.driver.v1.RecoverResponse
 	(*Mount)(nil),               // 9: sheaf.driver.v1.Mount
 	(*Start)(nil),               // 10: sheaf.driver.v1.Start
-	(*Worker)(nil),              // 11: sheaf.driver.v1.Worker
-	(*Devices)(nil),             // 12: sheaf.driver.v1.Devices
-	(*Stop)(nil),                // 13: sheaf.driver.v1.Stop
-	(*Command)(nil),             // 14: sheaf.driver.v1.Command
-	(*Flow)(nil),                // 15: sheaf.driver.v1.Flow
-	(*Started)(nil),             // 16: sheaf.driver.v1.Started
-	(*Log)(nil),                 // 17: sheaf.driver.v1.Log
-	(*Exited)(nil),              // 18: sheaf.driver.v1.Exited
-	(*Event)(nil),               // 19: sheaf.driver.v1.Event
-	(*Commands)(nil),            // 20: sheaf.driver.v1.Commands
-	(*Events)(nil),              // 21: sheaf.driver.v1.Events
-	(*Fault)(nil),               // 22: sheaf.driver.v1.Fault
-	(*Stdin)(nil),               // 23: sheaf.driver.v1.Stdin
-	nil,                         // 24: sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	(*Tracing)(nil),             // 11: sheaf.driver.v1.Tracing
+	(*Cut)(nil),                 // 12: sheaf.driver.v1.Cut
+	(*Traced)(nil),              // 13: sheaf.driver.v1.Traced
+	(*Worker)(nil),              // 14: sheaf.driver.v1.Worker
+	(*Devices)(nil),             // 15: sheaf.driver.v1.Devices
+	(*Stop)(nil),                // 16: sheaf.driver.v1.Stop
+	(*Command)(nil),             // 17: sheaf.driver.v1.Command
+	(*Flow)(nil),                // 18: sheaf.driver.v1.Flow
+	(*Started)(nil),             // 19: sheaf.driver.v1.Started
+	(*Log)(nil),                 // 20: sheaf.driver.v1.Log
+	(*Exited)(nil),              // 21: sheaf.driver.v1.Exited
+	(*Event)(nil),               // 22: sheaf.driver.v1.Event
+	(*Commands)(nil),            // 23: sheaf.driver.v1.Commands
+	(*Events)(nil),              // 24: sheaf.driver.v1.Events
+	(*Fault)(nil),               // 25: sheaf.driver.v1.Fault
+	(*Stdin)(nil),               // 26: sheaf.driver.v1.Stdin
+	nil,                         // 27: sheaf.driver.v1.FingerprintResponse.AttributesEntry
 }
 var file_driver_proto_depIdxs = []int32{
-	24, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	27, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
 	7,  // 1: sheaf.driver.v1.RecoverRequest.known:type_name -> sheaf.driver.v1.Known
 	9,  // 2: sheaf.driver.v1.Start.mounts:type_name -> sheaf.driver.v1.Mount
-	12, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
-	23, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
-	11, // 5: sheaf.driver.v1.Start.worker:type_name -> sheaf.driver.v1.Worker
-	10, // 6: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
-	13, // 7: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
-	15, // 8: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
-	16, // 9: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
-	17, // 10: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
-	18, // 11: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
-	14, // 12: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
-	19, // 13: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
-	0,  // 14: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
-	2,  // 15: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
-	4,  // 16: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
-	6,  // 17: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
-	20, // 18: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
-	1,  // 19: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
-	3,  // 20: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
-	5,  // 21: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
-	8,  // 22: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
-	21, // 23: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
-	19, // [19:24] is the sub-list for method output_type
-	14, // [14:19] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	15, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
+	26, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
+	14, // 5: sheaf.driver.v1.Start.worker:type_name -> sheaf.driver.v1.Worker
+	11, // 6: sheaf.driver.v1.Start.tracing:type_name -> sheaf.driver.v1.Tracing
+	10, // 7: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
+	16, // 8: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
+	18, // 9: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
+	12, // 10: sheaf.driver.v1.Command.cut:type_name -> sheaf.driver.v1.Cut
+	19, // 11: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
+	20, // 12: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
+	21, // 13: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
+	13, // 14: sheaf.driver.v1.Event.traced:type_name -> sheaf.driver.v1.Traced
+	17, // 15: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
+	22, // 16: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
+	0,  // 17: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
+	2,  // 18: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
+	4,  // 19: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
+	6,  // 20: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
+	23, // 21: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
+	1,  // 22: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
+	3,  // 23: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
+	5,  // 24: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
+	8,  // 25: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
+	24, // 26: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
+	22, // [22:27] is the sub-list for method output_type
+	17, // [17:22] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_driver_proto_init() }
@@ -1939,15 +2194,17 @@ func file_driver_proto_init() {
 	if File_driver_proto != nil {
 		return
 	}
-	file_driver_proto_msgTypes[14].OneofWrappers = []any{
+	file_driver_proto_msgTypes[17].OneofWrappers = []any{
 		(*Command_Start)(nil),
 		(*Command_Stop)(nil),
 		(*Command_Flow)(nil),
+		(*Command_Cut)(nil),
 	}
-	file_driver_proto_msgTypes[19].OneofWrappers = []any{
+	file_driver_proto_msgTypes[22].OneofWrappers = []any{
 		(*Event_Started)(nil),
 		(*Event_Log)(nil),
 		(*Event_Exited)(nil),
+		(*Event_Traced)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1955,7 +2212,7 @@ func file_driver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driver_proto_rawDesc), len(file_driver_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -74,7 +74,8 @@ type Driver struct {
 	// Local is set if the driver runs in the process of a local agent.
 	Local *Local
 
-	// Guard is the agent's binary, which calls [GuardMain]. Without it, only Recover ends the tasks of a killed driver.
+	// Guard is the agent's binary, which calls [GuardMain] and trace.Main. Without it, only Recover ends the tasks of a killed driver,
+	// and none is traced.
 	Guard string
 
 	// Runtime, if set before the first use, starts the programs.

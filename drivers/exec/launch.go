@@ -38,6 +38,7 @@ type child struct {
 	inPlace     bool     // dir is the user's
 	foreground  bool     // it is in this process's session and group
 	command     *Command // nil without a Runtime
+	tracing     *tracing // of its slot
 	sampler     *sampler // nil with cgroups, and outside a local agent
 
 	environments []string // linked into dir
@@ -71,6 +72,9 @@ func (t *slot) execute(e *execution) bool {
 		c.finish(x)
 		c.unlinkEnvironments()
 		reusable = !c.orphansLeft
+	}
+	if t.tracing != nil && t.parsed != nil {
+		reusable = t.tracing.finish(t.parsed.Args, x) && reusable
 	}
 	if err := feed.stop(); err != nil {
 		x.Error = cmp.Or(x.Error, err.Error())
@@ -182,7 +186,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		return nil, fmt.Errorf("create pipe: %w", err)
 	}
 	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in,
-		inPlace: inPlace, foreground: foreground}
+		inPlace: inPlace, foreground: foreground, tracing: t.tracing}
 	sys := &syscall.SysProcAttr{Setsid: !foreground, Pdeathsig: syscall.SIGKILL}
 	if hasPidfd() {
 		sys.PidFD = &c.pidfd
@@ -222,6 +226,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	}
 	c.session = c.pid
 	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
+	e.tracing = t.tracing
 	e.setPid(c.pid, foreground, runtime != nil)
 	if t.group == nil && (t.session.driver.Local != nil || e.start.GetSampleMemory()) {
 		var limit int64
@@ -263,6 +268,9 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 		return fmt.Errorf("command %q is not in PATH", cfg.Command)
 	}
 	if err != nil {
+		return err
+	}
+	if err := c.tracing.begin(start, c.dir, attr.Env); err != nil {
 		return err
 	}
 	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/drivers/trace"
 )
 
 // maxIdleSlots bounds the threads and cgroups that are kept for the next executions. At no moment are more
@@ -34,13 +36,16 @@ type session struct {
 	slots     sync.WaitGroup
 	orphans   *orphanReaper // nil before the first slot without a cgroup
 	guard     *guard        // nil without Driver.Guard
-	callerDir string        // the working directory of a local agent's caller
+	tracer    trace.Tracer
+	callerDir string // the working directory of a local agent's caller
 }
 
 // execution is a started execution without an Exited yet.
 type execution struct {
 	start  *driverpb.Start
 	window drivers.Window
+
+	tracing *tracing // of its slot; set before pid
 
 	mu         sync.Mutex
 	foreground bool           // the program is in this process's group, and has none of its own
@@ -53,6 +58,7 @@ type execution struct {
 // Execute passes each execution to a slot.
 func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command, events chan<- *driverpb.Event) error {
 	s := &session{driver: d, ctx: ctx, events: events, running: map[string]*execution{}}
+	s.tracer.Binary = d.Guard
 	if d.shell() != nil {
 		s.callerDir, _ = os.Getwd() // if it was deleted, tasks that need it fail
 	}
@@ -74,6 +80,8 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 				s.start(body.Start)
 			case *driverpb.Command_Stop:
 				s.stop(body.Stop)
+			case *driverpb.Command_Cut:
+				s.cut(body.Cut)
 			case *driverpb.Command_Flow:
 				if e := s.find(body.Flow.GetExecution()); e != nil {
 					e.window.Ack(body.Flow.GetBytes())
@@ -101,6 +109,7 @@ func (s *session) shutdown() {
 	if s.orphans != nil {
 		s.orphans.close()
 	}
+	s.tracer.Close()
 	s.guard.close()
 	s.driver.views.drop()
 	s.driver.cleanup()
@@ -129,15 +138,20 @@ func (s *session) start(start *driverpb.Start) {
 	e := &execution{start: start}
 	s.mu.Lock()
 	s.running[start.GetExecution()] = e
-	if n := len(s.idle); n > 0 {
-		slot := s.idle[n-1]
-		s.idle = s.idle[:n-1]
-		s.mu.Unlock()
-		slot.next <- e
-		return
+	traced := start.GetTracing() != nil
+	for i, slot := range slices.Backward(s.idle) {
+		if (slot.tracing != nil) == traced {
+			s.idle = slices.Delete(s.idle, i, i+1)
+			s.mu.Unlock()
+			slot.next <- e
+			return
+		}
 	}
 	s.slotCount++
 	slot := newSlot(s, s.slotCount)
+	if traced {
+		slot.tracing = s.newTracing()
+	}
 	s.mu.Unlock()
 	slot.next <- e
 	s.slots.Go(slot.run)

@@ -20,7 +20,7 @@ import (
 // readLen bounds one read of a program's output: a whole pipe.
 const readLen = 64 << 10
 
-// slot runs one execution after another. With cgroups or mounts it has a thread of its own. In cgroup v1 the thread
+// slot runs one execution after another. With cgroups, mounts or tracing it has a thread of its own. In cgroup v1 the thread
 // itself is in the slot's group, so that its children start there. It has its own working directory and root. It exits
 // with the slot, so other goroutines never use it.
 type slot struct {
@@ -38,6 +38,7 @@ type slot struct {
 	tmp        *scratchDir // nil before the first execution, like the next two
 	work       *scratchDir
 	defaultEnv []string // environment variables
+	tracing    *tracing // nil unless its executions are traced
 	restricted bool     // by [Isolation.restrictThread]
 	user       uint32   // of its programs; 0 is this process's
 
@@ -57,7 +58,7 @@ func (t *slot) run() {
 		t.tearDown()
 	}
 	d := t.session.driver
-	if _, err := d.cgroups(); err == nil || d.views.canMount() {
+	if _, err := d.cgroups(); err == nil || d.views.canMount() || t.tracing != nil {
 		mount.OffMainThread(loop)
 	} else {
 		loop()

@@ -86,7 +86,8 @@ func collectBatch[T any](first T, from <-chan T, size func(T) int) []T {
 
 // eventBytes and commandBytes estimate sizes: they count only the parts that can be large.
 func eventBytes(ev *driverpb.Event) int {
-	return 64 + len(ev.GetLog().GetData()) + len(ev.GetExited().GetError())
+	return 64 + len(ev.GetLog().GetData()) + len(ev.GetExited().GetError()) + len(ev.GetExited().GetTrace()) +
+		len(ev.GetTraced().GetTrace())
 }
 
 func commandBytes(c *driverpb.Command) int {

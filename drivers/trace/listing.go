@@ -1,0 +1,91 @@
+package trace
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// maxSnapshots bounds the different snapshots of a directory in a run. Tasks on other nodes may add a name to it all the time, and each
+// task would carry all of them. Later tasks get the last snapshot, which at worst repeats them.
+const maxSnapshots = 16
+
+// listing is a directory that a task has listed.
+type listing struct {
+	names  *set
+	python bool // see deps.Listing
+}
+
+// snapshot is the latest listing of a directory in a run.
+type snapshot struct {
+	names      *set
+	hasModules bool
+	version    uint64 // of the directory; 0 if it is too recent to prove anything
+	count      int    // of the different ones so far
+}
+
+func (r *recorder) list(dir string, isPython func() bool) {
+	if l := r.listings[dir]; l != nil {
+		l.python = l.python && isPython()
+		return
+	}
+	e := r.find(name{path: dir}, 0, r.run.stamp)
+	if r.entries[dir] == nil || e.first.Kind != deps.Dir || !r.scope.CountsListing(dir) { // the task may have created it
+		return
+	}
+	s := r.run.snapshot(dir)
+	isSearched := s.hasModules || dir == r.scope.Dir && r.openedAbsolute // as by python -c
+	r.listings[dir] = &listing{names: s.names, python: isSearched && isPython()}
+}
+
+// snapshot returns the names in a directory, without those that tasks of the run have created.
+func (r *run) snapshot(dir string) snapshot {
+	var version uint64
+	if info, err := os.Lstat(dir); err == nil {
+		if inode, changed := deps.InodeState(info); !deps.IsRecent(changed) {
+			version = deps.Mix(inode, uint64(changed))
+		}
+	}
+	r.mu.Lock()
+	s := r.snapshots[dir]
+	r.mu.Unlock()
+	if version != 0 && s.version == version || s.count >= maxSnapshots {
+		return s
+	}
+	names := deps.Disk{}.Names(dir)
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	list := make([]deps.Access, 0, len(names))
+	for _, name := range names {
+		if !r.created[xxh3.HashString(absolute(dir, name))] {
+			list = append(list, deps.Access{Path: name})
+		}
+	}
+	if s = r.snapshots[dir]; s.names == nil || !slices.Equal(s.names.files, list) {
+		s.names, s.hasModules = newSet(list), slices.ContainsFunc(names, deps.IsModule)
+		s.count++
+	}
+	s.version = version
+	store(r.snapshots, dir, s)
+	return s
+}
+
+// openedExtensions returns the extensions of the files in a directory that the task has read, other than modules.
+func (r *recorder) openedExtensions() map[string][]string {
+	extensions := map[string][]string{}
+	for path, e := range r.entries {
+		if e.use&deps.Opened == 0 || e.first.Kind == deps.Absent || deps.IsModule(path) {
+			continue
+		}
+		dir, ext := filepath.Dir(path), filepath.Ext(path)
+		if l := r.listings[dir]; l != nil && l.python && ext != "" && !slices.Contains(extensions[dir], ext) {
+			extensions[dir] = append(extensions[dir], ext)
+		}
+	}
+	return extensions
+}

@@ -1,0 +1,209 @@
+package trace
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// maxPaths bounds the paths of a task.
+const maxPaths = 100_000
+
+// recorder collects what one task does to files. It sees each call before the kernel does.
+type recorder struct {
+	run      *run
+	scope    *deps.Scope
+	copyRoot string // see Settings.Copy
+
+	entries  map[string]*entry   // by their paths without links
+	listings map[string]*listing // likewise
+	dirs     map[string]string   // the results of resolveDir
+	// openedAbsolute says that the last directory was opened by an absolute path, as Python's importer does.
+	openedAbsolute bool
+	isLater        bool // it records a worker's second or later request
+
+	gap, abortCause string
+}
+
+// entry is what a task has done to a path.
+type entry struct {
+	use   deps.Use
+	first deps.Stamp // at the first use; it has only a Kind if that use replaced or removed the file
+
+	mayWrite  bool // it has been opened for writing, or one of the following holds
+	replaced  bool // its content is surely the task's
+	created   bool // the task would have created it
+	exclusive bool // the task has created it by a call that fails if it exists
+	removed   bool // by the last call that changed it
+}
+
+func newScope(s Settings) *deps.Scope {
+	scope := &deps.Scope{Dir: resolveLinks(s.Dir), Home: resolveLinks(s.Home), Roots: []string{resolveLinks(s.Copy)}}
+	for _, path := range s.Roots {
+		scope.Roots = append(scope.Roots, resolveLinks(path))
+	}
+	for _, path := range s.Own {
+		scope.Own = append(scope.Own, resolveLinks(path))
+	}
+	return scope
+}
+
+// resolveLinks leaves a path as it is if it does not exist here.
+func resolveLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil && path != "" {
+		return resolved
+	}
+	return path
+}
+
+func newRecorder(r *run, scope *deps.Scope, copyRoot string) *recorder {
+	return &recorder{run: r, scope: scope, copyRoot: copyRoot, entries: map[string]*entry{}, listings: map[string]*listing{},
+		dirs: map[string]string{"/": "/", scope.Dir: scope.Dir}}
+}
+
+func (r *recorder) noteGap(cause string) { r.gap = cmp.Or(r.gap, cause) }
+
+// abort has the task killed, because tracing would change what it does next.
+func (r *recorder) abort(cause string) { r.abortCause = cmp.Or(r.abortCause, cause) }
+
+// find returns the entry of a resolved path. If it is new, stamp gives its state. A path that does not count gets one that is not kept.
+func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp) *entry {
+	e := r.entries[n.path]
+	if e != nil {
+		e.use |= use
+		return e
+	}
+	if e = (&entry{use: use}); n.path == "" || !r.scope.Counts(n.path, use) {
+		return e
+	}
+	isElsewhere := r.copyRoot != "" && !deps.IsBelow(n.path, r.copyRoot)
+	if isElsewhere && (!n.relative || kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
+		return e
+	}
+	if len(r.entries) >= maxPaths {
+		r.noteGap("it uses more than 100,000 paths")
+		return e
+	}
+	e.first, r.entries[n.path] = stamp(n.path), e
+	return e
+}
+
+// kindOnly stamps a file whose content does not matter.
+func kindOnly(path string) deps.Stamp {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return deps.Stamp{}
+	}
+	return deps.Stamp{Kind: deps.KindOf(info.Mode())}
+}
+
+func (r *recorder) probe(n name, follow bool) { r.find(r.resolve(n, follow, 0), 0, r.run.stamp) }
+
+func (r *recorder) open(n name, flags uint64) {
+	has := func(bits uint64) bool { return flags&bits == bits }
+	use := deps.Opened
+	if flags&unix.O_ACCMODE == unix.O_WRONLY {
+		use = 0
+	}
+	switch follow := !has(unix.O_NOFOLLOW); {
+	case has(unix.O_DIRECTORY), has(unix.O_PATH): // O_TMPFILE includes the first
+		r.openedAbsolute = !n.relative
+		r.probe(n, follow)
+	case has(unix.O_CREAT | unix.O_EXCL):
+		r.create(n)
+	case has(unix.O_TRUNC):
+		r.replace(r.resolve(n, follow, 0), deps.Truncated)
+	case has(unix.O_APPEND) && flags&unix.O_ACCMODE != unix.O_RDONLY:
+		r.replace(r.resolve(n, follow, 0), deps.Appended)
+	case has(unix.O_CREAT) || flags&unix.O_ACCMODE != unix.O_RDONLY:
+		r.update(r.resolve(n, follow, use), use, has(unix.O_CREAT))
+	default:
+		r.find(r.resolve(n, follow, use), use, r.run.stamp)
+	}
+}
+
+// update notes a file that the task may change, or only read. Its stamp at the end decides.
+func (r *recorder) update(n name, use deps.Use, creates bool) *entry {
+	e := r.find(n, use, r.run.stamp)
+	if e.mayWrite = true; creates {
+		r.noteCreation(n, e)
+	}
+	return e
+}
+
+// create notes a call that creates a path unless it exists.
+func (r *recorder) create(n name) {
+	e := r.update(r.resolve(n, false, 0), 0, true)
+	e.exclusive = e.first.Kind == deps.Absent
+}
+
+// replace notes a file that the task surely changes. how is Truncated, Appended or 0.
+func (r *recorder) replace(n name, how deps.Use) {
+	e := r.find(n, 0, kindOnly)
+	if e.first.Kind == deps.Special {
+		return
+	}
+	switch isOwn := e.exclusive || e.removed || e.replaced; {
+	case how == deps.Appended && !isOwn, how == deps.Truncated && !e.exclusive:
+		e.use |= how
+	case how != deps.Appended:
+		e.use &^= deps.Appended
+	}
+	e.mayWrite, e.replaced = true, true
+	r.noteCreation(n, e)
+}
+
+func (r *recorder) noteCreation(n name, e *entry) {
+	if e.created, e.removed = true, false; e.first.Kind == deps.Absent && r.entries[n.path] == e {
+		r.run.noteCreated(n.path)
+	}
+}
+
+func (r *recorder) remove(n name) { r.removeResolved(r.resolve(n, false, 0)) }
+
+func (r *recorder) removeResolved(n name) {
+	e := r.find(n, 0, kindOnly)
+	if e.first.Kind != deps.Absent || e.mayWrite { // otherwise the call only finds that it is absent
+		e.mayWrite, e.removed = true, true
+	}
+	if _, isDir := r.dirs[n.path]; isDir { // or a link to one
+		r.dirs = map[string]string{"/": "/"}
+	}
+}
+
+func (r *recorder) link(from, to name) {
+	r.find(r.resolve(from, false, 0), deps.Opened, r.run.stamp)
+	r.create(to)
+}
+
+func (r *recorder) rename(from, to name, flags uint64) {
+	from, to = r.resolve(from, false, 0), r.resolve(to, false, 0)
+	switch source := kindOnly(from.path).Kind; {
+	case flags&unix.RENAME_EXCHANGE != 0:
+		r.replace(from, 0)
+		r.replace(to, 0)
+	case source == deps.Absent, flags&unix.RENAME_NOREPLACE != 0 && kindOnly(to.path).Kind != deps.Absent: // it will fail
+		r.find(from, 0, r.run.stamp)
+		r.find(to, 0, r.run.stamp)
+		return
+	default:
+		_ = filepath.WalkDir(from.path, func(path string, _ fs.DirEntry, _ error) error { // what cannot be read is not noted
+			r.removeResolved(name{path, from.relative})
+			if to.path != "" {
+				r.replace(name{to.path + path[len(from.path):], to.relative}, 0)
+			}
+			if r.gap != "" {
+				return fs.SkipAll
+			}
+			return nil
+		})
+	}
+	if _, isDir := r.dirs[to.path]; isDir {
+		r.dirs = map[string]string{"/": "/"}
+	}
+}

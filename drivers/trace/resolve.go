@@ -1,0 +1,86 @@
+package trace
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// maxLinks is the number of links after which Linux gives up on a path.
+const maxLinks = 40
+
+// resolve returns a path without links, and notes each link on the way as an input. It follows a link at the end only with follow, and
+// notes that one with use. A path that is ignored as it is spelled stays as it is.
+func (r *recorder) resolve(n name, follow bool, use deps.Use) name {
+	if n.path == "" {
+		return n
+	}
+	budget := maxLinks
+	n.path = r.resolvePath(n.path, follow, use, &budget)
+	return n
+}
+
+func (r *recorder) resolvePath(path string, follow bool, use deps.Use, budget *int) string {
+	if clean := filepath.Clean(path); !strings.Contains(path, "/..") && !r.scope.Counts(clean, use) {
+		return clean
+	}
+	dir, base := filepath.Split(path)
+	if base == "" || base == "." || base == ".." {
+		return r.resolveDir(path, budget)
+	}
+	dir = r.resolveDir(dir, budget)
+	path = filepath.Join(dir, base)
+	if !follow {
+		return path
+	}
+	target := r.readLink(path, use, budget)
+	if target == "" {
+		return path
+	}
+	return r.resolvePath(absolute(dir, target), true, use&^deps.InPath, budget)
+}
+
+// resolveDir resolves all elements of a path. What follows one that does not exist is only cleaned.
+func (r *recorder) resolveDir(dir string, budget *int) string {
+	if dir = strings.TrimRight(dir, "/"); dir == "" {
+		return "/"
+	}
+	if resolved, known := r.dirs[dir]; known {
+		return resolved
+	}
+	parent, base := filepath.Split(dir)
+	parent = r.resolveDir(parent, budget)
+	path := filepath.Join(parent, base)
+	resolved := path
+	if target := r.readLink(path, 0, budget); target != "" {
+		resolved = r.resolveDir(absolute(parent, target), budget)
+	}
+	if kindOnly(resolved).Kind == deps.Dir {
+		r.dirs[dir], r.dirs[path] = resolved, resolved
+	}
+	return resolved
+}
+
+// readLink notes a link and returns its target. It returns "" for anything else.
+func (r *recorder) readLink(path string, use deps.Use, budget *int) string {
+	if e := r.entries[path]; *budget == 0 || e != nil && !e.mayWrite && e.first.Kind != deps.Link {
+		return ""
+	}
+	target, err := os.Readlink(path)
+	if err != nil {
+		return ""
+	}
+	*budget--
+	r.find(name{path: path}, use, r.run.stamp)
+	return target
+}
+
+// absolute is like filepath.Join, which would resolve .. before the links.
+func absolute(dir, path string) string {
+	if filepath.IsAbs(path) {
+		return path
+	}
+	return strings.TrimSuffix(dir, "/") + "/" + path
+}

@@ -1,0 +1,86 @@
+package trace
+
+import (
+	"sync"
+
+	"github.com/zeebo/xxh3"
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+const (
+	// maxCached bounds each cache of a run. A full one starts again.
+	maxCached = 1 << 16
+	// maxCreated bounds the new paths that are left out of listings, to about 100 MB.
+	maxCreated = 1 << 22
+)
+
+// run is what the tasks of one run share. Its methods may be called concurrently.
+type run struct {
+	id string
+
+	mu        sync.Mutex
+	stamps    map[string]deps.Stamp // so that a file is hashed once
+	programs  map[programKey]program
+	snapshots map[string]snapshot
+	created   map[uint64]bool // hashes of the paths that tasks have created
+	inputs    map[uint64]bool // hashes of the inputs of earlier tasks that were in no set
+	sets      []*set
+}
+
+// programKey changes with a program's content, permissions and capabilities.
+type programKey struct {
+	device, inode uint64
+	changed       unix.Timespec
+}
+
+func newRun(id string) *run {
+	return &run{id: id, stamps: map[string]deps.Stamp{}, programs: map[programKey]program{}, snapshots: map[string]snapshot{},
+		created: map[uint64]bool{}, inputs: map[uint64]bool{}}
+}
+
+func store[K comparable, V any](cache map[K]V, key K, value V) {
+	if len(cache) >= maxCached {
+		clear(cache)
+	}
+	cache[key] = value
+}
+
+// stamp returns the present state of a path.
+func (r *run) stamp(path string) deps.Stamp {
+	r.mu.Lock()
+	known := r.stamps[path]
+	r.mu.Unlock()
+	now := deps.Disk{}.Stamp(path, known)
+	if now != known && now.Version != 0 {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		store(r.stamps, path, now)
+	}
+	return now
+}
+
+func (r *run) program(path string, stat *unix.Stat_t) program {
+	key := programKey{stat.Dev, stat.Ino, stat.Ctim}
+	r.mu.Lock()
+	p, known := r.programs[key]
+	r.mu.Unlock()
+	if known {
+		return p
+	}
+	if p = inspectProgram(path, stat); !deps.IsRecent(stat.Ctim.Nano()) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		store(r.programs, key, p)
+	}
+	return p
+}
+
+func (r *run) noteCreated(path string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.created) < maxCreated {
+		r.created[xxh3.HashString(path)] = true
+	}
+}

@@ -1,0 +1,124 @@
+package trace
+
+import (
+	"errors"
+	"fmt"
+	"net/rpc"
+	"os"
+	"runtime"
+	"slices"
+	"sync"
+)
+
+const (
+	serviceName = "Tracer"
+	// maxRuns bounds the runs whose state is kept. A run that returns later only sends its sets again.
+	maxRuns = 16
+)
+
+// Main is the main function of the tracer process. It serves the driver on stdin, and returns the exit code.
+func Main() int {
+	s := &service{watchers: map[int]*watcher{}}
+	server := rpc.NewServer()
+	if server.RegisterName(serviceName, s) != nil {
+		return 1
+	}
+	server.ServeConn(os.Stdin)
+	s.mu.Lock()
+	for _, w := range s.watchers { // without a tracer, their system calls would fail
+		w.killTracees()
+	}
+	return 0
+}
+
+// BeginRequest and FinishRequest are messages to the tracer process. Package rpc needs exported types.
+type (
+	BeginRequest struct {
+		Thread int
+		Settings
+	}
+	FinishRequest struct {
+		Thread int
+		Ending
+	}
+)
+
+// service has the methods that the driver calls.
+type service struct {
+	mu       sync.Mutex
+	watchers map[int]*watcher // by the driver's thread
+	runs     []*run           // the most recently used is last
+}
+
+// Attach starts a watcher for a thread of the driver.
+func (s *service) Attach(thread int, _ *bool) error {
+	attached := make(chan error)
+	go func() {
+		runtime.LockOSThread() // only the thread that has attached may control its tracees
+		w, err := seize(thread)
+		if err != nil {
+			attached <- fmt.Errorf("the system does not allow ptrace: %w", err)
+			return
+		}
+		s.mu.Lock()
+		s.watchers[thread] = w
+		s.mu.Unlock()
+		attached <- nil
+		w.watch()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.watchers[thread] == w {
+			delete(s.watchers, thread)
+		}
+	}()
+	return <-attached
+}
+
+// Begin implements [Thread.Begin].
+func (s *service) Begin(req BeginRequest, _ *bool) error {
+	w, err := s.watcher(req.Thread)
+	if err != nil {
+		return err
+	}
+	task := newRecorder(s.run(req.Run), newScope(req.Settings), resolveLinks(req.Copy))
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.task, w.user = task, req.User
+	return nil
+}
+
+// Finish implements [Thread.Finish].
+func (s *service) Finish(req FinishRequest, result *Result) error {
+	w, err := s.watcher(req.Thread)
+	if err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.task != nil {
+		asUser(w.user, func() { *result, w.task = w.task.finish(req.Ending) })
+	}
+	return nil
+}
+
+func (s *service) watcher(thread int) (*watcher, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w := s.watchers[thread]; w != nil {
+		return w, nil
+	}
+	return nil, errors.New("the thread is not traced")
+}
+
+func (s *service) run(id string) *run {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	i := slices.IndexFunc(s.runs, func(r *run) bool { return r.id == id })
+	if i < 0 {
+		s.runs = append(s.runs[max(len(s.runs)+1-maxRuns, 0):], newRun(id))
+		return s.runs[len(s.runs)-1]
+	}
+	r := s.runs[i]
+	s.runs = append(slices.Delete(s.runs, i, i+1), r)
+	return r
+}

@@ -1,0 +1,272 @@
+package trace
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+func TestMain(m *testing.M) {
+	if slices.Equal(os.Args[1:], []string{"plugin", ProcessName}) {
+		os.Exit(Main())
+	}
+	os.Exit(m.Run())
+}
+
+// slot runs scripts in a directory, like one of the exec driver.
+type slot struct {
+	t      *testing.T
+	dir    string
+	thread *Thread
+	calls  chan func() // run on its thread
+	sets   deps.Sets
+}
+
+func newSlot(t *testing.T, setup string) *slot {
+	t.Helper()
+	binary, err := os.Executable()
+	check(t, err)
+	s, tracer := &slot{t: t, dir: resolveLinks(t.TempDir()), calls: make(chan func()), sets: deps.Sets{}}, &Tracer{Binary: binary}
+	if out, err := s.command(setup).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", setup, err, out)
+	}
+	var serve func()
+	serve = func() {
+		if runtime.LockOSThread(); os.Getpid() == unix.Gettid() { // the first thread never exits
+			done := make(chan struct{})
+			go func() { serve(); close(done) }()
+			<-done
+			runtime.UnlockOSThread()
+			return
+		}
+		for call := range s.calls {
+			call()
+		}
+	}
+	go serve()
+	t.Cleanup(func() { close(s.calls); tracer.Close() })
+	s.do(func() { s.thread, err = tracer.Attach() })
+	check(t, err)
+	check(t, s.thread.Begin(Settings{Dir: s.dir, Home: s.dir}))
+	return s
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *slot) do(f func()) {
+	done := make(chan struct{})
+	s.calls <- func() { f(); close(done) }
+	<-done
+}
+
+func (s *slot) command(script string) *exec.Cmd {
+	cmd := exec.Command("/bin/bash", "-c", script)
+	cmd.Dir, cmd.Env = s.dir, []string{"PATH=/usr/bin:/bin", "HOME=" + s.dir, "PYTHONDONTWRITEBYTECODE=1"}
+	return cmd
+}
+
+// run returns the output of a traced script, followed by its error.
+func (s *slot) run(script string, e Ending) (output string, r Result, trace *deps.Trace) {
+	s.t.Helper()
+	s.do(func() {
+		out, err := s.command(script).CombinedOutput()
+		output = fmt.Sprint(string(out), err)
+	})
+	e.Succeeded = true
+	r, err := s.thread.Finish(e)
+	check(s.t, err)
+	trace, err = deps.Decode(r.Trace)
+	check(s.t, err)
+	maps.Copy(s.sets, trace.Sets)
+	return output, r, trace
+}
+
+// describe lists what a trace has below the working directory.
+func (s *slot) describe(trace *deps.Trace) string {
+	var words []string
+	for a := range trace.All(s.sets) {
+		if filepath.IsAbs(a.Path) || a.Path == "." {
+			continue
+		}
+		verb := "probe"
+		for _, v := range []struct {
+			use  deps.Use
+			verb string
+		}{{deps.Opened, "read"}, {deps.Executed, "run"}, {deps.InPath, "find"}, {deps.Written, "write"}, {deps.Truncated, "truncate"},
+			{deps.Appended, "append"}, {deps.Temporary, "temp"}} {
+			if a.Use&v.use != 0 {
+				verb = v.verb
+			}
+		}
+		if a.Stamp.Kind == deps.Absent && verb != "temp" {
+			verb += "-absent"
+		}
+		words = append(words, verb+":"+a.Path)
+	}
+	for _, l := range trace.Listings {
+		if l.Python && !filepath.IsAbs(l.Dir) {
+			words = append(words, "import:"+l.Dir+strings.Join(l.Extensions, ""))
+		} else if !filepath.IsAbs(l.Dir) {
+			words = append(words, "list:"+l.Dir)
+		}
+	}
+	slices.Sort(words)
+	return strings.Join(words, " ")
+}
+
+const project = `mkdir d bin; echo a >a; echo x >d/x; echo 1 >t.csv; ln -s d l; ln -s l/x k; cp /bin/cat bin/cat2
+	printf '#!bin/cat2\n' >s; chmod +x s; mkdir .cache; ln -s /dev/null null`
+
+func TestAccesses(t *testing.T) {
+	for script, want := range map[string]string{
+		"cat a; test -e no; cat .cache/x /etc/passwd": "probe-absent:no read:a",
+		"cd d; cat ../a x":                            "probe:d read:a read:d/x",
+		"cat k":                                       "probe:l read:d/x read:k",
+		"cat l/../a":                                  "probe:l read:a",
+		"./s":                                         "run:bin/cat2 run:s",
+		"PATH=$PWD/bin:$PATH; cat2 a":                 "find:bin/cat2 read:a",
+		"echo >n; echo >>n; echo >>log; echo >null": "append:log probe:null truncate:n",
+		"exec 3<>a; exec 4<>t.csv; echo 2 >&4":      "read:a write:t.csv",
+		"sed -i s/a/b/ a":                           "write:a",
+		"rm a; rm -f no; rmdir d":                   "probe-absent:no probe:d write-absent:a",
+		"echo >fixed; rm fixed; rm $(mktemp -p .)":  "temp:fixed",
+		"t=$(mktemp -dp .); echo >$t/f; mv $t res":  "write:res write:res/f",
+		"mv d e":                            "write-absent:d write-absent:d/x write:e write:e/x",
+		"mkdir -p d new; ln a b; ln -s a c": "probe:d read:a write:b write:c write:new",
+		"rm l; ln -s bin l; cat l/cat2 >/dev/null":       "read:bin/cat2 write:l",
+		"echo d/*; mkdir own; ls own":                    "list:d probe:d write:own",
+		"python3 -Sc 'import json; open(\"t.csv\")'":     "import:..csv read:t.csv",
+		"python3 -ISc 'import os; os.listdir(\"d\")'":    "list:d probe:d",
+		"(sleep 0.05; cat a) & wait; echo | xargs cat s": "read:a read:s",
+	} {
+		t.Run(script, func(t *testing.T) {
+			s := newSlot(t, project)
+			if output, _, trace := s.run(script, Ending{}); s.describe(trace) != want {
+				t.Errorf("got %s%s, want %s\n%s", s.describe(trace), trace.Gap, want, output)
+			}
+		})
+	}
+}
+
+func TestStampIsOfFirstUse(t *testing.T) {
+	s := newSlot(t, project+"; mkfifo read changed")
+	first := deps.Disk{}.Stamp(s.dir+"/a", deps.Stamp{})
+	user := s.command("read <read; echo b >a; echo >changed")
+	check(t, user.Start())
+	_, _, trace := s.run("cat a; echo >read; read <changed; cat a", Ending{})
+	check(t, user.Wait())
+	if i := slices.IndexFunc(trace.Accesses, func(a deps.Access) bool { return a.Path == "a" }); i < 0 || !trace.Accesses[i].Stamp.Equal(first) {
+		t.Errorf("got %+v, want a with %+v", trace.Accesses, first)
+	}
+}
+
+func TestTasksShareSets(t *testing.T) {
+	s := newSlot(t, "touch f{1..50} item{1..9}")
+	carried := 0
+	for i := 1; i <= 9; i++ {
+		_, r, trace := s.run(fmt.Sprintf("cat f* item%d >out%[1]d", i), Ending{})
+		if got := strings.Count(s.describe(trace), ":"); got != 53 {
+			t.Errorf("task %d: got %d paths, want 53: %s", i, got, s.describe(trace))
+		}
+		if len(trace.Sets) > 0 {
+			carried++
+		} else if len(r.Trace) > 120 {
+			t.Errorf("task %d: got %d bytes, want at most 120", i, len(r.Trace))
+		}
+	}
+	if carried == 9 {
+		t.Error("got sets in all traces, want some without")
+	}
+}
+
+func TestWorkerRequests(t *testing.T) {
+	s := newSlot(t, "touch model a.txt a.meta b.txt lazy")
+	s.run("cat model a.txt a.meta; echo >log; echo >a.out", Ending{Continues: true, Items: []string{"a.txt"}})
+	_, _, trace := s.run("cat b.txt lazy", Ending{Continues: true, Items: []string{"b.txt"}})
+	if got, want := s.describe(trace), "probe:log read:b.txt read:lazy read:model"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestGaps(t *testing.T) {
+	const call = `python3 -ISc 'import ctypes; c = ctypes.CDLL(None); `
+	for script, want := range map[string]string{
+		call + `c.syscall(425, 0, 0)'`:             "io_uring",
+		call + `c.chroot(b"no")'`:                  "mounts",
+		`for i in {0..100000}; do [ -e $i ]; done`: "100,000",
+	} {
+		t.Run(want, func(t *testing.T) {
+			s := newSlot(t, "")
+			if _, r, trace := s.run(script, Ending{}); !strings.Contains(trace.Gap, want) || trace.Aborted || r.AbortCause != "" {
+				t.Errorf("got %+v, want a gap with %q", trace, want)
+			}
+			if _, _, next := s.run("true", Ending{}); next.Gap != "" {
+				t.Errorf("the next task: got the gap %q, want none", next.Gap)
+			}
+		})
+	}
+}
+
+func TestAbort(t *testing.T) {
+	const ptrace = `python3 -ISc 'import ctypes; ctypes.CDLL(None).ptrace(0, 0, 0, 0)'`
+	for script, want := range map[string]string{"./setid": "", ptrace: "", "echo >out; ./setid": "", "echo >>log; ./setid": "log",
+		"sed -i p item; ./setid": "item"} {
+		t.Run(script, func(t *testing.T) {
+			s := newSlot(t, "cp /bin/true setid; chmod u+s setid; echo >item")
+			output, r, trace := s.run(script+"; touch after", Ending{Items: []string{"item", "out", "."}})
+			if _, err := os.Stat(s.dir + "/after"); !errors.Is(err, os.ErrNotExist) || !trace.Aborted || r.AbortCause == "" || r.Changed != want {
+				t.Errorf("got %+v, %+v and output %q, want a killed task that has changed %q", r, trace, output, want)
+			}
+		})
+	}
+}
+
+// TestTransparency: programs compute the same with and without a trace.
+func TestTransparency(t *testing.T) {
+	const storm = `i=0; while [ $i -lt 20 ]; do i=$((i+1)); sleep 0.01 & for k in 1 2 3 4 5 6 7 8 9 10; do %s; done; done; wait`
+	for name, script := range map[string]string{
+		"signals during tests": "sh -c '" + fmt.Sprintf(storm, "[ -e a ] || echo missing") + "'",
+		"signals during opens": "sh -ec '" + fmt.Sprintf(storm, "read x <a") + "'",
+		"signals during globs": "sh -c '" + fmt.Sprintf(storm, "set -- a*; [ $1 = a ] || echo missing") + "'",
+		"a handler in Perl": `perl -e '$SIG{CHLD} = sub { 1 }; for (1..20) { fork or exec "sleep", "0.01"; open(F, "<a") or die for 1..20 }
+			1 while wait > 0'`,
+		"a timer in Python": `python3 -c 'import os, signal as s; s.signal(s.SIGALRM, lambda *a: 0); s.setitimer(s.ITIMER_REAL, .001, .001)
+print(sum(os.path.exists("a") for _ in range(3000))); s.setitimer(s.ITIMER_REAL, 0)'`,
+		"threads and a pool": `python3 -c 'import concurrent.futures as c, os
+for pool in c.ThreadPoolExecutor, c.ProcessPoolExecutor: print(sum(pool(4).map(os.path.getsize, ["a"] * 200)))'`,
+		"exec in a thread": `python3 -c 'import os, threading, time
+threading.Thread(target=os.execv, args=("/bin/cat", ["cat", "a"])).start(); time.sleep(60)'`,
+		"Go": resolveLinks("/proc/self/exe") + " -test.list TestTransparency",
+		"stop and continue": `sleep 60 & kill -STOP $!; until grep -qi '^State:.t' /proc/$!/status; do :; done
+			kill -CONT $!; until grep -q '^State:.S' /proc/$!/status; do :; done; kill $!; wait $!; echo $?`,
+		"a timeout":            "timeout 0.1 sleep 60; echo $?",
+		"a crash":              "ulimit -c 0; kill -SEGV $$",
+		"a trap of its own":    "trap 'echo caught' TRAP; kill -TRAP $$",
+		"errors":               "cat no l/x/y $(printf %05000d 0) 2>&1 | wc; ln -sf loop loop; cat loop; ./a",
+		"process substitution": "cat <(cat a) /dev/stdin <d/x",
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSlot(t, project)
+			out, err := s.command(script).CombinedOutput()
+			if got, _, trace := s.run(script, Ending{}); got != fmt.Sprint(string(out), err) || trace.Gap != "" {
+				t.Errorf("got %q and the gap %q, want %q and %v", got, trace.Gap, out, err)
+			}
+		})
+	}
+}

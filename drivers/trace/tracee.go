@@ -1,0 +1,78 @@
+package trace
+
+import (
+	"bytes"
+	"encoding/binary"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// firstRead is the number of bytes that suffices for most paths.
+const firstRead = 256
+
+// tracee is a thread that is stopped at a system call.
+type tracee struct {
+	pid int
+	buf *[unix.PathMax]byte
+}
+
+// read returns up to size bytes of the tracee's memory. They are valid until the next use of the tracee.
+func (t tracee) read(address uint64, size int) ([]byte, error) {
+	// Only whole vectors are promised, so a string at the end of a mapping needs a vector that ends with its page.
+	const page = 4096
+	first := min(size, page-int(address%page))
+	remote := []unix.RemoteIovec{{Base: uintptr(address), Len: first}, {Base: uintptr(address) + uintptr(first), Len: size - first}}
+	local := []unix.Iovec{{Base: &t.buf[0]}}
+	local[0].SetLen(size)
+	n, err := unix.ProcessVMReadv(t.pid, local, remote, 0)
+	return t.buf[:max(n, 0)], err
+}
+
+func (t tracee) readString(address uint64) (string, error) {
+	for _, size := range [...]int{firstRead, len(t.buf)} {
+		data, err := t.read(address, size)
+		if err != nil {
+			return "", err
+		}
+		if end := bytes.IndexByte(data, 0); end >= 0 {
+			return string(data[:end]), nil
+		}
+	}
+	return "", unix.ENAMETOOLONG
+}
+
+// readWord returns 0 after an error.
+func (t tracee) readWord(address uint64) uint64 {
+	if data, _ := t.read(address, 8); len(data) == 8 {
+		return binary.NativeEndian.Uint64(data)
+	}
+	return 0
+}
+
+// descriptorPath returns the path of an open file, or of the working directory for AT_FDCWD. It is "" for a pipe or a socket.
+func (t tracee) descriptorPath(fd int) (string, error) {
+	name := "cwd"
+	if fd != unix.AT_FDCWD {
+		name = "fd/" + strconv.Itoa(fd)
+	}
+	path, err := t.readLink(name)
+	if !filepath.IsAbs(path) {
+		return "", err
+	}
+	return path, nil
+}
+
+func (t tracee) readLink(name string) (string, error) {
+	n, err := unix.Readlink("/proc/"+strconv.Itoa(t.pid)+"/"+name, t.buf[:])
+	return string(t.buf[:max(n, 0)]), err
+}
+
+// isPython reports whether the tracee is a Python interpreter.
+func (t tracee) isPython() bool {
+	program, _ := t.readLink("exe") // then it is taken for another program
+	name := filepath.Base(program)
+	return strings.HasPrefix(name, "python") || strings.HasPrefix(name, "pypy")
+}

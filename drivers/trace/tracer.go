@@ -1,0 +1,160 @@
+// Package trace observes which files the tasks of the exec driver use, with ptrace and a seccomp filter. DESIGN.md explains how.
+package trace
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net/rpc"
+	"os"
+	"os/exec"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/drivers/proctree"
+)
+
+// ProcessName is the name under which the agent's binary runs [Main], as in "agent plugin exec-tracer".
+const ProcessName = "exec-tracer"
+
+// Settings describe the next task of a thread.
+type Settings struct {
+	Run  string // tasks with the same value share sets, and do not see each other's new files in listings
+	Dir  string // the working directory
+	Home string
+	User uint32 // the task's user and group; 0 is the driver's
+	// Copy, unless it is "", is the directory with copies of the user's files, in which the task works. Other files do not count.
+	Copy       string
+	Roots, Own []string // see deps.Scope
+}
+
+// Ending describes the end of a task, or of a request to a worker.
+type Ending struct {
+	Succeeded bool
+	// Items has the arguments of a task, or the values of a request. Some are the paths of its items.
+	Items []string
+	// Continues says that the worker gets another request.
+	Continues bool
+}
+
+// Result is what the tracer has observed.
+type Result struct {
+	Trace []byte // an encoded deps.Trace
+	// AbortCause, unless it is "", says why the tracer has killed the task.
+	AbortCause string
+	// Changed is a file that keeps an aborted task from starting again: its item, or one that it has appended to.
+	Changed string
+}
+
+// Tracer starts the tracer process when it is first needed. Its methods may be called concurrently.
+type Tracer struct {
+	Binary string // the agent's, which calls [Main]
+
+	mu      sync.Mutex
+	process *process // nil before the first use, and after its failure
+}
+
+// process is a running tracer.
+type process struct {
+	*rpc.Client
+	wait func() error
+}
+
+// Thread is a thread of this process whose descendants are traced.
+type Thread struct {
+	tracer  *Tracer
+	process *process
+	tid     int
+}
+
+// Attach has all processes traced that the calling thread starts from now on. That cannot be undone, so the goroutine must keep the
+// thread locked until it exits, even after an error. The error says why tracing is unavailable.
+func (t *Tracer) Attach() (*Thread, error) {
+	p, err := t.start()
+	if err != nil {
+		return nil, err
+	}
+	thread := &Thread{t, p, unix.Gettid()}
+	if err := thread.call("Attach", thread.tid, new(bool)); err != nil {
+		return nil, err
+	}
+	if err := installFilter(); err != nil {
+		return nil, fmt.Errorf("the system does not allow a seccomp filter: %w", err)
+	}
+	return thread, nil
+}
+
+func (t *Tracer) start() (*process, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.process != nil {
+		return t.process, nil
+	}
+	switch status, _ := os.ReadFile("/proc/self/status"); {
+	case nativeArch == 0, t.Binary == "":
+		return nil, errors.New("this agent cannot trace")
+	case !bytes.Contains(status, []byte("\nTracerPid:\t0\n")):
+		return nil, errors.New("the agent is itself being traced")
+	}
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("start the tracer: %w", err)
+	}
+	ours, theirs := os.NewFile(uintptr(fds[0]), "tracer"), os.NewFile(uintptr(fds[1]), "driver")
+	defer theirs.Close()
+	// In a session of its own, it gets no signals from the terminal. Stopped by Ctrl-Z, it would keep its tracees from stopping.
+	cmd := &exec.Cmd{Path: t.Binary, Args: []string{t.Binary, "plugin", ProcessName}, Env: []string{}, Dir: "/", Stdin: theirs,
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true}}
+	// The calling thread may be in the cgroup, the mount namespace or the Landlock domain of a task, which the tracer must not inherit.
+	var wait func() error
+	var started sync.WaitGroup
+	started.Go(func() { wait, err = proctree.StartHelper(cmd) })
+	if started.Wait(); err != nil {
+		return nil, errors.Join(fmt.Errorf("start the tracer: %w", err), ours.Close())
+	}
+	_ = unix.Prctl(unix.PR_SET_PTRACER, uintptr(cmd.Process.Pid), 0, 0, 0) // fails without Yama
+	t.process = &process{rpc.NewClient(ours), wait}
+	return t.process, nil
+}
+
+// Close ends the tracer process. Call it when the attached threads are no longer used.
+func (t *Tracer) Close() {
+	t.mu.Lock()
+	p := t.process
+	t.mu.Unlock()
+	t.discard(p)
+}
+
+// discard ends a process, unless another has replaced it.
+func (t *Tracer) discard(p *process) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p != nil && t.process == p {
+		_ = errors.Join(p.Close(), p.wait()) // it may have been killed
+		t.process = nil
+	}
+}
+
+// IsCurrent reports whether t is the calling thread. t may be nil.
+func (t *Thread) IsCurrent() bool { return t != nil && t.tid == unix.Gettid() }
+
+// Begin describes the tasks that the thread starts from now on, one at a time.
+func (t *Thread) Begin(s Settings) error { return t.call("Begin", BeginRequest{t.tid, s}, new(bool)) }
+
+// Finish returns the trace of the task whose processes have exited, or of the request that a worker has replied to. An error means that
+// the tracer has died, so that system calls of the task and of the thread may have failed.
+func (t *Thread) Finish(e Ending) (r Result, err error) {
+	err = t.call("Finish", FinishRequest{t.tid, e}, &r)
+	return r, err
+}
+
+func (t *Thread) call(method string, request, reply any) error {
+	err := t.process.Call(serviceName+"."+method, request, reply)
+	if _, replied := errors.AsType[rpc.ServerError](err); err == nil || replied {
+		return err
+	}
+	t.tracer.discard(t.process)
+	return fmt.Errorf("the tracer has exited: %w", err)
+}
