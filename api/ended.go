@@ -27,6 +27,8 @@ type Ended struct {
 	Stderr []byte `json:"stderr,omitempty"` // base64; only with logs
 	// More means that Stdout and Stderr are only the beginnings of the logs. [Client.Log] reads the rest from those offsets.
 	More bool `json:"more,omitempty"`
+	// Trace has the files that the task has used, if `agent run` has requested that; only with logs. Its format is internal.
+	Trace []byte `json:"trace,omitempty"`
 }
 
 // EndedLine is a line of the stream of ended partitions. One without partitions shows that the connection works.

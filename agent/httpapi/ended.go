@@ -180,7 +180,7 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 	written, size := 0, 0
 	complete := func(ref outputs.RecordRef) error {
 		refs = refs[1:]
-		if size += len(list[ref.Tag].Stdout) + len(list[ref.Tag].Stderr); size < endedLineBytes {
+		if size += len(list[ref.Tag].Stdout) + len(list[ref.Tag].Stderr) + len(list[ref.Tag].Trace); size < endedLineBytes {
 			return nil
 		}
 		line := list[written : ref.Tag+1]
@@ -205,6 +205,9 @@ func (w *endedWriter) readLogs(ctx context.Context, refs []outputs.RecordRef, li
 		e := &list[ref.Tag]
 		if reply.Message != "" {
 			e.Reason = reply.Message
+		}
+		if len(reply.Trace) > 0 {
+			e.Trace = reply.Trace
 		}
 		e.Stdout, e.Stderr = append(e.Stdout, reply.Stdout...), append(e.Stderr, reply.Stderr...)
 		e.More = reply.More && len(e.Stdout)+len(e.Stderr) >= endedLogBytes

@@ -23,7 +23,8 @@ func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 	if r.StartedMs == 0 && !e.Started.IsZero() {
 		r.StartedMs = e.Started.UnixMilli()
 	}
-	if e.Stop == StopEvicted || e.Stop == StopKilled && (e.Run.Checkpoint || e.Run.finished) {
+	restartsUntraced := x.TraceAbort != "" && x.Error == "" && e.Stop == StopNone
+	if restartsUntraced || e.Stop == StopEvicted || e.Stop == StopKilled && (e.Run.Checkpoint || e.Run.finished) {
 		r.evict(e)
 		return
 	}

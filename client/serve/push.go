@@ -30,10 +30,7 @@ func (n *Nodes) Push(stream grpc.ClientStreamingServer[wire.PushRequest, wire.Pu
 	if err := checkPush(claims, first); err != nil {
 		return toStatus(err)
 	}
-	reply, err := s.Hold(ctx, &transfer.Receiver{Results: first.Results, Limit: claims.PushBytes, Next: func() ([]byte, error) {
-		m, err := stream.Recv()
-		return m.GetData(), err
-	}})
+	reply, err := s.Hold(ctx, &transfer.Receiver{Results: first.Results, Limit: claims.PushBytes, Next: stream.Recv})
 	if err != nil {
 		return toStatus(err)
 	}

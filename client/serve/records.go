@@ -66,6 +66,9 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 			DurationMs: uint32(rec.Duration.Milliseconds()), CpuMs: uint32(rec.CPU.Milliseconds()), PeakMemory: uint64(rec.PeakMemory),
 			Message:       rec.Message,
 			StdoutMissing: rec.Stdout.Dropped, StderrMissing: rec.Stderr.Dropped}
+		if req.GetLogs() && req.GetPieces() { // a whole manifest may leave no space for it
+			m.Trace = rec.Trace
+		}
 		if req.GetPieces() {
 			m, err = sendManifest(stream, rec.Manifest, m)
 		} else {

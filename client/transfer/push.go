@@ -60,7 +60,15 @@ func Push(ctx context.Context, holder wire.NodesClient, st *store.Run, results *
 	var readErr error
 	sent := 0
 	for ; sent < len(results.Partition); sent++ {
-		if readErr = w.attempt(ctx, st, resultKey(results, sent)); readErr != nil {
+		var rec store.Record
+		k := resultKey(results, sent)
+		if rec, readErr = st.Record(k.Partition, k.Attempt); readErr != nil {
+			break
+		}
+		if len(rec.Trace) > 0 && w.Flush() == nil {
+			sendErr = stream.Send(&wire.PushRequest{Trace: rec.Trace, TracedResult: uint32(sent)})
+		}
+		if readErr = w.attempt(ctx, st, k, rec); readErr != nil {
 			break
 		}
 	}
@@ -94,11 +102,7 @@ func (w pushWriter) number(n int64) {
 	_, _ = w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(n)))
 }
 
-func (w pushWriter) attempt(ctx context.Context, st *store.Run, k store.Key) error {
-	rec, err := st.Record(k.Partition, k.Attempt)
-	if err != nil {
-		return err
-	}
+func (w pushWriter) attempt(ctx context.Context, st *store.Run, k store.Key, rec store.Record) error {
 	var failed []byte
 	if rec.Outcome != sheaf.OutcomeSucceeded {
 		failed, _ = st.FailedManifest(k) // few jobs keep it

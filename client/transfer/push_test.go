@@ -64,17 +64,19 @@ func samplePush(t testing.TB, stderr string) (*wire.Results, []byte, *store.Run)
 func pushData(t testing.TB, r *store.Run) []byte {
 	var b bytes.Buffer
 	w := pushWriter{bufio.NewWriter(&b)}
-	noError(t, w.attempt(t.Context(), r, pushedKey), w.Flush())
+	rec, err := r.Record(pushedKey.Partition, pushedKey.Attempt)
+	noError(t, err, w.attempt(t.Context(), r, pushedKey, rec), w.Flush())
 	return b.Bytes()
 }
 
 func receive(s *store.Store, results *wire.Results, data []byte) ([]bool, error) {
-	return (&Receiver{Results: results, Limit: 1 << 20, Next: func() (next []byte, err error) {
+	return (&Receiver{Results: results, Limit: 1 << 20, Next: func() (*wire.PushRequest, error) {
 		if len(data) == 0 {
 			return nil, io.EOF
 		}
-		next, data = data[:min(len(data), 100)], data[min(len(data), 100):]
-		return next, nil
+		next := data[:min(len(data), 100)]
+		data = data[len(next):]
+		return &wire.PushRequest{Data: next}, nil
 	}}).Receive(s)
 }
 

@@ -23,11 +23,12 @@ const maxPushedManifest = wire.MaxManifest / 4
 type Receiver struct {
 	Results *wire.Results // they have passed Check
 	Limit   int64         // bytes of the files of each attempt; 0 for none
-	// Next returns the data of the next message, or io.EOF.
-	Next func() ([]byte, error)
+	// Next returns the next message, or io.EOF.
+	Next func() (*wire.PushRequest, error)
 
-	in  *bufio.Reader
-	run *store.Run
+	in     *bufio.Reader
+	run    *store.Run
+	traced *wire.PushRequest // the last message with a trace
 }
 
 // Keys returns the attempts of the push.
@@ -46,11 +47,14 @@ func (r *Receiver) Receive(to *store.Store) (written []bool, err error) {
 		return nil, err
 	}
 	r.in = bufio.NewReader(&messageReader{next: func() ([]byte, error) {
-		data, err := r.Next()
+		m, err := r.Next()
 		if errors.Is(err, io.EOF) { // the format says where the data ends
 			err = sheaf.Unavailable.New("the push ended early")
 		}
-		return data, err
+		if len(m.GetTrace()) > 0 {
+			r.traced = m
+		}
+		return m.GetData(), err
 	}})
 	keys := r.Keys()
 	for i, k := range keys {
@@ -118,6 +122,9 @@ func (r *Receiver) attempt(i int) (written bool, err error) {
 	}
 	if !written {
 		return false, nil
+	}
+	if int(r.traced.GetTracedResult()) == i {
+		rec.Trace = r.traced.GetTrace()
 	}
 	return true, r.run.Append(rec, logs)
 }

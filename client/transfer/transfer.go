@@ -239,7 +239,7 @@ func (t *Transfer) copyRecord(ctx context.Context, st *store.Run, peer wire.Node
 		Outcome: sheaf.Outcome(first.GetOutcome()), Failure: sheaf.FailureKind(first.GetFailure()), ExitCode: first.GetExitCode(),
 		Started: time.UnixMilli(first.GetStartedMs()), Duration: time.Duration(first.GetDurationMs()) * time.Millisecond,
 		CPU: time.Duration(first.GetCpuMs()) * time.Millisecond, PeakMemory: int64(first.GetPeakMemory()), Message: first.GetMessage(),
-		Manifest: manifest, Digest: w.digest,
+		Trace: first.GetTrace(), Manifest: manifest, Digest: w.digest,
 	}, logs)
 }
 

@@ -16,6 +16,7 @@ type task struct {
 	unstage   func() // cancels its staging
 	space     *sandbox.Space
 	manifest  []byte // encoded manifest of its outputs
+	trace     []byte // encoded
 	leftovers bool   // it left files that are not kept
 
 	restored checkpointOrigin // its checkpoint
@@ -107,6 +108,7 @@ func (w *Worker) handleExit(ev *driverpb.Exited) {
 	if ev.GetLeftFiles() {
 		ensureTask(x).leftovers = true
 	}
+	runState(x.Run).tracing.noteExit(x, ev)
 	w.endLogs(x, func() {
 		w.core.Exited(ev)
 		w.attachStderr(x)

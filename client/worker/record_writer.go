@@ -210,7 +210,7 @@ func appendRecord(x *execution.Execution, t *task) error {
 	}
 	var logs *store.Logs
 	if t != nil {
-		rec.Manifest, logs = t.manifest, t.logs
+		rec.Manifest, rec.Trace, logs = t.manifest, t.trace, t.logs
 	}
 	st := runState(x.Run).store
 	if t != nil && t.leftovers && r.Outcome == sheaf.OutcomeSucceeded {

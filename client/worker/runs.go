@@ -54,9 +54,10 @@ type runData struct {
 	files          []*driverpb.Mount  // the job's, in the working directory; from the last preparation
 	environment    *setup.Environment // from the last preparation; nil without a setup
 	readingSecrets bool               // its secrets are being read to mask logs
-	isolated       bool               // see [Isolation.Enabled]
-	user           uint32             // of its tasks; 0 is the client's
-	reduce         bool               // the run is the reduce of a run
+	tracing        tracing
+	isolated       bool   // see [Isolation.Enabled]
+	user           uint32 // of its tasks; 0 is the client's
+	reduce         bool   // the run is the reduce of a run
 }
 
 func runState(r *execution.Run) *runData { return r.Data.(*runData) }
@@ -103,6 +104,7 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	d.spec, d.job, d.specSaved = spec, job, false
 	d.driverState = w.driverStates[job.Task.Driver]
 	d.poolKey = sandbox.PoolKey(job)
+	d.tracing.configure(job)
 	d.task, d.taskErr = sandbox.Compile(id, job, int(spec.GetPartitions()), w.cfg.Node)
 	if d.driverState == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)

@@ -47,6 +47,7 @@ type workerProcess struct {
 
 	requests chan *workerRequest // has space for one; closed by endRequests
 	started  chan string         // gets its cgroup, or ""
+	traces   chan []byte         // gets the reply to each Cut
 	idle     atomic.Bool
 	overdue  atomic.Bool   // its time to exit has passed
 	gone     chan struct{} // closed when exited is set
@@ -70,7 +71,7 @@ func (w *Worker) startProcess(slot *workerSlot, x *execution.Execution, s *drive
 	w.processCount++
 	p := &workerProcess{slot: slot, run: x.Run, driver: d.driverState.driver, digest: d.digest, start: s, mounts: s.Mounts,
 		programs: d.programs, env: map[string]bool{}, requests: make(chan *workerRequest, 1), started: make(chan string, 1),
-		gone: make(chan struct{})}
+		traces: make(chan []byte, 1), gone: make(chan struct{})}
 	if err = slot.space.Create(ensureTask(x).space, s.Mounts); err == nil {
 		err = slot.space.Chown(ensureTask(x).space, d.user)
 	}
@@ -129,8 +130,16 @@ func (w *Worker) processEvent(ev *driverpb.Event) bool {
 		}
 		return true
 	}
+	if p := w.processes[ev.GetTraced().GetExecution()]; p != nil {
+		select {
+		case p.traces <- ev.GetTraced().GetTrace():
+		default: // a driver sends one for each Cut
+		}
+		return true
+	}
 	p := w.processes[ev.GetExited().GetExecution()]
 	if p != nil {
+		runState(p.run).tracing.noteAbort(ev.GetExited())
 		p.setExited(ev.GetExited())
 	}
 	return p != nil

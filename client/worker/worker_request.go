@@ -84,7 +84,9 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 	} else if startErr := w.beforeRequest(p, q); startErr != nil {
 		exited.NotStarted, exited.Error = true, startErr.Error()
 	} else {
-		err = p.exchange(q, log, exited)
+		if err = p.exchange(q, log, exited); err == nil {
+			exited.Trace = w.cutTrace(p, q, exited.ExitCode == 0)
+		}
 	}
 	exited.DurationMs = time.Since(begin).Milliseconds()
 	if err != nil && !w.awaitKill(p) {
@@ -206,6 +208,7 @@ func checkWorkspaceClosed(s *sandbox.Space) (err error) {
 // copyExit gives an execution the cause of its worker's exit.
 func copyExit(x, process *driverpb.Exited) {
 	x.ExitCode, x.Signal, x.OutOfMemory, x.OutOfPids = process.ExitCode, process.Signal, process.OutOfMemory, process.OutOfPids
+	x.Trace, x.TraceAbort = process.Trace, process.TraceAbort
 	if x.PeakMemoryBytes, x.Error = process.PeakMemoryBytes, process.Error; x.ExitCode == 0 {
 		x.Error = "its worker exited before its reply"
 	}

@@ -5309,8 +5309,9 @@ type ReadRecordsReply struct {
 	Message      string `protobuf:"bytes,15,opt,name=message,proto3" json:"message,omitempty"`
 	ManifestMore bool   `protobuf:"varint,16,opt,name=manifest_more,json=manifestMore,proto3" json:"manifest_more,omitempty"` // the next message continues this record's manifest
 	// In the first message of a record: number of bytes missing from its logs.
-	StdoutMissing int64 `protobuf:"varint,17,opt,name=stdout_missing,json=stdoutMissing,proto3" json:"stdout_missing,omitempty"`
-	StderrMissing int64 `protobuf:"varint,18,opt,name=stderr_missing,json=stderrMissing,proto3" json:"stderr_missing,omitempty"`
+	StdoutMissing int64  `protobuf:"varint,17,opt,name=stdout_missing,json=stdoutMissing,proto3" json:"stdout_missing,omitempty"`
+	StderrMissing int64  `protobuf:"varint,18,opt,name=stderr_missing,json=stderrMissing,proto3" json:"stderr_missing,omitempty"`
+	Trace         []byte `protobuf:"bytes,19,opt,name=trace,proto3" json:"trace,omitempty"` // in the first message of a record, with logs; see internal/deps
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5469,6 +5470,13 @@ func (x *ReadRecordsReply) GetStderrMissing() int64 {
 		return x.StderrMissing
 	}
 	return 0
+}
+
+func (x *ReadRecordsReply) GetTrace() []byte {
+	if x != nil {
+		return x.Trace
+	}
+	return nil
 }
 
 // ReadTriesRequest requests all attempts at a partition that ended on this client.
@@ -6470,10 +6478,13 @@ func (x *SpaceReply) GetBytes() uint64 {
 // PushRequest is a message of a push, by which a transient client hands ended executions to a holder. The first message has run and
 // results. The data of all messages form one stream of bytes with the manifests, files and logs; see package client/transfer.
 type PushRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Results       *Results               `protobuf:"bytes,2,opt,name=results,proto3" json:"results,omitempty"`
-	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Run     string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Results *Results               `protobuf:"bytes,2,opt,name=results,proto3" json:"results,omitempty"`
+	Data    []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	// The trace of a result, in a message of its own before the data of that result. Earlier versions skip it.
+	Trace         []byte `protobuf:"bytes,4,opt,name=trace,proto3" json:"trace,omitempty"`
+	TracedResult  uint32 `protobuf:"varint,5,opt,name=traced_result,json=tracedResult,proto3" json:"traced_result,omitempty"` // its index
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6527,6 +6538,20 @@ func (x *PushRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *PushRequest) GetTrace() []byte {
+	if x != nil {
+		return x.Trace
+	}
+	return nil
+}
+
+func (x *PushRequest) GetTracedResult() uint32 {
+	if x != nil {
+		return x.TracedResult
+	}
+	return 0
 }
 
 // PushReply has the verdicts on the first results of a push: on all of them unless there is an error.
@@ -8127,7 +8152,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x03(\rR\x05count\x12\x18\n" +
 	"\aattempt\x18\x04 \x03(\rR\aattempt\x12\x12\n" +
 	"\x04logs\x18\x05 \x01(\bR\x04logs\x12\x16\n" +
-	"\x06pieces\x18\x06 \x01(\bR\x06pieces\"\xa9\x04\n" +
+	"\x06pieces\x18\x06 \x01(\bR\x06pieces\"\xbf\x04\n" +
 	"\x10ReadRecordsReply\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1b\n" +
@@ -8152,7 +8177,8 @@ const file_wire_proto_rawDesc = "" +
 	"\amessage\x18\x0f \x01(\tR\amessage\x12#\n" +
 	"\rmanifest_more\x18\x10 \x01(\bR\fmanifestMore\x12%\n" +
 	"\x0estdout_missing\x18\x11 \x01(\x03R\rstdoutMissing\x12%\n" +
-	"\x0estderr_missing\x18\x12 \x01(\x03R\rstderrMissing\"B\n" +
+	"\x0estderr_missing\x18\x12 \x01(\x03R\rstderrMissing\x12\x14\n" +
+	"\x05trace\x18\x13 \x01(\fR\x05trace\"B\n" +
 	"\x10ReadTriesRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\":\n" +
@@ -8227,11 +8253,13 @@ const file_wire_proto_rawDesc = "" +
 	"\fSpaceRequest\"\"\n" +
 	"\n" +
 	"SpaceReply\x12\x14\n" +
-	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"e\n" +
+	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"\xa0\x01\n" +
 	"\vPushRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x120\n" +
 	"\aresults\x18\x02 \x01(\v2\x16.sheaf.wire.v1.ResultsR\aresults\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"m\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\x14\n" +
+	"\x05trace\x18\x04 \x01(\fR\x05trace\x12#\n" +
+	"\rtraced_result\x18\x05 \x01(\rR\ftracedResult\"m\n" +
 	"\tPushReply\x120\n" +
 	"\aanswers\x18\x01 \x01(\v2\x16.sheaf.wire.v1.AnswersR\aanswers\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x18\n" +

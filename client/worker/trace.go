@@ -1,0 +1,81 @@
+package worker
+
+import (
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// tracing says whether the tasks of a run are traced.
+type tracing struct {
+	paths   *driverpb.Tracing // nil if they are not
+	aborted []byte            // the trace of all tasks since the tracer has killed one; nil before
+}
+
+func (t *tracing) configure(job *sheaf.Job) {
+	if r := deps.FindRequest(job.Meta); r != nil && job.Task.Driver == "exec" {
+		t.paths = &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(r.Own)}
+	}
+}
+
+// request returns what the driver needs to trace x, or nil.
+func (t *tracing) request(x *execution.Execution) *driverpb.Tracing {
+	if t.paths == nil || t.aborted != nil {
+		return nil
+	}
+	if space := ensureTask(x).space; space != nil && space.WorkspaceDir() != "" {
+		return &driverpb.Tracing{Copy: []byte(space.WorkspaceDir())}
+	}
+	return t.paths
+}
+
+// noteExit keeps the trace of x for its record.
+func (t *tracing) noteExit(x *execution.Execution, ev *driverpb.Exited) {
+	if t.paths == nil {
+		return
+	}
+	t.noteAbort(ev)
+	if task := ensureTask(x); len(ev.GetTrace()) > 0 {
+		task.trace = ev.GetTrace()
+	} else {
+		task.trace = t.aborted
+	}
+}
+
+// noteAbort stops tracing if the tracer has killed a task or a worker.
+func (t *tracing) noteAbort(ev *driverpb.Exited) {
+	if cause := ev.GetTraceAbort(); cause != "" {
+		t.aborted = (&deps.Trace{Gap: cause, Aborted: true}).Encode()
+	}
+}
+
+// cutTrace returns the trace of the request that a worker has just replied to, or nil.
+func (w *Worker) cutTrace(p *workerProcess, q *workerRequest, succeeded bool) []byte {
+	if p.start.Tracing == nil {
+		return nil
+	}
+	cut := &driverpb.Cut{Execution: p.start.Execution, Items: toBytes(q.Items), Succeeded: succeeded}
+	for _, row := range append(q.Rows, q.Row) {
+		for _, field := range row {
+			cut.Items = append(cut.Items, []byte(field.Value))
+		}
+	}
+	p.driver.Send(&driverpb.Command{Body: &driverpb.Command_Cut{Cut: cut}})
+	select {
+	case trace := <-p.traces:
+		return trace
+	case <-p.gone:
+		return p.exited.GetTrace()
+	case <-w.ctx.Done():
+		return nil
+	}
+}
+
+func toBytes(texts []string) [][]byte {
+	list := make([][]byte, len(texts))
+	for i, text := range texts {
+		list[i] = []byte(text)
+	}
+	return list
+}
