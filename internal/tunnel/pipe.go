@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 
@@ -28,6 +29,10 @@ const (
 
 // ErrForeignOutput is the error of [ServePipe] if the pipe carries more than the client's output.
 var ErrForeignOutput = errors.New("another process prints into the connection")
+
+// framingErrors are what foreign bytes cause. Those between the header and the body of a frame make a part of the body the next header.
+var framingErrors = []error{yamux.ErrInvalidVersion, yamux.ErrInvalidMsgType, yamux.ErrDuplicateStream, yamux.ErrRecvWindowExceeded,
+	yamux.ErrUnexpectedFlag}
 
 // Pipe is the client's end of a pipe.
 type Pipe struct{ session *yamux.Session }
@@ -96,7 +101,7 @@ func ServePipe(ctx context.Context, pipe io.ReadWriteCloser, token string, leave
 	})
 	for {
 		conn, err := session.Accept()
-		if errors.Is(err, yamux.ErrInvalidVersion) || errors.Is(err, yamux.ErrInvalidMsgType) {
+		if slices.ContainsFunc(framingErrors, func(target error) bool { return errors.Is(err, target) }) {
 			return ErrForeignOutput
 		}
 		if err != nil {
