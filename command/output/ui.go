@@ -96,6 +96,13 @@ func (ui *UI) Warn(warnings ...string) {
 	}
 }
 
+// Progressf is Hintf for what only a person at a terminal needs.
+func (ui *UI) Progressf(format string, args ...any) {
+	if IsTerminal(ui.Stderr) {
+		ui.Hintf(format, args...)
+	}
+}
+
 // Warnf prints a formatted warning.
 func (ui *UI) Warnf(format string, args ...any) { ui.Warn(fmt.Sprintf(format, args...)) }
 

@@ -189,6 +189,7 @@ func (f *Follower) hold(ctx context.Context, e api.Ended) {
 		exitCode: int16(e.ExitCode), state: e.State, more: e.More, startedMs: e.Started.UnixMilli()}
 	if size > 0 || e.State == sheaf.PartitionFailed {
 		rest := e
+		rest.Trace = nil
 		h.rest = &rest
 	}
 	f.held[e.Partition] = h

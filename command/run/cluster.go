@@ -185,7 +185,6 @@ func (t *clusterTarget) describe(ctx context.Context, spec *flagjob.InPlace) (fu
 	if err != nil {
 		return nil, err
 	}
-	t.noteLateOutput()
 	maps.Copy(env, t.command.Functions())
 	return func(job *sheaf.Job) {
 		job.Task.Resources = t.need

@@ -5,14 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
@@ -21,12 +19,15 @@ import (
 // errOutput stops a run whose outputs cannot be committed. Further tasks would most likely fail the same way.
 var errOutput = errors.New("an output cannot be moved into place")
 
+// errItemTaken fails a task in place whose exit code means nothing.
+var errItemTaken = errors.New("it ran again without its item, which an earlier attempt had moved to its {out}")
+
 // collector receives the partitions of a run as they end: it commits their {out}, prints their output, and counts them.
 type collector struct {
 	*Runner
 	console *console
 	stop    context.CancelCauseFunc // stops the run
-	openLog func(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error)
+	openLog logOpener
 
 	// These belong to the partition whose output is being printed.
 	printing               int
@@ -39,22 +40,20 @@ type collector struct {
 	mu       sync.Mutex
 	finished bool
 
-	recordedWarnings int // see recordWarnings
-	counts           sheaf.PartitionCounts
-	failures         failures
-	attempts         attempts
-	repeats          repeats
-	started          time.Time
-	conflict         string        // how to avoid that two tasks write one path, if they have
-	commitErrors     map[int]error // of partitions that are not printed yet
-	stdoutErr        error
-	table            *resultTable // nil without results.csv
-	last             api.Ended    // the last partition that has ended
-	summary          sheaf.RunSummary
+	counts       sheaf.PartitionCounts
+	failures     failures
+	attempts     attempts
+	gaps         traceGaps
+	conflict     string        // how to avoid that two tasks write one path, if they have
+	commitErrors map[int]error // of partitions that are not printed yet
+	stdoutErr    error
+	table        *resultTable // nil without results.csv
+	last         api.Ended    // the last partition that has ended
+	summary      sheaf.RunSummary
 }
 
 func (r *Runner) newCollector() *collector {
-	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}, repeats: repeats{}, started: time.Now()}
+	c := &collector{Runner: r, console: newConsole(r.UI), commitErrors: map[int]error{}}
 	r.hiddenPath = &hiddenPath{out: r.command.WritesOut(), node: r.uploadsFiles(), started: time.Now()}
 	if r.plan != nil {
 		c.counts.Total = r.plan.Len()
@@ -88,13 +87,9 @@ func (c *collector) follow(ctx context.Context, s submission) error {
 	}
 	c.endOutput()
 	summary, _, err := s.client.Summary(followCtx, s.id, api.Read{})
-	repeated := c.repeats // only the follower has written to it
-	if err == nil {
-		repeated = repeated.confirm(followCtx, s.client, summary.RunStub)
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.summary, c.repeats = summary, repeated
+	c.summary = summary
 	return err
 }
 
@@ -121,12 +116,9 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 	}
 	c.last = e
 	c.noteAttempts(e)
-	c.noteRetry(e)
+	trace := c.noteTrace(e)
 	c.finishPiece(e.Partition)
 	taken := c.remoteFlags.sharedFS && c.taskFlags.on != localName && c.command.UsesOut() && c.out.RestoreEarlier(e.Partition, e.Attempt)
-	if !taken && !c.uploadsFiles() {
-		c.repeats.add(e)
-	}
 	if e.State == sheaf.PartitionFailed {
 		c.counts.Failed++
 		if c.command.UsesOut() {
@@ -143,37 +135,13 @@ func (c *collector) ended(ctx context.Context, s submission, e api.Ended) error 
 		}
 	} else {
 		c.counts.Succeeded++
-		c.recordWarnings(false)
 		if s.isStale == nil || !s.isStale(e.Partition) {
-			c.record(ctx, e, outputs)
+			c.record(ctx, e, trace, outputs)
 		}
 		c.checkpoints.remove(e.Partition)
 	}
 	c.console.setCounts(c.counts)
 	return nil
-}
-
-// recordWarnings has the runs that reuse results of this one repeat the warnings about them. Each kind is recorded before the success that
-// it concerns, so that it survives kill -9, and again with the final numbers.
-func (c *collector) recordWarnings(ended bool) {
-	var returns, paths []string
-	if u := c.sender(); u != nil {
-		returns = u.returnWarnings(ended)
-	}
-	for _, warning := range []*string{c.hiddenPath.foundNode.Load(), c.hiddenPath.found.Load()} {
-		if warning != nil {
-			paths = append(paths, *warning)
-		}
-	}
-	if count := len(returns) + len(paths); ended || count > c.recordedWarnings {
-		c.recordedWarnings = count
-		for _, w := range returns {
-			c.journal.Repeat(journal.NotReturned, w)
-		}
-		for _, w := range paths {
-			c.journal.Repeat(journal.HiddenPathKept, w)
-		}
-	}
 }
 
 // commit moves the files of a successful partition into place, and returns the names of those below -o.

@@ -118,6 +118,5 @@ func (t *clusterTarget) spoolStdin(ctx context.Context) (name string, err error)
 	if size == 0 {
 		return "", nil
 	}
-	t.UI.Notef("all of standard input was read and travels with the command, even if that reads none; in a loop, add </dev/null")
 	return file.Name(), nil
 }

@@ -249,7 +249,7 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 		}
 		return nil, err
 	}
-	results, unseen, err := t.stageOut(d, e.Partition, out)
+	results, err := t.stageOut(d, e.Partition, out)
 	if err != nil {
 		return nil, err
 	}
@@ -258,9 +258,6 @@ func (t *uploads) receive(e api.Ended, commitOut func() ([]string, error)) (outp
 	}
 	for _, name := range results {
 		t.tree.NoteResult(name)
-	}
-	for _, name := range unseen {
-		t.receiver.NoteReplacedOut(name)
 	}
 	if deleted, err := t.tree.Path(string(d.changes.FirstDeleted)); err == nil && len(d.changes.FirstDeleted) > 0 {
 		// Only the first task of a worker counts what that deleted at its start, and it may have failed.
@@ -332,15 +329,14 @@ func (t *uploads) listFiles(d *download) (files []project.Returned, err error) {
 	return files, err
 }
 
-// stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get. unseen has
-// those where the user has a file that the task has not seen.
-func (t *uploads) stageOut(d *download, partition int, files []project.Returned) (names, unseen []string, err error) {
+// stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get.
+func (t *uploads) stageOut(d *download, partition int, files []project.Returned) (names []string, err error) {
 	if !t.command.UsesOut() {
-		return nil, nil, nil
+		return nil, nil
 	}
 	dir, err := t.openOutStaging(partition)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	links, root := map[string]bool{}, filepath.Clean(t.out.AbsStaging(partition))
 	d.outDir = filepath.ToSlash(strings.TrimPrefix(dir, root))
@@ -348,30 +344,27 @@ func (t *uploads) stageOut(d *download, partition int, files []project.Returned)
 		name, _ := t.cutOut(f.Path)
 		for parent := path.Dir(name); parent != "."; parent = path.Dir(parent) {
 			if links[parent] {
-				return nil, nil, fmt.Errorf("the task returned %q, which is below one of its links", name)
+				return nil, fmt.Errorf("the task returned %q, which is below one of its links", name)
 			}
 		}
 		staged := filepath.Join(dir, filepath.FromSlash(name))
 		final := filepath.ToSlash(strings.TrimPrefix(staged, root)[1:])
 		if _, taken := t.out.Owner(final); !taken && t.tree.ChangedSinceStart(t.out.Path(final)) { // the commit reports a taken one
-			return nil, nil, &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
+			return nil, &project.KeptError{Path: t.out.Path(final), Reason: project.ChangedReason}
 		}
 		if err := t.receiver.CheckClosed(t.out.Path(final)); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if links[name] = f.Link != ""; f.Link != "" && !path.IsAbs(f.Link) && !filepath.IsLocal(path.Join(path.Dir(name), f.Link)) {
 			f.Link = t.tree.LinkTo(path.Join(path.Dir(f.Path), f.Link), filepath.Dir(staged))
 		}
-		if t.tree.IsUnseenWork(t.out.Path(final), f) {
-			unseen = append(unseen, t.out.Path(final))
-		}
 		if _, err := os.Lstat(staged); err == nil && f.Staged != "" {
-			return nil, nil, &project.KeptError{Path: t.out.Path(final), Reason: project.TakenReason}
+			return nil, &project.KeptError{Path: t.out.Path(final), Reason: project.TakenReason}
 		}
 		if err := f.Place(staged); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		names = append(names, t.out.Path(final))
 	}
-	return names, unseen, nil
+	return names, nil
 }

@@ -9,10 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/spf13/pflag"
 
@@ -155,7 +153,7 @@ func (f *feed) send(e feedEvent) error {
 // handle serves one request, and completes the event that ends it.
 func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (err error) {
 	if req.Code != nil {
-		done.Data, done.Files = journal.CodeDigest(f.setupFlags.code(req.Code, req.Code))
+		done.Data, done.Files = journal.Digest(f.setupFlags.code(req.Code, req.Code))
 		return nil
 	}
 	r, release := f.fork(req.Jobs)
@@ -185,21 +183,20 @@ func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (er
 		return err
 	}
 	r.applySetup(job)
-	started := time.Now()
-	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, done, started, s) })
+	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, done, s) })
 }
 
 // follow reports the partitions of a run as they end. When ctx is done it stops the run, and still reports those that have finished.
-func (f *feed) follow(ctx context.Context, r *Runner, done *feedEvent, started time.Time, s submission) error {
-	id, repeated := done.ID, repeats{}
+func (f *feed) follow(ctx context.Context, r *Runner, done *feedEvent, s submission) error {
+	id := done.ID
 	followCtx, release := stopWhenDone(ctx, s)
 	defer release()
 	receiveErrors, failed := map[int]error{}, false
 	follower := progress.Follower{Client: s.client, Run: s.id, Unordered: true, Prefetch: s.prefetch, BeforeLongLog: s.beforeLongLog,
 		Spool: s.spool,
 		Ended: func(e api.Ended) error {
-			if !r.uploadsFiles() {
-				repeated.add(e)
+			if !r.uploadsFiles() && e.Attempt > 1 {
+				done.Repeated = append(done.Repeated, e.Partition)
 			}
 			if e.State != sheaf.PartitionFailed && s.receive != nil {
 				_, receiveErrors[e.Partition] = s.receive(e, func() ([]string, error) { return nil, nil })
@@ -225,11 +222,7 @@ func (f *feed) follow(ctx context.Context, r *Runner, done *feedEvent, started t
 		return err
 	}
 	summary, _, err := s.client.Summary(followCtx, s.id, api.Read{})
-	if err == nil {
-		repeated = repeated.confirm(followCtx, s.client, summary.RunStub)
-	}
-	r.warnRepeats(repeated, func(partition int) []string { return r.changedItems(partition, started) })
-	done.Repeated = slices.Sorted(maps.Keys(repeated))
+	slices.Sort(done.Repeated)
 	switch p := summary.Partitions; {
 	case err != nil:
 		return err

@@ -154,7 +154,6 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 		t.addPipelineEnv(job, t.Builder.Env)
 		t.adapt(job, forwarded)
 	}
-	t.notePipelineView(jobs)
 	t.warnPipelineVariables(jobs)
 	for _, job := range jobs {
 		if err := keeper.Resolve(ctx, job, t.uploadProgress); err != nil {
@@ -189,24 +188,4 @@ func (t *clusterTarget) hintUploads(err error, jobs []*sheaf.Job) error {
 		return err
 	}
 	return exit.Errorf(exit.Unplaced, "%v\nif the nodes do not offer your inputs, omit -shared-fs: they are then uploaded", err)
-}
-
-// notePipelineView says what the exec tasks of a file find otherwise than on this machine.
-func (t *clusterTarget) notePipelineView(jobs []*sheaf.Job) {
-	var execs, uploads bool
-	more := ", and have the node's umask"
-	if slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return job.Task.Driver != "exec" }) {
-		more += "; containers and modules get only those of -env"
-	}
-	for _, job := range jobs {
-		if job.Task.Driver == "exec" {
-			execs, uploads = true, uploads || slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload })
-		}
-	}
-	if uploads {
-		t.UI.Notef("uploaded inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
-	}
-	if execs {
-		t.noteVariables(more)
-	}
 }

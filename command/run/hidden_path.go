@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/userfile"
@@ -189,9 +188,6 @@ func (r *Runner) checkOutputs(partition int, files []string) {
 				matches, _ := filepath.Glob(glob) // an invalid one has none
 				names = append(names, matches[:min(len(matches), maxSearchedFiles)]...)
 			}
-			for _, target := range r.command.Targets()(member) {
-				names = append(names, target.Text)
-			}
 		}
 		names = slices.DeleteFunc(names, func(name string) bool {
 			info, err := os.Lstat(name)
@@ -249,7 +245,7 @@ func (h *hiddenPath) checkFile(name string) bool {
 func (c *collector) warnHiddenPath() {
 	for _, warning := range []*string{c.hiddenPath.foundNode.Load(), c.hiddenPath.found.Load()} {
 		if warning != nil {
-			c.warnResults(journal.HiddenPathKept, *warning)
+			c.UI.Warn(*warning)
 		}
 	}
 }

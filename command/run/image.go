@@ -150,7 +150,7 @@ func (r *Runner) hostPaths() ([]string, error) {
 		return nil, err
 	}
 	set.add(r.outputFlags.dir)
-	for _, name := range r.resumeFlags.with {
+	for _, name := range r.resumeFlags.shared() {
 		set.add(name)
 	}
 	if r.pieces != nil {

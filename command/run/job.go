@@ -53,6 +53,7 @@ func (r *Runner) buildJob(ctx context.Context) (*sheaf.Job, error) {
 		}
 		job.Retry.MaxMemory = r.taskFlags.maxMemory
 		r.applyWorker(job)
+		r.requestTrace(job)
 		r.describeForPage(job)
 		r.warnCommandVariables(job)
 	})

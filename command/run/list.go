@@ -111,7 +111,7 @@ func (r *Runner) noteSingleRun() {
 		return
 	}
 	if info, err := in.Stat(); err == nil && (info.Mode().IsRegular() || info.Mode()&os.ModeNamedPipe != 0) {
-		r.UI.Hintf("the command runs once, with this standard input; for a task per line, add {} to it")
+		r.UI.Progressf("the command runs once, with this standard input; for a task per line, add {} to it")
 	}
 }
 

@@ -165,8 +165,7 @@ func (r *Runner) collectOrphan(ctx context.Context, client *api.Client, o orphan
 			return fmt.Errorf("open its outputs: %w", err)
 		}
 		defer out.Release()
-		defer r.noteLost(out)
-		out.KeepReplaced, out.IsResult = o.KeepReplaced, earlier.WrittenEarlier
+		out.KeepReplaced = o.KeepReplaced
 		earlier.Visit(out.Protect, func(name string) { out.Reserve(name, outdir.Earlier) })
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -174,20 +173,22 @@ func (r *Runner) collectOrphan(ctx context.Context, client *api.Client, o orphan
 	stall := time.AfterFunc(orphanTimeout, cancel)
 	defer stall.Stop()
 	var first error
-	count, repeated := 0, repeats{}
+	openLog := func(ctx context.Context, partition int, options api.LogOptions) (io.ReadCloser, error) {
+		return client.Log(ctx, o.Run, partition, options)
+	}
 	err = client.Ended(ctx, o.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
 		stall.Stop()
 		defer stall.Reset(orphanTimeout)
 		if o.Staging != "" && out.RestoreEarlier(e.Partition, e.Attempt) { // see errItemTaken
 			return nil
 		}
-		repeated.add(e)
+		trace := decodeTrace(e)
+		earlier.NoteTrace(trace)
 		task, missing := earlier.Unrecorded(e.Partition)
 		if !missing || e.State != sheaf.PartitionSucceeded {
 			return nil
 		}
-		ended := e.Started.Add(time.Duration(e.DurationMs) * time.Millisecond)
-		recorded, err := earlier.Record(task, ended, func() ([]string, error) {
+		err := earlier.Record(newResult(ctx, e, task.Units, trace, openLog), func() ([]string, error) {
 			if o.Staging == "" {
 				return nil, nil
 			}
@@ -195,29 +196,10 @@ func (r *Runner) collectOrphan(ctx context.Context, client *api.Client, o orphan
 				return nil, err
 			}
 			return out.Commit(e.Partition, task.Out)
-		}, func(w io.Writer) error {
-			if _, err := w.Write(e.Stdout); err != nil || !e.More {
-				return err
-			}
-			rest, err := client.Log(ctx, o.Run, e.Partition, api.LogOptions{Attempt: e.Attempt, Offset: int64(len(e.Stdout))})
-			if err != nil {
-				return err
-			}
-			_, err = io.Copy(w, rest)
-			return errors.Join(err, rest.Close())
 		})
-		if first = cmp.Or(first, err); recorded {
-			count++
-		}
+		first = cmp.Or(first, err)
 		return nil
 	})
-	if s, _, err := client.Summary(ctx, o.Run, api.Read{}); err == nil {
-		repeated = repeated.confirm(ctx, client, s.RunStub)
-	}
-	r.warnRepeats(repeated, earlier.ChangedItems)
 	r.noteRestored(out.Restored())
-	if count > 0 {
-		r.UI.Hintf("collected %s that run %s finished after its command had ended", output.Count(count, "task"), output.Escape(o.Run))
-	}
 	return cmp.Or(err, first)
 }

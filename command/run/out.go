@@ -15,7 +15,6 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 )
 
@@ -190,7 +189,7 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 	}
 	files, err := r.out.Commit(partition, name)
 	if err == nil {
-		r.emptyOuts.add(partition, len(files) == 0)
+		r.emptyOuts.add(len(files) == 0)
 		r.checkOutputs(partition, files)
 	}
 	conflict, ok := errors.AsType[*outdir.ConflictError](err)
@@ -209,13 +208,11 @@ func (r *Runner) commitOut(partition int) ([]string, error) {
 }
 
 // emptyOuts counts the successful tasks, and those of them that left no file in {out}.
-type emptyOuts struct{ tasks, empty, example int }
+type emptyOuts struct{ tasks, empty int }
 
-func (e *emptyOuts) add(partition int, empty bool) {
+func (e *emptyOuts) add(empty bool) {
 	if e.tasks++; empty {
-		if e.empty++; e.empty == 1 || partition < e.example {
-			e.example = partition
-		}
+		e.empty++
 	}
 }
 
@@ -234,9 +231,7 @@ func (c *collector) warnEmptyOuts() {
 	switch joined := c.findJoinedOut(); {
 	case joined != "":
 		warning = fmt.Sprintf("tasks wrote their results outside -o, such as %q\n%s", joined, joinedOutHint)
-	case e.empty == 0:
 	case e.empty < e.tasks:
-		c.UI.Notef("%s succeeded without a file in {out}, such as that of %q", output.Count(e.empty, "task"), c.label(e.example))
 	case c.command.NeedsRelativeOut():
 		warning = output.Count(e.empty, "task") + " succeeded without a file in {out}\n" +
 			"{out} is a relative path here: before a cd, save it with o=$(realpath {out})"
@@ -244,18 +239,9 @@ func (c *collector) warnEmptyOuts() {
 		warning = output.Count(e.empty, "task") + " succeeded without a file in {out}\ncheck where the command writes its results: " +
 			"{out} is an absolute path; if the program puts a directory before it, write ./{out}"
 	}
-	c.warnResults(journal.MissingOutputs, warning)
-}
-
-// warnResults prints a warning about the results of this run, unless it is "". The runs that reuse them repeat it.
-func (c *collector) warnResults(kind journal.DoubtKind, warning string) {
-	if warning == "" {
-		return
+	if warning != "" {
+		c.UI.Warn(warning)
 	}
-	c.UI.Warn(warning)
-	c.mu.Lock() // after Ctrl-C, a partition may still be recorded
-	defer c.mu.Unlock()
-	c.journal.Repeat(kind, warning)
 }
 
 // warnAppendedOuts warns about files that >> {out} seems to extend, but replaces.

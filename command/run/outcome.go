@@ -12,7 +12,6 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -48,7 +47,6 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.finished = true
-	c.recordWarnings(true)
 	interrupted := ctx.Err() != nil && (runErr != nil || c.unfinished() > 0 || c.once() && c.counts.Failed > 0)
 	if runErr != nil && !interrupted && c.counts.Succeeded+c.counts.Failed == 0 && !c.hasCheckpoints() {
 		return runErr
@@ -63,12 +61,10 @@ func (c *collector) finish(ctx context.Context, runErr error) error {
 		}
 	}
 	c.UI.WarnEscaped(c.runWarnings()...)
-	if c.counts.Failed > 0 && c.sender() != nil {
-		c.UI.Notef("files that failed tasks wrote do not come back; to get their reports or logs, have them printed")
-	}
 	c.warnAttempts()
-	for _, message := range c.warnRepeats(c.repeats, func(partition int) []string { return c.changedItems(partition, c.started) }) {
-		c.journal.Repeat(journal.DoneTwice, message)
+	c.warnGaps()
+	if u := c.sender(); u != nil && u.missed != nil {
+		c.warnLines(u.missed.Warning())
 	}
 	if !c.once() {
 		c.printSummary(interrupted)

@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/outdir"
 )
 
@@ -27,56 +26,20 @@ func testsOutFirst(command string) bool {
 }
 
 // guardReplaced keeps the files that the command means to protect, but cannot see. It returns a function that reports the files which
-// this run has replaced, and those that any run has kept.
+// any run has kept.
 func (r *Runner) guardReplaced() (warn func()) {
 	if r.out == nil || !r.command.UsesOut() {
 		return func() {}
 	}
-	if r.journal != nil {
-		r.out.IsResult = r.journal.WrittenEarlier
-	}
 	command := strings.Join(r.command.Typed(), " ")
-	r.out.UsesStem = strings.Contains(command, "{out.}") && r.list.OutHasExtension()
 	if r.out.KeepReplaced = noClobber.MatchString(command) || testsOutFirst(command); r.out.KeepReplaced {
 		r.UI.Warnf("{out} is always a new path, so tests such as -e and flags such as -n and --backup do not see the files in %q\n"+
 			"an existing file with other content is moved aside, with a warning; to skip finished items, use -resume", r.outputFlags.dir)
 	}
 	return func() {
-		r.noteLost(r.out)
 		for _, dir := range outdir.Replaced(r.outputFlags.dir) {
 			r.UI.Warnf("outputs have replaced other files of the same name, which are kept in %q\n"+
 				"they may be the only copies: move them to where you want them", dir)
 		}
-	}
-}
-
-// noteLost reports the files that commits have replaced and not kept.
-func (r *Runner) noteLost(out *outdir.Dir) {
-	if count, example := out.Lost(); count > 0 {
-		r.UI.Notef("replaced %s in -o, such as %q; tasks do not see the earlier files, because {out} starts empty",
-			output.Count(count, "existing file"), example)
-	}
-	if count, example := out.LostLinks(); count > 0 {
-		r.UI.Notef("replaced %s in -o, such as %q; tasks do not see links there, so their targets are unchanged",
-			output.Count(count, "link"), example)
-	}
-}
-
-// noteLeft reports the earlier files at or beside the {out} of tasks, which a shell loop would have seen or removed.
-func (r *Runner) noteLeft() {
-	if r.out == nil {
-		return
-	}
-	count, example := r.out.Left()
-	files := output.Count(count, "earlier file")
-	if count == outdir.MaxLeft {
-		files = "at least " + files
-	}
-	remedy := "to read or remove them, name their real path"
-	if r.uploadsFiles() {
-		remedy = "to read them, send them with -with PATH and name their real path; remove them yourself"
-	}
-	if u := r.sender(); count > 0 && (u == nil || u.tree == nil || !u.tree.Sends(example)) {
-		r.UI.Notef("tasks did not see %s at or beside their {out}, such as %q; %s", files, example, remedy)
 	}
 }

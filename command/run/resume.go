@@ -11,8 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-
-	"github.com/spf13/pflag"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
@@ -21,43 +20,10 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// resumeFlags choose which items run again.
-type resumeFlags struct {
-	resume, onlyFailed bool
-	with               []string // count as code
-}
-
-func (f *resumeFlags) bind(flags *pflag.FlagSet) {
-	flags.BoolVar(&f.resume, "resume", false, "run only items that are new, changed or unfinished, or all if the code has changed")
-	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
-	flags.StringArrayVar(&f.with, "with", nil, "all tasks read this file or directory `PATH`: after a change, -resume runs every item")
-}
-
-func (f *resumeFlags) check() error {
-	if f.resume && f.onlyFailed {
-		return exit.Usagef("-resume and -only-failed cannot be combined\n-resume runs the failed items too")
-	}
-	for _, path := range f.with {
-		if _, err := os.Stat(path); err != nil {
-			return exit.Usagef("-with %q: %v\nname a file or directory of this machine", path, errors.Unwrap(err))
-		}
-	}
-	return nil
-}
-
-func (f *resumeFlags) mode() journal.Mode {
-	switch {
-	case f.resume:
-		return journal.Resume
-	case f.onlyFailed:
-		return journal.OnlyFailed
-	}
-	return journal.All
-}
 
 // stateKey returns what identifies the command among the runs in this directory. It leaves out paths and values, because the next run may
 // have others, and flags that do not change results. specific reports whether it identifies the items too.
@@ -99,10 +65,10 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 		return nil
 	}
 	code := r.setupFlags.code(command, r.resumeFlags.with)
-	code.OutDir, code.Rows = r.outputFlags.dir, r.itemFlags.rows
+	code.OutDir, code.Matched, code.Ignore = r.outputFlags.dir, r.resumeFlags.matched, r.resumeFlags.ignore
 	for _, name := range r.taskFlags.envText { // no variable has the name NAME=VALUE
 		if value, set := os.LookupEnv(name); set {
-			// As a digest, because a directory that it names is no code. Under another name, because the search reads the variable.
+			// As a digest, so that its value names no file. Under another name, because words of the command may expand the variable.
 			code.Env = append(code.Env, fmt.Sprintf("%s (inherited)=%x", name, sha256.Sum256([]byte(value))))
 		}
 	}
@@ -112,8 +78,8 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 	if image := r.setupFlags.image.image; image != "" {
 		code.Env = append(code.Env, "-image="+image)
 	}
-	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Code: code, DryRun: r.outputFlags.dryRun, Quiet: r.UI.Quiet,
-		Notify: func(message string) { r.UI.Notef("%s", output.Escape(message)) }, Warn: func(message string) { r.UI.WarnEscaped(message) },
+	r.journal, err = journal.Open(r.state.Path, journal.Options{Mode: mode, Command: code, DryRun: r.outputFlags.dryRun, Quiet: r.UI.Quiet,
+		Notify: func(message string) { r.UI.Notef("%s", output.Escape(message)) }, Warn: r.warnLines,
 		Order: func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
 		KeepOutput: func(name string) {
 			if r.out != nil {
@@ -121,6 +87,17 @@ func (r *Runner) openJournal(args, command []string) (err error) {
 			}
 		}})
 	return err
+}
+
+// warnLines prints a warning with the user's names, unless it is "". Its lines stay lines.
+func (r *Runner) warnLines(message string) {
+	lines := strings.Split(message, "\n")
+	for i, line := range lines {
+		lines[i] = output.Escape(line)
+	}
+	if message != "" {
+		r.UI.Warn(strings.Join(lines, "\n"))
+	}
 }
 
 // prepareResume opens the journal if the command has items that it can know, and lets it amend them.
@@ -154,6 +131,7 @@ func (r *Runner) closeJournal() {
 
 // planItems plans the items that have to run.
 func (r *Runner) planItems() error {
+	r.traced = r.wantsTrace()
 	if r.list.Kind == items.Staged {
 		if r.closeJournal(); r.resumeFlags.mode() != journal.All {
 			return exit.Usagef("-resume and -only-failed do not work with URLs\n" +
@@ -162,9 +140,12 @@ func (r *Runner) planItems() error {
 		return nil
 	}
 	if r.journal != nil {
-		if err := r.startJournal(); err != nil && r.resumeFlags.mode() != journal.All {
+		switch err := r.journal.Start(r.journalPlan()); {
+		case err == nil:
+			r.noteChangedVariables()
+		case r.resumeFlags.mode() != journal.All:
 			return err
-		} else if err != nil {
+		default:
 			r.UI.Warnf("this run cannot be resumed: %v", err)
 		}
 	}
@@ -188,12 +169,14 @@ func (r *Runner) planItems() error {
 func (r *Runner) describeList(readsIndex bool) journal.Plan {
 	l := r.list
 	p := journal.Plan{Units: l.Len(), Range: l.Members, Files: l.Kind == items.Files, Paths: l.Values, Named: r.command.NamedFiles(),
-		WorkDir: r.command.WorkDirWords(), Targets: r.command.Targets(), Commands: r.command.IsCommandList(), Sweep: l.Kind == items.Sweep,
+		WorkDir: r.command.WorkDirWords(), Commands: r.command.IsCommandList(), Sweep: l.Kind == items.Sweep,
 		Groups: l.Grouped() || l.Numbered(), Batches: l.Batched() && !l.Numbered(), Cut: r.command.Cut,
 		BatchSize: fmt.Sprint(r.itemFlags.batchSize, int64(r.itemFlags.maxBytes)),
 		Name:      func(member int) string { return strings.Join(l.Values(member), "\x00") }}
+	p.Traced, p.OnCopies = r.traced, r.uploadsFiles()
+	p.Remote = !p.OnCopies && r.taskFlags.on != localName
 	if l.Kind == items.Pieces {
-		p.Name, p.Paths, p.PieceBytes = l.ID, l.Files, r.pieces.MaxBytes
+		p.Name, p.Paths, p.PieceBytes, p.TempDir = l.ID, l.Files, r.pieces.MaxBytes, r.pieces.Dir()
 	}
 	if l.Kind == items.Rows || l.Kind == items.Sweep {
 		p.Columns = l.Columns
@@ -215,32 +198,39 @@ func (r *Runner) describeList(readsIndex bool) journal.Plan {
 	return p
 }
 
-// record notes the success of a partition whose outputs are in place.
-func (c *collector) record(ctx context.Context, e api.Ended, outputs []string) {
-	if c.journal == nil {
-		return
-	}
-	record := c.journal.Record
-	if c.continues(e) {
-		record = c.journal.RecordContinued
-	}
-	record(c.plan.Items(e.Partition), outputs, func(w io.Writer) error {
+// logOpener opens the stdout of a partition.
+type logOpener func(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error)
+
+// newResult describes the success of a partition to the journal.
+func newResult(ctx context.Context, e api.Ended, units []int32, trace *deps.Trace, openLog logOpener) journal.Result {
+	stdout := func(w io.Writer) error {
 		if _, err := w.Write(e.Stdout); err != nil || !e.More {
 			return err
 		}
-		rest, err := c.openLog(ctx, e.Partition, api.LogOptions{Attempt: e.Attempt, Offset: int64(len(e.Stdout))})
+		rest, err := openLog(ctx, e.Partition, api.LogOptions{Attempt: e.Attempt, Offset: int64(len(e.Stdout))})
 		if err != nil {
 			return err
 		}
 		_, err = io.Copy(w, rest)
 		return errors.Join(err, rest.Close())
-	})
+	}
+	return journal.Result{Units: units, Stdout: stdout, Trace: trace, Started: e.Started,
+		Duration: time.Duration(e.DurationMs) * time.Millisecond}
 }
 
-// noteRetry notes a partition that had several attempts, unless each had its own copy of the files.
-func (c *collector) noteRetry(e api.Ended) {
-	if e.Attempt > 1 && c.journal != nil && !c.uploadsFiles() {
-		c.journal.NoteRetry(c.plan.Items(e.Partition))
+// record notes the success of a partition whose outputs are in place.
+func (c *collector) record(ctx context.Context, e api.Ended, trace *deps.Trace, outputs []string) {
+	if c.journal != nil {
+		result := newResult(ctx, e, c.plan.Items(e.Partition), trace, c.openLog)
+		result.Outputs, result.Continued = outputs, c.continues(e)
+		c.journal.Record(result)
+	}
+}
+
+// printReasons says why each task of a resumed run would run, for -dry-run.
+func (r *Runner) printReasons() {
+	for partition := 0; r.resumeFlags.resume && partition < r.plan.Len(); partition++ {
+		r.UI.Notef("%s: %s", output.Escape(r.label(partition)), output.Escape(r.journal.Reason(r.plan.Items(partition))))
 	}
 }
 
@@ -254,12 +244,7 @@ func (c *collector) endReplay(ctx context.Context) {
 			c.stop = func(error) {}
 		}
 		c.replayBefore(c.plan.Len())
-		c.journal.WarnLeftovers()
-	}
-	if c.journal != nil {
-		c.mu.Lock() // after Ctrl-C, a partition may still be recorded
-		defer c.mu.Unlock()
-		c.journal.NoteModified()
+		c.journal.HandleLeftovers(c.resumeFlags.prune)
 	}
 }
 

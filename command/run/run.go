@@ -59,6 +59,7 @@ type Runner struct {
 	pieces      *pieces.Set // nil unless the items are pieces of local files
 	command     *cmdline.Command
 	plan        *items.Plan      // the job's partitions; nil for a staged list
+	traced      bool             // see wantsTrace
 	out         *outdir.Dir      // nil without -o
 	checkpoints localCheckpoints // empty unless they are kept on this machine
 	anySaved    func() bool      // whether an attempt of this run may have saved a checkpoint; nil if that is unknown
@@ -144,6 +145,7 @@ func (r *Runner) run(c *cobra.Command, args []string) error {
 			return err
 		}
 		r.warnAppendedOuts()
+		r.printReasons()
 		return r.printCommands()
 	}
 	defer r.warnUnreadStdin()
@@ -197,7 +199,6 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 		return err
 	}
 	r.warnAppendedOuts()
-	sharedWarning := r.watchSharedPaths()
 	c := r.newCollector()
 	r.locateOut()
 	if err := c.reviseCheckpoints(); err != nil {
@@ -218,10 +219,5 @@ func (r *Runner) execute(ctx context.Context) (err error) {
 	r.warnStalePieces()
 	c.warnEmptyOuts()
 	c.warnHiddenPath()
-	if ctx.Err() == nil { // otherwise the collector may still use the journal
-		r.journal.WarnOldTargets()
-		r.noteLeft()
-	}
-	c.warnResults(journal.SharedPathWritten, sharedWarning())
 	return c.finish(ctx, err)
 }

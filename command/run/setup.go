@@ -14,7 +14,6 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/preset"
-	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -80,7 +79,7 @@ func (r *Runner) loadSetup(flags *pflag.FlagSet, command []string) error {
 		err = r.exportSettings(p)
 	}
 	if err == nil {
-		err = f.load(p, r.resumeFlags.with, r.taskFlags.on == localName)
+		err = f.load(p, r.resumeFlags.shared(), r.taskFlags.on == localName)
 	}
 	if err != nil {
 		return exit.Usagef("%s: %s", f.name(), output.WithHint(err))
@@ -109,7 +108,8 @@ func (r *Runner) exportSettings(p *preset.Preset) error {
 		case !r.inheritsVariables():
 			r.setupFlags.missing = append(r.setupFlags.missing, name)
 		case slices.ContainsFunc(envvar.InstallerPaths(name, os.Getenv(name)), func(path string) bool {
-			return filepath.IsLocal(path) && project.Exists(path) // the installer runs in another directory
+			_, err := os.Stat(path)
+			return filepath.IsLocal(path) && err == nil // the installer runs in another directory
 		}):
 			exported[name] = os.Getenv(name)
 			fallthrough
@@ -140,8 +140,8 @@ func (r *Runner) exportSettings(p *preset.Preset) error {
 }
 
 // code returns the code of a command that runs with the preset, if there is one.
-func (f *setupFlags) code(command, with []string) journal.Code {
-	return journal.Code{Command: command, With: slices.Concat(with, f.paths), Modules: slices.Concat(f.imported, f.sources),
+func (f *setupFlags) code(command, with []string) journal.Command {
+	return journal.Command{Args: command, With: slices.Concat(with, f.paths), Modules: slices.Concat(f.imported, f.sources),
 		Env: slices.Clone(f.settings)}
 }
 
@@ -175,7 +175,7 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +
 			output.Escape(strings.Join(p.Unbuilt, ", "))
 	}
-	r.UI.Notef("%s", hint)
+	r.UI.Progressf("%s", hint)
 	if r.uploadsFiles() {
 		for _, name := range p.InPlace {
 			r.UI.Warnf("%s does not send %q, so the nodes need it at that path\nto send it, give it a relative path in the project",
@@ -250,12 +250,5 @@ func (r *Runner) suggestSetup() {
 	}
 }
 
-// noteSetupFiles keeps a tree from reporting that the installer's files stay behind.
-func (r *Runner) noteSetupFiles(tree *project.Tree) {
-	for _, name := range r.setupFlags.paths {
-		tree.NoteInstalled(name, preset.IsPackage(name))
-	}
-}
-
 // reportSetup explains why the tasks of a local run do not start yet.
-func (r *Runner) reportSetup() { r.UI.Hintf("building the environment; later runs reuse it") }
+func (r *Runner) reportSetup() { r.UI.Progressf("building the environment; later runs reuse it") }

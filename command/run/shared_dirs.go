@@ -31,7 +31,7 @@ func (t sharedFS) addInputDirs(list []shareddir.Dir) []shareddir.Dir {
 	for _, dir := range list {
 		d.real = append(d.real, userfile.RealPath(string(dir.Path)))
 	}
-	for _, path := range t.resumeFlags.with {
+	for _, path := range t.resumeFlags.shared() {
 		d.add(path, false)
 	}
 	names, ofMember := t.command.Names()

@@ -23,11 +23,6 @@ import (
 type sharedFS struct{ *clusterTarget }
 
 func (t sharedFS) describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error) {
-	if !t.inheritsVariables() && !t.workerFlags.feed { // a program makes many requests
-		t.noteLack("tasks see only the files that the nodes share with you, also through links and absolute paths; " +
-			"programs and ~ are the node's (-env PATH and -env HOME send yours)")
-	}
-	t.noteVariables(describeDirName())
 	outDir := ""
 	if t.command.UsesOut() {
 		if err := t.out.Share(); err != nil {

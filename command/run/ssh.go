@@ -105,7 +105,7 @@ func (s *sshHosts) connectAll(ctx context.Context) ([]*launch.Connection, error)
 	s.connector.OnCopy = func(string) { copying.Store(true) }
 	defer time.AfterFunc(copyHintDelay, func() {
 		if copying.Load() {
-			s.UI.Hintf("copying the agent to the hosts; they keep it in ~/.cache/sheaf")
+			s.UI.Progressf("copying the agent to the hosts; they keep it in ~/.cache/sheaf")
 		}
 	}).Stop()
 	conns := make([]*launch.Connection, len(s.hosts))

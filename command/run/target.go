@@ -68,6 +68,14 @@ func (r *Runner) newTarget() (target, error) {
 	return nil, exit.Usagef("-on %q: there is no such target\nwrite local, ssh:HOST,HOST, slurm or cluster", r.taskFlags.on)
 }
 
+// sender returns the transport of a run whose tasks work on copies, or nil.
+func (r *Runner) sender() (u *uploads) {
+	if t, ok := r.target.(remoteTarget); ok {
+		u, _ = t.cluster().transport.(*uploads)
+	}
+	return u
+}
+
 // localTarget runs tasks in place, through an agent in this process.
 type localTarget struct{ *Runner }
 
@@ -97,7 +105,6 @@ func (t localTarget) run(ctx context.Context, job *sheaf.Job, follow func(contex
 	if t.command.UsesOut() {
 		shell.BeforeAttempt = t.prepareOut
 	}
-	t.noteWorkerRules()
 	var late lateOutput
 	shell.OnLateOutput = late.add
 	defer t.printLate(&late)

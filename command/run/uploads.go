@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
@@ -40,8 +40,7 @@ type uploads struct {
 	keeper   *upload.Keeper
 	receiver *project.Receiver
 	tasks    []project.Task // by partition; empty for a command without items
-
-	relativeItem string // the name of an item that tasks do not get as it was typed
+	missed   *project.Missed
 
 	remoteOut string // the directory that stands for -o in a task
 	localOut  string // -o, if remoteOut is beside it
@@ -84,14 +83,11 @@ func (t *uploads) describe(ctx context.Context, spec *flagjob.InPlace) (configur
 	if err != nil {
 		return nil, err
 	}
-	if !t.workerFlags.feed { // a program makes many requests
-		t.noteView()
+	t.UI.Warn(t.tree.Warnings()...)
+	if t.missed = t.tree.NewMissed(journal.NewScope(t.resumeFlags.ignore)); t.journal != nil {
+		t.tree.OnReturn = t.journal.NoteReturn
 	}
-	t.noteVariables("; owners and ctimes of files travel in neither direction" + describeDirName())
-	t.warnLack(t.tree.Warnings()...)
-	t.recordUnseen()
 	t.receiver, t.deleted = t.tree.NewReceiver(), map[string]int{}
-	t.receiver.InTurn = t.taskFlags.jobs == 1 && len(t.tasks) > 1
 	if err := t.describeCommand(spec); err != nil {
 		return nil, err
 	}
@@ -162,7 +158,6 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	if archive := t.setupFlags.image.archive; archive != "" { // it travels by itself
 		tree.Omit(archive)
 	}
-	t.noteSetupFiles(tree)
 	for item := range t.list.Len() {
 		for _, file := range t.list.Files(item) {
 			tree.Omit(file)
@@ -170,6 +165,11 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 	}
 	for _, name := range t.resumeFlags.with {
 		if err := tree.AddWith(name); err != nil {
+			return nil, err
+		}
+	}
+	for _, name := range t.resumeFlags.matched {
+		if err := tree.AddMatch(name); err != nil {
 			return nil, err
 		}
 	}
@@ -218,18 +218,6 @@ func (t *uploads) selectFiles(ctx context.Context) (own [][]string, err error) {
 		}
 	}
 	t.completeOwn(own)
-	words := make([]string, len(fixed))
-	for i, name := range fixed {
-		words[i] = name.Text
-	}
-	tree.CheckScripts(words, len(t.tasks) > 1, t.resumeFlags.with...)
-	tree.CheckLine(strings.Join(t.command.Typed(), " "), len(t.tasks) > 1)
-	for _, word := range t.command.WorkDirWords() {
-		tree.CheckVisible(word, true, len(t.tasks) > 1)
-	}
-	if t.list.Kind == items.Files && (t.command.ListsItemDir() || tree.ListsParent()) {
-		t.checkItemDirs()
-	}
 	return own, nil
 }
 
@@ -259,23 +247,6 @@ func (t *uploads) itemPath(member int) string {
 	return t.tree.Relative(t.list.Values(member)[0])
 }
 
-// checkItemDirs notes the directories of items in which a task does not see all files.
-func (t *uploads) checkItemDirs() {
-	first, several := map[string]int{}, map[string]bool{}
-	for partition := range t.tasks {
-		for member := range t.plan.Members(partition) {
-			dir := path.Dir(t.itemPath(member))
-			if _, known := first[dir]; !known {
-				first[dir] = partition
-			}
-			several[dir] = first[dir] != partition
-		}
-	}
-	for _, dir := range slices.Sorted(maps.Keys(several)) {
-		t.tree.CheckVisible(dir, true, several[dir])
-	}
-}
-
 // completeOwn adds the files that are named after each member to its paths, and notes what each task sees.
 func (t *uploads) completeOwn(own [][]string) {
 	for partition := range t.tasks {
@@ -292,9 +263,6 @@ func (t *uploads) completeOwn(own [][]string) {
 func (t *uploads) selectOwn(member int, names []cmdline.Name) (own []string, err error) {
 	item := t.itemPath(member)
 	if item != "" {
-		if t.relativeItem == "" && item != filepath.ToSlash(t.list.Values(member)[0]) {
-			t.relativeItem = item
-		}
 		if own, err = t.tree.AddItem(item); err != nil {
 			return nil, err
 		}
@@ -347,17 +315,15 @@ func (t *uploads) close() {
 			t.UI.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 		}
 	}
-	t.UI.Warn(t.returnWarnings(true)...)
+	t.UI.Warn(t.returnWarnings()...)
 }
 
-// returnWarnings describes what tasks have done to their files and has not come back as it was. Unless the run has ended, it is cheap.
-func (t *uploads) returnWarnings(ended bool) (list []string) {
+// returnWarnings describes what tasks have done to their files and has not come back as it was.
+func (t *uploads) returnWarnings() (list []string) {
 	if t.receiver == nil {
 		return nil
 	}
-	if list = t.receiver.Warnings(); ended {
-		list = append(list, t.receiver.KeptWarnings()...)
-	}
+	list = append(t.receiver.Warnings(), t.receiver.KeptWarnings()...)
 	if t.nearPiece {
 		list = append(list, "the command wrote files next to its temporary pieces, in "+remotePiecesDir+
 			"\nadd -o DIR, and name the output with {out}")

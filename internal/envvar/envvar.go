@@ -17,25 +17,33 @@ func lazy(expr string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
 }
 
-const shellSettings = `PS\d|SHELL|MAIL|EDITOR|VISUAL|PAGER`
+const (
+	shellSettings = `PS\d|SHELL|MAIL|EDITOR|VISUAL|PAGER`
+	// shellValues are set by the shell that runs a command, whatever it inherits.
+	shellValues = `_|S?RANDOM|PPID|SECONDS|LINENO|SHLVL|OLDPWD|BASH(_.*|PID|OPTS)?|EPOCH(SECONDS|REALTIME)`
+)
 
 var (
 	// use matches $A and ${A}, with an index or offset; the start of arithmetic; and the other places where bash reads bare names.
 	use = lazy(`\$\{[#!]?\w+(?:\[[^\]]*\]|:[^-=?+}][^}]*)?|\$\w+|\(\(|\$\[[^\]]*|` +
 		`\blet\s[^;&|\n]*|\w* +-(?:eq|ne|[lg][te]) +\w*`)
 	word = lazy(`\b[A-Za-z_]\w*`)
-	// volatile matches the variables that differ between logins, shells or tasks.
-	volatile = lazy(`^(_|S?RANDOM|PPID|SECONDS|LINENO|SHLVL|PATH|(OLD)?PWD|TE?MP(DIR)?|(COLOR)?TERM|HOSTNAME|` +
-		`DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|CUDA_VISIBLE_DEVICES|BASH(_.*|PID|OPTS)?|EPOCH(SECONDS|REALTIME)|` +
-		`(SHEAF|SSH|SLURM|PBS|LSB|XDG|DBUS)_\w*)$`)
+	// volatile matches the variables that differ between logins, shells or tasks, and are never compared.
+	volatile = lazy(`^(PATH|HOME|PWD|TMPDIR|CUDA_VISIBLE_DEVICES|(SLURM|SSH|SHEAF)_\w*|` + shellValues + `)$`)
 	// session matches those of terminals, desktops and service managers. They count only if a command spells them out.
 	session = lazy(`^(` + shellSettings + `|_.*|HOST|LESS\w*|LS_?COLORS|TERMCAP|WINDOW(ID)?|XAUTHORITY|KRB5CCNAME|MOTD_SHOWN|` +
+		`TE?MP|(COLOR)?TERM|HOSTNAME|DISPLAY|LINES|COLUMNS|TMUX(_PANE)?|STY|(PBS|LSB|XDG|DBUS)_\w*|` +
 		`INVOCATION_ID|JOURNAL_STREAM|HIST(SIZE|FILE|CONTROL)|\w*SESSION(_?ID|_MANAGER)?|` +
 		`(TERM|LC_TERMINAL|ITERM|KITTY|KONSOLE|GNOME|VTE|WEZTERM|ALACRITTY|WAYLAND|WSL|VSCODE|ZELLIJ|GPG|SUDO|SYSTEMD|DIRENV|XPC)(_\w*)?)$`)
 	// machine matches the others that each machine or installation has its own values for.
-	machine    = lazy(`^(` + shellSettings + `|HOME|USER(NAME)?|LOGNAME|VIRTUAL_ENV|LANG|TZ|(LC|CONDA)_\w*)$`)
-	credential = lazy(`(?i)(TOKEN|SECRET|PASSW(OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(^|_)(KEY|PASS|AUTH))(_|$)`)
+	machine = lazy(`^(` + shellSettings + `|USER(NAME)?|LOGNAME|HOSTNAME|(COLOR)?TERM|DISPLAY|VIRTUAL_ENV|LANG|TZ|(LC|CONDA|XDG)_\w*)$`)
+	// credential matches the variables that are not compared, because a rotated token must repeat no work.
+	credential = lazy(`(^|_)` + secretWords + `(_|$)|` + secretWords + `$`)
+	// installerCredential matches the settings of installers that stay out of an environment's identity.
+	installerCredential = lazy(`(?i)(TOKEN|SECRET|PASSW(OR)?D|PASSPHRASE|CREDENTIALS?|APIKEY|(^|_)(KEY|PASS|AUTH))(_|$)`)
 )
+
+const secretWords = `(TOKEN|SECRET|PASSWORD|API_KEY|ACCESS_KEY)`
 
 // IsLogin reports whether a variable may differ between two logins of a user, although nobody has changed it.
 func IsLogin(name string) bool { return volatile().MatchString(name) || session().MatchString(name) }
@@ -43,8 +51,13 @@ func IsLogin(name string) bool { return volatile().MatchString(name) || session(
 // IsAmbient reports whether a variable describes the place where a task runs, and is no parameter even if a script reads it.
 func IsAmbient(name string) bool { return volatile().MatchString(name) || machine().MatchString(name) }
 
-// Compared returns the variables that a script spells out, except for volatile ones and credentials: a rotated token repeats no work.
-func Compared(script string) (names []string) {
+// Compared returns the variables that a script spells out, except for volatile ones and credentials.
+func Compared(script string) []string {
+	return slices.DeleteFunc(Spelled(script), credential().MatchString)
+}
+
+// Spelled returns the variables that a script spells out, except for volatile ones.
+func Spelled(script string) (names []string) {
 	if !strings.ContainsAny(script, "$([") && !strings.Contains(script, "let") {
 		return nil
 	}
@@ -61,7 +74,7 @@ func Compared(script string) (names []string) {
 			}
 		}
 		for _, name := range word().FindAllString(script[at[0]:end], -1) {
-			if !volatile().MatchString(name) && !credential().MatchString(name) {
+			if !volatile().MatchString(name) {
 				names = append(names, name)
 			}
 		}

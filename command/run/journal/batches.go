@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // A batch is a unit: nobody knows which part of what its task wrote belongs to which item. So it runs again as a whole and with the same
@@ -13,12 +15,8 @@ import (
 const (
 	// batchSizeKey is the entry with the hash of Plan.BatchSize.
 	batchSizeKey = "\x00batch size"
-	// resizedFormat is the note about batches that run again for that reason.
-	resizedFormat = "repeating %s with stdout or {out}, because -n or -max-bytes has changed"
 	// headlessFormat is the warning about batches whose first item is gone.
-	headlessFormat = "the first item of %s is gone, and the others run again; if tasks name a file after that item, remove the old one"
-	// otherBatchesNote says that the batches are not those of a run from nothing.
-	otherBatchesNote = "items stay in their earlier batches, so a run of everything would have other batches"
+	headlessFormat = "the first item of %s is gone, and the others run again\nif tasks name a file after that item, remove the old one"
 )
 
 // Batch is the task of some items.
@@ -36,7 +34,6 @@ type oldBatches struct {
 	last     int32            // the label of the last success
 	lost     map[uint64]int32 // by the hash of a name that the list no longer has
 	headless []string         // those of them that were the first of a batch which runs again
-	edits    bool             // tasks have changed their items
 }
 
 // Batches returns the batches that have to run, and the number of all.
@@ -63,7 +60,7 @@ func (r *revision) noteBatch(s *success, items []int, done []bool) {
 	if !r.plan.Batches || repeats && s.Resized && (s.Outdated || s.hasResults()) {
 		return
 	}
-	b.last, b.edits = b.last-1, b.edits || s.modifiedItems()
+	b.last--
 	for i, item := range items {
 		if item >= 0 {
 			b.labels[item] = b.last
@@ -71,14 +68,19 @@ func (r *revision) noteBatch(s *success, items []int, done []bool) {
 			b.lost[xxh3.HashString(s.Members[i].Name)] = b.last
 		}
 	}
-	if repeats && items[0] < 0 && len(s.Outputs) == 0 && r.mayHaveFiles(s.Run, slices.Max(items)) {
+	if repeats && items[0] < 0 && len(s.Outputs) == 0 && r.mayHaveFiles(s, slices.Max(items)) {
 		b.headless = append(b.headless, s.Members[0].Name)
 	}
 }
 
-// mayHaveFiles reports whether a run may have written files outside {out}. item is any item of the list.
-func (r *revision) mayHaveFiles(run int64, item int) bool {
-	return !r.earlier.ended || r.earlier.written[run] != nil || len(r.products) > 0 || len(r.namedGlobs(item)) > 0
+// mayHaveFiles reports whether a task may have written files outside {out}. item is any item of the list.
+func (r *revision) mayHaveFiles(s *success, item int) bool {
+	if t := s.trace(); t != nil {
+		return slices.ContainsFunc(t.Accesses, func(a deps.Access) bool {
+			return a.IsWritten() && deps.Stem(a.Path) == stemOf(s.Members[0].Name)
+		})
+	}
+	return !r.earlier.ended || len(r.products) > 0 || len(r.namedGlobs(item)) > 0
 }
 
 func (s *success) hasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }
@@ -136,7 +138,7 @@ func (r *revision) formBatches() {
 		state State
 		start int // of adjacent pending items, if their stdout needs a place among that of others
 	}
-	groups, all := map[key][]int32{}, make([]int32, r.plan.Items)
+	groups := map[key][]int32{}
 	var k key
 	quiet := r.oldBatches.last < 0 && r.earlier.stdoutBytes == 0 // tasks have succeeded without stdout
 	for i, label := range r.oldBatches.labels {
@@ -145,7 +147,7 @@ func (r *revision) formBatches() {
 				k.start = i
 			}
 		}
-		groups[k], all[i] = append(groups[k], int32(i)), int32(i)
+		groups[k] = append(groups[k], int32(i))
 	}
 	for k, items := range groups {
 		if k.state == Done {
@@ -168,9 +170,6 @@ func (r *revision) formBatches() {
 		}
 	}
 	r.put(new(slices.DeleteFunc(numbers, func(n int64) bool { return n < 0 })))
-	if r.opts.Mode != All && !r.oldBatches.edits && !slices.EqualFunc(r.batches, r.plan.Cut(all, false), slices.Equal) {
-		r.reportOtherBatches(quiet)
-	}
 	var headless examples
 	for _, name := range r.oldBatches.headless {
 		if r.oldBatches.lost[xxh3.HashString(name)] != 0 {
@@ -180,21 +179,11 @@ func (r *revision) formBatches() {
 	r.warnings = headless.appendTo(r.warnings, headlessFormat, "task")
 }
 
-func (r *revision) reportOtherBatches(quiet bool) {
-	note := otherBatchesNote
-	if quiet && slices.ContainsFunc(r.batches, func(b []int32) bool { return int(b[len(b)-1]-b[0]) >= len(b) }) {
-		note += ", and print any stdout in another order"
-	}
-	r.notes = append(r.notes, note)
-}
-
-// scanBatchSize records the size of batches, and reports whether the earlier run had another.
-func (j *Journal) scanBatchSize() bool {
+// compareBatchSize records the size of batches, and reports whether the earlier run had another.
+func (j *Journal) compareBatchSize() bool {
 	if !j.plan.Batches || j.plan.PieceBytes > 0 {
 		return false
 	}
-	f := &codeFile{Path: batchSizeKey, Role: roleColumns, Generated: true, Stamp: stamp{Content: xxh3.HashString(j.plan.BatchSize)}}
-	j.code = append(j.code, f)
-	old := j.earlier.code[batchSizeKey]
-	return old != nil && old.Stamp != f.Stamp
+	_, same := j.addValue(batchSizeKey, roleSetting, xxh3.HashString(j.plan.BatchSize))
+	return !same
 }

@@ -18,8 +18,17 @@ import (
 // derivedFile has a line of JSON for each derivedState. A later one replaces an earlier one with its key.
 const derivedFile = "checkpoint-files"
 
-// StartsOver reports whether nothing that tasks of the earlier run have left may be used: that was not requested, or the code has changed.
+// StartsOver reports whether nothing that tasks of the earlier run have left may be used: that was not requested, or the command has changed.
 func (j *Journal) StartsOver() bool { return j.startsOver }
+
+// hasStaleCheckpoints reports whether there are checkpoints that count no more. Their attempts are results without a trace.
+func (r *revision) hasStaleCheckpoints() bool {
+	if saved, _ := fs.Glob(os.DirFS(r.dir), "checkpoints/*/checkpoint/*"); len(saved) == 0 { // the pattern is valid
+		return false
+	}
+	script := r.lastScriptChange()
+	return r.change.untraced != "" || script.path != "" && script.time > r.earlier.lastRun().Start
+}
 
 // TaskKey identifies the task of some units by its command line and the present state of its items' files. It changes when a run starts
 // over, even if that run dies before it has removed anything. Unlike the other methods it may be called concurrently.
@@ -45,9 +54,8 @@ type derivedState struct {
 }
 
 type derivedPath struct {
-	Stamp   uint64
-	Existed bool
-	Input   bool // the task has ended without writing to it
+	Stamp uint64
+	Input bool // the task has ended without writing to it
 }
 
 // Checkpoints removes the checkpoints whose tasks have read files that have changed since. TaskKey cannot cover the files that the command
@@ -58,14 +66,12 @@ type Checkpoints struct {
 	states map[string]derivedState
 	runs   []period // the earlier ones
 
-	removed, doubtful examples
-	anyKept           bool
+	removed examples
 }
 
 // Checkpoints begins the revision of checkpoints: call Revise for each task and then Save, before any task starts.
 func (j *Journal) Checkpoints() (*Checkpoints, error) {
-	c := &Checkpoints{j: j, states: map[string]derivedState{},
-		finder: namedFinder{search: j.named.search, listings: map[string][]string{}, sets: map[string]namedSet{}}}
+	c := &Checkpoints{j: j, states: map[string]derivedState{}, finder: newNamedFinder(j.paths)}
 	data, err := os.ReadFile(filepath.Join(j.dir, derivedFile))
 	if j.startsOver || errors.Is(err, fs.ErrNotExist) {
 		return c, nil
@@ -100,15 +106,11 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 	old, now, kept := c.states[key].Paths, derivedState{Key: key}, len(entries) > 0
 	for i, glob := range c.globs(units) {
 		s := c.finder.find(glob)
-		path := derivedPath{Stamp: s.version(), Existed: s.count > 0}
+		path := derivedPath{Stamp: s.version()}
 		switch {
 		case !kept || i >= len(old) || s.entries > maxListed:
 		case old[i].Stamp == path.Stamp:
-			path.Existed = old[i].Existed
 		case !old[i].Input && slices.ContainsFunc(c.runs, func(p period) bool { return p.has(s.changed) }):
-			if path.Existed = false; old[i].Existed {
-				c.doubtful.add(unescape(glob))
-			}
 		default:
 			c.removed.add(unescape(glob))
 			if err := statedir.RemoveAll(dir); err != nil {
@@ -121,25 +123,13 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 	if len(now.Paths) > 0 {
 		c.states[key] = now
 	}
-	c.anyKept = c.anyKept || kept
 	return kept, nil
 }
 
 // Save records the state of the files, and reports what Revise has found.
 func (c *Checkpoints) Save() error {
 	notes := c.removed.appendTo(nil, "discarded the checkpoint of %s whose other files have changed", "task")
-	if c.anyKept && c.j.finished == 0 { // otherwise Start has named them
-		notes = append(notes, c.j.describeOthers(c.j.since, checkpointOthersFormat)...)
-		var ignored examples
-		for _, s := range c.j.sortedDoubts() {
-			if s.Kind == ignoredCode {
-				ignored.add(s.Name)
-			}
-		}
-		notes = ignored.appendTo(notes, ignoredFormat, "file")
-	}
-	for _, note := range c.doubtful.appendTo(notes, "checkpoints are kept although %s changed during their run; touch any that you edited",
-		"file") {
+	for _, note := range notes {
 		c.j.opts.Notify(note)
 	}
 	var lines []byte

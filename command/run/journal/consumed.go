@@ -9,20 +9,15 @@ import (
 
 // What a task has made from an item that it moved, deleted or emptied may be the only copy.
 
-const (
-	removalHint  = "to remove them: xargs -0 rm -f"
-	onlyCopyHint = "their items are gone, so they may be the only copies; " + removalHint
-)
-
 func (s *success) consumedItems() bool {
 	return slices.ContainsFunc(s.Members, func(m member) bool { return m.isConsumed() })
 }
 
 func (m *member) isConsumed() bool { return m.isDeleted() || m.Emptied }
 
-func (j *Journal) isEmptied(path string) bool {
+func isEmpty(path string) bool {
 	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular() && info.Size() == 0 && info.ModTime().UnixNano() > j.started
+	return err == nil && info.Mode().IsRegular() && info.Size() == 0
 }
 
 // staysConsumed reports whether the task of an item has consumed it, and nothing has taken its place.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // A journal is magic and a sequence of entries. An entry is its length, a checksum of the length, a checksum of the rest, its
@@ -21,16 +23,12 @@ const (
 const (
 	kindHeader  = iota + 1
 	kindNames   // some items of the run's list
-	kindCode    // a codeFile; it replaces an earlier one of the same path
+	kindPart    // a part; it replaces an earlier one with its key
 	kindSuccess // a success
 	kindEnd     // the time at which the run ended
-	kindCheck   // a codeCheck
-	kindOthers  // otherFiles
-	kindWritten // writtenFiles
-	kindPaths   // otherPaths; it replaces an earlier one
-	kindReturns // returns
-	kindBatches // unfinishedBatches
-	kindDoubt   // a doubt
+
+	kindBatches = 11 // unfinishedBatches
+	kindSet     = 13 // a storedSet. The kinds in between are those of 0.3.0, and are skipped
 )
 
 var (
@@ -43,19 +41,23 @@ type header struct {
 	Files      bool     // the items are files
 	Generation int64    // names the file that has the stdout
 	Runs       []period // when this command ran; the last is the run that wrote the journal, and has no end
-	Changed    string   // the change of code that made successes outdated
+	Changed    string   // the change of the command that made successes outdated
 	PieceBytes int64    // see Plan
 	Since      int64    // the start of the last run that started over
+	Traced     bool     // the last run had its tasks traced
 }
 
 // period is a time span in nanoseconds since 1970.
-type period struct{ Start, End int64 }
+type period struct {
+	Start, End int64
+	OnCopies   bool // see Plan
+}
 
 // success describes a task that succeeded.
 type success struct {
 	Signature uint64 // of its first unit
 	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
-	Outdated  bool   // the code has changed since
+	Outdated  bool   // the command has changed since
 	Unlisted  bool   // a run without its items has followed since its files were compared
 	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
 	Partial   bool   // Stdout is also that of items that are no longer among Members
@@ -66,6 +68,16 @@ type success struct {
 	Written   stamp // of the outputs
 	Members   []member
 	Run       int64 // the start of its run
+	// Versions has the version of each output, unless Written stands for all; see outputVersions.
+	Versions []uint64
+	// Trace is an encoded deps.Trace, or empty. One with a Gap has only the files that its task is known to have written.
+	Trace []byte
+}
+
+// storedSet is a set that traces refer to.
+type storedSet struct {
+	ID    deps.SetID
+	Files []deps.Access
 }
 
 // extent is a part of the file that has the stdout. A Size of -1 means that the stdout was not kept.
@@ -92,7 +104,6 @@ type namedFile struct {
 	Index   int64 // in Plan.Named
 	Count   int64 // of its files
 	Written bool  // it changed during the run
-	Edited  bool  // it also existed before, and is not known as an output
 	Stamp   stamp
 }
 
@@ -157,6 +168,19 @@ func (c *codec) string(v *string) {
 	}
 }
 
+// bytes leaves a decoded value in the buffer, which the next entry overwrites.
+func (c *codec) bytes(v *[]byte) {
+	n := int64(len(*v))
+	if c.int(&n); c.decoding {
+		*v = c.take(n)
+	} else {
+		c.buf = append(c.buf, *v...)
+	}
+}
+
+// atEnd reports whether an entry of 0.3.0 ends here.
+func (c *codec) atEnd() bool { return c.decoding && len(c.buf) == 0 }
+
 func list[T any](c *codec, v *[]T, element func(*T)) {
 	n := int64(len(*v))
 	if c.int(&n); c.decoding {
@@ -177,70 +201,33 @@ type entry interface {
 }
 
 type (
-	names   []string
-	endTime int64
+	names    []string
+	endTime  int64
+	obsolete struct{}
 )
 
-func (*header) kind() byte    { return kindHeader }
-func (*names) kind() byte     { return kindNames }
-func (*codeFile) kind() byte  { return kindCode }
-func (*success) kind() byte   { return kindSuccess }
-func (*endTime) kind() byte   { return kindEnd }
-func (*codeCheck) kind() byte { return kindCheck }
-
-func (*otherFiles) kind() byte { return kindOthers }
-
+func (*header) kind() byte            { return kindHeader }
+func (*names) kind() byte             { return kindNames }
+func (*part) kind() byte              { return kindPart }
+func (*success) kind() byte           { return kindSuccess }
+func (*endTime) kind() byte           { return kindEnd }
 func (*unfinishedBatches) kind() byte { return kindBatches }
+func (*storedSet) kind() byte         { return kindSet }
+func (*obsolete) kind() byte          { return 0 }
+
+func (*obsolete) fields(*codec) {}
 
 func (b *unfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
 
-func (*doubt) kind() byte { return kindDoubt }
-
-func (d *doubt) fields(c *codec) {
-	c.int((*int64)(&d.Kind))
-	c.string(&d.Name)
-	c.string(&d.Item)
-	c.int(&d.Run)
-}
-
-func (*returns) kind() byte { return kindReturns }
-
-func (r *returns) fields(c *codec) {
-	list(c, &r.Runs, c.int)
-	list(c, &r.Files, func(f *returnedFile) {
-		c.hash(&f.Key)
-		c.int(&f.Changed)
-	})
-}
-
-func (*otherPaths) kind() byte { return kindPaths }
-
-func (p *otherPaths) fields(c *codec) { list(c, (*[]string)(p), c.string) }
-
-func (*writtenFiles) kind() byte { return kindWritten }
-
-func (w *writtenFiles) fields(c *codec) {
-	c.int(&w.Run)
-	c.bool(&w.Partial)
-	list(c, &w.Files, func(f *writtenFile) {
-		c.string(&f.Path)
-		c.hash(&f.Visible)
-		c.int(&f.By)
-	})
-}
-
-func (o *otherFiles) fields(c *codec) {
-	list(c, (*[]otherFile)(o), func(f *otherFile) {
-		c.hash(&f.Key)
-		c.int(&f.Own)
-		c.hash(&f.Inode)
-		c.int(&f.Arrived)
-	})
-}
-
-func (k *codeCheck) fields(c *codec) {
-	c.bool(&k.Valid)
-	list(c, &k.Edited, c.string)
+func (s *storedSet) fields(c *codec) {
+	c.hash((*uint64)(&s.ID))
+	if !c.decoding {
+		c.buf = deps.AppendSet(c.buf, s.Files)
+		return
+	}
+	var err error
+	s.Files, err = deps.DecodeSet(c.buf)
+	c.invalid = c.invalid || err != nil
 }
 
 func (h *header) fields(c *codec) {
@@ -253,14 +240,21 @@ func (h *header) fields(c *codec) {
 	c.string(&h.Changed)
 	c.int(&h.PieceBytes)
 	c.int(&h.Since)
+	if c.atEnd() {
+		return
+	}
+	c.bool(&h.Traced)
+	for i := range h.Runs {
+		c.bool(&h.Runs[i].OnCopies)
+	}
 }
 
 func (n *names) fields(c *codec) { list(c, (*[]string)(n), c.string) }
 
 func (t *endTime) fields(c *codec) { c.int((*int64)(t)) }
 
-func (f *codeFile) fields(c *codec) {
-	c.string(&f.Path)
+func (f *part) fields(c *codec) {
+	c.string(&f.Key)
 	c.int((*int64)(&f.Role))
 	c.bool(&f.Generated)
 	c.bool(&f.Written)
@@ -285,11 +279,15 @@ func (s *success) fields(c *codec) {
 		list(c, &m.Named, func(f *namedFile) {
 			c.int(&f.Index)
 			c.int(&f.Count)
-			c.bools(&f.Written, &f.Edited)
+			c.bool(&f.Written)
 			f.Stamp.fields(c)
 		})
 	})
 	c.int(&s.Run)
+	if !c.atEnd() {
+		list(c, &s.Versions, c.hash)
+		c.bytes(&s.Trace)
+	}
 }
 
 func (s *stamp) fields(c *codec) {
@@ -350,28 +348,21 @@ func decodeEntry(body []byte) entry {
 		e = new(header)
 	case kindNames:
 		e = new(names)
-	case kindCode:
-		e = new(codeFile)
+	case kindPart:
+		e = new(part)
 	case kindSuccess:
 		e = new(success)
 	case kindEnd:
 		e = new(endTime)
-	case kindCheck:
-		e = new(codeCheck)
-	case kindOthers:
-		e = new(otherFiles)
-	case kindPaths:
-		e = new(otherPaths)
-	case kindReturns:
-		e = new(returns)
 	case kindBatches:
 		e = new(unfinishedBatches)
-	case kindDoubt:
-		e = new(doubt)
-	case kindWritten:
-		e = new(writtenFiles)
+	case kindSet:
+		e = new(storedSet)
 	default:
-		return nil
+		if body[0] == 0 || body[0] > kindSet {
+			return nil
+		}
+		e = new(obsolete)
 	}
 	c := codec{buf: body[1:], decoding: true}
 	if e.fields(&c); c.invalid {

@@ -8,32 +8,58 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
-func (j *Journal) outputPath(name string) string { return filepath.Join(j.opts.Code.OutDir, name) }
-
 func (j *Journal) isOutputGone(name string) bool {
-	_, err := os.Lstat(j.outputPath(name))
+	_, err := os.Lstat(j.paths.outputPath(name))
 	return err != nil
 }
 
 // WrittenEarlier reports whether a file last changed during an earlier run of this command. It is valid after Start, also concurrently.
 func (j *Journal) WrittenEarlier(info fs.FileInfo) bool {
-	_, changed := inodeState(info)
+	_, changed := deps.InodeState(info)
 	return slices.ContainsFunc(j.earlierRuns, func(p period) bool { return p.has(changed) })
 }
 
 func (j *Journal) stampOutputs(names []string, known stamp) stamp {
+	files := j.statOutputs(names)
+	return files.read(known, false)
+}
+
+func (j *Journal) statOutputs(names []string) fileSet {
 	paths := make([]string, len(names))
 	for i, name := range names {
-		paths[i] = j.outputPath(name)
+		paths[i] = j.paths.outputPath(name)
 	}
 	files := statFiles(paths, false)
 	for i := 0; i < len(paths) && len(files.files) < len(paths); i++ {
 		files.addTarget(paths[i])
 	}
-	return files.read(known, false)
+	return files
+}
+
+// outputVersion returns a hash of the size and the modification time of an output, or 0 if it is gone.
+func (j *Journal) outputVersion(name string) uint64 {
+	info, err := os.Lstat(j.paths.outputPath(name))
+	if err != nil {
+		return 0
+	}
+	return mix(uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+}
+
+// outputVersions returns the versions that the outputs of a success had after its task, or zeros if they are not known.
+func (j *Journal) outputVersions(s *success) []uint64 {
+	if len(s.Versions) == len(s.Outputs) {
+		return s.Versions
+	}
+	versions := make([]uint64, len(s.Outputs))
+	if files := j.statOutputs(s.Outputs); files.stamp.Visible == s.Written.Visible {
+		for i, name := range s.Outputs {
+			versions[i] = j.outputVersion(name)
+		}
+	}
+	return versions
 }
 
 func (j *Journal) addOutputs(paths []string) {
@@ -71,16 +97,14 @@ func (j *Journal) noteReplaced(s *success) {
 			own, _ := os.Stat(m.Name)
 			return os.SameFile(own, other)
 		}) {
-			j.replaced.add(j.outputPath(name) + " of " + item)
+			j.replaced.add(j.paths.outputPath(name) + " of " + item)
 		}
 	}
 }
 
 func (j *Journal) warnReplaced() {
-	for _, warning := range j.replaced.appendTo(nil,
-		"replaced %s of other items; to keep all, run on all items together, or use another -o for each list", "output") {
-		j.opts.Warn(warning)
-	}
+	j.warn(j.replaced.appendTo(nil,
+		"replaced %s of other items\nto keep all, run on all items together, or use another -o for each list", "output"))
 }
 
 // hasMovedUp reports whether an output was written again at a shorter path, as in a run on a subdirectory. A run on all items needs it.
@@ -98,9 +122,9 @@ func (j *Journal) isLeftover(path string) bool {
 	return !j.outputs[xxh3.HashString(path)] && !j.isOutputGone(path)
 }
 
-// WarnLeftovers warns about the outputs of earlier runs that a run from nothing would not have written, and about those of items
-// that have failed since. Call it when all partitions have ended.
-func (j *Journal) WarnLeftovers() {
+// HandleLeftovers finds the outputs of earlier runs that a run from nothing would not have written, and those of items that have failed
+// since. With prune it removes the former, unless they were edited. It warns about the rest. Call it when all partitions have ended.
+func (j *Journal) HandleLeftovers(prune bool) {
 	if j.outputs == nil || j.file == nil {
 		return
 	}
@@ -124,45 +148,39 @@ func (j *Journal) WarnLeftovers() {
 			j.addOutputs(s.Outputs)
 		}
 	})
-	var leftovers []string
-	var earlier examples
-	hint := removalHint
+	var leftovers, ofFailed examples
 	h.visit(nil, func(s *success) {
 		hasFailed := slices.ContainsFunc(s.Members, func(m member) bool { return failed[xxh3.HashString(m.Name)] > 0 })
-		for _, path := range s.Outputs {
-			if !s.Void || !j.isLeftover(path) {
+		for i, name := range s.Outputs {
+			if !s.Void || !j.isLeftover(name) {
 				continue
 			}
-			if j.addOutputs([]string{path}); hasFailed {
-				earlier.add(j.outputPath(path))
-			} else if len(j.foreign) == 0 || len(s.Members) == 0 || isGone(s.Members[0].Name) || !j.hasMovedUp(path) {
-				leftovers = append(leftovers, j.outputPath(path))
-				if j.plan.Files && (len(s.Members) == 0 || slices.ContainsFunc(s.Members, func(m member) bool { return isGone(m.Name) })) {
-					hint = onlyCopyHint
-				}
+			j.addOutputs([]string{name})
+			isNeeded := len(j.foreign) > 0 && len(s.Members) > 0 && !isGone(s.Members[0].Name) && j.hasMovedUp(name)
+			switch path := j.paths.outputPath(name); {
+			case hasFailed:
+				ofFailed.add(path)
+			case isNeeded, j.paths.isIgnored(path), j.paths.isItem(path):
+			case !prune || j.outputVersion(name) != s.Versions[i] || !j.removeOutput(name):
+				leftovers.add(path)
 			}
 		}
 	})
-	for _, warning := range earlier.appendTo(nil, "items that failed still have %s from an earlier run", "output") {
-		j.opts.Warn(warning)
+	j.warn(ofFailed.appendTo(nil, "items that failed still have %s from an earlier run", "output"))
+	remedy := "to remove them, run with -resume -prune"
+	if prune {
+		remedy = "they were edited, or cannot be removed: remove them yourself"
 	}
-	j.warnFiles(leftovers, "kept %s that earlier runs wrote, but that a new run on these items would not", "output", "leftovers", hint)
+	j.warn(leftovers.appendTo(nil, "kept %s that earlier runs wrote, but that a new run on these items would not\n"+remedy, "output"))
 }
 
-// warnFiles warns about files, unless there are none. It saves all their paths under listName, as the stdin of the hint's command.
-func (j *Journal) warnFiles(paths []string, format, noun, listName, hint string) {
-	var shown examples
-	var list []byte
-	for _, path := range paths {
-		if shown.add(path); !filepath.IsAbs(path) {
-			path = j.named.search.cwd + string(filepath.Separator) + path // Join would resolve .. without regard to links
-		}
-		list = append(append(list, path...), 0)
+// removeOutput removes an output, and the directories below -o that are empty then.
+func (j *Journal) removeOutput(name string) bool {
+	if os.Remove(j.paths.outputPath(name)) != nil {
+		return false
 	}
-	for _, warning := range shown.appendTo(nil, format, noun) {
-		j.opts.Warn(warning)
-		if file := filepath.Join(j.dir, listName); !j.opts.DryRun && j.named.search.cwd != "" && os.WriteFile(file, list, 0o600) == nil {
-			j.opts.Notify(hint + " <" + output.ShellQuote(file))
-		}
+	for dir := filepath.Dir(name); dir != "." && os.Remove(j.paths.outputPath(dir)) == nil; {
+		dir = filepath.Dir(dir)
 	}
+	return true
 }

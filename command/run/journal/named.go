@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -26,10 +27,14 @@ type namedSet struct {
 
 // namedFinder expands the globs of Plan.Named.
 type namedFinder struct {
-	search   *codeSearch
+	paths    *paths
 	listings map[string][]string // of large directories
 	sets     map[string]namedSet // large ones
 	tooLarge examples
+}
+
+func newNamedFinder(p *paths) namedFinder {
+	return namedFinder{paths: p, listings: map[string][]string{}, sets: map[string]namedSet{}}
 }
 
 func (n *namedFinder) find(glob string) namedSet {
@@ -41,9 +46,9 @@ func (n *namedFinder) find(glob string) namedSet {
 	var files []string
 	for _, match := range n.expand(glob, &s) {
 		switch info, target, err := statTarget(match); {
-		case err != nil:
+		case err != nil, n.paths.isIgnored(match):
 		case info.IsDir():
-			s.several, files = true, n.addTree(files, n.search.clean(match), &s)
+			s.several, files = true, n.addTree(files, n.paths.clean(match), &s)
 		case info.Mode().IsRegular() && !s.several:
 			s.addFile(match, target, info)
 		case isInput(match):
@@ -56,10 +61,6 @@ func (n *namedFinder) find(glob string) namedSet {
 		s.fileSet = statFiles(files, false)
 	}
 	s.all, s.count = s.files, int64(len(s.files))
-	n.search.markCompared(s.targets...)
-	for _, f := range s.files {
-		n.search.markCompared(f.path)
-	}
 	if s.several {
 		for _, f := range s.files {
 			s.stamp.Content = mix(s.stamp.Content, f.inode)
@@ -111,12 +112,12 @@ func (n *namedFinder) expand(glob string, s *namedSet) (matches []string) {
 
 // addTree adds the files below a directory, except for items and -o.
 func (n *namedFinder) addTree(files []string, dir string, s *namedSet) []string {
-	if dir != "." && !n.search.isListable(dir) { // such as the root
+	if dir != "." && !n.paths.isListable(dir) { // such as the root
 		return files
 	}
 	for _, name := range n.list(dir, s) {
 		file := filepath.Join(dir, name)
-		if name[0] == '.' || slices.Contains(packageDirs, name) || n.search.isItem(file) || n.search.isOut(file) {
+		if name[0] == '.' || slices.Contains(packageDirs, name) || n.paths.isItem(file) || n.paths.isOut(file) || n.paths.isIgnored(file) {
 			continue
 		}
 		if s.entries++; s.entries > maxListed { // this also ends cycles of links
@@ -153,95 +154,45 @@ func (j *Journal) namedGlobs(item int) []string {
 	return j.plan.Named(item)
 }
 
-// namedKey identifies a path of Plan.Named.
-type namedKey struct{ item, index int32 }
-
-// noteOutputs notes the named files that the earlier task of an item has created.
-func (j *Journal) noteOutputs(m member, item int) {
-	for _, f := range m.Named {
-		if f.Written && !f.Edited {
-			j.existed[namedKey{int32(item), int32(f.Index)}] = false
-		}
-	}
-}
-
-// findExisting notes the other named files that exist before their tasks run. Tasks probably only read them.
-func (j *Journal) findExisting() {
-	for item, state := range j.states {
-		if state != Pending {
-			continue
-		}
-		for i, glob := range j.namedGlobs(item) {
-			key := namedKey{int32(item), int32(i)}
-			if _, isOutput := j.existed[key]; !isOutput && !pattern.HasMeta(glob, 0) && isInput(unescape(glob)) &&
-				!slices.Contains(j.plan.Paths(item), unescape(glob)) {
-				if _, isTarget := j.targets(item)[j.named.search.clean(unescape(glob))]; !isTarget {
-					j.existed[key] = true
-				}
-			}
-		}
-	}
-}
-
-// stampNamed returns the state of the files that the command derives from an item.
-func (j *Journal) stampNamed(item int) (named []namedFile) {
+// stampNamed returns the state of the files that the command derives from an item. overtaken says that its task ran on copies, and that
+// the user has changed one of them since.
+func (j *Journal) stampNamed(item int) (named []namedFile, overtaken bool) {
 	for i, glob := range j.namedGlobs(item) {
 		if s := j.named.find(glob); s.count > 0 || s.several {
-			changed := s.changed > j.started
-			named = append(named, namedFile{int64(i), s.count, s.stale || changed, changed && j.existed[namedKey{int32(item), int32(i)}],
-				s.read(stamp{})})
+			named = append(named, namedFile{int64(i), s.count, s.stale || s.changed > j.started, s.read(stamp{})})
+			overtaken = overtaken || s.changed > j.started && j.hasUserChange(s.all)
 		}
 	}
-	return named
+	return named, overtaken
 }
 
-// hasSameNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
+// compareNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
 // Tasks of the same list may share a file. But if the item was unlisted meanwhile, another task has replaced its result.
-func (r *revision) hasSameNamed(m *member, item int, earlier *success) bool {
-	unlisted := earlier.Unlisted
-	if path, ok := r.dependents[item]; ok {
-		r.derived.add(path)
-		return false
-	}
-	var targets map[string]bool
-	if unlisted {
-		targets = r.targets(item)
-	}
-	globs := r.namedGlobs(item)
-	for path, appends := range targets { // those without placeholders have no stamp
-		isNamed := slices.ContainsFunc(globs, func(glob string) bool { return r.named.search.clean(unescape(glob)) == path })
-		if !isNamed && !appends && !r.plan.Files && fileSize(path) > 0 {
-			r.derived.add(path)
-			return false
-		}
-	}
-	for i, glob := range globs {
+func (r *revision) compareNamed(s *success, m *member, item int) (reason string) {
+	for i, glob := range r.namedGlobs(item) {
 		old := &namedFile{}
 		if k := slices.IndexFunc(m.Named, func(f namedFile) bool { return f.Index == int64(i) }); k >= 0 {
 			old = &m.Named[k]
 		}
-		s := r.named.find(glob)
-		now := s.read(old.Stamp)
-		mayShare := !unlisted || s.several && r.plan.Files || targets[r.named.search.clean(unescape(glob))]
-		byUser := now.Content != old.Stamp.Content && r.hasUserChange(glob, s.all, earlier.Run)
+		set := r.named.find(glob)
+		now := set.read(old.Stamp)
+		mayShare := !s.Unlisted || set.several && r.plan.Files
 		switch {
-		case now.Content == old.Stamp.Content && old.Edited:
-			r.shared[unescape(glob)] = true
-		case now.Content == old.Stamp.Content, s.entries > maxListed:
-		case old.Written && m.Modified && (!byUser || !s.several): // an output is not worth modifying the item twice
-		case old.Written && mayShare && !byUser && s.count >= old.Count &&
-			slices.ContainsFunc(r.earlier.Runs, func(p period) bool { return p.has(s.changed) }):
-			if old.Edited = !r.isTarget(item, unescape(glob)); old.Edited { // later tasks wrote to it too, as to a log
-				r.shared[unescape(glob)] = true
-			}
-		case isDir(unescape(glob)):
-			r.derived.add(filepath.Join(unescape(glob), "*"))
-			return false
+		case now.Content == old.Stamp.Content, set.entries > maxListed, r.paths.isIgnored(unescape(glob)):
+		case old.Written && m.Modified: // an output is not worth modifying the item twice
+		case old.Written && mayShare && set.count >= old.Count && r.isByTasks(&set): // later tasks wrote to it too, as to a log
 		default:
-			r.derived.add(unescape(glob))
-			return false
+			return fmt.Sprintf("%q changed", filepath.Clean(unescape(glob)))
 		}
-		old.Stamp, old.Count = now, s.count
+		old.Stamp, old.Count = now, set.count
 	}
-	return true
+	return ""
+}
+
+// isByTasks reports whether tasks may have made the last change to a set.
+func (r *revision) isByTasks(set *namedSet) bool {
+	isLast := func(f setFile) bool { return f.changed == set.changed && r.writers.Has(r.paths.Resolve(f.path)) }
+	return slices.ContainsFunc(r.earlier.Runs, func(p period) bool {
+		return p.mayHaveWritten(set.changed) || p.has(set.changed) && slices.ContainsFunc(set.all, isLast)
+	})
 }

@@ -1,12 +1,15 @@
 package journal
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 // The variables that depend on the place of a task among all others.
@@ -15,41 +18,50 @@ const (
 	countVariable = "SHEAF_PARTITION_COUNT"
 )
 
-// notePlace notes whether a command or a script mentions them.
-func (s *codeSearch) notePlace(text string) {
-	s.readsIndex = s.readsIndex || strings.Contains(text, indexVariable)
-	s.readsCount = s.readsCount || strings.Contains(text, countVariable)
-}
-
-// ReadsPlace reports whether the command or its scripts mention the index of a task, and the number of tasks. The plan that Start gets
-// afterwards must have the same items.
+// ReadsPlace reports whether the command or a file that it names mentions the index of a task, and the number of tasks. The plan that
+// Start gets afterwards must have the same items.
 func (j *Journal) ReadsPlace(plan Plan) (index, count bool) {
-	j.plan = plan
-	s := j.findCode()
-	for _, text := range slices.AppendSeq(slices.Concat(s.code.Command, s.code.Env), maps.Values(s.functions)) {
-		s.notePlace(text)
+	j.setPlan(plan)
+	search := func(text string) {
+		index, count = index || strings.Contains(text, indexVariable), count || strings.Contains(text, countVariable)
 	}
-	for path, role := range s.roles {
-		if role == roleData && fileSize(path) <= maxConfigBytes { // it may be a script without an extension, or a makefile
-			s.notePlace(s.readSource(path))
+	for text := range j.commandTexts() {
+		search(text)
+	}
+	for _, assignment := range j.opts.Command.Env {
+		search(assignment)
+	}
+	for path, role := range j.words.roles {
+		if role == roleData || role == roleProgram {
+			search(scriptscan.ReadText(path))
 		}
 	}
-	for item := 0; plan.Commands && item < plan.Items; item++ {
-		s.notePlace(plan.Name(item))
-	}
-	return s.readsIndex, s.readsCount
+	j.readsCount = count
+	return index, count
 }
 
-// scanCount records the number of tasks if they read it, and describes a change.
-func (j *Journal) scanCount() (changes []string) {
-	if !j.search.readsCount {
-		return nil
+// commandTexts returns the arguments of the command, the functions that it calls, and its items if they are commands.
+func (j *Journal) commandTexts() iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, text := range slices.AppendSeq(slices.Clone(j.opts.Command.Args), maps.Values(j.words.bodies)) {
+			if !yield(text) {
+				return
+			}
+		}
+		for item := 0; j.plan.Commands && item < j.plan.Items; item++ {
+			if !yield(j.plan.Name(item)) {
+				return
+			}
+		}
 	}
-	f := &codeFile{Path: inheritedPrefix + countVariable, Role: roleVariable, Generated: true,
-		Stamp: stamp{Content: xxh3.HashString(strconv.Itoa(j.plan.Units))}}
-	j.code = append(j.code, f)
-	if old := j.earlier.code[f.Path]; old != nil && old.Stamp != f.Stamp {
-		return []string{"$" + countVariable + " is different"}
+}
+
+// compareCount compares the number of tasks, if they read it.
+func (j *Journal) compareCount(change *commandChange) {
+	if !j.readsCount {
+		return
 	}
-	return nil
+	if _, same := j.addValue(inheritedPrefix+countVariable, roleVariable, xxh3.HashString(strconv.Itoa(j.plan.Units))); !same {
+		change.add(roleVariable, "$%s changed", countVariable)
+	}
 }

@@ -5,11 +5,12 @@ import (
 	"encoding/gob"
 	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // The tasks of an orphan continue in place after their command has ended. The next run adds their successes to that command's journal.
@@ -27,8 +28,6 @@ type savedItem struct {
 	Name         string
 	Repeat       int64
 	Paths, Named []string
-	Existed      []int32  // indexes into Named
-	Targets      []string // of >
 }
 
 type savedUnit struct {
@@ -57,18 +56,7 @@ func (j *Journal) SaveTasks(count int, task func(partition int) Task) error {
 	}
 	put(savedPlan{j.plan, j.started, count})
 	for i := range j.plan.Items {
-		item := savedItem{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Paths: j.plan.Paths(i), Named: j.namedGlobs(i)}
-		for k := range int32(len(item.Named)) {
-			if j.existed[namedKey{int32(i), k}] {
-				item.Existed = append(item.Existed, k)
-			}
-		}
-		for path, appends := range j.targets(i) {
-			if !appends {
-				item.Targets = append(item.Targets, path)
-			}
-		}
-		put(item)
+		put(savedItem{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Paths: j.plan.Paths(i), Named: j.namedGlobs(i)})
 	}
 	for unit := range j.plan.Units {
 		first, end := j.plan.Range(unit)
@@ -91,9 +79,7 @@ type Orphan struct {
 	tasks    []Task
 	recorded map[savedName]bool
 
-	pathWords      map[int]bool // see isPath
-	repeated       examples     // a file in doubt of each task that runs again
-	doubtful, gone []string     // the files in doubt of recorded tasks, and the items that anyone may have deleted
+	pathWords map[int]bool // see isPath
 }
 
 type savedName struct {
@@ -128,10 +114,9 @@ func (j *Journal) OpenOrphan(end time.Time) (*Orphan, error) {
 	}
 	run.stdout.limit -= h.stdoutBytes
 	run.earlierRuns = h.Runs[:len(h.Runs)-1]
-	run.sources.next = time.Unix(0, anyChange) // the next Start finds the source files that have changed since the last check
-	run.named = namedFinder{search: run.findCode(), listings: map[string][]string{}, sets: map[string]namedSet{}}
-	for _, f := range h.code {
-		if f.Role == roleData && !f.Generated && lastChange(f.Path, false) <= o.end {
+	run.setPlan(run.plan)
+	for _, f := range h.parts {
+		if f.Role == roleData && !f.Generated && lastChange(f.Key, false) <= o.end {
 			run.watched = append(run.watched, f)
 		}
 	}
@@ -178,6 +163,7 @@ func (o *Orphan) readTasks() error {
 	o.tasks, errs[2] = decodeAll[Task](decoder, saved.Tasks)
 	run.plan, run.started, run.repeats = saved.Plan, saved.Started, map[int32]int64{}
 	p := &run.plan
+	p.Remote = true // 0.3.0 did not save that
 	p.Name = func(i int) string { return o.items[i].Name }
 	p.Paths = func(i int) []string { return o.items[i].Paths }
 	p.Named = func(i int) []string { return o.items[i].Named }
@@ -186,9 +172,6 @@ func (o *Orphan) readTasks() error {
 	for i, item := range o.items {
 		if item.Repeat != 0 {
 			run.repeats[int32(i)] = item.Repeat
-		}
-		for _, k := range item.Existed {
-			run.existed[namedKey{int32(i), k}] = true
 		}
 	}
 	return errors.Join(errs[:]...)
@@ -214,9 +197,6 @@ func (o *Orphan) Visit(item, output func(string)) {
 	})
 }
 
-// WrittenEarlier is that of the orphan's Journal.
-func (o *Orphan) WrittenEarlier(info fs.FileInfo) bool { return o.run.WrittenEarlier(info) }
-
 // Unrecorded returns the task of a partition, and whether its success is missing from the journal.
 func (o *Orphan) Unrecorded(partition int) (Task, bool) {
 	if partition >= len(o.tasks) {
@@ -226,63 +206,47 @@ func (o *Orphan) Unrecorded(partition int) (Task, bool) {
 	return o.tasks[partition], !o.recorded[savedName{o.items[first].Name, o.items[first].Repeat}]
 }
 
-// Record records a task that succeeded at a time, after commit has moved its outputs into place. Items that have changed later get no
-// stamp, so that they count as changed. If other files of the task are in doubt, it is left to run again, unless it may have edited some.
-func (o *Orphan) Record(t Task, at time.Time, commit func() ([]string, error), stdout func(io.Writer) error) (recorded bool, err error) {
-	run, ended := o.run, at.Add(killSlack).UnixNano()
+// NoteTrace is that of the orphan's Journal.
+func (o *Orphan) NoteTrace(t *deps.Trace) { o.run.NoteTrace(t) }
+
+// Record records a task that has succeeded, after commit has moved its outputs into place. Items that have changed later get no stamp, so
+// that they count as changed. If other files of a task without a trace are in doubt, it is left to run again, unless it may have edited
+// its items.
+func (o *Orphan) Record(r Result, commit func() ([]string, error)) (err error) {
+	run, ended := o.run, r.Started.Add(r.Duration+killSlack).UnixNano()
+	traced := r.Trace != nil && r.Trace.Gap == ""
 	var later []*savedItem
-	var doubtful, gone []string
-	edited := false
-	for _, item := range o.taskItems(t) { // before the commit, which may rename a link to an item
-		edited = edited || o.mayHaveEdited(item, ended)
-		switch {
-		case run.plan.Files && isGone(item.Name):
-			if lastChange(item.Name, false) > ended {
-				gone = append(gone, item.Name)
-			}
-		case len(ChangedSince(item.Paths, run.plan.Files, time.Unix(0, ended))) > 0:
+	doubtful, edited := false, false
+	for _, item := range o.taskItems(r.Units) { // before the commit, which may rename a link to an item
+		edited = edited || len(changedSince(item.Paths, run.plan.Files, run.started)) > 0
+		switch isConsumed := run.plan.Files && isGone(item.Name); {
+		case traced && run.plan.Files && !isDir(item.Name): // the trace shows it
+		case !isConsumed && len(changedSince(item.Paths, run.plan.Files, ended)) > 0:
 			later = append(later, item)
-			continue
+		case !traced:
+			doubtful = doubtful || o.hasLaterChange(item)
 		}
-		doubtful = append(doubtful, o.doubtfulFiles(item, ended)...)
 	}
-	if len(doubtful) > 0 && !edited {
-		o.repeated.add(doubtful[0])
-		return false, nil
+	if doubtful && !edited {
+		return nil
 	}
-	outputs, err := commit()
-	if err != nil {
-		return false, err
+	if r.Outputs, err = commit(); err != nil {
+		return err
 	}
 	for _, item := range later {
 		item.Paths = nil
-		run.overtaken.add(item.Name)
 	}
-	o.doubtful, o.gone = append(o.doubtful, doubtful...), append(o.gone, gone...)
-	run.Record(t.Units, outputs, stdout)
-	return true, nil
+	run.Record(r)
+	return nil
 }
 
 // Close ends the recording.
 func (o *Orphan) Close() {
-	run := o.run
-	for _, warning := range run.overtaken.appendTo(nil, "%s changed after their tasks had ended, so the results are old", "item") {
-		run.opts.Warn(warning)
+	if o.run.file != nil {
+		_ = o.run.file.Close() // what is missing runs again
 	}
-	for _, note := range o.repeated.appendTo(nil, "repeating %s whose files may have changed or been deleted after their end", "task") {
-		run.opts.Notify(note)
-	}
-	if run.named.search != nil {
-		run.warnFiles(o.gone, "cannot tell whether tasks deleted %s, or something else did later; their results are kept", "item", "gone",
-			"to list them: xargs -0 -n1 echo")
-		run.warnFiles(o.doubtful, "%s may have changed or been deleted after their tasks had ended, "+
-			"which do not run again because they may have modified their items", "file", "doubtful", "to list them: xargs -0 -n1 echo")
-	}
-	if run.file != nil {
-		_ = run.file.Close() // what is missing runs again
-	}
-	run.earlier.close()
-	run.stdout.close()
+	o.run.earlier.close()
+	o.run.stdout.close()
 }
 
 // ExtendEarlier makes the earlier run last until end, and reads its journal again.
@@ -296,7 +260,6 @@ func (j *Journal) ExtendEarlier(end time.Time) error {
 	}
 	reload := func() error {
 		h.close()
-		h.copies = j.copies
 		return h.load(path)
 	}
 	if _ = reload(); h.file != nil { // reopen removes a corrupt end
@@ -308,6 +271,7 @@ func (j *Journal) ExtendEarlier(end time.Time) error {
 			return err
 		}
 	}
+	defer j.indexWriters()
 	return reload()
 }
 
@@ -318,7 +282,7 @@ func (j *Journal) WarnLateChanges(within time.Duration) {
 		return
 	}
 	end := h.Runs[len(h.Runs)-1].End
-	late, changed := period{end, end + int64(within)}, map[string]bool{}
+	late, changed := period{Start: end, End: end + int64(within)}, map[string]bool{}
 	var names []string
 	h.visit(func(name string) {
 		if late.has(statFiles([]string{name}, true).changed) {

@@ -1,15 +1,17 @@
 package journal
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// A product is an output that the command need not name, such as that of gzip -k: it was written during a run, and its name begins with
-// the stem of an item.
+// A product is an output of a task without a trace that the command need not name, such as that of gzip -k: it was written during a run,
+// and its name begins with the stem of an item.
 
 const (
 	// productPrefix precedes the name of an item, a NUL and the path of its product.
@@ -18,6 +20,8 @@ const (
 	maxProducts = 20_000
 	// maxOwners is the number of items with one stem beyond which the stem explains nothing.
 	maxOwners = 8
+	// largeDirBytes is the size of a directory with a few thousand names. One that is larger is read only if it has changed.
+	largeDirBytes = 64 << 10
 )
 
 // product is a product in its state at the end of its run.
@@ -30,8 +34,8 @@ func statProduct(path string) product {
 	return product{path, statFiles([]string{path}, false).stamp.Visible}
 }
 
-func (p product) entry(item string) *codeFile {
-	return &codeFile{Path: productPrefix + item + "\x00" + p.path, Role: roleProduct, Generated: true, Stamp: stamp{Visible: p.visible}}
+func (p product) entry(item string) *part {
+	return &part{Key: productPrefix + item + "\x00" + p.path, Role: roleProduct, Generated: true, Stamp: stamp{Visible: p.visible}}
 }
 
 func (p product) hasChanged() bool {
@@ -39,13 +43,11 @@ func (p product) hasChanged() bool {
 }
 
 // recordProducts searches beside the items, in the working directory, and in the directories that the command names.
-// It returns their paths.
-func (j *Journal) recordProducts() map[string]bool {
-	found := map[string]bool{}
+func (j *Journal) recordProducts() {
 	if j.file == nil || !j.plan.Files || !j.seeksProducts {
-		return found
+		return
 	}
-	s := j.named.search
+	s := j.paths
 	type key struct{ dir, stem string } // dir is "" for any
 	count := min(j.plan.Items, maxProducts)
 	owners, dirs := make(map[key][]string, 4*count), map[string]bool{} // most names have two stems
@@ -61,28 +63,26 @@ func (j *Journal) recordProducts() map[string]bool {
 		}
 	}
 	dirs["."] = true // it may have the products of any item
-	for word := range s.words {
+	for word := range j.words.seen {
 		if isDir(word) && s.isListable(s.clean(word)) {
 			dirs[s.clean(word)] = true
 		}
 	}
 	var records []entry
 	for dir, general := range dirs {
-		entries, _ := os.ReadDir(dir) // tasks cannot read it either
-		for _, e := range entries {
+		for _, name := range j.listProductDir(dir) {
 			var items []string
 			isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
-			for stem := e.Name(); stem != "" && items == nil; stem = stem[:max(strings.LastIndexFunc(stem, isSeparator), 0)] {
+			for stem := name; stem != "" && items == nil; stem = stem[:max(strings.LastIndexFunc(stem, isSeparator), 0)] {
 				if items = owners[key{dir, stem}]; items == nil && general {
 					items = owners[key{"", stem}]
 				}
 			}
-			path := filepath.Join(dir, e.Name())
-			if items == nil || len(items) > maxOwners || len(found) >= maxProducts || s.isItem(path) || s.isOut(path) {
+			path := filepath.Join(dir, name)
+			if items == nil || len(items) > maxOwners || len(records) >= maxProducts || s.isItem(path) || s.isOut(path) {
 				continue
 			}
 			if p, ok := j.newProduct(path); ok {
-				found[path] = true
 				for _, item := range items {
 					records = append(records, p.entry(item))
 				}
@@ -90,7 +90,18 @@ func (j *Journal) recordProducts() map[string]bool {
 		}
 	}
 	j.append(records...)
-	return found
+}
+
+// listProductDir returns the names in a directory that may be those of products.
+func (j *Journal) listProductDir(dir string) []string {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return nil
+	}
+	if _, changed := deps.InodeState(info); info.Size() > largeDirBytes && changed <= j.started && j.killed == (period{}) {
+		return j.formerProducts[dir] // tasks may have overwritten them
+	}
+	return deps.Disk{}.Names(dir)
 }
 
 // newProduct returns the file or directory at a path as a product, if it was written during this run or the killed one before it.
@@ -99,7 +110,7 @@ func (j *Journal) newProduct(path string) (p product, ok bool) {
 	if err != nil {
 		return p, false
 	}
-	if _, changed := inodeState(info); changed <= j.started && !j.killed.has(changed) || j.byUser(path, changed) {
+	if _, changed := deps.InodeState(info); changed <= j.started && !j.killed.has(changed) || j.paths.isIgnored(path) {
 		return p, false
 	}
 	if !info.Mode().IsRegular() {
@@ -107,13 +118,13 @@ func (j *Journal) newProduct(path string) (p product, ok bool) {
 	}
 	var files fileSet
 	files.addFile(path, "", info)
-	return product{path, files.stamp.Visible}, isInputFile(info)
+	return product{path, files.stamp.Visible}, isInput(path)
 }
 
 // loadProducts returns the products of earlier runs by their items.
 func (h *history) loadProducts() map[string][]product {
 	products := map[string][]product{}
-	for key, f := range h.code {
+	for key, f := range h.parts {
 		if f.Role == roleProduct {
 			item, path, _ := strings.Cut(strings.TrimPrefix(key, productPrefix), "\x00")
 			products[item] = append(products[item], product{path, f.Stamp.Visible})
@@ -122,42 +133,38 @@ func (h *history) loadProducts() map[string][]product {
 	return products
 }
 
-// hasProducts reports whether an item need not run again for the sake of its products. They are not worth modifying it twice.
-func (r *revision) hasProducts(m *member) bool {
-	i := slices.IndexFunc(r.products[m.Name], product.hasChanged)
-	if i >= 0 && !m.Modified {
-		r.derived.add(r.products[m.Name][i].path)
+// compareProducts says why an item has to run again for the sake of its products, or returns "". They are not worth modifying it twice.
+func (r *revision) compareProducts(m *member) (reason string) {
+	for _, p := range r.products[m.Name] {
+		switch {
+		case m.Modified || !p.hasChanged() || r.paths.isIgnored(p.path):
+		case isGone(p.path):
+			return fmt.Sprintf("%q is gone", p.path)
+		default:
+			return fmt.Sprintf("%q changed", p.path)
+		}
 	}
-	return i < 0 || m.Modified
+	return ""
 }
 
-// carryOutputs carries the products of a success that still counts over to this run, and notes which of all its outputs are gone.
-func (r *revision) carryOutputs(s *success) {
-	var paths []string
+// carryProducts carries the products of a success over to this run.
+func (r *revision) carryProducts(s *success) {
 	for _, m := range s.Members {
 		for _, p := range r.products[m.Name] {
-			if paths = append(paths, p.path); r.opts.Mode == OnlyFailed || !isGone(p.path) {
+			if r.opts.Mode == OnlyFailed || s.Unlisted || !isGone(p.path) {
 				r.put(p.entry(m.Name))
 			}
 		}
-		for _, f := range m.Named {
-			if r.opts.Mode != OnlyFailed || !f.Written || f.Count != 1 {
-				continue
-			}
-			if globs := r.namedGlobs(r.find(m.Name, m.Repeat)); f.Index < int64(len(globs)) && !strings.ContainsAny(globs[f.Index], "*?[") {
-				paths = append(paths, filepath.Clean(unescape(globs[f.Index])))
-			}
+	}
+}
+
+// namesByDir returns the names of products by their directories.
+func namesByDir(products map[string][]product) map[string][]string {
+	names := map[string][]string{}
+	for _, list := range products {
+		for _, p := range list {
+			names[filepath.Dir(p.path)] = append(names[filepath.Dir(p.path)], filepath.Base(p.path))
 		}
 	}
-	if r.opts.Mode == OnlyFailed {
-		for _, name := range s.Outputs {
-			paths = append(paths, r.outputPath(name))
-		}
-	}
-	slices.Sort(paths)
-	for _, path := range slices.Compact(paths) {
-		if isGone(path) {
-			r.missing.add(path)
-		}
-	}
+	return names
 }

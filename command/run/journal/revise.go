@@ -1,9 +1,14 @@
 package journal
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // maxUnlisted bounds the successes that are kept for items that the list no longer has, to about 100 MB.
@@ -12,19 +17,17 @@ const maxUnlisted = 1 << 20
 // reviseAll decides which successes of the earlier run still count, and writes what is needed of them.
 func (r *revision) reviseAll() {
 	r.outputs, r.voided = map[uint64]bool{}, map[uint64]bool{}
-	r.foreign, r.written.runs = map[string]string{}, map[int64]runItems{}
-	hasVoid, position := false, 0
+	r.foreign = map[string]string{}
+	hasVoid, number := false, -1
 	r.earlier.visit(func(name string) {
 		if r.opts.Mode != All { // a task that did not succeed may have written files too
 			r.void(&success{Members: []member{{Name: name}}})
 		}
 	}, func(s *success) {
-		if position++; r.earlier.mixed && position > r.earlier.checked {
-			s.Outdated = true
-		}
+		number++
 		r.noteForeign(s)
 		if hasVoid = hasVoid || s.Void; !s.Void {
-			r.revise(s)
+			r.revise(s, r.verdict.Differences[number])
 		}
 	})
 	if !hasVoid {
@@ -32,7 +35,6 @@ func (r *revision) reviseAll() {
 	}
 	r.earlier.visit(nil, func(s *success) {
 		if s.Void {
-			s.Outputs = slices.DeleteFunc(s.Outputs, func(path string) bool { return !r.isLeftover(path) })
 			if r.opts.Mode == All {
 				s.Members = r.neededMembers(s)
 			}
@@ -41,33 +43,34 @@ func (r *revision) reviseAll() {
 	})
 }
 
-func (r *revision) revise(s *success) {
-	s.Outdated, s.Resized = s.Outdated || r.changed != "", s.Resized || r.otherSize
+func (r *revision) revise(s *success, difference deps.Difference) {
+	t := s.trace()
+	s.Outdated = s.Outdated || r.change.all != "" || r.change.untraced != "" && s.needsFallback(t)
+	s.Resized = s.Resized || r.otherSize
 	items, listed := make([]int, len(s.Members)), false // -1 for those that the list does not have
 	for i, m := range s.Members {
 		if items[i] = r.find(m.Name, m.Repeat); items[i] >= 0 && r.states[items[i]] != Pending {
 			items[i] = -1 // another success counts for it
 		} else if items[i] >= 0 {
 			r.seen[items[i]], listed = true, true
-			r.noteOutputs(m, items[i])
 		}
 	}
 	if !listed {
-		r.keepUnlisted(s)
+		r.keepUnlisted(s, t)
 		return
 	}
 	if r.opts.Mode == All {
 		if s.consumedItems() {
 			s.Outputs = nil // see void
 		}
-		r.void(&success{Outputs: s.Outputs, Members: r.neededMembers(s)})
+		r.void(&success{Outputs: s.Outputs, Written: s.Written, Versions: s.Versions, Members: r.neededMembers(s)})
 		return
 	}
-	r.outdated = r.outdated || s.Outdated
-	done := r.doneMembers(s, items)
+	stale := cmp.Or(r.findStaleness(s, t), difference.String())
+	done := r.doneMembers(s, t, items, stale)
 	r.noteBatch(s, items, done)
 	for i, m := range s.Members {
-		if items[i] >= 0 && !done[i] && m.isEdited() && statFiles([]string{m.Name}, true).stamp.Visible == m.Stamp.Visible {
+		if items[i] >= 0 && !done[i] && m.isEdited() && statFiles([]string{m.Name}, false).stamp.Visible == m.Stamp.Visible {
 			r.twice.add(m.Name)
 		}
 	}
@@ -80,10 +83,8 @@ func (r *revision) revise(s *success) {
 	for i, m := range s.Members {
 		if done[i] {
 			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
-			if m.isEdited() && (s.Outdated || m.otherModes) && r.opts.Mode == Resume {
+			if m.isEdited() && (stale != "" || m.otherModes) && r.opts.Mode == Resume {
 				r.held.add(m.Name)
-			} else if m.isEdited() {
-				r.noteEdited(items[i], s.Run)
 			}
 		} else {
 			dropped = append(dropped, m)
@@ -100,42 +101,90 @@ func (r *revision) revise(s *success) {
 		r.stdout.continued = append(r.stdout.continued, first)
 	}
 	r.void(&success{Members: dropped})
-	r.written.note(s, true)
 	s.Members, s.Unlisted = kept, s.Unlisted && r.opts.Mode == OnlyFailed
 	r.finished++
-	r.noteReuse(s)
-	r.carryOutputs(s)
+	r.reusesUntraced = r.reusesUntraced || s.needsFallback(t)
+	r.carryProducts(s)
 	r.addOutputs(s.Outputs)
 	for _, name := range s.Outputs {
 		r.opts.KeepOutput(name)
 	}
-	r.put(s)
+	r.carry(s, t)
 }
 
-// doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
-func (r *revision) doneMembers(s *success, items []int) []bool {
+// findStaleness returns why a success no longer counts for any member, apart from its trace t and its {out}, or "".
+func (r *revision) findStaleness(s *success, t *deps.Trace) string {
+	switch {
+	case r.change.all != "":
+		return r.change.all
+	case s.Outdated:
+		return cmp.Or(r.change.untraced, r.earlier.Changed, "the command changed")
+	case !s.needsFallback(t):
+		return ""
+	}
+	began := s.Run
+	if s.Continued { // its checkpoint is older
+		began = min(began, r.earlier.Since)
+	}
+	if script := r.lastScriptChange(); script.path != "" && script.time > began {
+		return fmt.Sprintf("%q changed", script.path)
+	}
+	return r.change.untraced
+}
+
+// wouldRepeat reports whether a listed success runs again for a reason outside its trace.
+func (r *revision) wouldRepeat(s *success) bool {
+	t := s.trace()
+	if s.consumedItems() || r.opts.Mode == OnlyFailed {
+		return false
+	}
+	if r.findStaleness(s, t) != "" && !s.editedInPlace() || r.compareOutputs(s) != "" {
+		return true
+	}
+	return slices.ContainsFunc(s.Members, func(m member) bool {
+		item := r.find(m.Name, m.Repeat)
+		return item < 0 || r.compareMember(s, t, &m, item) != "" || !r.plan.Batches && r.signature(r.unit(item)) != s.Signature
+	})
+}
+
+// doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout. stale is why it no longer
+// counts, or "".
+func (r *revision) doneMembers(s *success, t *deps.Trace, items []int, stale string) []bool {
 	done, consumed := make([]bool, len(items)), make([]bool, len(items))
-	// Other code is no reason to edit a file twice: its original is gone. In a directory, tasks more likely add their outputs.
-	inPlace := s.Outdated && len(s.Outputs) == 0 &&
-		slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
-	valid := (!s.Outdated || inPlace) && r.hasOutputs(s) || r.opts.Mode == OnlyFailed // which only reports changes
-	if valid && r.opts.Mode == Resume && !r.plan.Batches && !s.modifiedItems() && r.plan.Key(r.unit(slices.Max(items))) != "" {
-		// With another {#}, the command names the files of another item.
-		valid = !slices.Contains(items, -1) && r.isSameUnit(s, items)
+	held := stale != "" && s.editedInPlace() // nothing is a reason to edit a file twice: its original is gone
+	reason := stale
+	if held || stale == "" {
+		reason = r.compareOutputs(s)
+	}
+	if reason == "" && r.opts.Mode == Resume && !r.plan.Batches && !s.modifiedItems() && r.plan.Key(r.unit(slices.Max(items))) != "" {
+		if slices.Contains(items, -1) || !r.isSameUnit(s, items) { // with another {#}, the command names the files of another item
+			reason = "its number or its {out} changed"
+		}
 	}
 	keepsChanged := r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 // pieces of two versions of a file must not be mixed
+	if r.opts.Mode == OnlyFailed && reason != "" {                      // it only reports changes
+		r.noteKept(reason)
+		reason, held = "", false
+	}
 	for i := range s.Members {
 		m := &s.Members[i]
-		done[i] = items[i] >= 0 && valid && (!inPlace || m.Modified || r.opts.Mode == OnlyFailed) && r.isUnchanged(s, m, items[i])
-		if valid && items[i] >= 0 && !done[i] && !m.Modified {
-			r.noteIncludable(items[i], s.Run)
+		if items[i] < 0 {
+			continue
 		}
-		if keepsChanged && items[i] >= 0 && !done[i] {
-			done[i], r.changedItems = true, r.changedItems+1
+		why := reason
+		if why == "" && held && !m.Modified {
+			why = stale
+		} else if why == "" {
+			why = r.compareMember(s, t, m, items[i])
 		}
-		consumed[i] = items[i] >= 0 && r.staysConsumed(m)
+		done[i], consumed[i] = why == "" || keepsChanged, r.staysConsumed(m)
+		if why != "" && keepsChanged {
+			r.noteKept(why)
+		} else if why != "" && !consumed[i] {
+			r.noteReason(items[i], why)
+		}
 	}
-	valid = slices.Contains(done, true) && r.stillCounts(s, items, done)
+	valid := slices.Contains(done, true) && r.stillCounts(s, items, done)
 	if r.plan.Groups && (slices.Contains(consumed, false) || !r.isSameUnit(s, items)) {
 		clear(consumed) // its task reports the missing files
 	}
@@ -145,8 +194,12 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	if valid && s.Stdout.Size >= 0 {
 		return done
 	}
-	if valid {
-		r.lostStdout.add(r.label(s.Members[0].Name))
+	for i, item := range items {
+		if done[i] && !consumed[i] && valid {
+			r.noteReason(item, "its stdout was not kept (the limit is 1 GiB)")
+		} else if done[i] && !consumed[i] {
+			r.noteReason(item, "its batch or group changed")
+		}
 	}
 	for i, m := range s.Members {
 		if consumed[i] {
@@ -156,35 +209,49 @@ func (r *revision) doneMembers(s *success, items []int) []bool {
 	return consumed
 }
 
-// hasOutputs reports whether the outputs of a success are as its task left them, and refreshes their stamp.
-func (r *revision) hasOutputs(s *success) bool {
-	if slices.ContainsFunc(s.Outputs, r.isOutputGone) {
-		return false
-	}
+// compareOutputs says how the outputs of a success differ from what its task has left, or returns "" and refreshes their stamp.
+func (r *revision) compareOutputs(s *success) (reason string) {
 	now := r.stampOutputs(s.Outputs, s.Written)
-	if now.Content != s.Written.Content {
-		r.overwritten.add(r.label(s.Members[0].Name))
-		return false
+	if now.Content == s.Written.Content && (now.Visible != 0 && len(s.Outputs) == 1 || !slices.ContainsFunc(s.Outputs, r.isOutputGone)) {
+		if now.Visible != s.Written.Visible {
+			s.Versions = nil
+		}
+		s.Written = now
+		return ""
 	}
-	s.Written = now
-	return true
+	versions, anyIgnored := r.outputVersions(s), false
+	for i, name := range s.Outputs {
+		switch path := r.paths.outputPath(name); {
+		case r.paths.isIgnored(path):
+			anyIgnored = true
+		case r.isOutputGone(name):
+			return fmt.Sprintf("%q is gone", path)
+		case r.outputVersion(name) != versions[i]:
+			return fmt.Sprintf("%q changed", path)
+		}
+	}
+	if anyIgnored {
+		return ""
+	}
+	return fmt.Sprintf("%q changed", r.paths.outputPath(s.Outputs[0]))
 }
 
-// isUnchanged compares an item with its state after its task, and refreshes the stamp.
-func (r *revision) isUnchanged(s *success, m *member, item int) bool {
-	files := statFiles(r.plan.Paths(item), r.plan.Files)
-	if r.noteLinks(&files); files.stamp.Visible != m.Stamp.Visible {
-		return false
+// compareMember says how an item differs from its state after its task, or returns "" and refreshes its stamp.
+func (r *revision) compareMember(s *success, t *deps.Trace, m *member, item int) (reason string) {
+	files := r.statItem(item)
+	now := m.Stamp
+	if files.stamp.Visible == m.Stamp.Visible {
+		now = files.read(m.Stamp, m.Modified)
 	}
-	now := files.read(m.Stamp, m.Modified)
-	if now.Content != m.Stamp.Content {
-		return false
+	m.otherModes = r.plan.Files && files.modes != m.Modes
+	// Other permissions are not worth modifying it twice.
+	if files.stamp.Visible != m.Stamp.Visible || now.Content != m.Stamp.Content || m.otherModes && !m.Modified {
+		return fmt.Sprintf("%q changed", strings.ReplaceAll(r.label(m.Name), "\x00", " "))
 	}
-	m.Stamp = now
-	if m.otherModes = r.plan.Files && files.modes != m.Modes; m.otherModes && !m.Modified { // not worth modifying it twice
-		return false
+	if m.Stamp = now; m.isConsumed() || !s.needsFallback(t) {
+		return ""
 	}
-	return m.isConsumed() || r.hasSameNamed(m, item, s) && r.hasProducts(m)
+	return cmp.Or(r.compareNamed(s, m, item), r.compareProducts(m))
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of what a task has written belongs
@@ -199,7 +266,9 @@ func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
 	case !r.plan.Batches:
 		return all && r.isSameUnit(s, items)
 	case s.Resized && s.hasResults():
-		r.resized.add(s.Members[0].Name)
+		for _, item := range items {
+			r.noteReason(item, "-n or -max-bytes changed")
+		}
 		return false
 	}
 	return all && !s.Shrunk && (s.Stdout.Size == 0 || slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1)
@@ -216,13 +285,18 @@ func (s *success) modifiedItems() bool {
 	return slices.ContainsFunc(s.Members, func(m member) bool { return m.Modified })
 }
 
+// editedInPlace reports whether a task's only result is its changed item. In a directory, tasks more likely add their outputs.
+func (s *success) editedInPlace() bool {
+	return len(s.Outputs) == 0 && slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
+}
+
 func (m *member) isDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
 
 func (m *member) isEdited() bool { return m.Modified && !m.isConsumed() }
 
 // keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
 // another task may have replaced their outputs.
-func (r *revision) keepUnlisted(s *success) {
+func (r *revision) keepUnlisted(s *success, t *deps.Trace) {
 	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() || m.Emptied })
 	omitted := r.opts.Mode != All && !slices.ContainsFunc(s.Members, func(m member) bool { return !r.isOmitted(m.Name) })
 	fits := s.Stdout.Size == 0 || omitted && r.stdout.limit-s.Stdout.Size > maxStdoutBytes/2 // the rest is for listed items
@@ -232,14 +306,9 @@ func (r *revision) keepUnlisted(s *success) {
 		r.void(s)
 	case r.unlisted < maxUnlisted:
 		r.unlisted++
-		r.written.note(s, false)
 		s.Stdout, s.Unlisted = r.stdout.adopt(s.Stdout), true
-		for _, m := range s.Members {
-			for _, p := range r.products[m.Name] {
-				r.put(p.entry(m.Name))
-			}
-		}
-		r.put(s)
+		r.carryProducts(s)
+		r.carry(s, t)
 	}
 }
 
@@ -257,10 +326,13 @@ func (r *revision) neededMembers(s *success) []member {
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
 // that their tasks wrote. Outputs of consumed items are forgotten, so that they never count as leftovers.
 func (r *revision) void(s *success) {
-	v, consumed := success{Void: true}, s.consumedItems()
-	for _, name := range s.Outputs {
-		if hash := xxh3.HashString(name); !r.voided[hash] && !consumed {
-			v.Outputs, r.voided[hash] = append(v.Outputs, name), true
+	v := success{Void: true, Trace: r.remainingOutputs(s)}
+	if !s.consumedItems() {
+		versions := r.outputVersions(s)
+		for i, name := range s.Outputs {
+			if hash := xxh3.HashString(name); !r.voided[hash] && (!s.Void || r.isLeftover(name)) {
+				v.Outputs, v.Versions, r.voided[hash] = append(v.Outputs, name), append(v.Versions, versions[i]), true
+			}
 		}
 	}
 	hasUnlisted := false
@@ -274,7 +346,7 @@ func (r *revision) void(s *success) {
 			return
 		}
 	}
-	if len(v.Members)+len(v.Outputs) > 0 {
+	if len(v.Members)+len(v.Outputs)+len(v.Trace) > 0 {
 		r.hasLeftovers = r.hasLeftovers || len(v.Outputs) > 0
 		r.put(&v)
 	}

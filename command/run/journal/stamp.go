@@ -2,23 +2,18 @@ package journal
 
 import (
 	"cmp"
-	"encoding/binary"
-	"io"
 	"io/fs"
 	"os"
-	"sync"
 	"time"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 const (
 	// maxHashedBytes is the size of the largest file that is always read. A larger one is identified by its inode and change time.
 	maxHashedBytes = 1 << 20
-	// fineTick and coarseTick are the resolutions of change times with and without fractions of a second. Within one tick, another
-	// write may leave the change time as it is.
-	fineTick   = 20 * time.Millisecond
-	coarseTick = 2 * time.Second
 	// sqlitePage divides the size of every SQLite database.
 	sqlitePage = 512
 )
@@ -38,8 +33,7 @@ type fileSet struct {
 	modes   uint64 // a hash of the permissions
 	names   uint64 // a hash of the subdirectories, and of where links lead
 
-	targets    []string // the files and directories that its links lead to
-	unfollowed []string // links to directories with too many files
+	skip func(path string) bool // the files below a directory that do not count; may be nil
 }
 
 type setFile struct {
@@ -50,8 +44,10 @@ type setFile struct {
 }
 
 // statFiles finds the regular files among paths and, with trees, in the directories among them.
-func statFiles(paths []string, trees bool) fileSet {
-	var s fileSet
+func statFiles(paths []string, trees bool) fileSet { return statFilesExcept(paths, trees, nil) }
+
+func statFilesExcept(paths []string, trees bool, skip func(path string) bool) fileSet {
+	s := fileSet{skip: skip}
 	for _, path := range paths {
 		switch info, target, err := statTarget(path); {
 		case err != nil:
@@ -63,18 +59,14 @@ func statFiles(paths []string, trees bool) fileSet {
 			s.addTree(path)
 		}
 	}
-	tick := fineTick
-	if s.changed%int64(time.Second) == 0 {
-		tick = coarseTick
-	}
-	if time.Since(time.Unix(0, s.changed)) < tick {
+	if deps.IsRecent(s.changed) {
 		s.stamp.Inode = 0
 	}
 	return s
 }
 
 func (s *fileSet) add(path string, info fs.FileInfo) {
-	number, changed := inodeState(info)
+	number, changed := deps.InodeState(info)
 	inode := mix(number, uint64(changed))
 	s.files, s.changed = append(s.files, setFile{path, info.Size(), inode, changed}), max(s.changed, changed)
 	s.stamp.Visible = mix(s.stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
@@ -107,7 +99,7 @@ func (s *fileSet) read(known stamp, whole bool) stamp {
 	for _, f := range s.files {
 		sum := f.inode
 		if whole || f.size <= maxHashedBytes {
-			if content, err := hashFile(f.path); err == nil {
+			if content, err := deps.HashFile(f.path, f.size); err == nil {
 				sum = content
 			}
 		}
@@ -129,7 +121,7 @@ func Version(path string) uint64 {
 
 // awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
 func awaitFileClock(t time.Time, probe string) {
-	for now := time.Now(); now.Sub(t) < fineTick; now = time.Now() {
+	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {
 		if os.Chtimes(probe, now, now) != nil || statFiles([]string{probe}, false).changed > t.UnixNano() {
 			return
 		}
@@ -137,31 +129,4 @@ func awaitFileClock(t time.Time, probe string) {
 	}
 }
 
-type hasher struct {
-	xxh3.Hasher
-	buf [64 << 10]byte
-}
-
-var hashers = sync.Pool{New: func() any { return new(hasher) }}
-
-func hashFile(path string) (uint64, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|noPoll, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = f.Close() }() // only read
-	h, _ := hashers.Get().(*hasher)
-	defer hashers.Put(h)
-	h.Reset()
-	_, err = io.CopyBuffer(h, struct{ io.Reader }{f}, h.buf[:]) // File.WriteTo would allocate a buffer
-	return h.Sum64(), err
-}
-
-// mix hashes up to four numbers.
-func mix(values ...uint64) uint64 {
-	var buf [32]byte
-	for i, v := range values {
-		binary.LittleEndian.PutUint64(buf[8*i:], v)
-	}
-	return xxh3.Hash(buf[:])
-}
+func mix(values ...uint64) uint64 { return deps.Mix(values...) }

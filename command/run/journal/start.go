@@ -14,8 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,8 +35,6 @@ type Plan struct {
 	Paths func(item int) []string
 	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
-	// Targets returns the files to which the task of an item redirects output. It may be nil.
-	Targets func(item int) []shellscript.Field
 	// Columns has the names of the values of an item, if the items are rows.
 	Columns []string
 	// WorkDir has the words, such as * and ., by which the command reads the working directory.
@@ -47,15 +44,19 @@ type Plan struct {
 	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
 	Key func(unit int) string
 
-	// Changed, unless it is "", is a reason besides the code why finished items no longer count.
-	Changed string
 	// OnCopies says that tasks work on copies, and that NoteReturn is called for all that they change.
 	OnCopies bool
+	// Remote says that tasks work in place, on other machines.
+	Remote bool
+	// Traced says that tasks are traced, if they can be.
+	Traced bool
+	// TempDir, unless it is "", has the pieces.
+	TempDir string
 
 	Files    bool // the items are files or directories, and their names are their paths
 	Groups   bool // the units are groups
 	Sweep    bool // the items are combinations, and {out} is named after their values
-	Commands bool // the items are scripts, which may read the files of earlier ones
+	Commands bool // the items are scripts
 	Numbered bool // the command line has the number of the unit
 	Batches  bool // the units are single items, and a task gets any number of them
 
@@ -99,11 +100,28 @@ func (j *Journal) label(name string) string {
 	return name
 }
 
+// setPlan sets the plan. The first call also looks up the words of the command.
+func (j *Journal) setPlan(plan Plan) {
+	if j.plan = plan; j.words != nil {
+		return
+	}
+	if j.paths.setItems(plan); plan.TempDir != "" {
+		j.paths.addOwn(plan.TempDir)
+	}
+	j.named = newNamedFinder(j.paths)
+	j.words = findWords(j.opts.Command, plan.WorkDir, j.paths, func(path string) bool {
+		isBelow := j.paths.isOut(path) || j.paths.out == "." && filepath.IsLocal(path)
+		return isBelow && (path == j.paths.out && path != "." || j.writers.Has(j.paths.Resolve(path)) && !isDir(path) ||
+			!j.paths.scope.Counts(j.paths.Resolve(path), 0))
+	})
+}
+
 // Start decides which items are done, reports that, and replaces the journal by one that has only what still counts.
 func (j *Journal) Start(plan Plan) error {
-	j.plan, j.states = plan, make([]State, plan.Items)
-	j.earlierRuns, j.reused = j.earlier.Runs, j.newReuse()
-	r := revision{Journal: j, products: j.earlier.loadProducts(), userChanges: map[string]int64{}}
+	j.setPlan(plan)
+	j.states, j.earlierRuns = make([]State, plan.Items), j.earlier.Runs
+	r := revision{Journal: j, products: j.earlier.loadProducts()}
+	j.formerProducts = namesByDir(r.products)
 	r.indexItems()
 	if plan.Batches {
 		r.oldBatches = oldBatches{labels: make([]int32, plan.Items), lost: map[uint64]int32{}}
@@ -117,36 +135,22 @@ func (j *Journal) Start(plan Plan) error {
 	if err := r.checkConsumedNumbers(); err != nil {
 		return err
 	}
-	r.changed = cmp.Or(j.scanCode(), plan.Changed)
-	r.outdated, r.otherSize = r.changed != "", j.scanBatchSize()
-	j.outdatedAll = r.changed != "" && j.opts.Mode != OnlyFailed || j.earlier.file == nil
-	j.listOutside()
-	j.scanAppended()
-	j.scanShared()
-	j.startsOver = j.opts.Mode == All || r.changed != "" || j.earlier.file == nil
-	if j.opts.Mode != All && !j.outdatedAll {
-		j.findChangedOthers()
-	}
-	r.shared = map[string]bool{}
-	r.findDependents()
+	r.change, r.otherSize = j.compareCommand(), j.compareBatchSize()
+	j.startsOver = j.opts.Mode == All || j.earlier.file == nil || r.change.all != "" || r.hasStaleCheckpoints()
+	r.checkTraces()
 	if err := r.write(); err != nil {
 		return fmt.Errorf("write the state of the run: %w", err)
 	}
 	slices.SortFunc(j.stdout.replays, func(a, b replay) int { return int(a.item - b.item) })
 	r.report()
-	if h := &j.earlier; h.file != nil && !h.ended {
-		j.killed = h.Runs[len(h.Runs)-1]
+	if h := &j.earlier; h.file != nil && !h.ended && h.unwatched {
+		j.killed, j.seeksProducts = h.lastRun(), true
 	}
-	j.seeksProducts = j.killed != period{} || slices.Contains(j.states, Pending)
 	j.earlier.close()
-	if !r.hasLeftovers {
+	if j.writers, j.origins = nil, nil; !r.hasLeftovers {
 		j.outputs = nil
 	}
 	if j.file != nil {
-		j.listItemFiles()
-		if j.findExisting(); plan.OnCopies {
-			j.noteSubmission()
-		}
 		j.stopHeartbeat = j.heartbeat()
 	}
 	return nil
@@ -155,27 +159,21 @@ func (j *Journal) Start(plan Plan) error {
 // revision carries the successes of the earlier run over to this one.
 type revision struct {
 	*Journal
-	index   []indexEntry // by hash, then item
-	seen    []bool       // by item: it had a success
-	changed string       // how the code has changed, if it has
-	out     *bufio.Writer
+	index []indexEntry // by hash, then item
+	seen  []bool       // by item: it had a success
+	out   *bufio.Writer
 
+	change     commandChange
+	otherSize  bool // of batches
+	verdict    deps.Verdict
+	products   map[string][]product // by item
 	oldBatches oldBatches
 
-	unlisted, changedItems     int
-	outdated, hasLeftovers     bool
-	otherSize                  bool // of batches
-	lostStdout, cannotRunAgain examples
-	overwritten, derived       examples
-	shared                     map[string]bool // files that an item names, and that other tasks or the user changed during a run
-	staleStdout, resized       examples
-	missing                    examples
-	killedDirs                 []string             // see noteEdited
-	held, twice                examples             // items that their tasks have changed, and that do not and do run again
-	products                   map[string][]product // by item
-	dependents                 map[int]string       // by item: a file of it that an earlier command will write
-	userChanges                map[string]int64     // by large glob; see hasUserChange
-	voided                     map[uint64]bool      // hashes of the outputs of void successes
+	unlisted     int
+	hasLeftovers bool
+	voided       map[uint64]bool // hashes of the outputs of void successes
+
+	findings
 }
 
 type indexEntry struct {
@@ -311,16 +309,17 @@ func (r *revision) unit(item int) int {
 // write writes the new journal and renames it into place.
 func (r *revision) write() (err error) {
 	h := &r.earlier
-	next := header{Files: r.plan.Files, PieceBytes: r.plan.PieceBytes, Runs: slices.Clone(h.Runs), Changed: cmp.Or(r.changed, h.Changed)}
-	discard := r.opts.Mode == All || r.opts.Mode == Resume && r.changed != ""
+	next := header{Files: r.plan.Files, PieceBytes: r.plan.PieceBytes, Runs: slices.Clone(h.Runs), Traced: r.plan.Traced,
+		Changed: cmp.Or(r.change.all, r.change.untraced, h.Changed)}
+	discard := r.opts.Mode == All || r.opts.Mode == Resume && r.change.all != ""
 	if next.Generation, err = r.stdout.open(r.dir, h, discard, r.opts.DryRun); err != nil {
 		return err
 	}
 	if len(next.Runs) >= maxRuns {
-		next.Runs[1].Start, next.Runs = next.Runs[0].Start, next.Runs[1:]
+		next.Runs[1].Start, next.Runs[1].OnCopies, next.Runs = next.Runs[0].Start, false, next.Runs[1:]
 	}
 	r.started = time.Now().UnixNano()
-	next.Runs = append(next.Runs, period{Start: r.started})
+	next.Runs = append(next.Runs, period{Start: r.started, OnCopies: r.plan.OnCopies})
 	if r.since = h.Since; r.startsOver {
 		r.since = r.started
 	}
@@ -335,7 +334,6 @@ func (r *revision) write() (err error) {
 		_, _ = r.out.WriteString(magic) // Flush returns the error
 	}
 	r.put(&next)
-	r.carryReturns(next.Runs)
 	var chunk names
 	for i := range r.plan.Items {
 		if r.states[i] != Skipped {
@@ -346,18 +344,12 @@ func (r *revision) write() (err error) {
 			chunk = chunk[:0]
 		}
 	}
-	for _, file := range r.code {
+	for _, file := range r.parts {
 		r.put(file)
 	}
-	r.put(&codeFile{})
+	r.put(&part{})
 	r.reviseAll()
 	r.formBatches()
-	r.reviseWritten()
-	r.doubtEditedList()
-	r.carryDoubts()
-	r.put(r.listOthers())
-	r.put(r.listOtherPaths())
-	r.put(&codeCheck{Valid: true})
 	if r.opts.DryRun {
 		return nil
 	}
@@ -378,118 +370,6 @@ func (r *revision) put(e entry) {
 		_, _ = r.out.Write(r.buf) // Flush returns the error
 	}
 }
-
-// report prints how many items are done, and what the user should know about the others.
-func (r *revision) report() {
-	if r.opts.Mode == All {
-		return
-	}
-	var counts [Skipped + 1]int
-	for _, state := range r.states {
-		counts[state]++
-	}
-	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(counts[Done]+counts[Pending], "item"),
-		output.Comma(counts[Pending]))
-	switch change := cmp.Or(r.changed, r.earlier.Changed); {
-	case r.earlier.file == nil:
-		line += ": no earlier run of this command in this directory is known"
-	case r.outdated && r.changedItems > 0:
-		line += "; " + output.Count(r.changedItems, "item") + " and the code changed (" + change +
-			"), but finished items run again only with -resume"
-	case r.outdated && r.opts.Mode == OnlyFailed:
-		line += "; the code changed (" + change + "), but finished items run again only with -resume"
-	case r.changedItems > 0:
-		line += "; " + output.Count(r.changedItems, "item") + " changed, but finished items run again only with -resume"
-	case r.outdated:
-		line += ": the code changed (" + change + ")"
-	}
-	if !r.opts.Quiet || r.earlier.file != nil && (r.outdated || r.changedItems > 0) {
-		r.opts.Notify(line)
-	}
-	if counts[Done] > 0 {
-		r.opts.Notify("not compared: installed packages, other tasks' items, and most files that tasks read or write but the command " +
-			"does not name (see -with); files that appear or change during a run count as written by its tasks")
-	}
-	r.notes = r.lostStdout.appendTo(r.notes, "repeating %s whose stdout was not kept (the limit is 1 GiB per run)", "task")
-	verb, remedy := "repeating", "run without -resume"
-	if r.opts.Mode == OnlyFailed {
-		verb, remedy = "-resume would repeat", "use -resume"
-	}
-	r.notes = r.overwritten.appendTo(r.notes, verb+" %s whose output has changed since", "task")
-	r.notes = r.resized.appendTo(r.notes, resizedFormat, "task")
-	r.notes = r.derived.appendTo(r.notes, verb+" %s whose other files have changed", "item")
-	if r.finished > 0 {
-		r.notes = append(r.notes, r.describeOthers(r.reused.oldest, othersFormat)...)
-	}
-	r.notes = r.named.tooLarge.appendTo(r.notes, tooLargeFormat, "path")
-	if r.finished > 0 && len(r.named.search.covering) > 0 && r.hasChangedItem() {
-		for _, path := range r.named.search.covering {
-			r.doubtEarlier(coveredItems, path)
-		}
-	}
-	for _, note := range r.notes {
-		r.opts.Notify(note)
-	}
-	for _, dir := range r.killedDirs {
-		r.reused.items[dir] = r.earlierRuns[len(r.earlierRuns)-1].Start
-		r.addDoubt(subject{changedInItem, dir, dir}, r.reused.items[dir])
-	}
-	r.NoteModified()
-	r.warnings = r.cannotRunAgain.appendTo(r.warnings, "cannot repeat %s that tasks deleted or emptied", "item")
-	r.warnings = r.held.appendTo(r.warnings,
-		"not repeating %s that their tasks have already changed; to repeat them anyway, touch them or run without -resume", "item")
-	r.warnings = r.twice.appendTo(r.warnings, "repeating %s that their tasks have already changed", "item")
-	r.warnings = r.staleStdout.appendTo(r.warnings, "stdout has old results of items that have since changed or left their batch; "+
-		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
-	r.warnings = r.missing.appendTo(r.warnings, "cannot find %s of finished items; to write them again, "+remedy, "output")
-	for _, warning := range r.warnings {
-		r.opts.Warn(warning)
-	}
-	r.warnRepeated()
-	r.stateDoubts()
-	suspects := r.suspects()
-	r.warnFiles(suspects, "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
-		"modified", "to list them: xargs -0 ls -d")
-	twice := r.twice
-	for _, name := range suspects {
-		twice.add(name)
-	}
-	for _, warning := range twice.appendTo(nil, "%s may have been modified twice, because tasks ran again", "item") {
-		r.Repeat(DoneTwice, warning)
-	}
-}
-
-// hasChangedItem reports whether an item that runs is newer than the oldest success.
-func (r *revision) hasChangedItem() bool {
-	for i, state := range r.states {
-		if state == Pending && statFiles(r.plan.Paths(i), r.plan.Files).changed > r.earlier.Since {
-			return true
-		}
-	}
-	return false
-}
-
-// suspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were complete.
-func (r *revision) suspects() (found []string) {
-	if r.plan.PieceBytes > 0 || r.earlier.file == nil || r.earlier.onlyFinishedWrote() {
-		return nil
-	}
-	last := r.earlier.Runs[len(r.earlier.Runs)-1]
-	r.earlier.visit(func(name string) {
-		if i := r.find(name, 0); i >= 0 && !r.seen[i] {
-			for _, path := range r.plan.Paths(i) {
-				if last.has(statFiles([]string{path}, r.plan.Files).changed) {
-					found = append(found, path)
-				}
-			}
-		}
-	}, nil)
-	slices.Sort(found)
-	return slices.Compact(found)
-}
-
-// Outdated reports whether no success of earlier runs counts any more, also for items that this run does not list.
-func (j *Journal) Outdated() bool { return j.outdatedAll }
 
 // FinishedTasks returns the number of tasks that the items which are done have had.
 func (j *Journal) FinishedTasks() int { return j.finished }

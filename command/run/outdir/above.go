@@ -89,9 +89,6 @@ func (d *Dir) OpenForTasks(confined bool) error {
 	if err := d.Open(); err != nil {
 		return err
 	}
-	if len(fewNames(d.path)) != 1 { // the staging directory
-		d.left.outs = map[string]bool{}
-	}
 	m := &d.rescuer.mirror
 	if d.tasks = join(d.staging, filepath.ToSlash(m.tasks[len(d.absStaging)+1:])); confined {
 		m.within = userfile.RealPath(".")

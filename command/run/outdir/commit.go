@@ -22,8 +22,6 @@ type commit struct {
 
 	files      []string
 	replaced   []string // regular files that the output directory has already
-	lost       []string // those of them that are neither earlier results nor kept
-	links      []string // links that it has already, except for earlier results
 	moves      []string // files, and whole directories that the output directory does not have yet
 	leavesDirs bool     // the staging directory has directories, which may stay after the moves
 }
@@ -57,9 +55,6 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	for _, file := range c.replaced {
 		_ = os.Remove(join(c.root, file)) // a rename does nothing if both names are links to one file, as after ln {} {out}
 	}
-	d.lost.add(c.lost)
-	d.lostLinks.add(c.links)
-	d.noteOut(name)
 	return c.files, nil
 }
 
@@ -87,8 +82,8 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			keep, err = c.scan(name, target != nil)
 			keep = keep || !strings.HasPrefix(c.name, name+"/")
 		default:
-			if err = c.addFile(name, e.Type(), target != nil); target != nil {
-				c.noteReplaced(name, target)
+			if err = c.addFile(name, e.Type(), target != nil); target != nil && target.Mode().IsRegular() {
+				c.replaced = append(c.replaced, name)
 			}
 		}
 		if err != nil {
@@ -100,22 +95,6 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 		written = written || keep
 	}
 	return written, nil
-}
-
-func (c *commit) noteReplaced(name string, old fs.FileInfo) {
-	if old.Mode().IsRegular() {
-		c.replaced = append(c.replaced, name)
-	}
-	switch d := c.dir; {
-	case d.IsResult != nil && d.IsResult(old):
-		if old.ModTime().After(d.left.repeated) {
-			d.left.repeated = old.ModTime()
-		}
-	case old.Mode().IsRegular():
-		c.lost = append(c.lost, name)
-	case old.Mode()&fs.ModeSymlink != 0:
-		c.links = append(c.links, name)
-	}
 }
 
 // existing returns what the output directory has under a name, or nil. A link to a directory stands for it, unless a file replaces it.

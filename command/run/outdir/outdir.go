@@ -38,10 +38,6 @@ type Dir struct {
 	// LinkAll has OpenForTasks link to the entries of all parents, and not only of those below the working directory. It is not the
 	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
 	LinkAll bool
-	// UsesStem means that tasks also write to {out} without its extension.
-	UsesStem bool
-	// IsResult, if set, reports whether an existing file is an unchanged result of the same command.
-	IsResult func(fs.FileInfo) bool
 
 	path       string // as the user typed it
 	staging    string
@@ -51,9 +47,6 @@ type Dir struct {
 	spares     chan int      // committed partitions whose staging directories are as new
 	dirMode    atomic.Uint32 // of a new staging directory
 	rescuer    rescuer
-	lost       lostFiles
-	lostLinks  lostFiles
-	left       leftFiles
 	owners
 }
 

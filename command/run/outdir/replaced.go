@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // replacedPrefix begins the name of a directory with the files that a run has replaced, and that may be the only copies.
@@ -29,7 +28,6 @@ func (c *commit) keepReplaced() error {
 			return err
 		}
 	}
-	c.lost = nil
 	dir := d.Path(replacedPrefix + strings.TrimPrefix(filepath.Base(d.staging), StagingPrefix))
 	for _, name := range c.replaced {
 		if sameContent(d.Path(name), join(c.root, name)) {
@@ -74,36 +72,4 @@ func digest(path string) string {
 // Replaced returns the directories in which any run has kept files that it replaced.
 func Replaced(dir string) []string {
 	return slices.DeleteFunc(withPrefix(dir, replacedPrefix), func(path string) bool { return os.Remove(path) == nil }) // if it is empty
-}
-
-// lostFiles counts the files that commits have replaced and not kept.
-type lostFiles struct {
-	mu    sync.Mutex
-	count int
-	first string // in the order of names
-}
-
-func (l *lostFiles) add(names []string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, name := range names {
-		if l.count++; l.count == 1 || name < l.first {
-			l.first = name
-		}
-	}
-}
-
-// Lost returns how many files this run has replaced and not kept, except for those of IsResult, and the path of one. It may be called
-// during a commit.
-func (d *Dir) Lost() (count int, example string) {
-	d.lost.mu.Lock()
-	defer d.lost.mu.Unlock()
-	return d.lost.count, d.Path(d.lost.first)
-}
-
-// LostLinks is Lost for symbolic links.
-func (d *Dir) LostLinks() (count int, example string) {
-	d.lostLinks.mu.Lock()
-	defer d.lostLinks.mu.Unlock()
-	return d.lostLinks.count, d.Path(d.lostLinks.first)
 }

@@ -32,6 +32,14 @@ func (t *Tree) AddWith(name string) error {
 	return t.addForAll(p, Private)
 }
 
+// AddMatch is AddWith for the match of a glob, which leaves out items and -o.
+func (t *Tree) AddMatch(name string) error {
+	if t.omitted[t.path(name)] {
+		return nil
+	}
+	return t.AddWith(name)
+}
+
 // AddNamed adds the files that a word of the command names, for all tasks. Most words name none.
 func (t *Tree) AddNamed(word, glob string) error {
 	limit := int64(maxPrivateBytes)
@@ -116,6 +124,12 @@ func (t *Tree) addParent(word string) {
 	t.dirs[path.Dir(p)] = err == nil
 }
 
+// isInHome reports whether a name is an absolute path below the user's home directory.
+func (t *Tree) isInHome(name string) bool {
+	home, err := os.UserHomeDir()
+	return err == nil && filepath.IsAbs(name) && strings.HasPrefix(name, filepath.Clean(home)+string(filepath.Separator))
+}
+
 // find returns the paths that a word names, as a name or as a glob, and that may travel.
 func (t *Tree) find(word, glob string) (paths []string, err error) {
 	if t.addParent(word); word == "" || filepath.IsAbs(word) {
@@ -141,7 +155,6 @@ func (t *Tree) find(word, glob string) (paths []string, err error) {
 		case t.inEnvironment(p):
 			t.environments.add(p)
 		case t.leadsToSecret(p):
-			t.secrets.add(p)
 		case !info.IsDir() || !isToolDir(t.local(p)):
 			paths = append(paths, p)
 		}

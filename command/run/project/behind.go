@@ -1,7 +1,6 @@
 package project
 
 import (
-	"cmp"
 	"io/fs"
 	"maps"
 	"math"
@@ -12,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,14 +69,8 @@ func (w *walker) addTrackedPath(p string) error {
 // searchIgnored adds the ignored directories without their content, the upper ones first, and finds the results in them.
 func (w *walker) searchIgnored() {
 	left := maxIgnoredEntries
-	for i := 0; i < len(w.ignoredDirs); i++ {
+	for i := 0; i < min(len(w.ignoredDirs), maxIgnoredDirs); i++ {
 		dir := w.ignoredDirs[i]
-		if info, err := os.Lstat(w.local(dir)); err == nil && (i >= maxIgnoredDirs || left == 0) && !w.parents[dir] {
-			w.noteBehind(dir, w.groups[dir], info)
-		}
-		if i >= maxIgnoredDirs {
-			continue
-		}
 		f, err := os.Open(w.local(dir))
 		if err != nil {
 			continue
@@ -108,20 +100,11 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	if sheaf.JournalOf(p) != "" {
 		w.journals = append(w.journals, p)
 	}
-	group, name := cmp.Or(w.groups[path.Dir(p)], p), w.local(p)
-	switch {
-	case info.IsDir() && isToolDir(name):
-		if !slices.Contains(toolDirs, info.Name()) && !pysite.IsEnvironment(name) && !sheaf.IsCache(info.Name()) {
-			w.noteBehind(p, group, info) // only its tag says that it is a cache
-		} else if info.Name() != "__pycache__" && !w.rules.forbids(name, true) {
-			w.leftToolDirs = append(w.leftToolDirs, p)
-		}
-	case info.IsDir() && !isSecret(name, info):
-		w.ignoredDirs, w.groups[p] = append(w.ignoredDirs, p), group
+	switch name := w.local(p); {
+	case info.IsDir() && !isToolDir(name) && !isSecret(name, info):
+		w.ignoredDirs = append(w.ignoredDirs, p)
 	case !info.IsDir() && (w.history.hasPath(p) || w.history.wasRenamed(p, info)) && !w.rules.forbids(name, false):
 		w.results = append(w.results, result{p, info})
-	default:
-		w.noteBehind(p, group, info)
 	}
 }
 
@@ -129,7 +112,6 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 func (w *walker) addResults() error {
 	infos := map[string]fs.FileInfo{}
 	for _, r := range w.results {
-		w.Tree.results = append(w.Tree.results, r.path)
 		if _, known := w.entries[r.path]; !known {
 			infos[r.path] = r.info
 		}
@@ -142,28 +124,13 @@ func (w *walker) addResults() error {
 		if err := w.addIncluded(p, infos[p]); err != nil {
 			return err
 		}
-		delete(infos, p)
-	}
-	for _, p := range slices.Sorted(maps.Keys(infos)) {
-		w.leftResults.add(p)
 	}
 	return nil
 }
 
-// IsUnseenWork reports whether a returned file would replace other content that no task has seen and no run has returned.
-func (t *Tree) IsUnseenWork(name string, f Returned) bool {
-	p := t.path(name)
-	info, err := os.Lstat(name)
-	if _, sent := t.entries[p]; sent || err != nil || info.IsDir() {
-		return false
-	}
-	_, isResult := t.history.find(p, info)
-	return !isResult && !f.equals(name)
-}
-
 // NoteResult notes a file that a task has returned through {out}.
 func (t *Tree) NoteResult(name string) {
-	t.OnReturn(name, true)
+	t.OnReturn(name)
 	if info, err := os.Lstat(name); err == nil && !info.IsDir() {
 		t.history.add(t.path(name), info, 0)
 	}

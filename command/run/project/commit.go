@@ -97,14 +97,12 @@ type origin struct {
 
 // Receiver moves returned files into place. Its methods must not be called concurrently.
 type Receiver struct {
-	InTurn bool // several tasks run one after the other, so the user may expect them to see each other's files
-
 	tree                             *Tree
 	origins                          map[xxh3.Uint128]origin // by the hash of the path
 	toolDirs                         map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	dropped, merged, unseen, special examples
-	rewritten, replacedOut, restored examples
-	passedOn, linked, unlinked       examples
+	rewritten, restored              examples
+	linked, unlinked                 examples
 	kept                             map[string]bool
 
 	sharedBySize map[int64][]string     // the writable files that tasks get read-only; nil before the first use
@@ -318,15 +316,11 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if old, err := os.Lstat(written); err == nil && f.Staged != "" && !f.Replaced && userfile.Links(old) > 1 {
 			r.unlinked.add(f.Path)
 		}
-		t.OnReturn(written, false)
 		if err := t.replace(f); err != nil {
 			return fmt.Errorf("move %q into place: %w", f.Path, err)
 		}
-		if t.OnReturn(written, true); f.isDir() {
+		if t.OnReturn(written); f.isDir() {
 			continue
-		}
-		if r.InTurn && r.passedOn.count == 0 && t.mentions.namesDir(path.Dir(f.Path)) {
-			r.passedOn.add(path.Dir(f.Path))
 		}
 		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}
 		r.origins[xxh3.HashString128(f.Path)], r.origins[xxh3.HashString128(f.destination)] = o, o
@@ -452,9 +446,6 @@ func (r *Receiver) NoteHardLink(p string) { r.linked.add(p) }
 // NoteSpecial notes a FIFO or a socket that a task has left.
 func (r *Receiver) NoteSpecial(p string) { r.special.add(p) }
 
-// NoteReplacedOut notes a file for which IsUnseenWork was true, and that {out} has replaced.
-func (r *Receiver) NoteReplacedOut(name string) { r.replacedOut.add(name) }
-
 // Warnings describes the files that were not moved into place although their partitions have succeeded, or that were replaced unseen.
 func (r *Receiver) Warnings() []string {
 	list := r.merged.appendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
@@ -462,10 +453,6 @@ func (r *Receiver) Warnings() []string {
 	list = r.unseen.appendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")
 	list = r.rewritten.appendTo(list, "tasks did not see their earlier results, and wrote them anew: %s; to continue, add -with PATH")
-	list = r.passedOn.appendTo(list, "even with -j 1, no task saw the files that earlier ones wrote to %s\n"+
-		"if tasks build on each other, run the steps in one task, or use -shared-fs")
-	list = r.replacedOut.appendTo(list, "{out} replaced files of yours that tasks did not see: %s; "+
-		"if tasks read such files, send them with -with PATH")
 	list = r.unlinked.appendTo(list, "tasks wrote to files with hard links, whose other names keep the old content: %s")
 	list = r.linked.appendTo(list, "hard links that tasks made come back as separate files: %s")
 	list = r.restored.appendTo(list, "tasks returned files that you have deleted or renamed since the submission: %s")

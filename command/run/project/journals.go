@@ -75,7 +75,7 @@ func (r *Receiver) removeJournals(task Task, moved string) error {
 		if err := os.Remove(r.tree.local(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("remove the old journal of a returned database: %w", err)
 		}
-		r.tree.OnReturn(r.tree.local(p), true)
+		r.tree.OnReturn(r.tree.local(p))
 	}
 	return nil
 }

@@ -15,7 +15,6 @@ import (
 	"strings"
 
 	"github.com/git-pkgs/gitignore"
-	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/pysite"
@@ -55,11 +54,11 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 	if p = t.follow(p, false); levelsUp(p) > 0 {
 		t.outside[p] = true
 	}
-	w := walker{Tree: t, root: p, layer: Private, groups: map[string]string{}}
+	w := walker{Tree: t, root: p, layer: Private}
 	if w.rules, err = newRules(t.local(p), limited); err != nil {
 		return sendError(p, err)
 	}
-	t.rules, t.roots = append(t.rules, w.rules), append(t.roots, p)
+	t.rules = append(t.rules, w.rules)
 	if hasMarker(w.rules.top, ".git") {
 		w.repositories = []string{p}
 	}
@@ -117,7 +116,6 @@ type rules struct {
 	ownFiles []patterns                    // the files that own has
 	top      string                        // the patterns are relative to it
 	limited  bool
-	digests  []uint64 // of the ignore files
 }
 
 func emptyRules(top string, limited bool) *rules {
@@ -164,7 +162,6 @@ func (r *rules) load(dir string) error {
 		if err != nil {
 			return fmt.Errorf("read %s: %w", name, errors.Unwrap(err))
 		}
-		r.digests = append(r.digests, xxh3.HashString(r.relative(dir)+"/"+name+"\x00"+string(data)))
 		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 		r.matcher(dir).AddPatterns(data, r.relative(dir))
 		if name == ownIgnoreFile {
@@ -216,23 +213,6 @@ func isSecret(name string, info fs.FileInfo) bool {
 
 // Warnings describes what tasks do not see although the user may expect it.
 func (t *Tree) Warnings() (list []string) {
-	list = t.secrets.appendTo(list, "files with variables or private keys stay on this machine: %s\n"+
-		"send them with -with PATH, or list them in .sheafignore")
-	list = t.links.appendTo(list, "links that are broken or leave the project stay on this machine: %s\n"+
-		"send their targets with -with PATH, or list them in .sheafignore")
-	list = t.leftResults.appendTo(list, "results of earlier runs stay on this machine, because the project would be too large: %s\n"+
-		"send those that tasks read with -with PATH, or list them in .sheafignore")
-	ignored := t.ignoredBehind()
-	list = ignored.appendTo(list, "tasks do not see ignored files: %s; send them with -with PATH, or list them in .sheafignore")
-	list = t.copiedLinks.appendTo(list, "links to directories arrive as copies, and tasks write to their present targets: %s\n"+
-		"if tasks remove or retarget them, send their targets with -with PATH")
-	list = t.unseenByScripts.appendTo(list, "tasks do not see all that the command or its scripts name: %s\n"+
-		"a task gets only the project and its own items: send the rest with -with PATH")
-	list = t.unseenByData.appendTo(list, "tasks do not see all paths that are named in %s\n"+
-		"a task gets only the project and its own items: send the rest with -with PATH")
-	list = t.usedToolDirs.appendTo(list, "the command or its scripts use directories that stay on this machine: %s\n"+
-		"send them with -with PATH, or list them in .sheafignore")
-	list = t.special.appendTo(list, "sockets, pipes and devices stay on this machine: %s")
 	list = t.environments.appendTo(list, "environments stay on this machine: %s\n"+
 		"add -python or -conda FILE, and name the program without its directory")
 	return t.absolute.appendTo(list, "absolute paths mean the files of the node, and nothing comes back from there: %s\n"+
@@ -243,15 +223,11 @@ func (t *Tree) Warnings() (list []string) {
 type examples struct {
 	count int
 	names []string
-	all   []string // without quotes, up to maxIgnoredEntries
 }
 
 func (e *examples) add(name string) {
 	if slices.Contains(e.names, strconv.Quote(name)) {
 		return
-	}
-	if len(e.all) < maxIgnoredEntries {
-		e.all = append(e.all, name)
 	}
 	if e.count++; e.count <= maxExamples {
 		e.names = append(e.names, strconv.Quote(name))

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/git-pkgs/gitignore"
-	"github.com/zeebo/xxh3"
 )
 
 // patterns is the content of an ignore file in a directory, which is relative to the top of the rules.
@@ -20,7 +19,6 @@ func (r *rules) addRepository(dir string) {
 	m := gitignore.New("")
 	if data, err := os.ReadFile(filepath.Join(gitDir(dir), "info", "exclude")); err == nil {
 		m.AddPatterns(data, r.relative(dir))
-		r.digests = append(r.digests, xxh3.Hash(data))
 	}
 	for _, p := range r.ownFiles {
 		m.AddPatterns(p.data, p.dir)

@@ -35,7 +35,6 @@ type entry struct {
 	mode           fs.FileMode
 	layer          Layer
 	followed       bool // it is the target of a link
-	hardLinked     bool
 }
 
 // Tree is the files that travel. Call its methods in this order: Omit, AddWith and AddNamed, then AddItem, AddOwn and NoteOwn, then
@@ -44,8 +43,8 @@ type Tree struct {
 	Umask fs.FileMode // of the tasks
 	// Single says that the command has no items. Its one task gets a writable copy of what it names, whatever the size.
 	Single bool
-	// OnReturn is called before a file of this machine is replaced for a task, and with moved after that or a deletion.
-	OnReturn func(name string, moved bool)
+	// OnReturn is called when a file of this machine has been replaced or deleted for a task.
+	OnReturn func(name string)
 
 	workDir  string // absolute, without links
 	typedDir string // the same as the shell spells it
@@ -61,40 +60,22 @@ type Tree struct {
 	streams []fs.FileInfo   // the files that this process prints to
 	history *History
 
-	installed map[string]bool                // see NoteInstalled
-	realDirs  map[string]string              // see realDir
-	rules     []*rules                       // of the projects
-	siblings  map[string]map[string][]string // files that do not travel, by directory and by name without extension
+	realDirs map[string]string              // see realDir
+	rules    []*rules                       // of the projects
+	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
 
-	linked      usage    // of the directories that links of items lead to
-	copiedLinks examples // links that arrive as directories
+	linked   usage    // of the directories that links of items lead to
+	journals []string // ignored files with the name of a journal
 
-	roots   []string // the directories of the projects
-	ignored []ignoredEntry
-	results []string        // what earlier runs have returned to the projects
-	named   map[string]bool // the files that CheckScripts has come across, and that may be scripts
-	scripts []string        // see Scripts; nil before its first call
-
-	mentions mentions
-
-	runsCode, listsParent bool // see RunsCode and ListsParent
-
-	unseen       []string // a path for each word of unseenByScripts, and for each file of unseenByData
-	unseenByData examples
-
-	leftToolDirs []string // see ToolDirs
-	journals     []string // ignored files with the name of a journal
-
-	leftResults, unseenByScripts, usedToolDirs, secrets, links, special, environments, absolute examples // what stays behind
+	environments, absolute examples // what the command names, and what stays behind
 }
 
 // New returns an empty tree for the working directory. history may be nil.
 func New(history *History) (*Tree, error) {
-	t := &Tree{Umask: usualUmask, started: time.Now(), history: history, OnReturn: func(string, bool) {},
+	t := &Tree{Umask: usualUmask, started: time.Now(), history: history, OnReturn: func(string) {},
 		entries: map[string]entry{}, omitted: map[string]bool{}, parents: map[string]bool{},
 		dirs: map[string]bool{}, outside: map[string]bool{}, values: map[string]bool{},
-		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}, named: map[string]bool{},
-		installed: map[string]bool{}, mentions: mentions{patterns: map[string]bool{}}}
+		siblings: map[string]map[string][]string{}, realDirs: map[string]string{}}
 	var err error
 	if t.typedDir, err = os.Getwd(); err == nil {
 		t.workDir, err = filepath.EvalSymlinks(t.typedDir)
@@ -275,4 +256,21 @@ func (t *Tree) Changed(name string) bool {
 	// An edit may keep both, as cp -p and editors of tags do. New permissions are no edit.
 	changed := ownChangeTime(info)
 	return changed != e.changed && changed != 0 && e.changed != 0 && info.Mode() == e.mode
+}
+
+// Sends reports whether any task gets a file of this machine.
+func (t *Tree) Sends(name string) bool {
+	_, sent := t.entries[t.path(name)]
+	return sent
+}
+
+// SendsToAll reports whether every task gets a path.
+func (t *Tree) SendsToAll(p string) bool {
+	e, sent := t.entries[p]
+	return sent && e.layer != Own
+}
+
+func (t *Tree) isDir(p string) bool {
+	info, err := os.Stat(t.local(p))
+	return err == nil && info.IsDir()
 }

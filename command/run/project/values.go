@@ -1,7 +1,6 @@
 package project
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -51,14 +50,4 @@ func (t *Tree) ShareValues() error {
 		delete(t.values, p)
 	}
 	return nil
-}
-
-// HiddenValue returns a path of AddOwn, NoteOwn or AddSiblings that one of the tasks lacks, or "".
-func (t *Tree) HiddenValue(tasks []Task) (first string) {
-	for p := range t.values {
-		if e, sent := t.entries[t.realDir(p)]; !sent || e.layer == Own && len(tasks) > 1 {
-			first = min(p, cmp.Or(first, p))
-		}
-	}
-	return first
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,7 +30,6 @@ type walker struct {
 	results      []result
 	ignoredDirs  []string
 	ignoredAny   bool
-	groups       map[string]string // the uppermost ignored directory of each of ignoredDirs
 }
 
 // errTooMany ends the walk of a project that is far too large.
@@ -61,12 +59,11 @@ func sendError(p string, err error) error {
 
 func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	if !info.IsDir() && !info.Mode().IsRegular() && info.Mode()&fs.ModeSymlink == 0 {
-		w.special.add(p)
 		return nil
 	}
 	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer != Own && w.rules == nil) {
 		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), mode: info.Mode(),
-			layer: w.layer, followed: followed, hardLinked: info.Mode().IsRegular() && userfile.Links(info) > 1}
+			layer: w.layer, followed: followed}
 		if w.added = append(w.added, p); info.Mode().IsRegular() {
 			w.bytes += info.Size()
 		}
@@ -146,11 +143,9 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		}
 		if info.IsDir() {
 			w.realDirs[p] = p
-			w.copiedLinks.add(p)
 		}
 	}
 	if isSecret(w.local(p), info) {
-		w.secrets.add(p)
 		return nil
 	}
 	return w.add(p, info, isLink && info.Mode()&fs.ModeSymlink == 0)
@@ -187,13 +182,10 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 	info, err := os.Stat(name)
 	switch {
 	case err == nil && isSecret(target, info):
-		w.secrets.add(p)
 	case err == nil && filepath.IsLocal(inside) && dir == filepath.Dir(name):
 		return link
 	case err == nil && (w.rules == nil || filepath.IsLocal(inside)):
 		return info
-	case !w.parents[p] && !w.installed[p] && !w.entries[p].followed:
-		w.links.add(p)
 	}
 	return nil
 }

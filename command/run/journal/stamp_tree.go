@@ -28,7 +28,6 @@ func statTarget(path string) (info fs.FileInfo, target string, err error) {
 func (s *fileSet) addLink(path, target string) {
 	if target != "" {
 		s.addName(path + "\x00" + target)
-		s.targets = append(s.targets, target)
 	}
 }
 
@@ -39,6 +38,9 @@ func (s *fileSet) addTree(root string) {
 	_ = filepath.WalkDir(root+string(filepath.Separator), func(name string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return nil //nolint:nilerr // tasks cannot read it either
+		}
+		if s.skip != nil && s.skip(name) {
+			return nil
 		}
 		if e.IsDir() {
 			return s.addSubdir(name, name == root+string(filepath.Separator))
@@ -53,7 +55,7 @@ func (s *fileSet) addTree(root string) {
 			s.addLink(name, target)
 			links.found = nil
 			if links.follow(name, nil); links.budget < 0 {
-				links.found, s.unfollowed = []string{name}, append(s.unfollowed, name)
+				links.found = []string{name}
 			}
 			for _, path := range links.found {
 				s.addLinked(path)
@@ -137,15 +139,4 @@ func (w *linkWalk) follow(link string, from []string) {
 		}
 		return nil
 	})
-}
-
-// noteLinks notes which of the files behind links are compared.
-func (j *Journal) noteLinks(files *fileSet) {
-	j.named.search.markCompared(files.targets...)
-	for i := 0; i < len(files.files) && len(files.targets) > 0; i++ {
-		j.named.search.markCompared(files.files[i].path)
-	}
-	for _, link := range files.unfollowed {
-		j.named.tooLarge.add(link)
-	}
 }

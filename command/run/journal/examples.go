@@ -1,0 +1,48 @@
+package journal
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+)
+
+// maxExamples is how many names a message lists.
+const maxExamples = 3
+
+// examples counts names and keeps the first few.
+type examples struct {
+	count int
+	names []string
+	more  bool // there are other names
+}
+
+func (e *examples) add(name string) {
+	if e.count++; e.more {
+		return
+	}
+	if name = strconv.Quote(strings.ReplaceAll(name, "\x00", " ")); slices.Contains(e.names, name) {
+		return
+	}
+	if e.more = len(e.names) == maxExamples; !e.more {
+		e.names = append(e.names, name)
+	}
+}
+
+// appendTo appends a message, unless there are no names. The format has a verb for the counted noun. The names end
+// its first line, and a remedy may follow.
+func (e *examples) appendTo(messages []string, format, noun string) []string {
+	if e.count == 0 {
+		return messages
+	}
+	message, remedy, hasRemedy := strings.Cut(fmt.Sprintf(format, output.Count(e.count, noun)), "\n")
+	if message += ": " + strings.Join(e.names, ", "); e.more {
+		message += ", …"
+	}
+	if hasRemedy {
+		message += "\n" + remedy
+	}
+	return append(messages, message)
+}

@@ -1,0 +1,137 @@
+package journal
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// origins recognizes the files that tasks name after their items.
+type origins struct {
+	history *history
+	command string
+	items   map[string]bool
+	stems   map[string][]string // the directories of the items with a name without extensions
+
+	finished map[string]bool // the stems of finished items
+	untraced map[string]bool // those of items with an attempt whose files are not known
+	consumed map[string]bool // the items that their tasks have changed or deleted
+}
+
+// has reports whether a path was an item of an earlier run.
+func (o *origins) has(path string) bool {
+	o.load()
+	return o.items[filepath.Clean(path)]
+}
+
+// isConsumed reports whether a path was an item that its task has changed or deleted.
+func (o *origins) isConsumed(path string) bool {
+	o.load()
+	return o.consumed[filepath.Clean(path)]
+}
+
+// isUntracedOutput reports whether a task without a trace, or one that did not finish, has probably written a path.
+func (o *origins) isUntracedOutput(path string) bool {
+	return o.history.Files && o.history.changedDuringRun(path) && o.find(path, func(_, stem, _ string) bool { return o.untraced[stem] })
+}
+
+func (o *origins) load() {
+	if o.items != nil {
+		return
+	}
+	o.items, o.stems = map[string]bool{}, map[string][]string{}
+	o.finished, o.untraced, o.consumed = map[string]bool{}, map[string]bool{}, map[string]bool{}
+	traced := map[string]bool{}
+	add := func(item string) {
+		if item = filepath.Clean(item); !o.items[item] {
+			stem := stemOf(item)
+			o.items[item], o.stems[stem] = true, append(o.stems[stem], filepath.Dir(item))
+		}
+	}
+	o.history.visit(add, func(s *success) {
+		for _, m := range s.Members {
+			add(m.Name)
+			o.finished[stemOf(m.Name)] = true
+			if item := filepath.Clean(m.Name); !s.Void {
+				traced[item], o.consumed[item] = len(s.Trace) > 0 && !s.Continued, m.Modified
+			}
+		}
+	})
+	for item := range o.items {
+		if !traced[item] {
+			o.untraced[stemOf(item)] = true
+		}
+	}
+	for _, dirs := range o.stems {
+		slices.Sort(dirs)
+	}
+}
+
+func stemOf(path string) string { return deps.Stem(filepath.ToSlash(path)) }
+
+// isUsual reports whether most finished items have got files like those that appeared. Otherwise those are inputs with similar names.
+func (o *origins) isUsual(found []string, appeared []int) bool {
+	writers, extensions := map[string]bool{}, map[string]bool{}
+	for _, i := range appeared {
+		o.find(found[i], func(_, stem, _ string) bool {
+			writers[stem], extensions[filepath.Ext(found[i])] = true, true
+			return false
+		})
+	}
+	if len(writers) == 0 {
+		return false
+	}
+	for item, products := range o.history.loadProducts() { // the user may have deleted some
+		if slices.ContainsFunc(products, func(p product) bool { return extensions[filepath.Ext(p.path)] && isGone(p.path) }) {
+			writers[stemOf(item)] = true
+		}
+	}
+	return 2*len(writers) > len(o.finished)
+}
+
+// spells reports whether the command has a placeholder beside what a name has before or after the stem of an item.
+func (o *origins) spells(before, after string) bool {
+	after = strings.TrimSuffix(after, filepath.Ext(after))
+	return before != "" && strings.Contains(o.command, before+"{") || after != "" && strings.Contains(o.command, "}"+after)
+}
+
+// find reports whether a path is named after an item: it, or a directory above it, has the item's stem as a word of its name, and is
+// beside the item or in a directory that the command names. accept must accept that division of the name.
+func (o *origins) find(path string, accept func(before, stem, after string) bool) bool {
+	if o.has(path) {
+		return false
+	}
+	for path = filepath.Clean(path); path != filepath.Dir(path); path = filepath.Dir(path) {
+		dir, base := filepath.Dir(path), filepath.Base(path)
+		starts, ends := []int{0}, []int{len(base)}
+		for i, r := range base {
+			if !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+				starts, ends = append(starts, i+len(string(r))), append(ends, i)
+			}
+		}
+		for _, start := range starts {
+			for _, end := range ends {
+				if start < end && o.writesTo(dir, o.stems[base[start:end]]) && accept(base[:start], base[start:end], base[end:]) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// writesTo reports whether the task of an item in one of itemDirs is likely to write to dir.
+func (o *origins) writesTo(dir string, itemDirs []string) bool {
+	if _, beside := slices.BinarySearch(itemDirs, dir); beside || len(itemDirs) == 0 {
+		return beside
+	}
+	if dir == "." { // the working directory
+		return true
+	}
+	return slices.ContainsFunc(strings.Split(filepath.ToSlash(dir), "/"), func(name string) bool {
+		return name != "" && (strings.Contains(o.command, " "+name+"/") || strings.Contains(o.command, "/"+name+"/"))
+	})
+}

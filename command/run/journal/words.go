@@ -1,0 +1,238 @@
+package journal
+
+import (
+	"bytes"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"mvdan.cc/sh/v3/pattern"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
+)
+
+// maxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
+const maxListed = 2000
+
+var (
+	// wordPatterns match the words of a command, with and without regard to quotes. ">" is a word too.
+	wordPatterns = []*regexp.Regexp{
+		regexp.MustCompile(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`),
+		regexp.MustCompile(`>|[^\s;|&()<>'"=:,@` + "`" + `]+`),
+	}
+	escapedCharacter = regexp.MustCompile(`\\(.)`)
+)
+
+// words finds what the words of a command name.
+type words struct {
+	paths   *paths
+	env     []string               // see Command
+	isOwn   func(path string) bool // it is a clean path that came through {out}
+	seen    map[string]bool
+	roles   map[string]role   // of the files, by their clean paths
+	bodies  map[string]string // of the exported functions of bash, by their names
+	skipped examples          // directories and globs with more than maxListed entries
+}
+
+// findWords looks up the words of a command. workDir has the words, such as * and ., by which it reads the working directory.
+func findWords(c Command, workDir []string, p *paths, isOwn func(string) bool) *words {
+	w := &words{paths: p, env: c.Env, isOwn: isOwn, seen: map[string]bool{}, roles: map[string]role{}, bodies: map[string]string{}}
+	for _, arg := range slices.Concat(c.Args, c.Env) {
+		w.addWord(arg)
+		w.addScript(arg)
+	}
+	for _, path := range c.With {
+		w.roles[p.clean(path)] = roleWith
+	}
+	for _, path := range c.Matched {
+		if path = p.clean(path); !p.isItem(path) && !isOwn(path) {
+			w.roles[path] = roleWith
+		}
+	}
+	for _, word := range slices.Sorted(maps.Keys(w.seen)) {
+		if scriptscan.HasName(word) {
+			w.addListed(word)
+		}
+	}
+	for _, word := range workDir {
+		w.addTrees(word, true)
+	}
+	maps.DeleteFunc(w.roles, func(path string, _ role) bool { return p.isIgnored(path) })
+	return w
+}
+
+// addScript adds the words of a shell's command line, except for the files that it writes to.
+func (w *words) addScript(script string) {
+	for _, pattern := range wordPatterns {
+		previous := ""
+		for _, word := range pattern.FindAllString(script, -1) {
+			if word := w.expand(word); previous == ">" || previous == "tee" {
+				w.addRoot(word)
+			} else {
+				w.addWord(word)
+			}
+			if previous != "tee" || word != "-a" {
+				previous = word
+			}
+		}
+	}
+	for _, field := range shellscript.Fields(script, w.getenv) {
+		if !field.Written {
+			w.addWord(field.Text)
+		}
+	}
+}
+
+func (w *words) getenv(name string) string {
+	if name == "PWD" { // the variable may be stale
+		return w.paths.cwd
+	}
+	for _, assignment := range slices.Backward(w.env) {
+		if value, ok := strings.CutPrefix(assignment, name+"="); ok {
+			return value
+		}
+	}
+	return os.Getenv(name)
+}
+
+// expand removes the quotes of a word, and replaces variables and ~.
+func (w *words) expand(word string) string {
+	if rest, ok := strings.CutPrefix(word, "~/"); ok {
+		word = "$HOME/" + rest
+	}
+	return os.Expand(escapedCharacter.ReplaceAllString(strings.Trim(word, `"'`), "$1"), w.getenv)
+}
+
+// addWord adds the file, program and function that a word names, if there are any.
+func (w *words) addWord(word string) {
+	if w.seen[word] {
+		return
+	}
+	w.seen[word] = true
+	if body := w.getenv("BASH_FUNC_" + word + "%%"); body != "" {
+		w.bodies[word] = body
+		w.addScript(body)
+	}
+	if len(word) > 2 && word[0] == '-' && scriptscan.HasName(word[2:]) && !isGone(word[2:]) { // as in -fscript.awk and -I../lib
+		w.addWord(word[2:])
+	}
+	w.addRoot(word)
+	w.addFile(word)
+	w.addFile(w.lookPath(word))
+}
+
+// addRoot makes the file or directory of an absolute word count. If the word has a placeholder or is new, that is the directory above.
+func (w *words) addRoot(word string) {
+	if !filepath.IsAbs(word) {
+		return
+	}
+	if isGone(word) {
+		word = filepath.Dir(word[:strings.IndexAny(word+"{", "{*?[")])
+	}
+	w.paths.addRoot(word)
+}
+
+// lookPath returns the program that a word names in PATH, or "".
+func (w *words) lookPath(word string) string {
+	if word == "" || strings.Contains(word, "/") {
+		return ""
+	}
+	for _, dir := range filepath.SplitList(w.getenv("PATH")) {
+		if info, err := os.Stat(filepath.Join(dir, word)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			return filepath.Join(realPath(w.paths.clean(dir)), word) // /bin and /usr/bin may be the same
+		}
+	}
+	return ""
+}
+
+func (w *words) addFile(path string) {
+	path = w.paths.clean(path)
+	if _, known := w.roles[path]; known || !isInput(path) || isWithin(path, "/dev", "/proc", "/sys") || w.isOwn(path) {
+		return
+	}
+	w.roles[path] = roleData
+	if head := readHead(path); scriptscan.HasCodeExt(path) || bytes.HasPrefix(head, []byte("#!")) || scriptscan.IsExecutable(head) {
+		w.roles[path] = roleProgram
+	}
+}
+
+// readHead returns the first bytes of a regular file.
+func readHead(path string) []byte {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }() // only read
+	head := make([]byte, 256)
+	n, _ := io.ReadFull(f, head)
+	return head[:n]
+}
+
+// addListed adds the files of the directory or glob that a word names. A path without a file of its own may be a prefix, as ../idx/g is
+// of the index ../idx/g.1.bt2.
+func (w *words) addListed(word string) {
+	switch dir, base := filepath.Split(word); {
+	case isDir(word):
+		w.addTrees(word, false) // the directory of the items is often named as a root or a destination
+	case pattern.HasMeta(word, 0):
+		w.addTrees(word, true)
+	case dir != "" && base != "" && !strings.Contains(word, "{") && isGone(word):
+		w.addTrees(word+".*", false)
+	}
+}
+
+// addTrees adds the files at and below the matches of a glob. Items count only with readsItems, and only if they are few files.
+func (w *words) addTrees(glob string, readsItems bool) {
+	roots := []string{glob}
+	if !isDir(glob) {
+		roots, _ = filepath.Glob(glob) // an invalid one is no glob
+	}
+	var files, items []string
+	visit := func(root, path string, e fs.DirEntry) (enter bool) {
+		switch path = filepath.Clean(path); {
+		case path != root && (e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name())), w.isOwn(path):
+			return false
+		case w.paths.isItem(path):
+			items, readsItems = append(items, path), readsItems && !e.IsDir()
+			return false
+		}
+		files = append(files, path)
+		return true
+	}
+	for _, root := range roots {
+		if root = w.paths.clean(root); glob != "." && (!w.paths.isListable(root) || glob[0] == '*' && root[0] == '.') {
+			continue
+		}
+		start := root
+		if isDir(root) {
+			start += string(filepath.Separator) // it may be a link
+		}
+		_ = filepath.WalkDir(start, func(path string, e fs.DirEntry, err error) error {
+			switch {
+			case len(files) > maxListed:
+				return fs.SkipAll
+			case err == nil && !visit(root, path, e) && e.IsDir(): // after an error, tasks cannot read it either
+				return fs.SkipDir
+			}
+			return nil
+		})
+	}
+	if len(files) > maxListed {
+		w.skipped.add(glob)
+		return
+	}
+	if readsItems && len(items) <= maxListed {
+		files = append(files, items...)
+	}
+	for _, path := range files {
+		if _, known := w.roles[path]; !known && isInput(path) {
+			w.roles[path] = roleListed
+		}
+	}
+}
