@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -23,12 +24,16 @@ import (
 // hiddenName is part of every name that the team of namespace "blue" must not see.
 const hiddenName = "hidden"
 
+// packContent is the content of the pack that is uploaded.
+const packContent = "x"
+
 // requestBodies are the requests of endpoints that take the namespace in the body, or that need a body.
 var requestBodies = map[string]string{
 	"PUT /v1/jobs":                   `{"id":"hidden-2","job":` + hiddenJob + `}`,
 	"POST /v1/jobs/plan":             hiddenJob,
 	"POST /v1/inputs/preview":        `{"job":` + hiddenJob + `}`,
 	"PUT /v1/uploads":                `{"indexes":1,"packs":[{"size":1,"sha256":"` + strings.Repeat("0", 64) + `"}]}`,
+	"PUT /v1/uploads/pack":           packContent,
 	"PUT /v1/standing":               `{"job":` + hiddenStanding + `}`,
 	"PATCH /v1/standing/{name}":      `{"paused":true}`,
 	"POST /v1/standing/{name}/start": `{}`,
@@ -54,6 +59,16 @@ const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"at
 // hiddenCommand is a job that can be checked out, unlike those of the mock driver.
 const hiddenCommand = `{"name":"hidden","namespace":"red","count":1,"task":{"name":"t","driver":"exec","config":{"command":"true"}}}`
 
+// firstNode returns the ID of a registered node.
+func (s *testAgent) firstNode() sheaf.NodeID {
+	s.t.Helper()
+	nodes, _, err := s.clientFor(firstSecret).Nodes(s.t.Context(), api.Read{})
+	if err != nil || len(nodes) == 0 {
+		s.t.Fatalf("got %d nodes, %v, want one", len(nodes), err)
+	}
+	return nodes[0].ID
+}
+
 // send sends an endpoint's request about things in namespace red.
 func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string) {
 	s.t.Helper()
@@ -70,9 +85,11 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 		case p.Name == "namespace" && p.In == "query":
 			path += sep + "namespace=" + namespace
 		case p.Name == "sha256":
-			path += sep + "sha256=" + strings.Repeat("0", 64)
+			path += sep + fmt.Sprintf("sha256=%x", sha256.Sum256([]byte(packContent)))
 		case p.Name == "size" && p.Required:
-			path += sep + "size=1"
+			path += sep + fmt.Sprint("size=", len(packContent))
+		case p.Name == "node" && p.Required && p.In == "query":
+			path += sep + "node=" + string(s.firstNode())
 		case p.Required && p.In == "query":
 			path += sep + p.Name + "=0"
 		case p.Name == "index" && row.Path == "/v1/events":
@@ -89,7 +106,9 @@ func (s *testAgent) send(row httpapi.Row, namespace, secret string) (int, string
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	if req.ContentLength > 0 {
+	if row.Path == "/v1/uploads/pack" {
+		req.Header.Set("Content-Type", "application/octet-stream")
+	} else if req.ContentLength > 0 {
 		req.Header.Set("Content-Type", "application/json")
 	}
 	req.Header.Set("X-Sheaf-Token", secret)
@@ -247,8 +266,8 @@ func (s *testAgent) testNamespaceIsolation(t *testing.T) {
 			status, body := s.send(row, "red", inRed[row.Capability])
 			// Reading the outputs gives 404, because the run has none yet.
 			missing := status == http.StatusNotFound && (row.Capability != acl.ReadOutputs || strings.Contains(body, "no run or job"))
-			// The file and the node that these requests name do not exist.
-			invalid := status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file") && row.Path != "/v1/uploads/pack"
+			// The file that these requests name does not exist.
+			invalid := status == http.StatusBadRequest && !strings.HasSuffix(row.Path, "/file")
 			if status == http.StatusUnauthorized || status == http.StatusForbidden || invalid || missing {
 				t.Errorf("%s %s in red, with %s there: got %d %s, want access", row.Method, row.Path, row.Capability, status, body)
 			}
