@@ -45,8 +45,9 @@ func TestLoginSettings(t *testing.T) {
 		mayPrompt    bool
 		want         []string
 	}{
-		"defaults":            {"box", "", true, []string{"batchmode yes", "connecttimeout 10", "serveraliveinterval 15"}},
-		"timeout of the user": {"box", "ConnectTimeout 60", true, []string{"batchmode yes", "connecttimeout 60"}},
+		"defaults":             {"box", "", true, []string{"batchmode yes", "connecttimeout 10", "serveraliveinterval 15"}},
+		"timeout of the user":  {"box", "ConnectTimeout 60", true, []string{"batchmode yes", "connecttimeout 60"}},
+		"interval of the user": {"box", "ServerAliveInterval 120", true, []string{"serveraliveinterval 120"}},
 		"control master": {"box", "ControlMaster auto\nControlPath /run/c", true,
 			[]string{"controlmaster false", "controlpath /run/c"}},
 		"jump host":            {"box", "ProxyJump gate", true, []string{"batchmode no", "connecttimeout none"}},
