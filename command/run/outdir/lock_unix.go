@@ -12,13 +12,16 @@ import (
 
 var errLocked = errors.New("another run holds the lock")
 
+// flock is the system call. Tests replace it.
+var flock = unix.Flock
+
 // lock creates a file and locks it until it is closed or the process dies.
 func lock(path string) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	err = unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+	err = flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) || err != nil && !claim(f) {
 		return nil, errors.Join(errLocked, f.Close())
 	}

@@ -3,14 +3,19 @@
 package outdir
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 )
 
 // TestClaim: on a file system without locks, a second run took the staging directory of a running one for a leftover, and deleted it.
 func TestClaim(t *testing.T) {
+	original := flock
+	t.Cleanup(func() { flock = original })
+	flock = func(int, int) error { return syscall.ENOLCK }
 	host, _ := os.Hostname()
 	const noSuchPID = 1 << 30
 	for owner, want := range map[string]bool{
@@ -24,14 +29,15 @@ func TestClaim(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, want := range []bool{want, false} { // afterwards, somebody owns it
-			f, err := os.OpenFile(path, os.O_RDWR, 0)
-			if err != nil {
+			f, err := lock(path)
+			if err == nil {
+				f.Close()
+			} else if !errors.Is(err, errLocked) {
 				t.Fatal(err)
 			}
-			if got := claim(f); got != want {
-				t.Errorf("owner %q: got %t, want %t", owner, got, want)
+			if got := err == nil; got != want {
+				t.Errorf("owner %q: got the lock: %t, want %t", owner, got, want)
 			}
-			f.Close()
 		}
 	}
 }
