@@ -68,3 +68,11 @@ func TestCompressedJSONIsChecked(t *testing.T) {
 		}
 	}
 }
+
+// TestSeparatorLineMarksATable: a table on stdin that began with sep=; was cut as plain lines, so its pieces had no header.
+func TestSeparatorLineMarksATable(t *testing.T) {
+	got, err := DetectKind(t.Context(), textSource("stdin", "sep=;\nid;name\n1;x\n"))
+	if err != nil || got != sheaf.RecordsCSV {
+		t.Errorf("got %q, %v, want %q", got, err, sheaf.RecordsCSV)
+	}
+}

@@ -56,6 +56,7 @@ func TestRead(t *testing.T) {
 			[][]string{{"1", "2"}, {"", ""}, {"3", "4"}}},
 		"optional names": {"t.jsonl", `{"a":1}` + "\n" + `{"b":2,"a":3}` + "\n{}\n" + `{"a":null}` + "\n" + `{"b":4}`, Options{}, ab,
 			[][]string{{"1", ""}, {"3", "2"}, {"", "4"}}},
+		"a string of spaces": {"t.jsonl", `{"a":" ","b":""}` + "\n" + `{"a":1,"b":2}`, Options{}, ab, [][]string{{" ", ""}, {"1", "2"}}},
 		"objects": {"runs.jsonl",
 			`{"a": 1.10, "b": "x\ty"}` + "\n\n" + `{"b": null, "a": 1e5}` + "\r\n" + `{"a": true, "b": [1, {"c": 2}]}`, Options{}, ab,
 			[][]string{{"1.10", "x\ty"}, {"1e5", ""}, {"true", `[1,{"c":2}]`}}},
