@@ -14,10 +14,11 @@ import (
 const (
 	resumeItems   = 100_000
 	resumeRepeats = 3
-	resumeTarget  = 2 // s
+	resumeTarget  = 4   // s
+	stateTarget   = 300 // MB for a million items
 )
 
-// resume measures `agent run -resume` when all items are finished. Each had a task of its own, whose stdout is replayed.
+// resume measures `agent run -resume` when all items are finished. Each had a traced task of its own, whose stdout is replayed.
 func (b *bench) resume(ctx context.Context) error {
 	items := b.scaled(resumeItems)
 	dir, err := b.writeLogFiles("resume", items, 100)
@@ -28,7 +29,7 @@ func (b *bench) resume(ctx context.Context) error {
 	var first []byte
 	var seconds []float64
 	for i := range 1 + resumeRepeats {
-		cmd := exec.CommandContext(ctx, b.binary, "run", "*.log", "-resume", "--", "echo")
+		cmd := exec.CommandContext(ctx, b.binary, "run", "*.log", "-resume", "--", "wc", "-c")
 		var stderr bytes.Buffer
 		cmd.Dir, cmd.Env, cmd.Stderr = dir, append(os.Environ(), "XDG_STATE_HOME="+filepath.Join(dir, ".state")), &stderr
 		start := time.Now()
@@ -45,7 +46,17 @@ func (b *bench) resume(ctx context.Context) error {
 		}
 	}
 	slices.Sort(seconds)
-	b.add(Figure{Key: "run.resume", Name: "agent run -resume of 100,000 finished items", Value: quantile(seconds, 0.5), Unit: "s",
+	b.add(Figure{Key: "run.resume", Name: "agent run -resume of 100,000 traced items", Value: quantile(seconds, 0.5), Unit: "s",
 		Target: resumeTarget, AtMost: true})
+	journals, _ := filepath.Glob(filepath.Join(dir, ".state/sheaf/runs/*/journal")) // the pattern is valid
+	if len(journals) != 1 {
+		return fmt.Errorf("found %d journals instead of one", len(journals))
+	}
+	info, err := os.Stat(journals[0])
+	if err != nil {
+		return err
+	}
+	b.add(Figure{Key: "run.resume.state", Name: "agent run -resume: the journal, scaled to a million traced items",
+		Value: float64(info.Size()) / float64(items), Unit: "MB", Target: stateTarget, AtMost: true})
 	return nil
 }

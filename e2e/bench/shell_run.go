@@ -47,12 +47,19 @@ func (b *bench) shellRun(ctx context.Context) error {
 			`printf '%s\n' logs/* | xargs -P2 -n1 gzip -kf`, `parallel -j2 gzip -kf ::: logs/*`, 0, 0.95},
 		{"run.copy", "small files copied in place", `$agent run -j2 'notes/*' -- cp -t out {}`, copyXargs, copyParallel, notes, 0.85},
 		{"run.copy.out", "small files copied through {out}", `$agent run -j2 'notes/*' -o out -- cp {} {out}`, copyXargs, "", notes, 0.75},
+		{"run.traced.gzip", "logs compressed, traced", noState + `$agent run -j2 -resume 'logs/*' -- gzip -kf {}`,
+			`printf '%s\n' logs/* | xargs -P2 -n1 gzip -kf`, `parallel -j2 gzip -kf ::: logs/*`, 0, 0.7},
+		{"run.traced.copy", "small files copied, traced", noState + `$agent run -j2 -resume 'notes/*' -- cp -t out {}`,
+			copyXargs, copyParallel, notes, 0.3},
 	} {
 		if err := s.compare(ctx, c); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
 	if err := s.duration(ctx, "run.true", "agent run -- true", `$agent run -- true`, 120); err != nil {
+		return err
+	}
+	if err := s.tracing(ctx); err != nil {
 		return err
 	}
 	if err := b.resume(ctx); err != nil {
