@@ -14,7 +14,7 @@ func (r *Runner) wantsTrace() bool {
 	case r.resumeFlags.noTrace, r.setupFlags.image.driver != "", r.remoteFlags.detach, r.journal != nil && r.journal.IsUntraceable():
 		return false
 	case r.uploadsFiles():
-		return true
+		return !r.workerFlags.feed // it keeps no journal, and reports nothing
 	}
 	return r.resumeFlags.resume || r.resumeFlags.onlyFailed && r.journal.WasTraced()
 }

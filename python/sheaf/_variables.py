@@ -13,7 +13,9 @@ _OF_THE_MACHINE = re.compile(r"(SHEAF|XDG|LD|DYLD|QT|JPY|PYTEST|PYDEVD)_.*|.*_VI
 _OF_THE_LOGIN = re.compile(r"(SSH|DBUS|SLURM|SUDO|TERM|TMUX|VSCODE|CONDA|WAYLAND|GPG)_.*|PYTHON.*|_|DISPLAY|XAUTHORITY|SHELL|SHLVL|OLDPWD|"
                            r"LOGNAME|USERNAME|HOSTNAME|MAIL|TE?MP|TMUX|STY|WINDOWID|COLUMNS|LINES|COLORTERM|NO_COLOR|VIRTUAL_ENV|"
                            r"KRB5CCNAME|INVOCATION_ID|JOURNAL_STREAM")
-_EXPIRING = re.compile("AWS_(ACCESS_KEY_ID|SECRET_ACCESS_KEY|SESSION_TOKEN|CREDENTIAL_EXPIRATION)")
+# A rotated credential must repeat no work. `agent run` has the same rule.
+_SECRET = "(TOKEN|SECRET|PASSWORD|API_KEY|ACCESS_KEY)"
+_CREDENTIAL = re.compile(f"(^|_){_SECRET}(_|$)|{_SECRET}$|^AWS_CREDENTIAL_EXPIRATION$")
 _ALWAYS_SENT = re.compile("LANG|LC_.*|TZ|PYTHONHASHSEED")
 
 
@@ -41,7 +43,7 @@ def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
 
 def compared(options: Mapping[str, Any]) -> dict[str, str]:
     """Returns the variables on which results depend if calls read them."""
-    return {name: os.environ[name] for name in _others(os.environ, options) if not (is_of_login(name) or _EXPIRING.fullmatch(name))}
+    return {name: os.environ[name] for name in _others(os.environ, options) if not (is_of_login(name) or _CREDENTIAL.search(name))}
 
 
 def spelled(variables: dict[str, str], texts: list[Any]) -> dict[str, str]:
