@@ -39,10 +39,12 @@ var pageSetups = map[string]pageSetup{
 	"run": {
 		after: map[string]string{
 			"Pieces of a large file": "cat reads/*.fq | cmp - big.fasta && ls clean/*.parquet",
-			"Resuming":               "cmp data/a.csv all.txt",
 			"Items":                  "[ $(wc -l < joined/a.fq) = 8 ]",
 			"Outputs":                "gzip -t 'small/web/b c.log.gz' && grep -x 0.1,1,succeeded,0,0.91, runs/results.csv",
 		},
+	},
+	"resume": {
+		after: map[string]string{"Resuming": "grep -x Hey ~/letters/out/bob.txt && grep -x Hello ~/letters/out/ada.txt"},
 	},
 	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
 		before: map[string]string{"secret": `

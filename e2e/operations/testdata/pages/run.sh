@@ -9,12 +9,10 @@ echo model > "$3/model"
 echo "{\"score\": 0.9$2}"
 END
 chmod +x train
-# Large files, tables, and stand-ins for seqtk and Python.
+# Large files, and stand-ins for seqtk and Python.
 cat reads/*.fq | gzip > big.fastq.gz
 echo 'GET / 500 1' | gzip > access.log.gz
-mkdir data; echo 1,2 > data/a.csv
 printf '#!/bin/sh\nexec cat\n' > /usr/local/bin/seqtk
 printf '#!/bin/sh\nexec sh "$@"\n' > /usr/local/bin/python
 chmod +x /usr/local/bin/seqtk /usr/local/bin/python
 echo 'cp "$1" "$2"' > clean.py
-echo 'cat "$1"' > main.py
