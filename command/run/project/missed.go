@@ -14,13 +14,16 @@ import (
 // maxMissed bounds the paths that are kept. A warning names only a few.
 const maxMissed = 1000
 
+// maxViews bounds the different listings of a directory that are checked. The second shows that the first task's own item is missed too.
+const maxViews = 2
+
 // Missed finds the user's files that tasks have looked for, but that did not travel.
 type Missed struct {
 	tree    *Tree
 	scope   *deps.Scope
 	sets    deps.Sets
 	checked map[deps.SetID]bool
-	listed  map[listingKey]bool
+	listed  map[listingKey][]deps.SetID
 	paths   map[string]bool
 }
 
@@ -32,8 +35,8 @@ type listingKey struct {
 
 // NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed.
 func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
-	return &Missed{tree: t, scope: scope, sets: deps.Sets{}, checked: map[deps.SetID]bool{}, listed: map[listingKey]bool{},
-		paths: map[string]bool{}}
+	return &Missed{tree: t, scope: scope, sets: deps.Sets{}, checked: map[deps.SetID]bool{},
+		listed: map[listingKey][]deps.SetID{}, paths: map[string]bool{}}
 }
 
 // Add adds the trace of a task, before its files are moved into place.
@@ -48,8 +51,8 @@ func (m *Missed) Add(t *deps.Trace, failed bool) {
 	}
 	for _, l := range t.Listings {
 		key := listingKey{l.Dir, strings.Join(l.Extensions, "/"), l.Python, failed}
-		if seen, known := m.sets[l.Names]; known && !m.listed[key] {
-			m.listed[key] = true
+		if seen, known := m.sets[l.Names]; known && len(m.listed[key]) < maxViews && !slices.Contains(m.listed[key], l.Names) {
+			m.listed[key] = append(m.listed[key], l.Names)
 			m.addListing(l, seen, failed)
 		}
 	}
