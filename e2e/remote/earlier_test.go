@@ -13,14 +13,14 @@ func (s *site) testEarlierResults(t *testing.T) {
 		r() { V=$1 remote a b -env V "${@:2}" -- sh s.sh {}; }; `
 	for _, c := range []struct{ name, script, want string }{
 		{"other names", `r fail; r pass -q`, `tasks deleted 2 files that you still have`},
-		{"outside the project", `mkdir src; r fail -project src`, "or the rest of this directory"},
-		{"beside {out}", `mkdir o; echo 1 >o/z; remote a -o o -- cp {} {out}`, "to read them, send them with -with PATH"},
+		{"outside the project", `mkdir src; touch cfg; echo 'cat cfg' >src/s; remote a -project src -- sh src/s`, "add -with cfg;"},
+		{"beside {out}", `mkdir o; echo 1 >o/z; echo 'cat o/z' >r.sh; remote a -o o -- 'sh r.sh > {out}'`, "add -with o/z;"},
 		{"too large", `remote -- sh count.sh a; remote -with v -- sh count.sh b; remote -- sh count.sh c || cat v/1.pt >&2`,
-			`"v/0.pt", "v/1.pt"`},
+			`"v/0.pt" was not replaced: it did not travel to this task, which began it anew; send it with -with, or remove it` + "\nb\n"},
 		{"own, too large", `for i in 1 2; do remote -sweep x=a -- sh count.sh {x}; done`, `wrote them anew: "v/0.pt"`},
 		{"large values, finished", `truncate -s 101M big; echo 1 | tee x.ini >y.ini; printf 'f,c\nbig,x.ini\n' >t.csv
 			run() { remote -rows t.csv -resume -- 'cat ?.ini >/dev/null; : {f} {c}'; }; run 2>&-; echo a,y.ini >>t.csv; run`,
-			`not other tasks' files such as "big"`},
+			"add -with big;"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

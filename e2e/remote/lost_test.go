@@ -63,7 +63,7 @@ func TestLostLogs(t *testing.T) {
 	}
 }
 
-// TestLostEdit kills the node of a task in place that has edited its item.
+// TestLostEdit kills the node of a task in place that has edited its item. Only that task runs again.
 func TestLostEdit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, nobody)
@@ -74,7 +74,7 @@ func TestLostEdit(t *testing.T) {
 				`+gate+`; }' 2> ../err &
 			await '[ -e $SIGNALS/started ]'; mv new ../node
 			await '[ -e ../killed ]'; touch $SIGNALS/go; wait $!; echo $?
-			grep -o '^.* ran again in place after\|in place: .*' ../err; cat ../err >&2`)
+			cat a b | xargs; cat ../err >&2`)
 		t.Log(stderr)
 		done <- stdout
 	}()
@@ -86,7 +86,7 @@ func TestLostEdit(t *testing.T) {
 		}
 	}
 	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
-	if got, want := <-done, "0\n1 task ran again in place after\nin place: \"b\"\n"; got != want {
+	if got, want := <-done, "0\nx x x\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -60,16 +60,19 @@ func TestWithoutRoot(t *testing.T) {
 	t.Run("earlier results", s.testEarlierResults)
 	t.Run("notices", s.testNotices)
 	t.Run("numbers", s.testNumbers)
+	t.Run("traces", s.testTraces)
 	t.Run("scenarios", s.testScenarios)
 	t.Run("partly shared", s.testPartlyShared)
 }
 
-// prelude precedes each script. $SIGNALS is a directory that the tasks see too.
+// prelude precedes each script. $SIGNALS is a directory that the tasks see too. missed is remote, but prints only the flags that
+// the warning about missed files suggests.
 const prelude = `
 set -u
 mkdir -p home tmp work; export HOME=$PWD/home TMPDIR=$PWD/tmp; cd work
 await() { until eval "$1"; do sleep 0.02; done; }
 remote() { agent run -on cluster "$@"; }
+missed() { remote "$@" 2>&1 > /dev/null | sed -n 's/^to send them, add \(.*\); if .*/\1/p' | grep . || echo none; }
 `
 
 // newDir returns a new directory of the user below another.

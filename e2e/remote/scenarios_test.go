@@ -54,27 +54,29 @@ var scenarios = []struct {
 	{name: "what stays behind",
 		script: `mkdir -p .git v/bin node_modules/m sub; touch .git/HEAD v/pyvenv.cfg node_modules/m/i a.in b.in {,sub/}{x,y}
 		echo x > .gitignore; echo y > sub/.sheafignore; echo A=1 > .env; echo '-----BEGIN EC PRIVATE KEY-----' > id; ln -s /etc/passwd link
-		remote a.in b.in -- 'echo {#} $(find . -type f -o -type l | sort)' 2> ../err; grep -c '".env", "id"\|"link"' ../err
+		remote a.in b.in -- 'echo {#} $(find . -type f -o -type l | sort)'
+		echo 'cat .env id link' > s; missed -- sh s
 		remote -with .env -with link -- 'cat .env; head -c4 link'`,
-		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n2\nA=1\nroot"},
+		want: "1 ./.gitignore ./a.in ./sub/.sheafignore ./y\n2 ./.gitignore ./b.in ./sub/.sheafignore ./y\n" +
+			"-with .env -with id -with link\nA=1\nroot"},
 	{name: "returned earlier", script: `echo 'ls | xargs; echo $1 > $1.out' > s; touch a b
 		for i in 1 2; do remote a b -- sh s {}; done; remote -- ls`,
 		want: "a s\nb s\na a.out b.out s\na.out b b.out s\na\na.out\nb\nb.out\ns\n"},
-	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1 | grep -o 'did not see: [^;]*'; }
-		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "did not see: \"out/a\"\n"},
+	{name: "replaced out", script: `echo 1 | tee a > b; r() { remote a b -o out "$@" -- cp {} {out} 2>&1; cat out/[ab] | xargs; }
+		r; echo 2 | tee a > b; echo mine >> out/a; r; echo mine >> out/b; r -with out`, want: "1 1\n2 2\n2 2\n"},
 	{name: "repeated out", script: `echo 1 > a; for i in 1 2; do remote a -o out -- cp {} {out}; echo $?; done`, want: "0\n0\n"},
-	{name: "renamed result", script: `echo out/ > .gitignore; touch a; r() { remote "$@" -- true 2>&1 | grep -o 'ignored files: [^;]*'; }
-		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`,
-		want: "ignored files: \"out/old/a\"\n"},
+	{name: "renamed result", script: `echo out/ > .gitignore; touch a; echo 'cat out/new/a out/old/a' > s
+		r() { missed "$@" -- sh s; }
+		remote a -o out/new -- cp {} {out}; r; cp -r out/new out/old; r; r -with out`, want: "none\n-with out/old/a\nnone\n"},
 	{name: "renamed directories", script: `mkdir p; cd p; echo '*.n' > .gitignore; echo 'cat */*.n' > s; touch a
 		remote a -o new -- 'echo 1 > {out}.n'; mv new old; remote -- sh s; echo 2 >> old/a.n; mv ../p ../q; cd ../q; remote -- sh s`,
 		want: "1\n1\n2\n"},
 	{name: "link of an item", script: `mkdir -p s/a s/b old; echo old > old/m; ln -s ../../old s/a/l; ln -s ../a s/b/l
 		remote s/a -- 'mkdir {}/new; ln -sfn new {}/l; echo new > {}/l/m'; cat old/m s/a/new/m; readlink s/a/l
-		remote s/a s/b -- '[ {#} = 1 ] || ln -sfn x {}/l' 2>&1 | grep -c 'arrive as copies\|arrived as a directory'; ls s/a`,
-		want: "old\nnew\nnew\n2\nl\nnew\n"},
+		remote s/a s/b -- '[ {#} = 1 ] || ln -sfn x {}/l' 2>&1 | grep -c 'arrived as a directory'; ls s/a`,
+		want: "old\nnew\nnew\n1\nl\nnew\n"},
 	{name: "large results", script: `echo 'seq $1 >> big' > add; remote -- sh add 1000; truncate -s 104857000 fill
-		remote -- sh add 5 2>&1 | grep -c 'results of earlier runs stay\|did not travel'; wc -l < big`, want: "2\n1000\n"},
+		remote -- sh add 5 2>&1 | grep -c '"big" was not replaced'; wc -l < big`, want: "1\n1000\n"},
 	{name: "another item", script: `echo 1 > a; echo 2 > b; echo 'echo 3 >> b' > add
 		remote a b -- '[ {} != a ] || sh add' 2>&1 | grep -c 'did not travel'; cat b`, want: "1\n2\n"},
 	{name: "same content", script: `touch 1 2; remote -sweep x=1,2 -- 'cat {x} >> log' 2>&1 | grep -c 'same content for "log"'`,
@@ -101,16 +103,15 @@ var scenarios = []struct {
 		want: "tasks deleted 1 file that you still have, such as \"res/old\"\n"},
 	{name: "caches in out", script: `touch a; mkdir d; c='mkdir -p __pycache__ {out}/__pycache__; touch __pycache__/m {out}/__pycache__/m'
 		for o in o d/o; do remote a -o $o -- "$c"; done; find . -name m | sort`, want: "./d/o/a/__pycache__/m\n./o/a/__pycache__/m\n"},
-	{name: "note on variables", shared: true,
-		script: `for f in -j=1 -shared-fs -q '-q -shared-fs -detach'; do remote $f -- true 2>&1 | grep -c 'inherit only LANG'; done`,
-		want:   "1\n1\n1\n0\n"},
+	{name: "quiet", shared: true, script: `touch a b; for f in '' -shared-fs; do
+		remote $f -- true; remote $f a b -o o$f -- cp {} {out}; done 2>&1; ls o*/* | wc -l`, want: "4\n"},
 	{name: "modes in a pipeline", script: `mkdir in; echo a > in/a; cat > p.hcl <<'END'
 job "j" {
   input "in" { source = "in" }
   shell = "cp --no-preserve=mode in/a x; cp in/a y; chmod u+w y; echo b | tee -a x >> y; stat -Lc %a in/a; cat x y"
 }
 END
-		remote p.hcl 2> ../err | xargs; grep -o 'mode 0444\|node.s umask' ../err`, want: "444 a b a b\nmode 0444\nnode's umask\n"},
+		remote p.hcl | xargs`, want: "444 a b a b\n"},
 	{name: "-env of a pipeline", script: `echo 'job "j" { shell = "env | grep ^APP_ | sort" }' > p.hcl
 		for on in local cluster; do for v in '1 1' '2 1' '2 ${x}'; do
 			APP_A=${v% *} agent run -on $on p.hcl -env APP_A -env "APP_B=${v#* }" | xargs; done; done`,
@@ -148,12 +149,11 @@ END
 		job 'echo new'; remote p.hcl; while running > /dev/null; do sleep 0.05; done`, want: "new\n"},
 	{name: "exported functions", script: `sort() { command sort -n "$@"; }; export -f sort; echo 'seq 9 10 | sort' > s.sh
 		echo 'job "j" { shell = "seq 9 10 | sort" }' > p.hcl; remote p.hcl | xargs; echo 'job "k" { shell = "bash s.sh" }' > p.hcl
-		for args in p.hcl '-- bash s.sh'; do
-			remote $args 2>&1 | grep -o 'add -env.*'; remote -env BASH_FUNC_sort%% $args | xargs; done`,
-		want: "9 10\n" + strings.Repeat("add -env BASH_FUNC_sort%%\n9 10\n", 2)},
+		for args in p.hcl '-- bash s.sh'; do remote $args | xargs; remote -env BASH_FUNC_sort%% $args | xargs; done`,
+		want: "9 10\n" + strings.Repeat("10 9\n9 10\n", 2)},
 	{name: "pipe", script: `remote -- mkfifo p 2>&1 | grep -o 'do not come back.*'`, want: "do not come back: \"p\"\n"},
-	{name: "item in a script", script: `touch a.json config.json; echo 'cat config.json' > s.sh
-		remote '*.json' -- sh s.sh {} 2>&1 | grep -o 'scripts name.*'`, want: "scripts name: \"config.json\"\n"},
+	{name: "item in a script", script: `touch a.json config.json; echo 'cat config.json' > s.sh; missed '*.json' -- sh s.sh {}`,
+		want: "-with config.json\n"},
 	{name: "edited items", script: `mkdir d; echo 1 | tee a b > d/f; echo 'sed -i p $(find $1 -type f)' > s.sh
 		remote a b d -- sh s.sh {} 2>&1 | grep -c 'changed during'; cat a d/f`, want: "0\n1\n1\n1\n1\n"},
 	{name: "writable by all", script: `echo 1 > f; chmod 777 . f
@@ -175,7 +175,7 @@ END
 		cat 1 new out/*; grep -c '3 of 4 failed' ../err`, want: "3\nmine\nmine\nmine\nx\n1\n"},
 	{name: "changed item", script: `echo old > a; remote a -env SIGNALS -- '` + gate + `; cat {}' & await '[ -e $SIGNALS/started ]'
 		echo newer > a; touch $SIGNALS/go; wait; remote a -resume -env SIGNALS -- '` + gate + `; cat {}' 2> ../err
-		grep -c 'may have modified' ../err`, want: "old\nnewer\n0\n"},
+		grep -c warning ../err`, want: "old\nnewer\n0\n"},
 	{name: "unseen file", script: `echo '*.db' > .gitignore; echo old > my.db; echo 'echo new >> my.db' > add
 		remote -- sh add 2>&1 | grep -c 'did not travel'; remote -with my.db -- sh add; cat my.db`, want: "1\nold\nnew\n"},
 	{name: "unseen directory",
@@ -186,12 +186,12 @@ END
 	{name: "written above", script: `mkdir -p q/p; cd q/p; touch a; echo 'd=$(printf %s . .); mkdir -p $d/res; cp $1 $d/res/' > s
 		remote a -- sh s {}; echo $?; mkdir ../res; remote a -with ../res -- sh s {}; ls ../res`,
 		want: "3\na\n"},
-	{name: "home", script: `echo ': ~/r/x' > s.sh; touch a; r() { remote a -- "$1" 2>&1 | grep -c 'nothing comes back'; }
-		r 'sh s.sh {}'; r ': {} ~/new/x'; r 'ln -s $PWD/{} l'; readlink l`, want: "1\n1\n0\na\n"},
+	{name: "home", script: `touch a; r() { remote a -- "$1" 2>&1 | grep -c 'nothing comes back'; }
+		r ': {} ~/new/x'; r 'ln -s $PWD/{} l'; readlink l`, want: "1\n0\na\n"},
 	{name: "journals", script: `echo 'cat $1-wal >> $1; rm $1-wal' > s; new() { echo 1 > db; echo 2 > db-wal; }
 		echo '*-wal' > .gitignore
-		new; remote -q -- sh s db 2>&1 | sed 1,2d; cat db*; new; remote db -- sh s {}; cat db*
-		new; remote -q -- 'sh s $(echo bd | rev)' 2>&1 | sed 1,2d; cat db*
+		new; remote -q -- sh s db 2>&1; cat db*; new; remote db -- sh s {}; cat db*
+		new; remote -q -- 'sh s $(echo bd | rev)' 2>&1; cat db*
 		new; echo db-wal > .sheafignore; remote -- 'echo 3 >> $(echo bd | rev)' 2>&1 | grep -c -m1 'its journal'`,
 		want: "1\n2\n1\n2\n1\n2\n1\n"},
 	{name: "changed permissions", script: `mkdir d ref; echo 1 | tee d/a r > w; chmod 444 r w; remote -- chmod -R go-rwx d
@@ -199,19 +199,15 @@ END
 		echo ref > .gitignore; head -c 17M /dev/zero > ref/g; remote -- cp -r ref c
 		stat -c %a d d/a r w n c/g | xargs; cat w; chmod u+w n`,
 		want: "700 600 644 644 555 644\n2\n"},
-	{name: "named by a script", script: `mkdir d; touch d/a d/b my.cfg new.cfg; echo '*.cfg' > .gitignore
-		echo 'ls d | wc -l; [ -f my.cfg ]; : > new.cfg' > s.sh
-		r() { remote 'd/*' "$@" -- sh s.sh {} 2>&1 | grep -o 'scripts name.*\|ignored files:[^;]*'; }
-		r; r -with d -with my.cfg -with new.cfg`,
-		want: "ignored files: \"my.cfg\", \"new.cfg\"\nscripts name: \"d\"\n"},
+	{name: "named by a script", script: `mkdir d; touch d/a d/b my.cfg; echo '*.cfg' > .gitignore
+		echo 'ls d | wc -l; [ ! -f my.cfg ] || echo found' > s.sh; r() { missed 'd/*' "$@" -- sh s.sh {}; }
+		r; r -with d; r -with d -ignore '*.cfg'; r -no-trace; remote 'd/*' -with d -with my.cfg -- sh s.sh {} 2>&1 | xargs`,
+		want: "-with d -with my.cfg\n-with my.cfg\nnone\nnone\n2 found 2 found\n"},
 	{name: "directory of the item", script: `mkdir d e; touch d/a d/b e/a; echo : > s.sh
-		r() { remote "$@" 2>&1 | grep -o 'scripts name.*'; }; r '?/*' -- 'ls {//} | wc -l'; r 'd/*' -- 'sh s.sh {//}; ls > /dev/null'`,
-		want: "scripts name: \"d\"\n"},
-	{name: "named variables", script: `export A=1 AB=2 B=3 C=4 D=5; mkdir m; echo 'os.getenv("B"), os.getenv("HOME"), AB' > m/c.py
-		r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }; r -- 'echo ${A} $ABC pytest'; r -env A -- 'D=1; echo $A $D'
-		r -env A -env B=0 -- 'echo $A pytest'
-		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; PERL5LIB=/opt r p.hcl -env C -env D`,
-		want: "add -env A -env B\nadd -env C\nadd -env PERL5LIB\n"},
+		missed '?/*' -- 'ls {//} | wc -l'; missed 'd/*' -- 'sh s.sh {//}; ls > /dev/null'`, want: "-with d\nnone\n"},
+	{name: "named variables", script: `export A=1 AB=2 C=4 D=5; r() { remote "$@" 2>&1 | grep -o 'add -env.*'; }
+		r -- 'echo ${A} $ABC'; r -env A -- 'D=1; echo $A $D'
+		echo 'job "j" { shell = "echo $C $D" }' > p.hcl; r p.hcl -env D; r p.hcl -env C -env D`, want: "add -env A\nadd -env C\n"},
 	{name: "installer's variables", script: `touch requirements.txt; echo x > c; export UV_NO_DEV=1
 		printf '#!/bin/sh\necho "GOT=$UV_NO_DEV$(cat $UV_CONSTRAINT)" > $VIRTUAL_ENV/sheaf.env' > uv; chmod +x uv
 		r() { remote -python -with uv "$@" -- 'echo got:$GOT' 2>&1 | grep -o 'add -env.*\|^got:.*' | sort; }
@@ -219,9 +215,6 @@ END
 	{name: "installer's files", script: `touch requirements.txt; printf '#!/bin/sh' > uv; chmod +x uv; export XDG_CONFIG_HOME=$PWD/.c
 		mkdir -p .c/uv .c/pip; touch .c/uv/uv.toml .c/pip/pip.conf
 		remote -python -with uv -- true 2>&1 | grep 'does not send' | grep -o '[.]c/[a-z/.]*'`, want: ".c/uv/uv.toml\n"},
-	{name: "late output", shared: true, script: worker + `r() { remote a b -o o "$@" 2>&1 | grep -o 'prints.*last reply is lost'; }
-		r -worker -- sh w; r -shared-fs -worker -- sh w; r -- cp {} {out}`,
-		want: "prints or writes after its last reply is lost\nprints or writes to {out} after its last reply is lost\n"},
 	{name: "above out", shared: true, script: `touch a; echo 'o=${1%/}; mkdir -p $o/../qc; cp $2 $o/../qc; cp $2 $o.log; cp $2 $o' > s
 		remote a -n 2 -o 1/t -- sh s {out} {}; remote -shared-fs a -n 2 -o 2/t -- sh s {out} {}; agent run a -n 2 -o 3/t -- sh s {out} {}
 		find [1-3] -type f | LC_ALL=C sort | xargs`, want: "1/qc/a 1/t.log 1/t/a 2/qc/a 2/t.log 2/t/a 3/qc/a 3/t.log 3/t/a\n"},
@@ -248,41 +241,37 @@ END
 		echo slots with two loads: $(cut -d' ' -f1,3 $loads | sort | uniq -d)
 		echo nodes with more loads than slots: $(cut -d' ' -f1 $loads | sort | uniq -c | awk "\$1 > $(nproc)")`,
 		want: "40\nwrong content: 0\nnodes with two copies:\nslots with two loads:\nnodes with more loads than slots:\n"},
-	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1 | sed 1,2d; }
+	{name: "open project file", script: worker + `touch log f{1..40}; r() { remote a b -o o -j1 -worker -- sh $1 2>&1; }
 		sed '1i exec 5>> log' w > early; sed 's/; do cp/; do [ $(field items) = a ] || exec 5>> log; cp/' w > late
 		r early | grep -o '. of 2 failed'; r late | grep -o '. of 2 failed\|"log" was still open' | uniq`,
 		want: "2 of 2 failed\n1 of 2 failed\n\"log\" was still open\n"},
+	// The stamp of a file that did not travel is that of the user's file, on every target.
 	{name: "seen later", script: `touch a b; echo R=5 > cfg; echo cfg > .gitignore; echo '[ ! -f cfg ] || . ./cfg; echo ${R:-1}' > s.sh
-		r() { agent run -on "$@" a b -resume -- sh s.sh 2> ../err | xargs; grep -o '. to run\|ran with [^,;]*' ../err; }
-		r cluster; r cluster; r local; r cluster; rm a b; touch a b; r cluster; echo '!cfg' > .sheafignore; r cluster
-		rm cfg a b; touch a b; export R=7; r cluster; echo x >> .sheafignore; r cluster; r local`,
-		want: "1 1\n2 to run\n1 1\n0 to run\n5 5\n2 to run\n5 5\n0 to run\nran with -on local\n1 1\n2 to run\n5 5\n2 to run\n" +
-			"1 1\n2 to run\n1 1\n0 to run\nran with other ignore rules or another -project\n7 7\n2 to run\n"},
+		r() { agent run -on "$@" a b -resume -- sh s.sh 2> ../err | xargs; grep -o '. to run\|add -with cfg' ../err; }
+		r cluster; r cluster; r cluster -with cfg; echo R=6 > cfg; r local; r cluster; echo '!cfg' > .sheafignore
+		echo R=7 > cfg; r cluster`,
+		want: "1 1\n2 to run\nadd -with cfg\n1 1\n0 to run\n5 5\n2 to run\n6 6\n2 to run\n6 6\n0 to run\n7 7\n2 to run\n"},
 	{name: "edited meanwhile", script: `touch a; mkdir d; for f in conf d/conf; do rm -f $SIGNALS/*; echo 1 | tee conf > d/conf
-		r() { remote a -env SIGNALS "$@" -- '` + gate + `; cat {} conf d/*' 2>&1 | grep -v '^tasks see'; }; r > ../out &
-		await '[ -e $SIGNALS/started ]'; echo 2 > $f; touch $SIGNALS/go; wait; r -resume | grep -c 'was modified\|^2$\|add to\|ignoring'
-		done`, want: "2\n2\n"},
-	{name: "view", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
-		r() { remote a b -o o "$@" -- 'sh s.sh; cp {} {out}' 2>&1 | grep -o '^tasks see.*\|scripts name.*'; }; r >&2; r -q`,
-		want: "tasks see 2 project files and their own item, not the other items, o/ or 1 ignored file (-with PATH adds them), " +
-			"nor what other tasks write; nothing outside this directory; programs, ~ and absolute paths are the node's\n" +
-			"scripts name: \"o/*\"\n"},
-	{name: "view of a sweep", script: `touch a.ini b.ini; truncate -s 9M a.bam b.bam
-		for ext in ini bam; do remote -sweep c=a,b -- "ls {c}.$ext" 2>&1 | grep -o 'tasks see[^(]*'; done`,
-		want: "tasks see 4 project files \ntasks see 2 project files, not other tasks' files such as \"a.bam\" \n"},
-	{name: "view of tools and neighbours", script: `mkdir -p app/node_modules __pycache__ d; touch d/{a,b}.{jpg,txt}; echo d > .gitignore
-		remote "$PWD/d/*.jpg" -- true 2>&1 | grep -o 'other tasks. files[^(]*\|{} becomes[^;]*'`,
-		want: "other tasks' files such as \"d/a.txt\" or app/node_modules/ \n{} becomes relative, such as \"d/a.jpg\"\n"},
+		r() { remote a -env SIGNALS "$@" -- '` + gate + `; cat {} conf d/*' | xargs; }; r &
+		await '[ -e $SIGNALS/started ]'; echo 2 > $f; touch $SIGNALS/go; wait; r -resume; done`, want: "1 1\n2 1\n1 1\n1 2\n"},
+	{name: "earlier outputs", script: `touch a b junk; echo junk > .gitignore; echo 'ls o/* 2> /dev/null; true' > s.sh
+		r() { missed a b -o o "$@" -- 'sh s.sh; cp {} {out}'; }; r; r; touch o/mine; r -q`, want: "none\nnone\n-with o/mine\n"},
+	{name: "files of other values", script: `touch a.ini b.ini; truncate -s 9M a.bam b.bam
+		echo 'cat a.${1#*.} b.${1#*.}' > s; for ext in ini bam; do missed -sweep c=a,b -- sh s {c}.$ext; done`,
+		want: "none\n-with a.bam -with b.bam\n"},
+	{name: "tools and neighbours", script: `mkdir -p app/node_modules __pycache__ d; touch d/{a,b}.{jpg,txt}
+		touch {app/node_modules,__pycache__}/m
+		echo d > .gitignore; echo 'cat d/a.txt app/node_modules/m __pycache__/m' > s.sh; missed "$PWD/d/*.jpg" -- sh s.sh`,
+		want: "-with app/node_modules/m -with d/a.txt\n"},
 	{name: "hard link", script: `touch a c; ln a b; ln c d; remote a c -- '[ {} = a ] && echo >> {} || sed -i s/x/y/ {}' 2>&1 |
 		grep -o 'old content.*'`, want: "old content: \"a\"\n"},
 	{name: "base config", script: `mkdir c; touch c/base.ini c/big.ini; echo 'cd c; cat "base.ini" 2> /dev/null; true' > s.sh
 		echo base > c/base.ini; remote -sweep c=base,big -- sh s.sh c/{c}.ini
-		remote 'c/*' -- sh s.sh 2>&1 | grep -o 'scripts name.*'; remote 'c/*' -with c/base.ini -- sh s.sh 2>&1 | grep -c 'scripts name'`,
-		want: "base\nbase\nscripts name: \"c/base.ini\"\n0\n"},
+		missed 'c/*' -- sh s.sh; missed 'c/*' -with c/base.ini -- sh s.sh`, want: "base\nbase\n-with c/base.ini\nnone\n"},
 	{name: "fixed PATH", script: `touch a; for c in absent 'true; absent'; do remote a -- "$c" 2>&1 | grep -c 'fixed PATH'; done
 		remote -- absent 2>&1 | grep -c 'fixed PATH'; remote -env PATH -- absent 2>&1 | grep -c 'fixed PATH'`, want: "1\n1\n1\n0\n"},
-	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]' 2>&1 | grep -c twice; }
-		r; r; echo 2 >> a; r`, want: "0\n0\n1\n"},
+	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]'; cat a b | xargs; }
+		r; r; echo 2 >> a; r`, want: "1 x 1\n1 x 1\n1 x 2 x 1\n"},
 	{name: "out after a prefix", shared: true, script: `echo 1 > a; echo 'install -D $1 ./$2' > s; for f in '' -shared-fs; do
 		remote $f a -o o$f -- sh s {} {out} 2>&1 | grep -c 'outside -o'; remote $f a -o o$f -- sh s {} ./{out}; cat o$f/a
 		remote $f a -o o$f -- 'cp {} {out}; ln -s {out} {out}.l; o={out}; tar czf $o.tgz $o' 2>&1 | grep -c 'tgz.*temporary'; cat o$f/a.l
@@ -290,18 +279,14 @@ END
 	{name: "killed append", script: `set -m; echo 1 | tee a > b
 		args=(a b -j1 -resume -env SIGNALS -- 'echo x >> {}; [ {} = a ] || { ` + gate + `; }; echo {}')
 		agent run -on cluster "${args[@]}" > ../out & await '[ -e $SIGNALS/started -a -s ../out ]'; kill -KILL %1; wait %1
-		touch $SIGNALS/go; remote "${args[@]}" 2>&1 | grep -c twice; cat a b | xargs`, want: "0\n1 x 1 x\n"},
+		touch $SIGNALS/go; remote "${args[@]}" > ../out; cat a b | xargs`, want: "1 x 1 x\n"},
 	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
 		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}; r -- 'realpath {} > {}.l'`, want: "1\n1\n0\n1\n"},
-	{name: "own programs", script: `mkdir bin lib; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; touch a
-		PATH=$PWD/bin:$PATH; r() { remote a "$@" 2>&1 | grep -v '^tasks inherit' | grep -o -- 'export.*\|-env.*\|^mine'; }
-		r -- sort {}; r -env PATH=bin:/bin -- sort {}; r -- 'export PATH=$PWD/bin:$PATH; sort {}'; r -- bin/sort
-		export PYTHONHASHSEED=1 MY=$PWD/lib PYTHONUNBUFFERED=1; r -- true; r -env MY -env PYTHONHASHSEED -- true | tail -1
-		r -env MY=lib -env PYTHONHASHSEED -- true`,
-		want: "export PATH=$PWD/bin:$PATH;\nexport PATH=$PWD/bin:$PATH;\nmine\nmine\n" +
-			"-env MY=lib -env PYTHONHASHSEED\n-env MY=lib instead\n"},
-	{name: "in turn", script: `echo 'mkdir -p ck; cat ck/*; echo > ck/$1' > s.sh
-		for j in 1 2; do remote -j $j -sweep k=1,2 -- sh s.sh {k} 2>&1 | grep -o 'wrote to.*'; done`, want: "wrote to \"ck\"\n"},
+	{name: "own programs", script: `mkdir bin; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; echo node > a
+		PATH=$PWD/bin:$PATH; remote a -- sort {}; remote a -- 'export PATH=$PWD/bin:$PATH; sort {}'; remote a -- bin/sort`,
+		want: "node\nmine\nmine\n"},
+	{name: "in turn", script: `echo 'mkdir -p ck; ls ck | wc -l; echo > ck/$1' > s.sh; remote -j 1 -sweep k=1,2 -- sh s.sh {k}; ls ck`,
+		want: "0\n0\n1\n2\n"},
 	{name: "deletions", script: `touch a b; remote a b -- gzip 2>&1 | grep -o 'deleted 2 files'; ls`,
 		want: "deleted 2 files\na\na.gz\nb\nb.gz\n"},
 	{name: "other deletions", script: `mkdir empty; echo 1 | tee n > keep
@@ -398,14 +383,13 @@ END
 		want: "1 2 new 4\n2 of 4 items done\n"},
 	{name: "orphan and later deletions", shared: true, script: orphan + `rm d/*; mkdir -p d/{1..4}/s; touch d/{1..4}/s/{f,g}
 		glob='d/*/' orphan 'ls {}/s'; agent job stop last > ../out; sleep 1.1; rm -r d/2/s/g d/3; again -resume
-		grep -o 'cannot tell.*' ../err`,
-		want: "f g f f g f g\ncannot tell whether tasks deleted 1 item, or something else did later; their results are kept: \"d/3/\"\n"},
+		grep -o '. of 4 items done' ../err`, want: "f g f f g f g\n2 of 4 items done\n"},
 	{name: "orphan and deleted targets", shared: true, script: orphan + `orphan '[ {/} != 3 ] || echo x >> {}; cat {} > done/{/}'
-		agent job stop last > ../out; sleep 1.1; rm done/[23]; again -resume; ls done | xargs; grep -o 'their items: .*' ../err`,
-		want: "\n1 2 4\ntheir items: \"done/3\"\n"},
-	{name: "repeated edits", shared: true, script: `for on in local 'cluster -shared-fs' cluster; do touch a b c
-		agent run -on $on a b c -retries 1 -- '[ {} = c ] || echo x >> {}; [ {} = a -o $SHEAF_ATTEMPT != 1 ]' 2>&1 | grep -o 'in place: .*'
-		done`, want: "in place: \"b\"\nin place: \"b\"\n"},
+		agent job stop last > ../out; sleep 1.1; rm done/[23]; again -resume; ls done | xargs; xargs < d/3`,
+		want: "\n1 2 4\n3 x\n"},
+	{name: "repeated edits", shared: true, script: `for on in local 'cluster -shared-fs' cluster; do rm -f a b c; touch a b c
+		agent run -on $on a b c -retries 1 -- '[ {} = c ] || echo {} >> {}; [ {} = a -o $SHEAF_ATTEMPT != 1 ]'; cat a b c | xargs
+		done`, want: "a b b\na b b\na b\n"},
 	{name: "repeated move", shared: true, script: `echo 1 > a
 		remote -shared-fs a -retries 1 -o o -- 'mv {} {out}; [ $SHEAF_ATTEMPT != 1 ]'; echo $?; cat a`, want: "3\n1\n"},
 	{name: "conflict hint", script: `touch a b; remote a b -- 'echo {} > log' 2>&1 | grep -o 'print to stdout\|-resume\|-only-failed'`,
@@ -424,13 +408,12 @@ END
 			s/; do cp/; do mktemp -p $s >\&2; until [ $(ls $s | wc -l) -ge 4 ]; do sleep 0.02; done; cp/' w
 		remote a b -j2 -env SIGNALS -worker -o o -- sh w 2>&1 | grep -o 'deleted . files*'`, want: "deleted 1 file\n"},
 	{name: "listed working directory", script: `mkdir d; touch d/a.csv d/b.csv
-		for c in 'Path(".").rglob("*.csv")' 'os.walk(".")' 'Path().glob("**/*")' 'os.listdir("."), x.split(".")' \
-			'Path(".").rglob("*.txt")'; do
-		echo "$c" > s.py; remote 'd/*' -- true s.py {} 2>&1 | grep -c 'scripts name'; done | xargs`, want: "1 1 1 0 0\n"},
+		for c in 'list(Path(".").rglob("*.csv"))' 'list(os.walk("."))' 'os.listdir(".")' '"os.walk()"'; do
+		echo "import os; from pathlib import Path; $c" > s.py; missed 'd/*' -- python3 s.py {}; done`,
+		want: "-with d\n-with d\nnone\nnone\n"},
 	{name: "joined paths", script: `mkdir -p conf nb; touch conf/c.json; cd nb
-		for c in 'Path(__file__).resolve().parents[1]/"conf"/"c.json"' 'os.path.join("..", "conf", "c.json")' 'Path.home() / "res"'; do
-		echo "$c" > s.py; remote -- 'true s.py' 2>&1 | grep -o '"[.~]*/[a-z/.]*"'; done`,
-		want: "\"../conf/c.json\"\n\"../conf/c.json\"\n\"~/res\"\n"},
+		echo 'import os; open(os.path.join("..", "conf", "c.json"))' > s.py
+		missed -- python3 s.py; remote -with ../conf/c.json -- python3 s.py 2>&1; echo $?`, want: "-with ../conf/c.json\n0\n"},
 	{name: "sbatch", shared: true,
 		script: `id=$(remote -shared-fs -detach -env SIGNALS -- '` + gate + `; echo done > got'); ls; touch $SIGNALS/go
 		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},
