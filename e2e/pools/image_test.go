@@ -37,8 +37,7 @@ func newImageUser(t *testing.T, uid int, env ...string) *imageUser {
 // run runs `agent run -image`, and returns its stdout and stderr.
 func (u *imageUser) run(args ...string) (string, error) {
 	cmd := exec.Command(harness.Binary, append([]string{"run", "-image", "docker-archive:../image.tar"}, args...)...)
-	cmd.Dir, cmd.Env = filepath.Join(u.home, "work"), append(u.env, "PATH="+os.Getenv("PATH"), "HOME="+u.home, "LEAK=1", "GIVEN=given",
-		"PERL5LIB=/opt")
+	cmd.Dir, cmd.Env = filepath.Join(u.home, "work"), append(u.env, "PATH="+os.Getenv("PATH"), "HOME="+u.home, "LEAK=1", "GIVEN=given")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(u.uid), Gid: uint32(u.uid)}}
 	if u.wrap != nil {
 		cmd.SysProcAttr = nil
@@ -59,8 +58,10 @@ func (u *imageUser) want(output string, args ...string) {
 // checkFiles runs imageScript on two files, and checks what it has written.
 func (u *imageUser) checkFiles(flags ...string) {
 	u.t.Helper()
-	u.want("-env PERL5LIB",
-		append(flags, "-env", "GIVEN", "-with", "../ref.txt", "in/*.txt", "-o", "out", "--", "sh", "script", "{}", "{out}")...)
+	args := append(flags, "-env", "GIVEN", "-with", "../ref.txt", "in/*.txt", "-o", "out", "--", "sh", "script", "{}", "{out}")
+	if got, err := u.run(args...); err != nil {
+		u.t.Fatalf("%v: got %v and\n%s\nwant success", args, err, got)
+	}
 	for name, want := range map[string]string{"out/a.txt": "one+ref", "out/b c.txt": "two+ref", "in/a.txt.done": "given\n"} {
 		info, err := os.Stat(filepath.Join(u.home, "work", name))
 		if err != nil {
