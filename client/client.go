@@ -287,8 +287,8 @@ func (c *Client) Run(ctx context.Context) (err error) {
 			Attributes: fp.Attributes},
 		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory, Drivers: c.plugins(),
 		KeepDrivers: c.cfg.KeepDrivers, InProcess: c.inProcessDrivers(), Sockets: c.sockets(),
-		DriverDir: filepath.Join(c.dir, "drivers"),
-		Store:     st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
+		Dir: c.dir, DriverDir: filepath.Join(c.dir, "drivers"),
+		Store: st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
 		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
 		Environments: environments, SetupHost: c.setupHost(), Isolation: isolation,
 		CachedBytes: fileCache.BytesByOrigin,
@@ -305,9 +305,9 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	c.running.Store(&components{w, fileCache, st})
 	defer c.running.Store(nil)
 
-	c.nodes.Open(serve.Source{Store: st, Sources: sources, TempDir: c.scratchDir(), Follow: w.Follow, Hold: w.Hold, Keys: keys,
-		ReportMissing: w.ReportMissing,
-		FreeSpace:     c.freeSpace, ReportMissingResult: w.ReportMissingResult})
+	c.nodes.Open(serve.Source{Store: st, Sources: sources, Dir: c.dir, TempDir: c.scratchDir(), Follow: w.Follow, Hold: w.Hold,
+		Keys: keys, ReportMissing: w.ReportMissing,
+		FreeSpace: c.freeSpace, ReportMissingResult: w.ReportMissingResult})
 	defer c.nodes.Close()
 	// The worker and the session outlive ctx until the queue is returned.
 	interrupted := ctx.Done()

@@ -53,7 +53,6 @@ func runPipeline(e *env, r *runner, c *cobra.Command, jobs []*sheaf.Job, only []
 	}
 	r.conn.SaveLastRun(p.Runs[len(p.Runs)-1])
 	if r.detach {
-		r.builder.HintLinks(p.Jobs)
 		return r.printRuns(p.Runs)
 	}
 	return r.followPipeline(ctx, p)

@@ -35,8 +35,6 @@ func (e *env) jobPlan() *cobra.Command {
 				return err
 			}
 			b.WarnJob(job)
-			b.HintUnseen([]*sheaf.Job{job})
-			b.HintLinks([]*sheaf.Job{job})
 			if n < 1 {
 				e.ui.WarnIgnored(c, "with a value below 1", "partitions")
 			}

@@ -48,9 +48,6 @@ func (e *env) jobRun() *cobra.Command {
 			e.warnNamespaceFlag(c, job)
 			r.warnJobFlags(c, job)
 			b.WarnJob(job)
-			b.HintUnseen([]*sheaf.Job{job})
-			b.HintLinks([]*sheaf.Job{job})
-			b.NoteCaveats(job)
 			if !r.local {
 				e.applyNamespace(b, job)
 				if job.Namespace != sheaf.DefaultNamespace { // further requests have to find the run

@@ -235,12 +235,10 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 	progress.FetchLogGaps(ctx, client, &s)
 	if ok, printErr := r.ui.Encode(s, id); ok {
 		if progress.WarnIfQuiet(r.ui, s); !r.ui.JSON {
-			r.noteReuse(ctx, client, s)
 		}
 		return errors.Join(err, printErr, exit.ForRun(s.RunStub))
 	}
 	progress.PrintOutcome(r.ui, r.ui.Stderr, s, runArgs)
-	r.noteReuse(ctx, client, s)
 	if len(s.Failures) > 0 {
 		r.builder.HintUnsentFiles()
 	}
@@ -248,16 +246,4 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 		r.ui.Hintf("logs: agent job logs %s · whole result: agent job results %s -o DIR", runArgs, runArgs)
 	}
 	return errors.Join(err, exit.ForRun(s.RunStub))
-}
-
-// noteReuse says what was not compared, if a run has reused partitions.
-func (r *runner) noteReuse(ctx context.Context, client *api.Client, s sheaf.RunSummary) {
-	if s.Partitions.Reused == 0 {
-		return
-	}
-	if run, _, err := client.Run(ctx, string(s.ID), api.Read{}); err == nil && run.Job.Task.Driver == "exec" {
-		r.ui.Notef("%s", progress.ReusedExec)
-	} else {
-		r.ui.Notef("%s", progress.ReusedWrites)
-	}
 }

@@ -160,7 +160,6 @@ func (r *runner) startStanding(ctx context.Context, client *api.Client, standing
 		r.hintStartValues(&run.Job)
 		if !r.now {
 			r.warnUploads(&run.Job)
-			r.builder.NoteCaveats(&run.Job)
 		}
 	}
 	return r.follow(ctx, client, reply)

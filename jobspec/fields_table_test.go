@@ -131,6 +131,7 @@ var fieldDecisions = map[string]decision{
 	"Task.Files.SHA256":             {level.Travel, inTaskKey, verbatim, inPoolKey, copied, printed},
 	"Task.Files.Modified":           {level.Teams, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.AwaitBackground":          {level.Teams, inTaskKey, verbatim, inPoolKey, copied, printed},
+	"Task.Trace":                    {level.Traces, uncompared, verbatim, inPoolKey, copied, printed},
 	"Task.Timeout":                  {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.KillSignal":               {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Checkpoint":               {level.Pools, placement, verbatim, inPoolKey, copied, printed},

@@ -25,6 +25,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.durationArg("kill_timeout", &t.KillTimeout)
 	b.boolArg("checkpoint", &t.Checkpoint)
 	b.boolArg("await_background", &t.AwaitBackground)
+	b.traceArg(t)
 	b.stringArg("network", &t.Network)
 	b.singleBlock("resources", 0, func(in *block) { in.resources(&t.Resources) })
 	b.reportUnknown()
@@ -73,6 +74,14 @@ func runsProcesses(t *sheaf.Task) bool {
 }
 
 func canAwait(t *sheaf.Task) bool { return runsProcesses(t) && t.Worker == nil }
+
+// traceArg reads the argument trace. Its default is left out, because older servers do not know it.
+func (b *block) traceArg(t *sheaf.Task) {
+	traced := true
+	if b.boolArg("trace", &traced); !traced {
+		t.Trace = &traced
+	}
+}
 
 // awaitByDefault lets a task wait for its background processes, as those of `agent run` do.
 func awaitByDefault(prefix string, t *sheaf.Task, isSet func(path string) bool) {
@@ -164,6 +173,7 @@ func (w *writer) task(t *sheaf.Task) {
 	w.durationArg("kill_timeout", t.KillTimeout, defaultKillTimeout)
 	w.boolArg("checkpoint", t.Checkpoint, false)
 	w.boolArg("await_background", t.AwaitBackground, false)
+	w.boolArg("trace", t.IsTraced(), true)
 	w.stringArg("network", t.Network, sheaf.NetworkNone)
 	w.resources(t.Resources)
 	w.close()

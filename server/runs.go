@@ -163,12 +163,16 @@ func (s *Server) Grant(node sheaf.NodeID, run sheaf.RunID) ([]byte, error) {
 // Diff reports for each partition of a job whether it would run, and why. manifest is the split of the job.
 func (s *Server) Diff(ctx context.Context, job sheaf.Job, manifest [][]byte, visit func(reuse.Line) error) error {
 	snap := s.store.Snapshot()
-	return reuse.Diff(ctx, s.store, snap, s.stdoutComplete(ctx, snap), &job, manifest, visit)
+	return reuse.Diff(ctx, s.store, snap, s.reuseNodes(ctx, snap), &job, manifest, visit)
 }
 
-// stdoutComplete returns a function that reports whether an output has all of its stdout, and so can be reused.
-func (s *Server) stdoutComplete(ctx context.Context, snap *state.Snapshot) reuse.StdoutCheck {
-	return (&outputs.GapFinder{Snapshot: snap, Node: s.Node}).StdoutComplete(ctx)
+// reuseNodes asks the nodes whether their outputs can be reused.
+func (s *Server) reuseNodes(ctx context.Context, snap *state.Snapshot) reuse.Nodes {
+	finder := &outputs.GapFinder{Snapshot: snap, Node: s.Node}
+	return reuse.Nodes{
+		StdoutComplete: finder.StdoutComplete(ctx),
+		CheckTraces:    func(r *state.Run) (string, []*state.Run) { return finder.CheckTraces(ctx, r) },
+	}
 }
 
 // ShardChunks returns the chunks of a run's manifest that contain a partition, or none if the run has no split.
@@ -185,7 +189,7 @@ func (s *Server) Shards(ctx context.Context, run *state.Run, first, count, atoms
 // ExplainReuse returns the reasons why a partition of a run with reuse did not reuse the output of an earlier run.
 func (s *Server) ExplainReuse(ctx context.Context, r *state.Run, partition int) ([]string, error) {
 	snap := s.store.Snapshot()
-	return reuse.Explain(ctx, s.store, snap, s.stdoutComplete(ctx, snap), r, partition)
+	return reuse.Explain(ctx, s.store, snap, s.reuseNodes(ctx, snap), r, partition)
 }
 
 // Cancel cancels a run. If it has finished, Cancel does nothing and returns no error.

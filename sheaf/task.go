@@ -24,7 +24,12 @@ type Task struct {
 
 	// AwaitBackground delays the end of the task until its background processes have exited. Otherwise they are killed.
 	AwaitBackground bool `json:"await_background,omitempty"`
+	// Trace, if false, turns off the tracing of the files that an exec task of a job with reuse uses.
+	Trace *bool `json:"trace,omitempty"`
 }
+
+// IsTraced reports whether the task allows tracing.
+func (t *Task) IsTraced() bool { return t.Trace == nil || *t.Trace }
 
 // ShellName is $0 of a script that was written as the argument shell of a jobspec.
 const ShellName = "sheaf-shell"

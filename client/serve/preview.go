@@ -37,7 +37,7 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 		manifest = shard.NewWriter(func(c shard.Chunk) error {
 			return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Chunk{Chunk: c.Data}})
 		})
-		if manifest.Prints, _, err = split.Fingerprinter(ctx, job, s.Sources.For(job.Namespace)); err != nil {
+		if manifest.Prints, err = split.Fingerprinter(ctx, job, s.Sources.For(job.Namespace), false); err != nil {
 			return toStatus(err)
 		}
 	}

@@ -39,6 +39,7 @@ type Nodes struct {
 type Source struct {
 	Store   *store.Store
 	Sources source.Config
+	Dir     string // the client's
 	TempDir string
 	// Follow makes the logs of a running local execution readable, even if it has not printed yet. It reports
 	// whether there is such an execution; attempt 0 is any.

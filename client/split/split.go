@@ -6,7 +6,6 @@ package split
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -20,7 +19,6 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
-	ctx, paths := withPathSearch(ctx, job, sources)
 	journals := newJournalSearch(job, sources)
 	defer journals.close()
 	stats, err := listShards(ctx, job, rows, sources, func(v *shard.View) error {
@@ -28,9 +26,6 @@ func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config,
 		return sink(v)
 	})
 	stats.Warnings = append(stats.Warnings, journals.warnings...)
-	if paths != nil && paths.found != "" {
-		stats.Warnings = append(stats.Warnings, fmt.Sprintf(untrackedWarning, paths.found))
-	}
 	return stats, err
 }
 
@@ -76,7 +71,7 @@ func listByRule(
 		}
 		return sink(v)
 	})
-	descend, yield := filter.wrap(rule.Descend, pathSearchOf(ctx).sample(ctx, job.Inputs, rule, tree, s.Add))
+	descend, yield := filter.wrap(rule.Descend, s.Add)
 	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -39,6 +39,7 @@ type Upload struct {
 	Rows    Rows // nil if the job needs or has none
 	Sources source.Config
 	Dir     string // for the spool
+	Level   uint32 // of the cluster
 	// First is the number of the first partition: the manifest may continue another one.
 	First int
 	// Image is the digest to which this node resolved the job's image or module; empty if it has not.
@@ -72,10 +73,9 @@ func (u *Upload) Do(ctx context.Context) error {
 func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal) error {
 	w := shard.NewWriter(sp.add)
 	w.StartAt(u.First)
-	var warnings []string
 	if u.Job.Reuse {
 		var err error
-		if w.Prints, warnings, err = Fingerprinter(ctx, u.Job, u.Sources); err != nil {
+		if w.Prints, err = Fingerprinter(ctx, u.Job, u.Sources, u.Level < level.Traces); err != nil {
 			return err
 		}
 	}
@@ -94,8 +94,6 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	}
 	seal.Chunks, seal.Partitions, seal.Root = uint32(chunks), uint32(stats.Partitions), root[:]
 	seal.Bytes, seal.Warnings, seal.ImageDigest, seal.Largest = uint64(stats.Bytes), stats.Warnings, u.Image, large.Partitions()
-	warnings = slices.DeleteFunc(warnings, func(w string) bool { return slices.Contains(stats.Warnings, w) })
-	seal.Warnings = append(seal.Warnings, warnings...)
 	sp.finish()
 	return nil
 }

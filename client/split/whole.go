@@ -39,7 +39,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		v.Atoms = placeholderAtoms()
 	}
 	columns, n := len(job.Split.Columns()), 0
-	paths, batches := pathSearchOf(ctx), newRowBatcher(job.Split, v, sink)
+	batches := newRowBatcher(job.Split, v, sink)
 	err = rows(ctx, func(row []string) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -55,9 +55,6 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		}
 		if n++; n > sheaf.MaxPartitions {
 			return tooManyPartitions("divide the rows among several runs")
-		}
-		for _, value := range row {
-			paths.search(value, nil)
 		}
 		return batches.add(row, key)
 	})

@@ -56,7 +56,7 @@ func (w *Worker) runBuiltin(ctx context.Context, cancel context.CancelFunc, x *e
 		u := &split.Upload{
 			Run: x.Run.ID, Attempt: x.Attempt, Node: w.cfg.Node.NodeID, Job: d.job,
 			Sources: w.cfg.Sources.For(d.job.Namespace), Dir: w.cfg.TempDir, Leader: w.session.Leader, Image: d.spec.GetImageDigest(),
-			First: int(d.spec.GetFirstPartition()),
+			First: int(d.spec.GetFirstPartition()), Level: d.spec.GetLevel(),
 		}
 		if s := d.job.Split; s != nil && s.Rows != nil {
 			u.Rows = split.StoredRows(x.Run.ID, s.Rows, w.session.Leader)

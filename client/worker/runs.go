@@ -12,11 +12,11 @@ import (
 
 	"github.com/sheaf-run/agent/client/driver"
 	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/setup"
-	"github.com/sheaf-run/agent/client/split"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -41,7 +41,7 @@ type runData struct {
 	handle         string
 	digest         string            // digest of the prepared image or module
 	warning        string            // the driver's warning about it
-	programs       [sha256.Size]byte // of its workers, see [split.ProgramVersion]; from the last preparation
+	programs       [sha256.Size]byte // of its workers, see [Worker.workerVersion]; from the last preparation
 	preparing      bool
 	digestWaiters  []func(error) // splits that wait for digest
 	prepareCalls   int           // number of prepare calls; only the response to the latest counts
@@ -104,7 +104,6 @@ func (w *Worker) addRun(spec *wire.RunSpec) (*execution.Run, error) {
 	d.spec, d.job, d.specSaved = spec, job, false
 	d.driverState = w.driverStates[job.Task.Driver]
 	d.poolKey = sandbox.PoolKey(job)
-	d.tracing.configure(job)
 	d.task, d.taskErr = sandbox.Compile(id, job, int(spec.GetPartitions()), w.cfg.Node)
 	if d.driverState == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
@@ -176,7 +175,7 @@ func (w *Worker) prepare(r *execution.Run) {
 		MemoryBytes: int64(d.job.Task.Resources.Memory), Network: d.job.Task.Network,
 		ReportsWarning: d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's image warning stays in its region
 	}
-	ctx, call, job, user := w.ctx, d.prepareCalls, d.job, d.user
+	ctx, call, job, user, isReduce := w.ctx, d.prepareCalls, d.job, d.user, d.reduce
 	w.jobs.Go(func() {
 		loaded, err := w.prepareSecrets(ctx, r, job)
 		if err == nil {
@@ -195,7 +194,11 @@ func (w *Worker) prepare(r *execution.Run) {
 		}
 		var programs [sha256.Size]byte
 		if err == nil && job.Task.Worker != nil {
-			programs, err = split.ProgramVersion(ctx, job, w.cfg.Sources.For(job.Namespace))
+			programs = w.workerVersion(r.ID, job)
+		}
+		var traced *driverpb.Tracing
+		if err == nil && !isReduce {
+			traced = w.tracedPaths(job)
 		}
 		var resp *driverpb.PrepareResponse
 		if err == nil {
@@ -218,10 +221,22 @@ func (w *Worker) prepare(r *execution.Run) {
 				d.environment.Release()
 				d.environment = environment
 			}
-			d.preparing, d.programs = false, programs
+			d.preparing, d.programs, d.tracing.paths = false, programs, traced
 			w.prepared(r, resp, err)
 		})
 	})
+}
+
+// workerVersion returns a value that must stay for a worker to serve a later run. With reuse, none does: no trace says whether what it
+// has loaded is still current. It runs off the loop.
+func (w *Worker) workerVersion(run sheaf.RunID, job *sheaf.Job) (version [sha256.Size]byte) {
+	switch {
+	case job.Task.Driver != "exec":
+		return version
+	case job.Reuse:
+		return sha256.Sum256([]byte(run))
+	}
+	return nodefiles.Task{Task: &job.Task, Sources: w.cfg.Sources.For(job.Namespace)}.WorkerVersion()
 }
 
 // checkSharedDirs returns an error if tasks of a user would not find the submitter's directories. It runs off the loop.

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
@@ -9,14 +10,24 @@ import (
 
 // tracing says whether the tasks of a run are traced.
 type tracing struct {
-	paths   *driverpb.Tracing // nil if they are not
+	paths   *driverpb.Tracing // nil if they are not; from the last preparation
 	aborted []byte            // the trace of all tasks since the tracer has killed one; nil before
 }
 
-func (t *tracing) configure(job *sheaf.Job) {
-	if r := deps.FindRequest(job.Meta); r != nil && job.Task.Driver == "exec" {
-		t.paths = &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(r.Own)}
+// tracedPaths returns what counts in the traces of a job's tasks, or nil if they are not traced. It runs off the loop.
+func (w *Worker) tracedPaths(job *sheaf.Job) *driverpb.Tracing {
+	if job.Task.Driver != "exec" || !job.Task.IsTraced() {
+		return nil
 	}
+	if job.Reuse {
+		task := nodefiles.Task{Task: &job.Task, Sources: w.cfg.Sources.For(job.Namespace)}
+		scope := task.Scope(w.cfg.Dir)
+		return &driverpb.Tracing{Reuse: true, Roots: toBytes(scope.Roots), Own: toBytes(scope.Own), Path: []byte(task.SearchPath())}
+	}
+	if r := deps.FindRequest(job.Meta); r != nil {
+		return &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(r.Own)}
+	}
+	return nil
 }
 
 // request returns what the driver needs to trace x, or nil.
@@ -24,7 +35,7 @@ func (t *tracing) request(x *execution.Execution) *driverpb.Tracing {
 	if t.paths == nil || t.aborted != nil {
 		return nil
 	}
-	if space := ensureTask(x).space; space != nil && space.WorkspaceDir() != "" {
+	if space := ensureTask(x).space; space != nil && space.WorkspaceDir() != "" && !t.paths.Reuse {
 		return &driverpb.Tracing{Copy: []byte(space.WorkspaceDir())}
 	}
 	return t.paths

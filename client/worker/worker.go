@@ -64,6 +64,7 @@ type Config struct {
 	KeepDrivers  bool
 	InProcess    map[string]func() drivers.Driver // creates the drivers that run in this process, by name
 	Sockets      map[string]string                // of the daemons that drivers need, by name
+	Dir          string                           // the client's
 	DriverDir    string                           // each driver has its own directory in it
 	Store        *store.Store
 	Checkpoint   *checkpoint.File

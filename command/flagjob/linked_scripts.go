@@ -22,58 +22,36 @@ type linkedScript struct {
 
 type linkedScripts []linkedScript
 
-// add notes a script of the job if its real file is elsewhere. It returns the paths near that file which the script names, but which
-// cannot be sent: directories, globs, and what is above it.
-func (l *linkedScripts) add(jobDir, name, text string) (unsent []string) {
-	hostPath, _ := l.find(jobDir, name)
+// add notes a script of the job if its real file is elsewhere.
+func (l *linkedScripts) add(jobDir, name, text string) {
+	hostPath := l.find(jobDir, name)
 	beside := hostPath != filepath.Join(jobDir, filepath.FromSlash(name))
 	target, err := filepath.EvalSymlinks(hostPath)
 	if _, notLink := os.Readlink(hostPath); err != nil || notLink != nil && !beside {
-		return nil
+		return
 	}
 	script := linkedScript{dir: path.Dir(name), realDir: filepath.Dir(target)}
 	if beside || resolvesLinks.MatchString(text) {
 		script.named = namedPaths(script.dir, text)
-		words := quotedString.FindAllString(text, -1)
-		for _, m := range pathSuffix.FindAllStringSubmatch(text, -1) {
-			words = append(words, m[1])
-		}
-		for _, word := range words {
-			if word = strings.Trim(word, `"'`); path.IsAbs(word) || strings.Trim(word, "*?./") == "" {
-				continue
-			}
-			there := filepath.Join(script.realDir, word)
-			matches, _ := filepath.Glob(there) // none if it is malformed
-			own, _ := filepath.Glob(filepath.Join(jobDir, script.dir, word))
-			info, err := os.Stat(there)
-			if (err != nil || info.IsDir() || !filepath.IsLocal(word)) &&
-				len(matches) > 0 && len(own) == 0 && !slices.Contains(unsent, there) {
-				unsent = append(unsent, there)
-			}
-		}
 	}
 	*l = append(*l, script)
-	return unsent
 }
 
-// find returns the file of this machine that the job gets under a name. hidden is a file that it takes the place of, if any.
-func (l linkedScripts) find(jobDir, name string) (hostPath, hidden string) {
-	hostPath = filepath.Join(jobDir, filepath.FromSlash(name))
+// find returns the file of this machine that the job gets under a name.
+func (l linkedScripts) find(jobDir, name string) string {
+	own := filepath.Join(jobDir, filepath.FromSlash(name))
+	if _, err := os.Stat(own); err == nil {
+		return own
+	}
 	for _, script := range l {
 		inside, ok := strings.CutPrefix(name, script.dir+"/")
 		if path.Ext(name) != ".py" && !slices.Contains(script.named, name) || !ok && script.dir != "." {
 			continue
 		}
 		module := filepath.Join(script.realDir, filepath.FromSlash(inside))
-		info, err := os.Stat(module)
-		if err != nil || info.IsDir() {
-			continue
-		}
-		if own, err := os.Stat(hostPath); err != nil {
-			return module, ""
-		} else if !os.SameFile(own, info) {
-			hidden = module
+		if info, err := os.Stat(module); err == nil && !info.IsDir() {
+			return module
 		}
 	}
-	return hostPath, hidden
+	return own
 }

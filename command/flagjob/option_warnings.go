@@ -39,22 +39,6 @@ func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[
 	}
 }
 
-// splittableReference returns a reference in a job's shell with a value that a shell would split, or take for a pattern, or "".
-func splittableReference(job *sheaf.Job) string {
-	for _, name := range slices.Sorted(maps.Keys(job.Task.Env)) {
-		refs, _ := sheaf.TemplateReferences(job.Task.Env[name]) // the job was checked
-		if !job.Task.IsShell() || !strings.HasPrefix(name, shellscript.ValuePrefix) || len(refs) != 1 {
-			continue
-		}
-		for v := range knownValues(job, refs[0], nil) {
-			if strings.ContainsAny(v, " \t\n*?[|^$+({\\") {
-				return "${" + refs[0] + "}"
-			}
-		}
-	}
-	return ""
-}
-
 // optionWarnings warns about arguments whose values look like several options, or like none.
 func optionWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
 	argv := taskArgv(t)

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -75,5 +75,5 @@ func inVirtualEnv(program string) bool {
 		return false // a script names its interpreter, so a copy works
 	}
 	root := filepath.Dir(filepath.Dir(program))
-	return filepath.Base(root) == "node_modules" || pysite.IsEnvironment(root)
+	return filepath.Base(root) == "node_modules" || project.IsEnvironment(root)
 }

@@ -81,24 +81,15 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 			refs.names = append(refs.names, path.Clean(value))
 		}
 	}
-	warn := func(name string) {
-		b.UI.Warnf("job %q names %s, which cannot be sent with it\nmake it an input, or write its absolute path",
-			j.Name, output.Escape(name))
-	}
-	tried, warned := map[string]bool{}, false
+	tried := map[string]bool{}
 	tryGlob := func(glob string, guess bool) {
 		skipped := func(name string) bool {
-			return enclosing(skip, name) != "" || refs.creates(name, guess) || b.dir.withholds(j, name, glob, guess)
+			return enclosing(skip, name) != "" || refs.creates(name, guess) || b.dir.withholds(name, glob, guess)
 		}
 		key := fmt.Sprint(guess, glob)
-		switch {
-		case tried[key] || !filepath.IsLocal(glob) || glob == "." || skipped(glob) || attachGlob(t, src.Dir, glob, skipped):
-		case !guess:
-			warn(glob)
+		isWanted := !tried[key] && filepath.IsLocal(glob) && glob != "." && !skipped(glob)
+		if isWanted && !attachGlob(t, src.Dir, glob, skipped) && !guess {
 			skip = append(skip, glob)
-		case !warned: // a table may name thousands
-			warn(glob)
-			warned = true
 		}
 		tried[key] = true
 	}
@@ -113,10 +104,8 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 					refs.names, journals[f.Path+suffix] = append(refs.names, f.Path+suffix), database+suffix
 				}
 			}
-			if hostPath, _ := linked.find(src.Dir, f.Path); bytes.HasPrefix(f.Data, []byte("#!")) || isScript(hostPath) {
-				for _, name := range linked.add(src.Dir, f.Path, string(f.Data)) {
-					warn(name)
-				}
+			if hostPath := linked.find(src.Dir, f.Path); bytes.HasPrefix(f.Data, []byte("#!")) || isScript(hostPath) {
+				linked.add(src.Dir, f.Path, string(f.Data))
 				refs.addScript(path.Dir(f.Path), string(f.Data), scriptscan.IsShell(f.Path, string(f.Data)))
 			} else if mayNameFiles(f.Path, f.Data) && !b.dir.IsSecret(f.Path) {
 				refs.addText(path.Dir(f.Path), string(f.Data))
@@ -142,14 +131,10 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 			slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
 			continue
 		}
-		hostPath, hidden := linked.find(src.Dir, name)
-		if hostPath = cmp.Or(journals[name], hostPath); hidden != "" {
-			b.UI.Warnf("job %q gets %s, not %s, which is beside the real file of a linked script\nrename one of them", j.Name, name, hidden)
-		}
+		hostPath := cmp.Or(journals[name], linked.find(src.Dir, name))
 		switch info, err := os.Stat(hostPath); {
 		case err != nil || !info.Mode().IsRegular():
 		case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
-			warn(name)
 			skip = append(skip, name)
 		default:
 			files, err := readFiles(hostPath, name)

@@ -137,8 +137,6 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, optionWarnings(job, t, values, displayName)...)
-		warnings = append(warnings, linkWarnings(job, t)...)
-		warnings = append(warnings, setupWarnings(job, t)...)
 		if t.IsShell() {
 			if w := shellscript.PipefailWarning(strings.ReplaceAll(taskArgv(t)[2], "$${", "${"), os.Getenv); w != "" {
 				warnings = append(warnings, fmt.Sprintf("job %q: %s", job.Name, w))

@@ -199,8 +199,3 @@ func TempDir() (path string, remove func() error, err error) { return agent.Temp
 
 // Cores returns the number of cores that the caller may use.
 func Cores() int { return agent.Cores() }
-
-// ComparedFiles returns the programs and files of this machine that reuse compares for a local job.
-func ComparedFiles(ctx context.Context, job *sheaf.Job) ([]string, error) {
-	return agent.ComparedFiles(ctx, job, os.Environ())
-}

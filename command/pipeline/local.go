@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -23,7 +22,6 @@ import (
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,7 +44,7 @@ type Local struct {
 	all  []*sheaf.Job // of the file
 	jobs []*sheaf.Job // to run
 
-	environments []string // next to the file
+	builder *flagjob.Builder
 }
 
 // Load reads the file, and selects the jobs of -only.
@@ -55,15 +53,12 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
 		return err
 	}
-	l.environments = b.Environments()
+	l.builder = b
 	if l.jobs, err = Prepare(b, l.all, only); err != nil {
 		return err
 	}
 	if l.jobs[0].Region != "" {
 		l.UI.Warnf("region in the jobspec has no effect without -on cluster")
-	}
-	if slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return job.Task.Driver != "exec" }) {
-		l.UI.Notef("containers and modules inherit none of your variables, not even LANG and TZ (-env NAME adds one)")
 	}
 	for _, job := range l.jobs {
 		if job.Task.Setup != nil {
@@ -117,7 +112,12 @@ var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 // changes.
 func withSetupEnv(task *sheaf.Task, env map[string]string) *sheaf.Setup {
 	s := *task.Setup
-	texts := flagjob.SetupTexts(task)
+	texts := []string{s.Command}
+	for _, f := range task.Files {
+		if s.Uses(f.Path) {
+			texts = append(texts, string(f.Data))
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		if !shellVariable.MatchString(name) || name == "PATH" { // a setup has the agent's as well
 			continue
@@ -150,14 +150,9 @@ func (l *Local) Run(ctx context.Context) error {
 		if err := os.WriteFile(marker, nil, 0o600); err != nil {
 			return err
 		}
-		var runs []sheaf.RunSummary
 		reportVariables := p.watchVariables(state.Path)
-		err := p.watchEdits(ctx, state.Path)
-		if err == nil {
-			runs, err = p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
-			err = errors.Join(err, p.endEdits(state.Path, runs))
-			reportVariables(runs)
-		}
+		runs, err := p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
+		reportVariables(runs)
 		if ctx.Err() != nil {
 			return p.interrupted()
 		}
@@ -165,29 +160,11 @@ func (l *Local) Run(ctx context.Context) error {
 			return err
 		}
 		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
-		l.warnEditable(runs)
 		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }) {
 			l.UI.Hintf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
 		return err
 	})
-}
-
-// warnEditable names the editable installs of the linked environments if partitions were reused, unless a run has named them.
-func (l *Local) warnEditable(runs []sheaf.RunSummary) {
-	if !slices.ContainsFunc(runs, func(s sheaf.RunSummary) bool { return s.Partitions.Reused > 0 }) {
-		return
-	}
-	for _, env := range l.environments {
-		for _, dir := range pysite.EnvironmentDirs(filepath.Join(env, "bin", "python")) {
-			names := func(s sheaf.RunSummary) bool {
-				return strings.Contains(strings.Join(s.Warnings, ""), strconv.Quote(dir))
-			}
-			if !slices.ContainsFunc(runs, names) {
-				l.UI.Warnf("reuse does not notice changes to %q, which is installed in %q; after one, add -rerun", dir, filepath.Base(env))
-			}
-		}
-	}
 }
 
 // Plan prints what Run would run.
@@ -211,7 +188,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
 	}
 	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
-	opts.Shell.Environments = l.environments
+	opts.Shell.Environments = l.builder.Environments()
 	var once sync.Once
 	opts.Shell.OnBackground = func(note string) { // logs are printed only at the end, which may never come
 		once.Do(func() {
@@ -232,10 +209,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 				return err
 			}
 		}
-		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true}
-		if err := p.loadEdits(state.Path); err != nil {
-			return err
-		}
+		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder}
 		return use(p, state, agent)
 	}
 	if err = l.stopUnfinished(ctx, state); err == nil {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/jobspec"
@@ -33,7 +32,6 @@ type jobPlan struct {
 
 // Plan draws the graph of the jobs, and prints what each would run.
 func (p *Pipeline) Plan(ctx context.Context) error {
-	p.hint(flagjob.PathAdvice(p.Jobs, p.Local))
 	var plans []jobPlan
 	var names []string
 	for _, job := range p.Jobs {
@@ -86,7 +84,7 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 		if line.From == "" && r.Run == 0 {
 			r.Reason = strings.Join(line.Reasons, "; ")
 		}
-		if line.From == "" || !job.Reuse || p.reruns(job.Name) {
+		if line.From == "" || !job.Reuse || p.Rerun {
 			r.Run += line.Last - line.First + 1
 		}
 		return nil

@@ -13,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/download"
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/resultdir"
@@ -74,8 +73,8 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		ids = nil // for agent run, -q does not replace stdout
 	}
 	for i, s := range runs {
-		if printsLogs && s.Status == sheaf.RunSucceeded && err == nil {
-			err = p.printLogs(ctx, s)
+		if printsLogs && err == nil {
+			err = p.printLogs(ctx, p.Jobs[i], s)
 		}
 		progress.FetchLogGaps(ctx, p.Client, &runs[i])
 	}
@@ -91,12 +90,12 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			}
 			p.explainFailure(p.Jobs[i], s, dir)
 		}
-		p.advise(runs)
+		p.warnLeftFiles(runs)
 		return errors.Join(err, printErr, outcome)
 	}
 	for i, s := range runs {
 		job, runArgs := p.Jobs[i], ""
-		s.LeftFiles = false // advise reports it
+		s.LeftFiles = false // warnLeftFiles reports it
 		if !p.Local {
 			runArgs = conn.RunArgs(s.ID)
 		} else {
@@ -112,44 +111,20 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			unfinished = append(unfinished, job.Name)
 		}
 	}
-	p.advise(runs)
+	p.warnLeftFiles(runs)
 	return errors.Join(err, outcome)
 }
 
-// advise prints a line about the tasks that ran, and one about those that were reused.
-func (p *Pipeline) advise(runs []sheaf.RunSummary) {
-	var ran []*sheaf.Job
-	var left []string
-	var reused, reusedExec bool
-	for i, s := range runs {
-		if s.Partitions.Succeeded+s.Partitions.Failed > 0 {
-			ran = append(ran, p.Jobs[i])
-		}
+// warnLeftFiles names the jobs whose tasks have left files that are not kept.
+func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
+	var names []string
+	for _, s := range runs {
 		if s.LeftFiles && s.Status == sheaf.RunSucceeded {
-			left = append(left, s.Name)
-		}
-		if s.Partitions.Reused > 0 {
-			reused, reusedExec = true, reusedExec || p.Jobs[i].Task.Driver == "exec"
+			names = append(names, s.Name)
 		}
 	}
-	clauses := flagjob.PathAdvice(ran, p.Local)
-	if len(left) > 0 {
-		clauses = append(clauses, "files left in the working directory or inputs of "+strings.Join(left, ", ")+
-			" are not kept (write to an output)")
-	}
-	if len(clauses) > 0 {
-		p.UI.Notef("%s", strings.Join(clauses, "; "))
-	}
-	if reusedExec {
-		p.UI.Notef("%s", progress.ReusedExec)
-	} else if reused {
-		p.UI.Notef("%s", progress.ReusedWrites)
-	}
-}
-
-func (p *Pipeline) hint(clauses []string) {
-	if len(clauses) > 0 {
-		p.UI.Hintf("%s", strings.Join(clauses, "; "))
+	if len(names) > 0 {
+		p.UI.Hintf("files left in the working directory or inputs of %s are not kept (write to an output)", strings.Join(names, ", "))
 	}
 }
 
@@ -167,25 +142,37 @@ func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string
 	}
 }
 
-// printLogs prints the stdout of a run's partitions in order, and the stderr of those that were not reused.
-func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
-	reused := make([]bool, s.Partitions.Total)
+// printLogs reports what the traces of a run show. If it has succeeded, it prints the stdout of its partitions in order, and the stderr of
+// those that were not reused.
+func (p *Pipeline) printLogs(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) error {
+	succeeded := s.Status == sheaf.RunSucceeded
+	if !succeeded && s.Partitions.Failed == 0 {
+		return nil
+	}
+	reused, traces := make([]bool, s.Partitions.Total), traceReport{job: job, missed: p.Builder.NewMissed(job)}
 	f := progress.Follower{Client: p.Client, Run: string(s.ID),
 		Ended: func(e api.Ended) error {
 			if e.Partition < len(reused) {
 				reused[e.Partition] = e.State == sheaf.PartitionReused
 			}
+			traces.add(e)
 			return nil
 		},
 		Output: func(partition int, stderr bool, data []byte) (err error) {
-			if !stderr {
+			switch {
+			case !succeeded:
+			case !stderr:
 				_, err = p.UI.Stdout.Write(data)
-			} else if partition >= len(reused) || !reused[partition] {
+			case partition >= len(reused) || !reused[partition]:
 				_, err = p.UI.Stderr.Write(data)
 			}
 			return err
 		}}
-	if err := f.Follow(ctx); err != nil {
+	err := f.Follow(ctx)
+	if traces.print(p.UI); !succeeded {
+		return nil // the summary has the failure
+	}
+	if err != nil {
 		return err
 	}
 	return progress.PrintReduce(ctx, p.UI, p.Client, s)

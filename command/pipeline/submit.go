@@ -30,14 +30,13 @@ type Pipeline struct {
 	Jobs   []*sheaf.Job // each after its dependencies
 	Rerun  bool         // reuse nothing
 	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
-	Local bool
+	Local   bool
+	Builder *flagjob.Builder // that has loaded the jobs; only if Local
 
 	Runs []sheaf.RunStub // of Jobs, set by Submit
-
-	edits map[string]editWatch // by job; only if Local
 }
 
-// Prepare selects the jobs of -only, sets their parameters, and reports likely errors and the files that tasks do not see.
+// Prepare selects the jobs of -only, sets their parameters, and reports likely errors.
 func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job, error) {
 	jobs, err := Select(all, only)
 	if err != nil {
@@ -51,8 +50,6 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 	for _, job := range jobs {
 		b.WarnJob(job)
 	}
-	b.HintUnseen(jobs)
-	b.NoteCaveats(jobs...)
 	return b.Params.ApplyAll(jobs)
 }
 
@@ -116,7 +113,7 @@ func Select(jobs []*sheaf.Job, names []string) ([]*sheaf.Job, error) {
 func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error)) error {
 	var sent []sheaf.RunID
 	for _, job := range p.Jobs {
-		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.reruns(job.Name), Job: p.pin(job)}
+		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.Rerun, Job: p.pin(job)}
 		err := p.checkPlacement(ctx, req.Job)
 		if err == nil {
 			var reply api.SubmitReply

@@ -25,13 +25,6 @@ func WarnIfQuiet(ui *output.UI, s sheaf.RunSummary) {
 	}
 }
 
-// ReusedWrites is what every run that reuses partitions says about their side effects.
-const ReusedWrites = "reused partitions do not repeat writes outside their outputs (set reuse = false)"
-
-// ReusedExec replaces ReusedWrites for exec tasks, on this machine and on a cluster.
-const ReusedExec = ReusedWrites + "; installed packages, times of files, files in warnings, and those that a job " +
-	"redirects to or does not name are not compared; -rerun runs everything again"
-
 // PrintOutcome prints how a run ended, with the root cause first. runArgs names the run in suggested commands; it is "" if the run
 // ends with this command, and nothing is suggested then.
 func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string) {

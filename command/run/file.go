@@ -160,7 +160,7 @@ func (t *clusterTarget) runPipeline(ctx context.Context, file string) (err error
 			return err
 		}
 	}
-	p := &pipeline.Pipeline{UI: t.UI, Client: t.client, Jobs: jobs, Rerun: t.fileFlags.rerun, Local: true}
+	p := &pipeline.Pipeline{UI: t.UI, Client: t.client, Jobs: jobs, Rerun: t.fileFlags.rerun, Local: true, Builder: t.Builder}
 	defer func() { err = t.hintUploads(err, jobs) }()
 	if t.outputFlags.dryRun {
 		return p.Plan(ctx)

@@ -74,7 +74,7 @@ func (r *Runner) warnIgnoredRemote(c *cobra.Command) {
 	case r.taskFlags.on == localName:
 		r.UI.WarnIgnored(c, "without -on: tasks run in your directory", "project", "shared-fs")
 	case r.remoteFlags.detach:
-		r.UI.WarnIgnored(c, "with -detach", "project", "unordered", "tag", "with")
+		r.UI.WarnIgnored(c, "with -detach", "project", "unordered", "tag", "with", "ignore")
 	case r.taskFlags.on == slurmName:
 		r.UI.WarnIgnored(c, "with -on slurm: tasks run in your directory", "project")
 	case r.remoteFlags.sharedFS:

@@ -171,7 +171,7 @@ func (r *Runner) warnIgnored(c *cobra.Command) {
 	if r.once() {
 		r.UI.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
 		if !r.setupFlags.isSet() && !r.uploadsFiles() { // it may name the installer
-			r.UI.WarnIgnored(c, "without items: the command runs once", "with")
+			r.UI.WarnIgnored(c, "without items: the command runs once", "with", "ignore")
 		}
 	}
 	if !r.fromStdin && r.itemFlags.rows == "" {

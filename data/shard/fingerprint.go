@@ -17,10 +17,11 @@ type Fingerprint [16]byte
 
 // Fingerprinter computes the fingerprints of a job's shards.
 type Fingerprinter struct {
-	// Programs is a digest of the programs that the task runs, for the stamps. ProgramsReadIndex adds the partition's index.
+	// Programs is a digest of the program that the task runs, for the stamps. ProgramsReadIndex adds the partition's index.
 	Programs          [sha256.Size]byte
 	ProgramsReadIndex bool
-	// ProgramsModifiedMs is the latest modification time of these programs. Runs without stamps that began before it are outdated.
+	// ProgramsModifiedMs is when the files of the command line last changed. Runs without stamps or traces that began before it are
+	// outdated.
 	ProgramsModifiedMs int64
 
 	indexed bool              // the task knows its partition's index

@@ -5,5 +5,3 @@ package source
 import "errors"
 
 func checkAsUser(uint32, string, string) error { return errors.ErrUnsupported }
-
-func asUser(uint32, func() error) error { return errors.ErrUnsupported }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/sheaf-run/agent/internal/fsuser"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -39,6 +40,11 @@ func (c Config) asTask(name string, use func() error) error {
 			return fs.ErrNotExist
 		}
 	}
+	return c.AsUser(use)
+}
+
+// AsUser calls use with the file permissions of User.
+func (c Config) AsUser(use func() error) error {
 	if c.User == nil {
 		return use()
 	}
@@ -46,5 +52,5 @@ func (c Config) asTask(name string, use func() error) error {
 	if err != nil {
 		return err
 	}
-	return asUser(user, use)
+	return fsuser.Do(user, use)
 }

@@ -797,9 +797,11 @@ func (x *Start) GetTracing() *Tracing {
 // Tracing has the driver observe which files an execution uses. Its paths are absolute.
 type Tracing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Roots         [][]byte               `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"` // they count even among the files of the operating system
-	Own           [][]byte               `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`     // they never count
-	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`   // the directory with copies of the user's files, if the task works there; other files then do not count
+	Roots         [][]byte               `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"`  // they count even among the files of the operating system
+	Own           [][]byte               `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`      // they never count
+	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`    // the directory with copies of the user's files, if the task works there; other files then do not count
+	Reuse         bool                   `protobuf:"varint,4,opt,name=reuse,proto3" json:"reuse,omitempty"` // it is a task of a job with reuse, whose own directory and mounts do not count
+	Path          []byte                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`    // with reuse: the PATH that a later comparison searches
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -851,6 +853,20 @@ func (x *Tracing) GetOwn() [][]byte {
 func (x *Tracing) GetCopy() []byte {
 	if x != nil {
 		return x.Copy
+	}
+	return nil
+}
+
+func (x *Tracing) GetReuse() bool {
+	if x != nil {
+		return x.Reuse
+	}
+	return false
+}
+
+func (x *Tracing) GetPath() []byte {
+	if x != nil {
+		return x.Path
 	}
 	return nil
 }
@@ -2020,11 +2036,13 @@ const file_driver_proto_rawDesc = "" +
 	"\rsample_memory\x18\x16 \x01(\bR\fsampleMemory\x12\x12\n" +
 	"\x04user\x18\x17 \x01(\rR\x04user\x12)\n" +
 	"\x10await_background\x18\x18 \x01(\bR\x0fawaitBackground\x122\n" +
-	"\atracing\x18\x19 \x01(\v2\x18.sheaf.driver.v1.TracingR\atracing\"E\n" +
+	"\atracing\x18\x19 \x01(\v2\x18.sheaf.driver.v1.TracingR\atracing\"o\n" +
 	"\aTracing\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x10\n" +
 	"\x03own\x18\x02 \x03(\fR\x03own\x12\x12\n" +
-	"\x04copy\x18\x03 \x01(\fR\x04copy\"W\n" +
+	"\x04copy\x18\x03 \x01(\fR\x04copy\x12\x14\n" +
+	"\x05reuse\x18\x04 \x01(\bR\x05reuse\x12\x12\n" +
+	"\x04path\x18\x05 \x01(\fR\x04path\"W\n" +
 	"\x03Cut\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05items\x18\x02 \x03(\fR\x05items\x12\x1c\n" +

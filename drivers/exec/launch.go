@@ -153,6 +153,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 			return nil, err
 		}
 	}
+	t.setPlace(hostDir, inPlace, mounts)
 	defaults := t.defaultEnv
 	if t.hostNS >= 0 {
 		files, err := detachFiles(in.Files)

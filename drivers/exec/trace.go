@@ -14,10 +14,35 @@ import (
 // tracing is the state of a slot whose executions are traced. The filter stays on its thread, so such a slot runs no others.
 type tracing struct {
 	tracer   *trace.Tracer
-	hidden   []string      // see [Isolation]
-	thread   *trace.Thread // that has forked the last program; nil if tracing is unavailable
-	settings trace.Settings
-	err      error // why it is unavailable
+	hidden   []string       // see [Isolation]
+	thread   *trace.Thread  // that has forked the last program; nil if tracing is unavailable
+	settings trace.Settings // of that program
+	place    place          // of the next
+	err      error          // why it is unavailable
+}
+
+// place has the directories of an execution.
+type place struct {
+	hostDir string   // its working directory outside its mounts; "" if it works in place
+	own     []string // its temporary directory, and the targets of its mounts
+}
+
+// setPlace notes where the slot's next program runs.
+func (t *slot) setPlace(hostDir string, inPlace bool, mounts []*driverpb.Mount) {
+	if t.tracing == nil {
+		return
+	}
+	p := place{}
+	if !inPlace {
+		p.hostDir = hostDir
+	}
+	if t.tmp != nil {
+		p.own = append(p.own, t.tmp.path)
+	}
+	for i := 0; t.hostNS >= 0 && i < len(mounts); i++ {
+		p.own = append(p.own, mounts[i].GetTarget())
+	}
+	t.tracing.place = p
 }
 
 func (s *session) newTracing() *tracing {
@@ -39,20 +64,33 @@ func (t *tracing) begin(start *driverpb.Start, dir string, env []string) error {
 			return nil
 		}
 	}
-	request := start.GetTracing()
-	settings := trace.Settings{Run: start.GetHandle(), Dir: dir, Home: getenv(env, "HOME"), Copy: string(request.GetCopy()),
-		Roots: toStrings(request.GetRoots()), Own: toStrings(request.GetOwn()), User: start.GetUser()}
-	if settings.Copy == "" {
-		settings.Own = append(settings.Own, t.hidden...)
-		for _, m := range start.GetMounts() {
-			settings.Own = append(settings.Own, m.GetSource())
-		}
-	}
-	if reflect.DeepEqual(settings, t.settings) { // saves a round trip
+	settings := t.settingsFor(start, dir, env)
+	if settings.User == 0 && reflect.DeepEqual(settings, t.settings) { // saves a round trip; with a user, the directory is opened
 		return nil
 	}
 	t.settings = settings
 	return t.thread.Begin(settings)
+}
+
+func (t *tracing) settingsFor(start *driverpb.Start, dir string, env []string) trace.Settings {
+	request := start.GetTracing()
+	s := trace.Settings{Run: start.GetHandle(), Dir: dir, Home: getenv(env, "HOME"), User: start.GetUser(),
+		Roots: toStrings(request.GetRoots()), Own: toStrings(request.GetOwn())}
+	if copies := string(request.GetCopy()); copies != "" {
+		s.Kind, s.Private, s.HostPrivate = trace.OnCopies, copies, copies
+		return s
+	}
+	s.Own = append(s.Own, t.hidden...)
+	for _, m := range start.GetMounts() {
+		s.Own = append(s.Own, m.GetSource())
+	}
+	if request.GetReuse() {
+		s.Kind, s.Path, s.Own = trace.Job, string(request.GetPath()), append(s.Own, t.place.own...)
+		if t.place.hostDir != "" && dir != "/" {
+			s.Private, s.HostPrivate = dir, t.place.hostDir
+		}
+	}
+	return s
 }
 
 // finish adds the trace of a program to its Exited, and reports whether the slot can run another.

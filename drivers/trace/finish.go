@@ -20,7 +20,7 @@ func (r *recorder) finish(e Ending) (Result, *recorder) {
 			accesses[path] = a
 		}
 	}
-	next := newRecorder(r.run, r.scope, r.copyRoot)
+	next := newRecorder(r.context)
 	if e.Continues {
 		next.inherit(r, accesses, e.Items)
 	}
@@ -39,17 +39,20 @@ func (r *recorder) classify(path string, e *entry) (a deps.Access, counts bool) 
 	if !e.mayWrite {
 		return a, true
 	}
+	if r.isScratch(path) {
+		return a, false
+	}
 	var last deps.Stamp
 	switch {
 	case e.created && e.removed: // what is there now belongs to another task
 	case e.use&deps.Appended != 0:
-		last = kindOnly(path)
+		last = r.kindOnly(path)
 	default:
-		last = deps.Disk{Settled: true}.Stamp(path, e.first)
+		last = deps.Disk{Settled: true}.Stamp(r.hostPath(path), e.first)
 	}
 	switch {
 	case e.created && e.removed, e.first.Kind == deps.Absent && last.Kind == deps.Absent:
-		if r.isPrivate(path) {
+		if r.isUnique(path) {
 			return a, false
 		}
 		a.Use |= deps.Written | deps.Temporary
@@ -61,8 +64,8 @@ func (r *recorder) classify(path string, e *entry) (a deps.Access, counts bool) 
 	return a, true
 }
 
-// isPrivate reports whether a temporary file has a name that no other task could use meanwhile, or is in a directory with one.
-func (r *recorder) isPrivate(path string) bool {
+// isUnique reports whether a temporary file has a name that no other task could use meanwhile, or is in a directory with one.
+func (r *recorder) isUnique(path string) bool {
 	for e := r.entries[path]; e != nil && path != "/"; e = r.entries[path] {
 		if e.exclusive && e.removed {
 			return true
@@ -74,11 +77,14 @@ func (r *recorder) isPrivate(path string) bool {
 
 // relative returns a path in the form of deps.Access. On copies, that is always relative.
 func (r *recorder) relative(path string) string {
-	if relative := deps.Relative(r.scope.Dir, path); r.copyRoot == "" || relative != path {
+	switch {
+	case r.kind == Job && !r.isScratch(path):
+		return path
+	case r.kind == OnCopies:
+		relative, _ := filepath.Rel(r.scope.Dir, path) // both are absolute
 		return relative
 	}
-	relative, _ := filepath.Rel(r.scope.Dir, path) // both are absolute
-	return relative
+	return deps.Relative(r.scope.Dir, path)
 }
 
 func (r *recorder) buildTrace(accesses map[string]deps.Access, succeeded bool) *deps.Trace {
@@ -112,7 +118,7 @@ func (r *recorder) buildTrace(accesses map[string]deps.Access, succeeded bool) *
 
 // findUnrepeatable returns a file that a task in place has appended to, or one of its items that it has changed, or "".
 func (r *recorder) findUnrepeatable(accesses map[string]deps.Access, items []string) string {
-	if r.copyRoot != "" || r.abortCause == "" {
+	if r.kind == OnCopies || r.abortCause == "" {
 		return ""
 	}
 	paths := make([]string, len(items))

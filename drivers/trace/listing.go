@@ -33,19 +33,27 @@ func (r *recorder) list(dir string, isPython func() bool) {
 		l.python = l.python && isPython()
 		return
 	}
-	e := r.find(name{path: dir}, 0, r.run.stamp)
-	if r.entries[dir] == nil || e.first.Kind != deps.Dir || !r.scope.CountsListing(dir) { // the task may have created it
+	if !r.countsListing(dir) {
 		return
 	}
-	s := r.run.snapshot(dir)
+	s := r.run.snapshot(dir, r.hostPath(dir))
 	isSearched := s.hasModules || dir == r.scope.Dir && r.openedAbsolute // as by python -c
 	r.listings[dir] = &listing{names: s.names, python: isSearched && isPython()}
 }
 
+// countsListing reports whether a listing is noted. That of a directory which the task has created is not.
+func (r *recorder) countsListing(dir string) bool {
+	e := r.find(name{path: dir}, 0, r.stamp)
+	if r.isScratch(dir) { // at its top, tasks list their own files
+		return r.entries[dir] == nil && dir != r.dir
+	}
+	return r.entries[dir] != nil && e.first.Kind == deps.Dir && r.scope.CountsListing(dir)
+}
+
 // snapshot returns the names in a directory, without those that tasks of the run have created.
-func (r *run) snapshot(dir string) snapshot {
+func (r *run) snapshot(dir, hostDir string) snapshot {
 	var version uint64
-	if info, err := os.Lstat(dir); err == nil {
+	if info, err := os.Lstat(hostDir); err == nil {
 		if inode, changed := deps.InodeState(info); !deps.IsRecent(changed) {
 			version = deps.Mix(inode, uint64(changed))
 		}
@@ -56,7 +64,7 @@ func (r *run) snapshot(dir string) snapshot {
 	if version != 0 && s.version == version || s.count >= maxSnapshots {
 		return s
 	}
-	names := deps.Disk{}.Names(dir)
+	names := deps.Disk{}.Names(hostDir)
 
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -31,12 +32,12 @@ type program struct {
 // execute notes a program and its interpreters. dir is the working directory of the process.
 func (r *recorder) execute(n name, dir string, inPath bool) {
 	use := deps.Opened | deps.Executed
-	if inPath {
+	if inPath && (r.kind != Job || r.isFirstInPath(n)) {
 		use |= deps.InPath
 	}
 	for range maxInterpreters {
 		var stat unix.Stat_t
-		if unix.Stat(n.path, &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Mode&0o111 == 0 { // the call will fail
+		if unix.Stat(r.hostPath(n.path), &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Mode&0o111 == 0 { // the call will fail
 			r.probe(n, true)
 			return
 		}
@@ -47,8 +48,8 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 		if resolved != r.resolve(n, false, use) { // the link is what PATH has found
 			use &^= deps.InPath
 		}
-		r.find(resolved, use, r.run.stamp)
-		switch p := r.run.program(resolved.path, &stat); {
+		r.find(resolved, use, r.stamp)
+		switch p := r.run.program(r.hostPath(resolved.path), &stat); {
 		case p.interpreter != "":
 			n, use = name{path: absolute(dir, p.interpreter)}, use&^deps.InPath
 			continue
@@ -61,6 +62,16 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 		}
 		return
 	}
+}
+
+// isFirstInPath reports whether a later comparison would find a program. The task may have another PATH.
+func (r *recorder) isFirstInPath(program name) bool {
+	for _, dir := range filepath.SplitList(r.searchPath) {
+		if path := filepath.Join(dir, filepath.Base(program.path)); filepath.IsAbs(path) && deps.IsProgram(path) {
+			return path == filepath.Clean(program.path)
+		}
+	}
+	return false
 }
 
 func inspectProgram(path string, stat *unix.Stat_t) (p program) {

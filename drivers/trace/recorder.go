@@ -2,8 +2,6 @@ package trace
 
 import (
 	"cmp"
-	"io/fs"
-	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
@@ -14,11 +12,21 @@ import (
 // maxPaths bounds the paths of a task.
 const maxPaths = 100_000
 
+// maxScratchEntries bounds those of them that serve only a warning.
+const maxScratchEntries = 1000
+
+// context is what stays the same for the requests of a worker.
+type context struct {
+	disk
+	run        *run
+	scope      *deps.Scope
+	kind       Kind
+	searchPath string // see Settings.Path
+}
+
 // recorder collects what one task does to files. It sees each call before the kernel does.
 type recorder struct {
-	run      *run
-	scope    *deps.Scope
-	copyRoot string // see Settings.Copy
+	context
 
 	entries  map[string]*entry   // by their paths without links
 	listings map[string]*listing // likewise
@@ -26,6 +34,8 @@ type recorder struct {
 	// openedAbsolute says that the last directory was opened by an absolute path, as Python's importer does.
 	openedAbsolute bool
 	isLater        bool // it records a worker's second or later request
+
+	scratchEntries int // see isScratch
 
 	gap, abortCause string
 }
@@ -43,7 +53,13 @@ type entry struct {
 }
 
 func newScope(s Settings) *deps.Scope {
-	scope := &deps.Scope{Dir: resolveLinks(s.Dir), Home: resolveLinks(s.Home), Roots: []string{resolveLinks(s.Copy)}}
+	scope := &deps.Scope{Dir: resolveLinks(s.Dir), Home: resolveLinks(s.Home)}
+	switch private := resolveLinks(s.Private); {
+	case s.Kind == OnCopies:
+		scope.Roots = []string{private}
+	case private != "":
+		scope.Own = []string{private}
+	}
 	for _, path := range s.Roots {
 		scope.Roots = append(scope.Roots, resolveLinks(path))
 	}
@@ -61,10 +77,13 @@ func resolveLinks(path string) string {
 	return path
 }
 
-func newRecorder(r *run, scope *deps.Scope, copyRoot string) *recorder {
-	return &recorder{run: r, scope: scope, copyRoot: copyRoot, entries: map[string]*entry{}, listings: map[string]*listing{},
-		dirs: map[string]string{"/": "/", scope.Dir: scope.Dir}}
+func newRecorder(c context) *recorder {
+	return &recorder{context: c, entries: map[string]*entry{}, listings: map[string]*listing{},
+		dirs: map[string]string{"/": "/", c.scope.Dir: c.scope.Dir}}
 }
+
+// stamp returns the present state of a path.
+func (r *recorder) stamp(path string) deps.Stamp { return r.run.stamp(r.hostPath(path)) }
 
 func (r *recorder) noteGap(cause string) { r.gap = cmp.Or(r.gap, cause) }
 
@@ -78,11 +97,15 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 		e.use |= use
 		return e
 	}
-	if e = (&entry{use: use}); n.path == "" || !r.scope.Counts(n.path, use) {
+	if e = (&entry{use: use}); r.isScratch(n.path) {
+		r.noteMissing(n.path, e)
 		return e
 	}
-	isElsewhere := r.copyRoot != "" && !deps.IsBelow(n.path, r.copyRoot)
-	if isElsewhere && (!n.relative || kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
+	if n.path == "" || !r.scope.Counts(n.path, use) {
+		return e
+	}
+	isElsewhere := r.kind == OnCopies && !r.isPrivate(n.path)
+	if isElsewhere && (!n.relative || r.kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
 		return e
 	}
 	if len(r.entries) >= maxPaths {
@@ -93,16 +116,17 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 	return e
 }
 
-// kindOnly stamps a file whose content does not matter.
-func kindOnly(path string) deps.Stamp {
-	info, err := os.Lstat(path)
-	if err != nil {
-		return deps.Stamp{}
+// isScratch reports whether a path is in the directory of a job's task. There only what the task misses is noted, for the user.
+func (r *recorder) isScratch(path string) bool { return r.kind == Job && r.isPrivate(path) }
+
+func (r *recorder) noteMissing(path string, e *entry) {
+	if r.scratchEntries < maxScratchEntries && r.kindOnly(path).Kind == deps.Absent {
+		r.entries[path] = e
+		r.scratchEntries++
 	}
-	return deps.Stamp{Kind: deps.KindOf(info.Mode())}
 }
 
-func (r *recorder) probe(n name, follow bool) { r.find(r.resolve(n, follow, 0), 0, r.run.stamp) }
+func (r *recorder) probe(n name, follow bool) { r.find(r.resolve(n, follow, 0), 0, r.stamp) }
 
 func (r *recorder) open(n name, flags uint64) {
 	has := func(bits uint64) bool { return flags&bits == bits }
@@ -123,13 +147,13 @@ func (r *recorder) open(n name, flags uint64) {
 	case has(unix.O_CREAT) || flags&unix.O_ACCMODE != unix.O_RDONLY:
 		r.update(r.resolve(n, follow, use), use, has(unix.O_CREAT))
 	default:
-		r.find(r.resolve(n, follow, use), use, r.run.stamp)
+		r.find(r.resolve(n, follow, use), use, r.stamp)
 	}
 }
 
 // update notes a file that the task may change, or only read. Its stamp at the end decides.
 func (r *recorder) update(n name, use deps.Use, creates bool) *entry {
-	e := r.find(n, use, r.run.stamp)
+	e := r.find(n, use, r.stamp)
 	if e.mayWrite = true; creates {
 		r.noteCreation(n, e)
 	}
@@ -144,7 +168,7 @@ func (r *recorder) create(n name) {
 
 // replace notes a file that the task surely changes. how is Truncated, Appended or 0.
 func (r *recorder) replace(n name, how deps.Use) {
-	e := r.find(n, 0, kindOnly)
+	e := r.find(n, 0, r.kindOnly)
 	if e.first.Kind == deps.Special {
 		return
 	}
@@ -159,7 +183,7 @@ func (r *recorder) replace(n name, how deps.Use) {
 }
 
 func (r *recorder) noteCreation(n name, e *entry) {
-	if e.created, e.removed = true, false; e.first.Kind == deps.Absent && r.entries[n.path] == e {
+	if e.created, e.removed = true, false; e.first.Kind == deps.Absent && r.entries[n.path] == e && !r.isScratch(n.path) {
 		r.run.noteCreated(n.path)
 	}
 }
@@ -167,7 +191,7 @@ func (r *recorder) noteCreation(n name, e *entry) {
 func (r *recorder) remove(n name) { r.removeResolved(r.resolve(n, false, 0)) }
 
 func (r *recorder) removeResolved(n name) {
-	e := r.find(n, 0, kindOnly)
+	e := r.find(n, 0, r.kindOnly)
 	if e.first.Kind != deps.Absent || e.mayWrite { // otherwise the call only finds that it is absent
 		e.mayWrite, e.removed = true, true
 	}
@@ -177,30 +201,29 @@ func (r *recorder) removeResolved(n name) {
 }
 
 func (r *recorder) link(from, to name) {
-	r.find(r.resolve(from, false, 0), deps.Opened, r.run.stamp)
+	r.find(r.resolve(from, false, 0), deps.Opened, r.stamp)
 	r.create(to)
 }
 
 func (r *recorder) rename(from, to name, flags uint64) {
 	from, to = r.resolve(from, false, 0), r.resolve(to, false, 0)
-	switch source := kindOnly(from.path).Kind; {
+	switch source := r.kindOnly(from.path).Kind; {
 	case flags&unix.RENAME_EXCHANGE != 0:
 		r.replace(from, 0)
 		r.replace(to, 0)
-	case source == deps.Absent, flags&unix.RENAME_NOREPLACE != 0 && kindOnly(to.path).Kind != deps.Absent: // it will fail
-		r.find(from, 0, r.run.stamp)
-		r.find(to, 0, r.run.stamp)
+	case source == deps.Absent, flags&unix.RENAME_NOREPLACE != 0 && r.kindOnly(to.path).Kind != deps.Absent: // it will fail
+		r.find(from, 0, r.stamp)
+		r.find(to, 0, r.stamp)
 		return
+	case r.isScratch(from.path) && r.isScratch(to.path): // saves the walk
+		r.replace(to, 0)
 	default:
-		_ = filepath.WalkDir(from.path, func(path string, _ fs.DirEntry, _ error) error { // what cannot be read is not noted
+		r.walk(from.path, func(path string) bool {
 			r.removeResolved(name{path, from.relative})
 			if to.path != "" {
 				r.replace(name{to.path + path[len(from.path):], to.relative}, 0)
 			}
-			if r.gap != "" {
-				return fs.SkipAll
-			}
-			return nil
+			return r.gap == ""
 		})
 	}
 	if _, isDir := r.dirs[to.path]; isDir {

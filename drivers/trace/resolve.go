@@ -24,6 +24,9 @@ func (r *recorder) resolve(n name, follow bool, use deps.Use) name {
 
 func (r *recorder) resolvePath(path string, follow bool, use deps.Use, budget *int) string {
 	if clean := filepath.Clean(path); !strings.Contains(path, "/..") && !r.scope.Counts(clean, use) {
+		if target := r.followOwnLink(clean, follow, budget); target != "" {
+			return r.resolvePath(target, follow, use, budget)
+		}
 		return clean
 	}
 	dir, base := filepath.Split(path)
@@ -42,6 +45,25 @@ func (r *recorder) resolvePath(path string, follow bool, use deps.Use, budget *i
 	return r.resolvePath(absolute(dir, target), true, use&^deps.InPath, budget)
 }
 
+// followOwnLink follows the first link on a clean path in the directory of a job's task, which may lead to files that count. Without
+// one it returns "".
+func (r *recorder) followOwnLink(path string, follow bool, budget *int) string {
+	if !r.isScratch(path) {
+		return ""
+	}
+	for dir, rest := r.dir, path[len(r.dir):]; rest != ""; {
+		element, _, _ := strings.Cut(rest[1:], "/")
+		if rest = rest[1+len(element):]; rest == "" && !follow {
+			break
+		}
+		if target := r.readLink(dir+"/"+element, 0, budget); target != "" {
+			return absolute(dir, target) + rest
+		}
+		dir += "/" + element
+	}
+	return ""
+}
+
 // resolveDir resolves all elements of a path. What follows one that does not exist is only cleaned.
 func (r *recorder) resolveDir(dir string, budget *int) string {
 	if dir = strings.TrimRight(dir, "/"); dir == "" {
@@ -57,7 +79,7 @@ func (r *recorder) resolveDir(dir string, budget *int) string {
 	if target := r.readLink(path, 0, budget); target != "" {
 		resolved = r.resolveDir(absolute(parent, target), budget)
 	}
-	if kindOnly(resolved).Kind == deps.Dir {
+	if r.kindOnly(resolved).Kind == deps.Dir {
 		r.dirs[dir], r.dirs[path] = resolved, resolved
 	}
 	return resolved
@@ -68,12 +90,12 @@ func (r *recorder) readLink(path string, use deps.Use, budget *int) string {
 	if e := r.entries[path]; *budget == 0 || e != nil && !e.mayWrite && e.first.Kind != deps.Link {
 		return ""
 	}
-	target, err := os.Readlink(path)
+	target, err := os.Readlink(r.hostPath(path))
 	if err != nil {
 		return ""
 	}
 	*budget--
-	r.find(name{path: path}, use, r.run.stamp)
+	r.find(name{path: path}, use, r.stamp)
 	return target
 }
 

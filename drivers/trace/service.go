@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+
+	"github.com/sheaf-run/agent/internal/fsuser"
 )
 
 const (
@@ -80,9 +82,16 @@ func (s *service) Begin(req BeginRequest, _ *bool) error {
 	if err != nil {
 		return err
 	}
-	task := newRecorder(s.run(req.Run), newScope(req.Settings), resolveLinks(req.Copy))
+	d, err := openDisk(req.Settings)
+	if err != nil {
+		return err
+	}
+	task := newRecorder(context{disk: d, run: s.run(req.Run), scope: newScope(req.Settings), kind: req.Kind, searchPath: req.Path})
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.task != nil {
+		w.task.close()
+	}
 	w.task, w.user = task, req.User
 	return nil
 }
@@ -95,10 +104,13 @@ func (s *service) Finish(req FinishRequest, result *Result) error {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.task != nil {
-		asUser(w.user, func() { *result, w.task = w.task.finish(req.Ending) })
+	if w.task == nil {
+		return nil
 	}
-	return nil
+	return fsuser.Do(w.user, func() error {
+		*result, w.task = w.task.finish(req.Ending)
+		return nil
+	})
 }
 
 func (s *service) watcher(thread int) (*watcher, error) {

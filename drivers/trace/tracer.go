@@ -19,15 +19,27 @@ import (
 // ProcessName is the name under which the agent's binary runs [Main], as in "agent plugin exec-tracer".
 const ProcessName = "exec-tracer"
 
+// Kind says which files of a task count.
+type Kind uint8
+
+// The kinds.
+const (
+	InPlace  Kind = iota
+	OnCopies      // only those in Private, which has copies of the user's files
+	Job           // those outside Private, by their absolute paths
+)
+
 // Settings describe the next task of a thread.
 type Settings struct {
 	Run  string // tasks with the same value share sets, and do not see each other's new files in listings
 	Dir  string // the working directory
 	Home string
 	User uint32 // the task's user and group; 0 is the driver's
-	// Copy, unless it is "", is the directory with copies of the user's files, in which the task works. Other files do not count.
-	Copy       string
-	Roots, Own []string // see deps.Scope
+	Path string // the PATH that a later comparison searches; only for a Job
+	Kind Kind
+	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
+	Private, HostPrivate string
+	Roots, Own           []string // see deps.Scope
 }
 
 // Ending describes the end of a task, or of a request to a worker.

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/fsuser"
 	"golang.org/x/sys/unix"
 )
 
@@ -74,23 +74,16 @@ func (w *watcher) handleCall(pid int) {
 	if handle == nil || w.task == nil { // a filter of the task's own has stopped it
 		return
 	}
-	asUser(w.user, func() { handle(call{tracee{pid, &w.buf}, args, w.task}) })
+	err := fsuser.Do(w.user, func() error {
+		handle(call{tracee{pid, &w.buf}, args, w.task})
+		return nil
+	})
+	if err != nil {
+		w.task.noteGap(err.Error())
+	}
 	if w.task.abortCause != "" {
 		w.killTracees()
 	}
-}
-
-// asUser calls f with the file permissions of a task's user, so that a trace reveals nothing that the task could not read.
-func asUser(user uint32, f func()) {
-	if user == 0 {
-		f()
-		return
-	}
-	runtime.LockOSThread() // these calls change only the calling thread
-	defer runtime.UnlockOSThread()
-	_ = errors.Join(unix.Setgroups(nil), unix.Setfsgid(int(user)), unix.Setfsuid(int(user))) // only root has tasks with users
-	f()
-	_ = errors.Join(unix.Setfsuid(0), unix.Setfsgid(0))
 }
 
 // killTracees kills all processes that the watcher traces, other than the driver.

@@ -194,9 +194,10 @@ func (c *checker) compareAccesses(task Task, list []Access) Difference {
 }
 
 func (c *checker) compareAccess(a Access) Difference {
+	counts := func(use Use) bool { return c.Scope.Counts(a.Path, use) }
 	cause := Cause(0)
 	switch now := c.stamp(a); {
-	case now.Equal(a.Stamp):
+	case now.Equal(a.Stamp), c.Scope.SkipsSystemPrograms && !counts(a.Use&^Executed):
 		if a.Use&InPath != 0 && c.lookPath(path.Base(a.Path)) != a.Path {
 			cause = OtherProgram
 		}
@@ -207,7 +208,7 @@ func (c *checker) compareAccess(a Access) Difference {
 	default:
 		cause = Changed
 	}
-	if cause == 0 || !c.Scope.Counts(a.Path, a.Use) {
+	if cause == 0 || !counts(a.Use) {
 		return Difference{}
 	}
 	return Difference{a.Path, cause}

@@ -22,7 +22,7 @@ const (
 
 // Disk has the files of this machine.
 type Disk struct {
-	Dir  string // the working directory, without links
+	Dir  string // the working directory, without links; "" keeps all paths absolute
 	Path string // the value of PATH
 	// Uncached bypasses the attribute cache of a network file system, for files that other machines have just written.
 	Uncached bool
@@ -109,12 +109,17 @@ func (d Disk) Names(dir string) []string {
 // LookPath implements [Files].
 func (d Disk) LookPath(name string) string {
 	for _, dir := range filepath.SplitList(d.Path) {
-		path := filepath.Join(dir, name)
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+		if path := filepath.Join(dir, name); IsProgram(path) {
 			return NewResolver(d.Dir).Resolve(path)
 		}
 	}
 	return ""
+}
+
+// IsProgram reports whether a search of PATH would end at a path.
+func IsProgram(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }
 
 type hasher struct {

@@ -58,6 +58,7 @@ func (r *Resolver) ResolveDir(dir string) string {
 // Relative returns an absolute path as it is, or relative to dir if it is below that.
 func Relative(dir, path string) string {
 	switch {
+	case dir == "":
 	case path == dir:
 		return "."
 	case IsBelow(path, dir):

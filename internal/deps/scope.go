@@ -1,6 +1,7 @@
 package deps
 
 import (
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -26,7 +27,7 @@ const localDir = "/usr/local"
 
 // Scope decides which paths count. Its paths are absolute and have no links.
 type Scope struct {
-	Dir  string // the working directory
+	Dir  string // the working directory; without one, relative paths do not count
 	Home string
 	// Roots count even within an ignored directory, like Dir. They are the paths that the command names, and active environments.
 	Roots []string
@@ -34,6 +35,8 @@ type Scope struct {
 	Own []string
 	// Ignore has the user's globs, in the form of [Access.Path]. They also ignore what is below a match.
 	Ignore []string
+	// SkipsSystemPrograms leaves out the content of the operating system's programs too. PATH must still find them.
+	SkipsSystemPrograms bool
 }
 
 // Counts reports whether a path in the form of [Access.Path] is compared.
@@ -42,6 +45,9 @@ func (s *Scope) Counts(name string, use Use) bool {
 		return false
 	}
 	if !filepath.IsAbs(name) {
+		if s.Dir == "" {
+			return false
+		}
 		name = path.Join(s.Dir, name)
 	}
 	isAbove := func(dir string) bool { return IsBelow(name, dir) }
@@ -58,6 +64,24 @@ func (s *Scope) Counts(name string, use Use) bool {
 		return false
 	}
 	return use&Executed != 0 || max(longestAbove(name, systemDirs), s.longestHomeDir(name)) <= root
+}
+
+// maxRoots bounds the roots of a scope, which travel with each task.
+const maxRoots = 64
+
+// AddRoot makes a file or directory that a command names count, wherever it is.
+func (s *Scope) AddRoot(name string) {
+	if s.Counts(path.Join(name, "any"), 0) || len(s.Roots) == maxRoots || slices.Contains(s.Roots, name) {
+		return
+	}
+	if info, err := os.Stat(name); err == nil && !IsVirtual(name) && (info.IsDir() || info.Mode().IsRegular()) {
+		s.Roots = append(s.Roots, name)
+	}
+}
+
+// IsVirtual reports whether an absolute path describes the machine's state, and is no stored file.
+func IsVirtual(name string) bool {
+	return IsBelow(name, "/proc") || IsBelow(name, "/sys") || name == "/dev"
 }
 
 // CountsListing reports whether the names in a directory are compared.

@@ -14,7 +14,8 @@ const (
 	Travel   = 6 // uploads, and tasks with a workspace, a setup or a worker
 	Pools    = 7 // transient clients, join tokens, pools and checkpoints
 	Teams    = 8 // quotas, usage, submitters and sign-in
+	Traces   = 9 // reuse compares the traces of tasks, and a task can turn them off
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Teams
+const Newest = Traces

@@ -47,6 +47,7 @@ var methods = map[string]callers{
 	Nodes_ReadRecords_FullMethodName: executors,
 	Nodes_ReadTries_FullMethodName:   servers,
 	Nodes_ReadGaps_FullMethodName:    servers,
+	Nodes_CheckTraces_FullMethodName: servers,
 	Nodes_ReadFailed_FullMethodName:  servers,
 	Nodes_ReadFile_FullMethodName:    executors,
 	Nodes_Push_FullMethodName:        executors,

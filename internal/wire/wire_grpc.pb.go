@@ -480,6 +480,7 @@ const (
 	Nodes_Push_FullMethodName        = "/sheaf.wire.v1.Nodes/Push"
 	Nodes_PutPack_FullMethodName     = "/sheaf.wire.v1.Nodes/PutPack"
 	Nodes_Space_FullMethodName       = "/sheaf.wire.v1.Nodes/Space"
+	Nodes_CheckTraces_FullMethodName = "/sheaf.wire.v1.Nodes/CheckTraces"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -501,6 +502,7 @@ type NodesClient interface {
 	Push(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PushRequest, PushReply], error)
 	PutPack(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PackPiece, PutPackReply], error)
 	Space(ctx context.Context, in *SpaceRequest, opts ...grpc.CallOption) (*SpaceReply, error)
+	CheckTraces(ctx context.Context, in *CheckTracesRequest, opts ...grpc.CallOption) (*CheckTracesReply, error)
 }
 
 type nodesClient struct {
@@ -719,6 +721,16 @@ func (c *nodesClient) Space(ctx context.Context, in *SpaceRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *nodesClient) CheckTraces(ctx context.Context, in *CheckTracesRequest, opts ...grpc.CallOption) (*CheckTracesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckTracesReply)
+	err := c.cc.Invoke(ctx, Nodes_CheckTraces_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -738,6 +750,7 @@ type NodesServer interface {
 	Push(grpc.ClientStreamingServer[PushRequest, PushReply]) error
 	PutPack(grpc.ClientStreamingServer[PackPiece, PutPackReply]) error
 	Space(context.Context, *SpaceRequest) (*SpaceReply, error)
+	CheckTraces(context.Context, *CheckTracesRequest) (*CheckTracesReply, error)
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -786,6 +799,9 @@ func (UnimplementedNodesServer) PutPack(grpc.ClientStreamingServer[PackPiece, Pu
 }
 func (UnimplementedNodesServer) Space(context.Context, *SpaceRequest) (*SpaceReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Space not implemented")
+}
+func (UnimplementedNodesServer) CheckTraces(context.Context, *CheckTracesRequest) (*CheckTracesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckTraces not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -964,6 +980,24 @@ func _Nodes_Space_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Nodes_CheckTraces_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckTracesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodesServer).CheckTraces(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Nodes_CheckTraces_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodesServer).CheckTraces(ctx, req.(*CheckTracesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -982,6 +1016,10 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Space",
 			Handler:    _Nodes_Space_Handler,
+		},
+		{
+			MethodName: "CheckTraces",
+			Handler:    _Nodes_CheckTraces_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -56,9 +56,9 @@ type Config struct {
 	NewClusterID func() string
 	// Node connects to the service of a node.
 	Node func(id sheaf.NodeID) (wire.NodesClient, error)
-	// StdoutComplete is for [reuse.NewAdopter].
-	StdoutComplete func(context.Context, *state.Snapshot) reuse.StdoutCheck
-	Retention      retention.Policy
+	// ReuseNodes is for [reuse.NewAdopter].
+	ReuseNodes func(context.Context, *state.Snapshot) reuse.Nodes
+	Retention  retention.Policy
 	// Lease is how long a node may continue working after the leader last heard from it. Grace is added before the node is declared
 	// lost.
 	Lease, Grace time.Duration
@@ -142,7 +142,7 @@ func New(c Config) *Term {
 	t.Drainer = drain.New(env, t.Hub, t.Liveness.Suspected)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
 	t.retention = retention.New(env, t.Hub, c.Retention)
-	t.adopter = reuse.NewAdopter(env, c.Store, c.StdoutComplete)
+	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes)
 	t.Triggers = standing.NewPoller(env,
 		standing.Cluster{Node: c.Node, Grant: t.Hub.Grant, FindReader: t.Evaluator.FindReader, Federation: c.Federation})
 	t.Schedules = standing.NewScheduler(env, t.Triggers, c.PeerClocks, t.Tracker.HasRunning)

@@ -21,13 +21,13 @@ const maxAdopted = 1 << 17
 // identical partitions. Call Wake when a run waits for that.
 type Adopter struct {
 	control.Loop
-	chunks         Chunks
-	stdoutComplete func(context.Context, *state.Snapshot) StdoutCheck
+	chunks Chunks
+	nodes  func(context.Context, *state.Snapshot) Nodes
 }
 
-// NewAdopter returns the adopter of a term. stdoutComplete asks the nodes which outputs have all of their stdout.
-func NewAdopter(env control.Env, chunks Chunks, stdoutComplete func(context.Context, *state.Snapshot) StdoutCheck) *Adopter {
-	return &Adopter{control.NewLoop(env), chunks, stdoutComplete}
+// NewAdopter returns the adopter of a term.
+func NewAdopter(env control.Env, chunks Chunks, nodes func(context.Context, *state.Snapshot) Nodes) *Adopter {
+	return &Adopter{control.NewLoop(env), chunks, nodes}
 }
 
 // Run compares runs until ctx is done.
@@ -49,7 +49,7 @@ func (a *Adopter) adopt(ctx context.Context, r *state.Run) error {
 	batch := &adoptionBatch{Env: a.Env, run: r}
 	var logErr error
 	snap := a.Snapshot()
-	err := Compare(ctx, a.chunks, snap, a.stdoutComplete(ctx, snap), r, func(matches []Match) error {
+	err := Compare(ctx, a.chunks, snap, a.nodes(ctx, snap), r, func(matches []Match) error {
 		for _, m := range matches {
 			if logErr = batch.add(ctx, m); logErr != nil {
 				return logErr

@@ -32,9 +32,14 @@ type Chunks interface {
 	Chunk(r *state.Run, seq int) ([]byte, error)
 }
 
-// StdoutCheck reports whether the stdout of a committed partition was kept completely. If bytes are missing, the partition
-// runs again.
-type StdoutCheck func(state.Origin) bool
+// Nodes has what only the nodes know about committed outputs.
+type Nodes struct {
+	// StdoutComplete reports whether the stdout of a partition was kept completely. If bytes are missing, the partition runs again.
+	StdoutComplete func(state.Origin) bool
+	// CheckTraces compares the files that a run and its producers have used on the nodes. It returns the first difference or "", and the
+	// runs among them in which a task had no trace.
+	CheckTraces func(*state.Run) (difference string, untraced []*state.Run)
+}
 
 // Earlier returns the runs of a job whose manifests can be compared, newest first. It returns only runs created before the given run, or
 // all if that is nil. A run with Rerun invalidates those before it, even if it did not succeed.
@@ -70,24 +75,24 @@ func Sources(earlier []*state.Run, key [32]byte) []*state.Run {
 //
 // Compare does not read chunks that are identical to those of a source, so it reads no manifest if nothing has
 // changed. Of other chunks it reads the fingerprints.
-func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run,
+func Compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nodes, r *state.Run,
 	yield func([]Match) error) error {
 	sources := Sources(Earlier(snap, r.Job.Namespace, r.Job.Name, r), Key(r))
-	chosen, err := chooseProducers(ctx, chunks, snap, stdoutComplete, r, sources)
+	chosen, err := chooseProducers(ctx, chunks, snap, nodes, r, sources)
 	if err != nil {
 		return err
 	}
 	if chosen == nil {
-		return compare(ctx, chunks, snap, stdoutComplete, r, sources, yield)
+		return compare(ctx, chunks, snap, nodes, r, sources, yield)
 	}
 	origins := snap.Origins()
-	return compare(ctx, chunks, snap, stdoutComplete, r, sources, func(found []Match) error {
+	return compare(ctx, chunks, snap, nodes, r, sources, func(found []Match) error {
 		return yield(filterByProducer(origins, chosen, found))
 	})
 }
 
 // compare is [Compare] with given sources.
-func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, sources []*state.Run,
+func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nodes, r *state.Run, sources []*state.Run,
 	yield func([]Match) error) error {
 	if len(sources) == 0 {
 		return nil
@@ -97,9 +102,12 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutCom
 	if err != nil || id == (shard.ID{}) {
 		return err
 	}
-	n := int(r.Manifest.Partitions)
+	if err := m.loadPrograms(r); err != nil {
+		return err
+	}
+	n, available := int(r.Manifest.Partitions), newOutputs(snap, nodes, m)
 	for first := 0; first < n; first += blockLen {
-		b := newBlock(newOutputs(snap, stdoutComplete, r.Job), first, min(blockLen, n-first))
+		b := newBlock(available, first, min(blockLen, n-first))
 		if err := b.search(ctx, m, r, id.Stamp != 0, sources); err != nil {
 			return err
 		}
@@ -147,9 +155,6 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 
 // searchUnstamped finds partitions in the sources by their fingerprints alone. It skips fingerprints found in withStamps.
 func (b *block) searchUnstamped(ctx context.Context, m manifests, r *state.Run, withStamps, sources []*state.Run) error {
-	if err := m.loadPrograms(r); err != nil {
-		return err
-	}
 	b.ignoreStamps, b.outputs.trusted = true, m.trusted
 	if err := b.index(ctx, m, r); err != nil {
 		return err

@@ -29,7 +29,7 @@ type Line struct {
 
 // Diff reports for each partition of a planned job whether it would run, and why. manifest holds the chunks that a split produces now, with
 // fingerprints. An image or module is resolved only when the job runs, so Diff assumes that it has not changed.
-func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, job *sheaf.Job, manifest [][]byte,
+func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, job *sheaf.Job, manifest [][]byte,
 	yield func(Line) error) error {
 	d := &differ{yield: yield, available: map[shard.ID]partitionRef{}, unavailable: map[shard.ID]string{},
 		stamped: map[shard.Fingerprint]*state.Run{}}
@@ -53,7 +53,7 @@ func Diff(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplet
 	default:
 		d.last = earlier[0]
 		planned := facts(job, d.last.Image, partitions)
-		if err := d.index(ctx, m, newOutputs(snap, stdoutComplete, job), earlier, sheaf.TaskKey(planned), stamped); err != nil {
+		if err := d.index(ctx, m, newOutputs(snap, nodes, m), earlier, sheaf.TaskKey(planned), stamped); err != nil {
 			return err
 		}
 		if changed := sheaf.ChangedFacts(Facts(d.last), planned); len(changed) > 0 {

@@ -12,7 +12,7 @@ import (
 
 // Explain returns why a partition of a run with reuse was not reused, as far as the remaining earlier runs show. It returns nothing if that
 // is not known yet.
-func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run, p int) ([]string, error) {
+func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, r *state.Run, p int) ([]string, error) {
 	switch {
 	case !r.Job.Reuse || !r.Manifest.Sealed || r.Reuse.Pending || r.Partitions == nil || r.Row(p).State == sheaf.PartitionReused:
 		return nil, nil
@@ -28,7 +28,10 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, stdoutComp
 	if _, reused := r.ReusedRangeAt(p); reused {
 		return []string{"its reused output was lost, so it ran again"}, nil
 	}
-	outcome, err := previousOutcome(ctx, m, newOutputs(snap, stdoutComplete, r.Job), r, p, earlier)
+	if err := m.loadPrograms(r); err != nil {
+		return nil, err
+	}
+	outcome, err := previousOutcome(ctx, m, newOutputs(snap, nodes, m), r, p, earlier)
 	if err != nil || outcome != "" {
 		return []string{outcome}, err
 	}
@@ -62,9 +65,6 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 	earlier []*state.Run) (reasons string, err error) {
 	wanted, err := m.id(ctx, r, p)
 	if err != nil || wanted == (shard.ID{}) {
-		return "", err
-	}
-	if err := m.loadPrograms(r); err != nil {
 		return "", err
 	}
 	key := Key(r)
@@ -101,7 +101,7 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 
 // stampChanged explains why a partition runs although an earlier run has its fingerprint.
 func stampChanged(earlier *state.Run) string {
-	return "changed since run " + string(earlier.ID) + ": the content, mode or URL of a file, or a program that the task names"
+	return "changed since run " + string(earlier.ID) + ": the content, mode or URL of a file, or the command's program"
 }
 
 // unavailableReason explains why a partition that read the same data has no output.
@@ -113,6 +113,9 @@ func (o outputs) unavailableReason(r *state.Run, p int) string {
 		m, ok := o.Lookup(r, p)
 		if ok && o.oldSecret(m) {
 			return fmt.Sprintf("secret %q was set after run %s began", o.secret.Name, m.Run.ID)
+		}
+		if ok && o.Reachable(m) && o.changedFile(r) != "" {
+			return fmt.Sprintf("since run %s, %s", r.ID, o.changedFile(r))
 		}
 		if ok && o.Reachable(m) {
 			return fmt.Sprintf("its stdout in run %s is incomplete", r.ID)

@@ -14,7 +14,7 @@ import (
 
 // chooseProducers chooses the runs whose outputs r may reuse: those that produced most of its partitions. It returns nil if there is no
 // need to choose.
-func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, stdoutComplete StdoutCheck, r *state.Run,
+func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nodes, r *state.Run,
 	sources []*state.Run) (map[sheaf.RunID]bool, error) {
 	limit := r.Job.Keep
 	if limit == 0 || !mayExceedProducers(sources, limit) {
@@ -22,7 +22,7 @@ func chooseProducers(ctx context.Context, chunks Chunks, snap *state.Snapshot, s
 	}
 	produced := map[sheaf.RunID]int{}
 	origins := snap.Origins()
-	err := compare(ctx, chunks, snap, stdoutComplete, r, sources, func(found []Match) error {
+	err := compare(ctx, chunks, snap, nodes, r, sources, func(found []Match) error {
 		for _, m := range found {
 			for i := range int(m.Count) {
 				if o, ok := origins.Lookup(m.Source, int(m.SourceFirst)+i); ok {

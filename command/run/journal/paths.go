@@ -91,19 +91,7 @@ func (p *paths) absolute(path string) string {
 
 func (p *paths) addOwn(path string) { p.scope.Own = append(p.scope.Own, p.absolute(path)) }
 
-// maxRoots bounds the roots of a scope, which travel with the job.
-const maxRoots = 64
-
-// addRoot makes a file or directory that the command names count, wherever it is.
-func (p *paths) addRoot(path string) {
-	path = p.absolute(path)
-	if p.scope.Counts(filepath.Join(path, "any"), 0) || len(p.scope.Roots) == maxRoots || slices.Contains(p.scope.Roots, path) {
-		return
-	}
-	if !isWithin(path, "/proc", "/sys") && path != "/dev" && (isDir(path) || isInput(path)) {
-		p.scope.Roots = append(p.scope.Roots, path)
-	}
-}
+func (p *paths) addRoot(path string) { p.scope.AddRoot(p.absolute(path)) }
 
 // setItems notes the items of a plan.
 func (p *paths) setItems(plan Plan) {

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -178,7 +177,7 @@ func (t *Tree) inEnvironment(p string) bool {
 	if name := path.Base(path.Dir(p)); name != "bin" && name != "Scripts" {
 		return false
 	}
-	return pysite.IsEnvironment(t.local(path.Dir(path.Dir(p))))
+	return IsEnvironment(t.local(path.Dir(path.Dir(p))))
 }
 
 // Omit leaves a file or directory out of the project. Tasks still find an empty directory.

@@ -3,6 +3,7 @@ package project
 import (
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // Filter applies the rules of a project to single paths, for callers that choose files themselves. Paths are slash-separated and relative
@@ -33,4 +34,12 @@ func (f *Filter) IsSecret(p string) bool {
 	target, _ := filepath.EvalSymlinks(name) // Stat fails if this does
 	info, err := os.Stat(target)
 	return err == nil && (isSecret(name, info) || isSecret(target, info))
+}
+
+// environmentMarkers are the entries that make a directory a virtualenv or a conda environment.
+var environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
+
+// IsEnvironment reports whether a directory is a virtualenv or a conda environment.
+func IsEnvironment(dir string) bool {
+	return slices.ContainsFunc(environmentMarkers, func(marker string) bool { return hasMarker(dir, marker) })
 }

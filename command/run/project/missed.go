@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -14,71 +13,32 @@ import (
 // maxMissed bounds the paths that are kept. A warning names only a few.
 const maxMissed = 1000
 
-// maxViews bounds the different listings of a directory that are checked. The second shows that the first task's own item is missed too.
-const maxViews = 2
-
-// Missed finds the user's files that tasks have looked for, but that did not travel.
+// Missed finds the user's files that tasks have looked for, but that did not travel. Add a trace before the task's files are moved into
+// place.
 type Missed struct {
-	tree    *Tree
-	scope   *deps.Scope
-	sets    deps.Sets
-	checked map[deps.SetID]bool
-	listed  map[listingKey][]deps.SetID
-	paths   map[string]bool
-}
-
-// listingKey has what decides which names of a directory count.
-type listingKey struct {
-	dir, extensions string
-	python, failed  bool
+	deps.MissFinder
+	tree  *Tree
+	scope *deps.Scope
+	paths map[string]bool
 }
 
 // NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed.
 func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
-	return &Missed{tree: t, scope: scope, sets: deps.Sets{}, checked: map[deps.SetID]bool{},
-		listed: map[listingKey][]deps.SetID{}, paths: map[string]bool{}}
+	m := &Missed{tree: t, scope: scope, paths: map[string]bool{}}
+	m.Names = func(dir string) []string { return deps.Disk{}.Names(t.local(dir)) }
+	m.Absent, m.Unlisted = m.add, m.addUnlisted
+	return m
 }
 
-// Add adds the trace of a task, before its files are moved into place.
-func (m *Missed) Add(t *deps.Trace, failed bool) {
-	maps.Copy(m.sets, t.Sets)
-	m.addAccesses(t.Accesses)
-	for _, id := range t.Shared {
-		if files, known := m.sets[id]; known && !m.checked[id] {
-			m.checked[id] = true
-			m.addAccesses(files)
-		}
-	}
-	for _, l := range t.Listings {
-		key := listingKey{l.Dir, strings.Join(l.Extensions, "/"), l.Python, failed}
-		if seen, known := m.sets[l.Names]; known && len(m.listed[key]) < maxViews && !slices.Contains(m.listed[key], l.Names) {
-			m.listed[key] = append(m.listed[key], l.Names)
-			m.addListing(l, seen, failed)
-		}
-	}
-}
-
-func (m *Missed) addAccesses(list []deps.Access) {
-	for _, a := range list {
-		if !a.IsWritten() && a.Stamp.Kind == deps.Absent {
-			m.add(a.Path)
-		}
-	}
-}
-
-// addListing adds the names that a task has not seen in a directory. Python lists the directories of its modules at every start, so there
+// addUnlisted adds a path that a task has not seen in a directory. Python lists the directories of its modules at every start, so there
 // only the kinds of file count that the task has read, and modules if it has failed.
-func (m *Missed) addListing(l deps.Listing, seen []deps.Access, failed bool) {
-	for _, name := range (deps.Disk{}).Names(m.tree.local(l.Dir)) {
-		p := path.Join(l.Dir, name)
-		_, wasSeen := slices.BinarySearchFunc(seen, name, func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })
-		switch {
-		case wasSeen, name[0] == '.', m.tree.SendsToAll(p), m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p):
-		case !l.Python && !isToolDir(m.tree.local(p)):
-			m.add(p)
-		case l.Python && !m.tree.omitted[p] && (slices.Contains(l.Extensions, path.Ext(name)) || failed && m.isImportable(p)):
-			m.add(p)
-		}
+func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) {
+	switch {
+	case m.tree.SendsToAll(p), m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p):
+	case !l.Python && !isToolDir(m.tree.local(p)):
+		m.add(p)
+	case l.Python && !m.tree.omitted[p] && (slices.Contains(l.Extensions, path.Ext(p)) || failed && m.isImportable(p)):
+		m.add(p)
 	}
 }
 

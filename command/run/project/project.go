@@ -17,7 +17,6 @@ import (
 	"github.com/git-pkgs/gitignore"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/internal/pysite"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -190,7 +189,7 @@ func (r *rules) forbids(name string, isDir bool) bool {
 // isToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
 func isToolDir(dir string) bool {
 	name := filepath.Base(dir)
-	return slices.Contains(toolDirs, name) || sheaf.IsCache(name) || pysite.IsEnvironment(dir) || hasMarker(dir, "CACHEDIR.TAG")
+	return slices.Contains(toolDirs, name) || sheaf.IsCache(name) || IsEnvironment(dir) || hasMarker(dir, "CACHEDIR.TAG")
 }
 
 func hasMarker(dir, marker string) bool {

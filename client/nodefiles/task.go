@@ -1,0 +1,141 @@
+// Package nodefiles finds and compares the files of a node that an exec task depends on. Such a task has no image whose digest a job with
+// reuse could compare.
+package nodefiles
+
+import (
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// wordCharacter matches a character that does not end a path in a shell or an option.
+const wordCharacter = "[^ \t\r\n;|&()<>'\"`=:,!]"
+
+var (
+	wordPattern = regexp.MustCompile(`>|(?:-[A-Za-z]+)?/(?:\\[ ()&]|` + wordCharacter + `)*|` + wordCharacter + `+`)
+	// attachedPath matches a short option with its value, as in -f/a.awk.
+	attachedPath = regexp.MustCompile(`^(-[A-Za-z]+)(/.+)$`)
+	quotedPath   = regexp.MustCompile(`"(/[^"\n]* [^"\n]*)"|'(/[^'\n]* [^'\n]*)'`)
+	unescaper    = strings.NewReplacer(`\ `, " ", `\(`, "(", `\)`, ")", `\&`, "&")
+)
+
+// Task is an exec task on this node.
+type Task struct {
+	*sheaf.Task
+	Sources source.Config
+}
+
+// getenv returns a variable that the task sets or inherits.
+func (t Task) getenv(name string) (value string, set bool) {
+	if value, set = t.Env[name]; set {
+		return value, true
+	}
+	for _, assignment := range t.Sources.TaskEnv {
+		if value, set = strings.CutPrefix(assignment, name+"="); set {
+			return value, true
+		}
+	}
+	return "", false
+}
+
+// SearchPath returns the absolute directories in the task's PATH, in the form of that variable.
+func (t Task) SearchPath() string {
+	list, set := t.getenv("PATH")
+	if !set {
+		list = launcher.DefaultPath
+	}
+	return strings.Join(slices.DeleteFunc(strings.Split(list, ":"), func(dir string) bool { return !path.IsAbs(dir) }), ":")
+}
+
+func (t Task) command() string {
+	command, _ := t.Config["command"].(string)
+	return command
+}
+
+func (t Task) args() []string {
+	list, _ := t.Config["args"].([]string)
+	items, _ := t.Config["args"].([]any)
+	for _, item := range items {
+		if s, ok := item.(string); ok {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// program returns the path of the command on this node, or "" if it is not there.
+func (t Task) program() string {
+	command := t.command()
+	if strings.Contains(command, "/") {
+		if slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == path.Clean(command) }) {
+			return ""
+		}
+		return path.Join("/", command)
+	}
+	for dir := range strings.SplitSeq(t.SearchPath(), ":") {
+		if info, err := t.Sources.StatHost(path.Join("/", dir, command)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
+			return path.Join("/", dir, command)
+		}
+	}
+	return ""
+}
+
+// namedPaths returns the absolute paths among the arguments, other than those that a shell redirects output to.
+func (t Task) namedPaths() (paths []string) {
+	args := t.args()
+	var targets []string
+	if call, ok := shellscript.FindShell(append([]string{t.command()}, args...)); ok {
+		targets = words(shellscript.Targets(args[call.Script-1]))
+	}
+	for _, arg := range args {
+		for _, word := range append(words(arg), arg) { // it may be one path with spaces
+			if path.IsAbs(word) && !slices.Contains(targets, word) {
+				paths = append(paths, path.Clean(word))
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// words splits a script at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
+// spaces follow the other words. An absolute path loses its shell escapes.
+func words(script string) (split []string) {
+	for _, word := range wordPattern.FindAllString(script, -1) {
+		word = unescaper.Replace(word)
+		if m := attachedPath.FindStringSubmatch(word); m != nil {
+			split, word = append(split, m[1]), m[2]
+		}
+		split = append(split, word)
+	}
+	for _, m := range quotedPath.FindAllStringSubmatch(script, -1) {
+		split = append(split, m[1]+m[2])
+	}
+	return split
+}
+
+// Scope returns the paths that count in the task's traces. clientDir has the client's own files.
+func (t Task) Scope(clientDir string) *deps.Scope {
+	resolver := deps.NewResolver("")
+	scope := &deps.Scope{Own: []string{resolver.ResolveDir(clientDir)}, SkipsSystemPrograms: true}
+	if home, _ := t.getenv("HOME"); path.IsAbs(home) {
+		scope.Home = resolver.ResolveDir(home)
+	}
+	workDir, _ := t.Config["work_dir"].(string)
+	virtualEnv, _ := t.getenv("VIRTUAL_ENV")
+	condaEnv, _ := t.getenv("CONDA_PREFIX")
+	for _, name := range append(t.namedPaths(), workDir, virtualEnv, condaEnv) {
+		// "/" is in many scripts, as a separator.
+		if info, err := t.Sources.StatHost(name); err == nil && path.IsAbs(name) && name != "/" && !isSystemProgram(name, info) {
+			scope.AddRoot(resolver.ResolveDir(name))
+		}
+	}
+	return scope
+}

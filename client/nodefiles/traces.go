@@ -1,0 +1,58 @@
+package nodefiles
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// Traces collects the traces of the runs of a job. Most are equal, and are kept once. The zero value is empty.
+type Traces struct {
+	list    []*deps.Trace
+	seen    map[uint64]bool // the results of Add, by the hash of its argument
+	sets    deps.Sets
+	writers deps.Writers
+}
+
+// Add adds the encoded trace of a task that has succeeded, and reports whether it has one.
+func (t *Traces) Add(encoded []byte) (traced bool) {
+	key := xxh3.Hash(encoded)
+	if traced, known := t.seen[key]; known {
+		return traced
+	}
+	if t.seen == nil {
+		t.seen, t.sets = map[uint64]bool{}, deps.Sets{}
+	}
+	trace, err := deps.Decode(encoded)
+	traced = err == nil && trace.Gap == ""
+	if t.seen[key] = traced; traced {
+		maps.Copy(t.sets, trace.Sets)
+		t.writers.Add(len(t.list), trace, nil)
+		t.list = append(t.list, trace)
+	}
+	return traced
+}
+
+// Check returns the first difference between the traces and the present files of a task, or the zero value.
+func (t *Traces) Check(task Task, clientDir string) (first deps.Difference, err error) {
+	never := func(string) bool { return false }
+	run := deps.Run{Tasks: t.tasks, Sets: t.sets, Writers: &t.writers, Scope: task.Scope(clientDir), IsItem: never, IsOutput: never}
+	err = task.Sources.AsUser(func() error {
+		if differences := deps.Check(run, deps.Disk{Path: task.SearchPath()}).Differences; len(differences) > 0 {
+			first = differences[slices.Min(slices.Collect(maps.Keys(differences)))]
+		}
+		return nil
+	})
+	return first, err
+}
+
+func (t *Traces) tasks(yield func(deps.Task) bool) {
+	for i, trace := range t.list {
+		if !yield(deps.Task{Number: i, Trace: trace, Repeats: func() bool { return false }}) {
+			return
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package nodefiles
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"path"
+	"regexp"
+)
+
+// outputOption matches an option whose value is likely a file that the program writes.
+var outputOption = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)
+
+// WorkerVersion returns a value that changes with the sizes and times of the files that the command line names, unless it looks as if
+// the task writes to them. A worker serves a later run only while that value stays.
+func (t Task) WorkerVersion() [sha256.Size]byte {
+	names := []string{t.program(), t.command()}
+	for _, arg := range t.args() {
+		split := words(arg)
+		if len(split) > 1 && path.IsAbs(arg) { // it may be one path
+			split = append(split, arg)
+		}
+		names = append(names, split...)
+	}
+	sum, previous := sha256.New(), ""
+	dir, _ := t.Config["work_dir"].(string)
+	for _, word := range names {
+		name := word
+		if !path.IsAbs(name) {
+			name = path.Join(dir, name)
+		}
+		switch {
+		case previous == "cd":
+			dir = name
+		case previous == ">" || previous == "tee" || outputOption.MatchString(previous) || !path.IsAbs(name):
+		default:
+			if info := t.statFile(name); info != nil {
+				_, _ = fmt.Fprintf(sum, "%q %d %d\n", name, info.Size(), info.ModTime().UnixNano()) // never fails
+			}
+		}
+		if previous != "tee" || word != "-a" {
+			previous = word
+		}
+	}
+	return [sha256.Size]byte(sum.Sum(nil))
+}

@@ -1,0 +1,57 @@
+package serve
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/sheaf-run/agent/client/nodefiles"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// CheckTraces implements the service.
+func (n *Nodes) CheckTraces(caller context.Context, req *wire.CheckTracesRequest) (*wire.CheckTracesReply, error) {
+	ctx, s, done, err := n.gate.enter(caller)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if err := s.serversOnly(caller); err != nil {
+		return nil, toStatus(err)
+	}
+	var job sheaf.Job
+	if err := json.Unmarshal(req.GetJobJson(), &job); err != nil {
+		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
+	}
+	var traces nodefiles.Traces
+	reply := &wire.CheckTracesReply{}
+	for _, run := range req.GetRuns() {
+		traced, err := s.addTraces(ctx, &traces, sheaf.RunID(run))
+		if err != nil {
+			return nil, toStatus(err)
+		}
+		if !traced {
+			reply.Untraced = append(reply.Untraced, run)
+		}
+	}
+	difference, err := traces.Check(nodefiles.Task{Task: &job.Task, Sources: s.Sources.For(job.Namespace)}, s.Dir)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	reply.Difference = difference.String()
+	return reply, nil
+}
+
+// addTraces adds the traces of a run, and reports whether each task that has succeeded has one.
+func (s *Source) addTraces(ctx context.Context, traces *nodefiles.Traces, run sheaf.RunID) (traced bool, err error) {
+	st, err := s.run(run)
+	if err != nil {
+		return false, err
+	}
+	traced = true
+	err = st.VisitTraces(func(trace []byte) error {
+		traced = traces.Add(trace) && traced
+		return ctx.Err()
+	})
+	return traced, err
+}

@@ -1,0 +1,92 @@
+package flagjob
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxMissedNames is how many files a warning names.
+const maxMissedNames = 3
+
+// Missed finds the files next to a jobspec that the tasks of a job have looked for, but that were not sent with it.
+type Missed struct {
+	deps.MissFinder
+	dir   *specDir
+	job   *sheaf.Job
+	paths map[string]bool
+}
+
+// NewMissed returns an empty Missed for a job of the file that was loaded.
+func (b *Builder) NewMissed(job *sheaf.Job) *Missed {
+	m := &Missed{dir: b.dir, job: job, paths: map[string]bool{}}
+	m.Absent, m.Unlisted = m.add, m.addUnlisted
+	m.Names = func(dir string) []string {
+		if !m.isBeside(dir) {
+			return nil
+		}
+		return deps.Disk{}.Names(filepath.Join(m.dir.path, dir))
+	}
+	return m
+}
+
+// isBeside reports whether a path of a trace stands for one below the jobspec's directory.
+func (m *Missed) isBeside(name string) bool {
+	return m.dir != nil && name != "." && filepath.IsLocal(name) && enclosing(m.dir.own, name) == ""
+}
+
+// addUnlisted adds a path that a task has not seen in a listing. Where Python lists for modules, only those count, after a failure.
+func (m *Missed) addUnlisted(name string, l deps.Listing, failed bool) {
+	if !l.Python || failed && deps.IsModule(name) {
+		m.add(name)
+	}
+}
+
+func (m *Missed) add(name string) {
+	if !m.isBeside(name) {
+		return
+	}
+	info, err := os.Stat(filepath.Join(m.dir.path, name))
+	if err != nil || m.dir.Ignores(name, info.IsDir()) {
+		return
+	}
+	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+		if m.dir.Ignores(dir, true) {
+			return
+		}
+	}
+	if info.IsDir() {
+		name += "/"
+	}
+	m.paths[name] = true
+}
+
+// Warning returns the warning about the missed files, or "".
+func (m *Missed) Warning() string {
+	paths := slices.Sorted(maps.Keys(m.paths))
+	if len(paths) == 0 {
+		return ""
+	}
+	var quoted []string
+	for _, name := range paths[:min(len(paths), maxMissedNames)] {
+		quoted = append(quoted, fmt.Sprintf("%q", name))
+	}
+	names := strings.Join(quoted, ", ")
+	if more := len(paths) - len(quoted); more > 0 {
+		names += " and " + output.Comma(more) + " more"
+	}
+	remedy := fmt.Sprintf("add file %q {} to its task", paths[0])
+	if m.job.Task.IsShell() {
+		remedy = "add the comment # " + output.Escape(output.ShellQuote(paths[0])) + " to its shell"
+	}
+	return fmt.Sprintf("job %q looked for files that are next to the jobspec, but were not sent: %s\n"+
+		"%s, or make large ones an input; list those that it does not need in .sheafignore", m.job.Name, names, remedy)
+}
