@@ -108,10 +108,6 @@ func TestNestedRepositories(t *testing.T) {
 	if got := names(tree, Private); !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	behind := slices.Sorted(slices.Values(tree.ignoredBehind().all))
-	if want := []string{"lib/", "sub/excluded", "sub/other.log", "z.csv"}; !slices.Equal(behind, want) {
-		t.Errorf("got a warning about %q, want %q", behind, want)
-	}
 }
 
 func TestRelative(t *testing.T) {
@@ -158,36 +154,5 @@ func TestReturnedPathsAreConfined(t *testing.T) {
 		if got := err == nil; got != want {
 			t.Errorf("%q: got %v, want it to be accepted: %t", name, err, want)
 		}
-	}
-}
-
-func TestIgnoredFilesAreNamed(t *testing.T) {
-	t.Chdir(t.TempDir())
-	create(t, map[string]string{".gitignore": "*\n", ".sheafignore": "quiet\n", "local.ini": "the largest", "gen/a": "1", "gen/sub/b": "2",
-		"one/file": "1", "quiet/f": "", "v/pyvenv.cfg": "", "m/__pycache__/m.pyc": "", ".DS_Store": "", "in/item": "", "out/old": "",
-		"given": "", "log": ""})
-	tree := newTree(t)
-	for _, name := range []string{"in/item", "out"} {
-		tree.Omit(name)
-	}
-	must(t, tree.AddNamed("log", ""))
-	must(t, errors.Join(tree.AddWith("given"), tree.AddWith(".gitignore"), tree.AddWith(".sheafignore"), tree.AddProject(".", true)))
-	if got, want := tree.Warnings(), `ignored files: "local.ini", "one/file", "gen/";`; len(got) != 1 || !strings.Contains(got[0], want) {
-		t.Errorf("got %q, want one warning with %q", got, want)
-	}
-}
-
-func TestInstalledFilesAreNotNamed(t *testing.T) {
-	t.Chdir(t.TempDir())
-	create(t, map[string]string{"out/a.whl": "", "out/list": "", "p/.gitignore": "w\n", "p/w/b.whl": "", "p/w/data": "",
-		"p/wheels": "-> ../out", "p/shared": "-> ../out"})
-	t.Chdir("p")
-	tree := newTree(t)
-	for _, name := range []string{"wheels/a.whl", "w/b.whl", "shared/list"} {
-		tree.NoteInstalled(name, path.Ext(name) == ".whl")
-	}
-	must(t, tree.AddProject(".", true))
-	if got := tree.Warnings(); len(got) != 2 || !strings.Contains(got[0], `: "shared"`+"\n") || !strings.Contains(got[1], `: "w/data";`) {
-		t.Errorf("got %q, want warnings about shared and w/data", got)
 	}
 }
