@@ -42,7 +42,7 @@ var flagSamples = map[string]string{
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
 	"image":   "docker-archive:missing.tar",
-	"project": "more", "nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login",
+	"project": "more", "nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login", "ignore": "more",
 	"n": "2", "on": "moon", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }
 
@@ -119,10 +119,11 @@ var expectedNoOps = regexp.MustCompile(strings.Join([]string{
 	`^run -(unordered|q) `,                   // the tasks end in order, and there is no terminal
 	// -ui prints an address to stderr; see TestRunServesPage in e2e.
 	`^run -ui (data/|-- )`,
-	// -with shows in the next run with -resume, and -resume needs an earlier run.
-	`^run (-with more data/|-resume -dry-run )`,
+	// -with and -ignore show in the next run with -resume, and -resume needs an earlier run.
+	`^run (-(with|ignore) more data/|-resume -dry-run )`,
+	`^run -no-trace `, // the default in place, without -resume
 	// -dry-run is added to a real command, so it accepts the flags that say how tasks would run.
-	`^run -(checkpoint|cores|gpus|j|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,
+	`^run -(checkpoint|cores|gpus|ignore|j|max-memory|memory|retries|stop-after|tag|timeout|tolerate|ui|with) .*-dry-run `,
 	// -q only silences hints here.
 	`-q .*-json |^(job run|standing start) -q .*(-detach|-hold)|^job results -q -(o|failed) |^(job init|gossip keygen) -q`,
 	// -stale permits stale reads, and these commands need no read.
