@@ -8,8 +8,7 @@ func TestMemory(t *testing.T) {
 		`{ head -c {x}M /dev/zero; sleep 600; } | tail'`
 	runScenarios(t, []scenario{
 		{"grows", `agent run -sweep x=200,1 -memory 32M -max-memory 1G -stop-after 1 -- ` + task + ` 2>&1; echo $?; wc -l < tries200`,
-			"start 200\nstart 1\nwarning: tasks run again or have changed, so 1 file that they add to may have results twice; " +
-				"reset and run everything to be sure: \"tries200\"\n0\n3\n"},
+			"start 200\nstart 1\n0\n3\n"},
 		{"too little", `agent run -sweep x=200 -memory 32M -max-memory 64M -- ` + task + ` 2>&1 | grep -c -e -max-memory.64M,`, "1\n"},
 		{"hint", `agent run -sweep x=200 -memory 32M -- ` + task + ` 2>&1 | grep -c 'with -max-memory 256MiB'`, "1\n"},
 		{"stdin", `echo data | agent run -max-memory 1G -- cat; echo $?`, "2\n"},

@@ -3,7 +3,6 @@ package run
 import "testing"
 
 func TestShellDefaults(t *testing.T) {
-	const once = "the command runs once, with this standard input; for a task per line, add {} to it\n"
 	runScenarios(t, []scenario{
 		{"names", `agent run 'in/**/*.txt' -j4 -- cat; cd in; agent run *.txt -n1 -- 'cat "{}"' 2>&1`, "1\n2\n3\n4\n5\n1\n2\n3\n4\n"},
 		{"name of a flag", `echo 1 > a; echo 2 > -q; agent run -q a -- cat 2>&1 | head -1`,
@@ -15,10 +14,9 @@ func TestShellDefaults(t *testing.T) {
 			`agent run -sweep x=1..40 -j40 -- 'touch s{x}; until set -- s*; [ $# = 40 ]; do sleep 0.2; done'; echo $?`,
 			"0\n"},
 		{"cores", `agent run -sweep x=1..3 -cores $(nproc) -- 'mkdir only; sleep 0.0{x}; rmdir only' 2>&1`, ""},
-		{"once", `echo hi | agent run -- sh -c 'cat; exit 7' 2>&1; echo $?; agent run -- nosuch; echo $?`,
-			once + "hi\n7\n127\n"},
+		{"once", `echo hi | agent run -- sh -c 'cat; exit 7' 2>&1; echo $?; agent run -- nosuch; echo $?`, "hi\n7\n127\n"},
 		{"once with a file", `echo hi > f; agent run -- cat < f 2>&1; agent run -q -- cat < f 2>&1; agent run -- echo {} < f 2>&1`,
-			once + "hi\nhi\nhi\n"},
+			"hi\nhi\nhi\n"},
 		{"once with a timeout", `agent run -timeout 50ms -- sleep 600 2>&1; echo $?`, "error: killed after -timeout 50ms\n124\n"},
 		{"unread stdin", `{ echo x; touch sent; } | { await '[ -e sent ]'; agent run -- true 2>&1; } | grep -c ^warning:`, "1\n"},
 		{"dry run", `agent run 'in/**/*.txt' -o out -dry-run -- cp {} {out} > cmds; ls; sh cmds; diff -r in out`, "cmds\nin\n"},

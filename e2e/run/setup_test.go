@@ -3,7 +3,7 @@ package run
 import "testing"
 
 func TestPresets(t *testing.T) {
-	// This uv installs a program that prints the first requirement.
+	// This uv installs a program that prints the first requirement. counts prints the number of builds, and of the tasks of again.
 	const project = `mkdir bin; export XDG_CACHE_HOME=$PWD/../cache; echo a > requirements.txt
 		cat > bin/uv <<-'END'
 		#!/bin/sh
@@ -11,7 +11,11 @@ func TestPresets(t *testing.T) {
 		if grep -q bad requirements.txt; then printf 'no solution\nbecause of bad\n' >&2; exit 1; fi
 		mkdir $VIRTUAL_ENV/bin; echo "echo $(head -1 requirements.txt)" > $VIRTUAL_ENV/bin/tool; chmod +x $VIRTUAL_ENV/bin/tool
 		END
+		echo "echo >> '$PWD/../builds'" >> bin/uv
 		chmod +x bin/uv; run() { agent run -python -with bin/uv "$@" 2>>err; }
+		again() { run -resume in/sub/z.txt -o o "$@" -- 'tool; echo >> ../tasks; : > {out}'; }
+		counts() { echo $(wc -l < ../builds) $(cat ../tasks | wc -l); }
+		on_terminal() { script -qec "agent run -python -with bin/uv $*" /dev/null >>shown; }
 		`
 	// This one also prints two of its settings.
 	const constrained = project + `sed -i 's|requirements.txt)"|requirements.txt) $UV_NO_DEV $(cat $UV_CONSTRAINT)"|' bin/uv
@@ -43,17 +47,14 @@ func TestPresets(t *testing.T) {
 		chmod +x bin/micromamba; run() { agent run -conda environment.yml -with bin/micromamba "$@" 2>>err; }
 		`
 	runScenarios(t, []scenario{
-		{"resume",
-			project + `for list in a a b a; do echo $list > requirements.txt; run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; done
-			grep -c ^building err; grep -c 'requirements.txt" was modified' err`, "a\na\nb\na\n2\n2\n"},
-		{"concurrent commands", project + `for i in 1 2 3; do run -sweep x$i=1 -- tool & done; wait; grep -c ^building err`,
-			"a\na\na\n1\n"},
+		{"resume", project + `for list in a a b a; do echo $list > requirements.txt; again; done; counts`, "a\na\nb\na\n2 3\n"},
+		{"concurrent commands", project + `for i in 1 2 3; do run -sweep x$i=1 -- tool & done; wait; wc -l < ../builds`, "a\na\na\n1\n"},
 		{"stdin", project + `echo in | run -- 'tool; cat'`, "a\nin\n"},
 		{"large list", project + `seq 200000 >> requirements.txt; run -pipe in/sub/z.txt -- tool`, "a\n"},
 		{"failure", project + `echo bad > requirements.txt; run 'in/*.txt' -- tool; echo $?; grep -A2 -o 'exit code.*\|^  .*' err`,
 			"3\nexit code 1\n  no solution\n  because of bad\n"},
-		{"source", project + `touch poetry.lock; run -- tool; echo '# again' >> requirements.txt; run -- tool; grep -c ^building err
-			grep -c 'from requirements.txt (not from poetry.lock); the installed packages are kept' err`, "a\na\n2\n2\n"},
+		{"source", project + `touch poetry.lock; run -- tool; echo '# again' >> requirements.txt; run -- tool; cat err
+			on_terminal -- tool; wc -l < ../builds; grep -c 'from requirements.txt (not from poetry.lock)' shown`, "a\na\n2\n1\n"},
 		{"absolute find-links", project + `echo "-f $PWD/in" >> requirements.txt; run -- tool; run -on cluster -dry-run -- tool >/dev/null
 			grep -c 'does not send ".*/in"' err`, "a\n1\n"},
 		{"PYTHONPATH", locked + `echo 'import p; print(p.V)' > main.py; run -- python main.py
@@ -62,25 +63,26 @@ func TestPresets(t *testing.T) {
 			run -- 'cd in && python -c "import p; print(p.V)"'`, "exp\n"},
 		{"local packages", locked + `echo 'from importlib.metadata import *
 print([(d.name, d.version, [e.load() for e in d.entry_points]) for d in distributions()])' > main.py; run -- python main.py
-			grep -c 'only put on the import path.*: extra$' err`, "[('p', '1.2', ['src'])]\n1\n"},
+			on_terminal -- true; grep -c 'only put on the import path.*: extra[^,]*$' shown`, "[('p', '1.2', ['src'])]\n1\n"},
 		{"path dependency outside", locked + `mkdir ../lib; sed -i 's|"extra" }|"../lib" }|' uv.lock; sed -i 's|-e [.]|../lib|' bin/uv
 			for v in old old newer; do echo "print('$v')" > new; cmp -s new ../lib/l.py || cp new ../lib/l.py
 			run -resume in/sub/z.txt -o o -- 'python -c "import l"; : > {out}'; done`, "old\nold\nnewer\n"},
 		{"absolute editable", project + `mkdir ../lib; touch ../lib/setup.py; echo "-e $(cd ../lib; pwd)" >> requirements.txt
-			for v in 1 22; do echo $v > ../lib/l.py; run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; done
-			grep -c 'l.py" was modified' err; grep -c 'lib take effect only if' err`, "a\na\n1\n2\n"},
-		{"installer's variables", constrained + `again() { run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; }
-			again; export UV_NO_DEV=1; again; UV_CACHE_DIR=/c UV_INDEX_X_PASSWORD=p UV_OFFLINE=1 again
+			echo 'echo "cat ../lib/l.py" >> $VIRTUAL_ENV/bin/tool' >> bin/uv
+			echo 1 > ../lib/l.py; again; again; echo 22 > ../lib/l.py; again; counts`, "a\n1\na\n1\na\n22\n1 2\n"},
+		{"absolute editable without a trace", project + `mkdir ../lib; touch ../lib/setup.py
+			echo "-e $(cd ../lib; pwd)" >> requirements.txt
+			for v in 1 22; do echo $v > ../lib/l.py; again -no-trace; again -no-trace; done; counts`, "a\na\na\na\n1 2\n"},
+		{"installer's variables", constrained + `again; export UV_NO_DEV=1; again; UV_CACHE_DIR=/c UV_INDEX_X_PASSWORD=p UV_OFFLINE=1 again
 			export UV_CONSTRAINT=$PWD/../c; for v in x yy; do echo $v > ../c; again; done; unset UV_NO_DEV UV_CONSTRAINT; again
-			grep -c ^building err; grep -c 'code changed' err`, "a\na 1\na 1\na 1 x\na 1 yy\na\n4\n4\n"},
+			counts`, "a\na 1\na 1\na 1 x\na 1 yy\na\n4 5\n"},
 		{"installer's variables with -env", constrained + `echo x > c; run -env UV_NO_DEV=1 -env UV_CONSTRAINT=c -- tool
 			echo y > c; UV_CONSTRAINT=c run -- tool`, "a 1 x\na y\n"},
 		{"variable in the list", project + `echo '${V}' > requirements.txt; sed -i 's|$(head -1 requirements.txt)|$V|' bin/uv
 			V=1 run -- tool; V=2 run -- tool; V=3 run -env V -- tool; run -env V=4 -- tool`, "1\n2\n3\n4\n"},
 		{"installer's files", project + `export XDG_CONFIG_HOME=$PWD/../config; mkdir -p ../config/uv
-			again() { run -resume in/sub/z.txt -o o -- 'tool; : > {out}'; }
 			again; for v in a://old@x a://new@x y; do echo $v > ../config/uv/uv.toml; again; done; touch ../uv.toml; again
-			grep -c ^building err; grep -c 'code changed' err`, "a\na\na\na\na\n4\n4\n"},
+			counts`, "a\na\na\na\na\n4 5\n"},
 		{"code of a feed", locked + `mkdir ../lib; sed -i 's|"extra" }|"../lib" }|' uv.lock; echo 1 > ../lib/l.py
 			code() { echo '{"id":1,"code":["uv.lock"]}' | run -feed -worker -- cat | grep -o '"data":"[^"]*'; }
 			{ code; code; echo 22 > ../lib/l.py; code; UV_NO_DEV=1 code; } | uniq -c | awk '{print $1}'`, "2\n1\n1\n"},

@@ -26,10 +26,6 @@ func TestNoSilentSurprises(t *testing.T) {
 			agent run 'in/sub/*' -o p -- true {out} 2>&1 | grep -c 'without a file'`, "5\n5\n1\n"},
 		{"append to out", `for c in '' '' ': >{out};'; do agent run 'in/sub/*' -o o -- "$c cat {} >>{out}" 2>&1 | grep -c replaces; done`,
 			"0\n1\n0\n"},
-		{"old pieces", `mkdir p; for n in 4000 1000; do seq $n >n; agent run n -pipe -max-bytes 8K -resume -- 'cat >p/{#}' 2>&1 |
-			grep -o '"p/.*'; done`, "\"p/2\", \"p/3\"\n"},
-		{"old targets", `touch a b c; r() { agent run "$@" -resume -- 'cat {} >{}.out' 2>&1 | grep -o '".\.out.*'; }
-			r a b c; rm b; r a`, "\"b.out\"\n"},
 		{"variable", `r() { agent run 'in/sub/*' -resume -- 'echo ${P:-0} $SSH_TTY; : {}'; }; r; P=1 r; P=1 SSH_TTY=x r; P=2 r`,
 			"0\n1\n1\n2\n"},
 		{"other variables", `r() { agent run 'in/sub/*' -resume -- 'echo $((N*4)) $A_TOKEN; : {}' 2>err; grep -o 'ran: [^;]*' err; }
@@ -37,8 +33,11 @@ func TestNoSilentSurprises(t *testing.T) {
 		{"pipeline variables", `echo 'job "a" { shell = "echo $T" }' >p.hcl; r() { agent run p.hcl 2>err; grep -o 'ran: [^;]*' err; }
 			T=1 r; T=2 r; T=2 X=1 r`, "1\n2\n2\nran: X\n"},
 		{"files in cells", `mkdir ../i; printf 'p,l\n../i/g,"../i/a,../i/b"\n' >s.csv; touch ../i/{g.1,a,b}
-			for f in a g.1 b other; do echo >>../i/$f; agent run -rows s.csv -resume -- ': {p} {l}; echo >>../n'; wc -l <../n; done`,
-			"1\n2\n3\n3\n"},
+			for f in a a g.1 b other; do echo >>../i/$f
+			agent run -rows s.csv -resume -- 'cat {p}.1 $(echo {l} | tr , " ") >&2; echo >>../n'; wc -l <../n; done`, "1\n2\n3\n4\n4\n"},
+		{"files in cells without a trace", `mkdir ../i; printf 'p,l\n../i/g,"../i/a,../i/b"\n' >s.csv; touch ../i/{g.1,a,b}
+			for f in a a g.1 b other; do echo >>../i/$f
+			agent run -rows s.csv -resume -no-trace -- ': {p} {l}; echo >>../n'; wc -l <../n; done`, "1\n2\n3\n4\n4\n"},
 		{"foreign table", `mkdir o; echo mine >o/results.csv; for c in 1 1,2 3; do agent run -sweep C=$c -o o -- echo {C} >&2; done
 			tail -qn1 o/kept-*/results.csv`, "mine\n2,succeeded,0,2\n"},
 		{"hidden path", `for c in 'md5sum {out} >{out}.md5' 'cd {out//} && md5sum {out/} >{out/}.md5'; do
@@ -50,9 +49,9 @@ func TestNoSilentSurprises(t *testing.T) {
 			r ': 7z a -spf {out}.7z {out}.d'; r ': 7z a {out}.7z {out}.d'
 			r '(echo "CL:sort -o {out}"; seq 30000) | gzip >{out}.bam'; r 'tar -C {out//} -czf {out}.tgz {out/}.d'; tar tf o/*.tgz`,
 			"1\n1\n1\n1\n1\n1\n1\n1\n0\n0\n0\nz.txt.d/\nz.txt.d/n\n"},
-		{"hidden path elsewhere", `mkdir l; for c in 'ln -s {out} l/{}' 'md5sum {out} >>sums' '[ {} -lt 5 ] || echo {out} >{out}'; do
+		{"hidden path elsewhere", `mkdir l; for c in 'ln -s {out} l/{}' '[ {} -lt 5 ] || echo {out} >{out}'; do
 			seq 5 | agent run -j 1 -o o -- ": >{out}; $c" 2>&1 | grep -o '".*" .* temporary'; done`,
-			"\"l/1\" is a link to the temporary\n\"sums\" contains the temporary\n\"o/5\" contains the temporary\n"},
+			"\"l/1\" is a link to the temporary\n\"o/5\" contains the temporary\n"},
 		{"hidden path in a later kind of file", `seq 9 | agent run -j 1 -o o -- 'echo >{out}
 			[ {} != 1 ] || seq -f {out}_%g 1000 | xargs touch; [ {} != 9 ] || md5sum {out} >{out}.md5' 2>&1 |
 			grep -o '".*" .* temporary'`, "\"o/9.md5\" contains the temporary\n"},
@@ -60,9 +59,6 @@ func TestNoSilentSurprises(t *testing.T) {
 			ln -s ../x/y r/o; ln -s ../x r/p; ln -s ../x r/q; agent run 'r/**/f' -- echo 2>err; grep -o '[0-9] link.*' err`,
 			"r/h/f\nr/m/d/f\nr/o/f\nr/p/f\n" + `4 links to what it has under another name: "r/a/" "r/p/y/" "r/q/" "r/z/"` + "\n" +
 				`2 links out of its directory, where find would not look: "r/o/" "r/p/"` + "\n"},
-		{"one file as two items", `mkdir d; echo >d/a; ln -s a d/b; ln -s d e; r() { agent run -j 1 "$@" 2>&1 | grep -o 'twice.*'; }
-			r 'd/*' -- cat; r 'd/*' -- 'echo >>{}'; r d/a e/a -- sed -i s/^/x/`,
-			"twice; name each file once: \"d/a = d/b\"\ntwice; name each file once: \"d/a = e/a\"\n"},
 		{"appended stdout", `r() { agent run 'in/sub/*' -resume -- cat 2>../err; grep -c 'instead of >>' ../err >&3; }; exec 3>&1
 			r >>../a; r >>../a; r >../a; r >>../b`, "0\n1\n0\n0\n"},
 		{"out after a prefix", `echo 'cp $1 ./$2' >s; echo 'install -D $1 ./$2' >t
@@ -70,13 +66,15 @@ func TestNoSilentSurprises(t *testing.T) {
 			agent run 'in/sub/*' -o o -- sh $c 2>&1 | grep -c 'program puts.*is relative'; done
 			agent run "file://$PWD/in/sub/*" -o p -- sh s {} ./{out}; cat o/* p/*`, "1\n1\n0\n5\n5\n"},
 		{"only failed after a change", `echo >a; touch b; r() { agent run a b "$@" -- test -s {} 2>&1 | grep -o '; .* changed'; }
-			r; r -only-failed; echo >>a; r -only-failed`, "; 1 item changed\n"},
+			r; r -only-failed; echo >>a; r -only-failed`, `; "a" changed` + "\n"},
 		{"paths in a configuration", `mkdir ../{a,b,c}; touch ../{a,b,c}/{x,y}; printf 'ref: %s\ndir: ../b\n' $(realpath ../a/x) >c.yml
-			echo ../c/x >list; r() { agent run list -resume -- true c.yml {} 2>&1 | grep -o '[abc]/[xy]"'; }
-			r; r; echo 1 | tee ../{a,c}/{x,y} ../b/x >&2; r | sort`, "a/x\"\nb/x\"\nc/x\"\n"},
-		{"beside the items' directory", `mkdir -p ../d/{images,labels,other}/t; touch ../d/{images,labels,other}/t/1
-			echo 'open(p.replace("images", "labels"))' >m.py; r() { agent run '../d/images/t/*' -resume -- true m.py 2>&1; }
-			r >&2; echo 1 | tee ../d/{labels,other}/t/1 >&2; r | grep -o '"\.\..*'`, "\"../d/labels/t/1\"\n"},
+			echo ../c/x >list; echo 'cat $(sed -n "s/ref: //p" $1) $(sed -n "s/dir: //p" $1)/x $(cat $2) >&2; echo >>../n' >s
+			r() { agent run list -resume -- sh s c.yml {}; wc -l <../n; }
+			r; r; for f in {a,b,c}/y {a,b,c}/x; do echo 1 >../$f; r; done`, "1\n1\n1\n1\n1\n2\n3\n4\n"},
+		{"beside the items' directory", `mkdir -p ../d/{images,labels,other}/t; touch ../d/{images,labels,other}/t/{1,2}
+			echo 'cat "${1/images/labels}"; echo ${1##*/} >>../ran' >m.sh
+			r() { : >../ran; agent run '../d/images/t/*' -resume -- bash m.sh >&2; echo ran $(sort ../ran); }
+			r; for d in other labels; do echo 1 >../d/$d/t/1; r; done`, "ran 1 2\nran\nran 1\n"},
 		{"binary pieces", `tar czf a.tgz in; agent run a.tgz -pipe -- true 2>&1 | grep -c 'tar is a binary'
 			agent run a.tgz -pipe -records lines -- wc -c >&2; echo $?`, "1\n0\n"},
 		{"own stdout", `agent run 'in/sub/*' -j 1 -- cat {} >in/sub/zz; find in/sub -type f | agent run -- cat {} >>in/sub/zz

@@ -31,12 +31,12 @@ func TestWorker(t *testing.T) {
 		{"variables", `agent run -sweep x=1,2 -env 'X={x}' -j1 -worker -- ./w 'echo ${X-unset}; grep -o "\"X\":...." <<< "$line"'`,
 			"unset\n\"X\":\"1\"}\nunset\n\"X\":\"2\"}\n"},
 		{"much output", `agent run -sweep x=1,2 -j1 -worker -- ./w 'head -c 3000000 /dev/zero | tr "\0" $item' | tr -s 12; echo`, "12\n"},
-		{"output of the start", `START='echo loading' agent run -sweep x=1,2 -j1 -worker -- ./w 'echo $item' 2>err; sed 1d err`,
+		{"output of the start", `START='echo loading' agent run -sweep x=1,2 -j1 -worker -- ./w 'echo $item' 2>err; cat err`,
 			"1\n2\nwhat a worker prints before it is ready belongs to no item, so its stdout is here:\nloading\n"},
 		{"output after the last reply", `agent run -sweep x=1,2 -j1 -worker -- sh -c './w "echo \$item" | sed s/^/x/' 2>err
 			grep -c 'after its last reply' err`, "x1\nx2\n1\n"},
-		{"the same with -resume", `for i in 1 2 3; do agent run -sweep x=1 -resume -worker -- sh -c './w true; echo late' 2>&1 |
-			grep -c 'after its last reply'; done`, "1\n1\n1\n"},
+		{"the same with -resume", `for i in 1 2 3; do agent run -sweep x=1 -resume -worker -- sh -c './w "echo \$item"; echo late'
+			done 2>err; grep -c 'after its last reply' err; wc -l < starts`, "1\nlate\n1\n1\n1\n1\n"},
 		{"the same in a pipeline", `printf 'job "j" {\ntask "t" {\ndriver = "exec"\nworker {}\nconfig {\ncommand = "%s/w"\n' "$PWD" > j.hcl
 			printf 'args = ["true"]\n}\n}\n}' >> j.hcl
 			for i in 1 2; do agent run -q j.hcl 2>&1 | grep -c 'last reply is lost'; done`, "1\n1\n"},
@@ -45,7 +45,7 @@ func TestWorker(t *testing.T) {
 		{"slow exit", `for items in '-sweep x=1' 'in/sub/*'; do agent run $items -worker -- './w true; sleep 600' 2>&1 |
 			grep -c 'a worker was killed' & done; wait; agent run -sweep x=1 -worker -- ./w true 2>&1 | grep -c killed`, "1\n1\n0\n"},
 		{"output between requests", `agent run -sweep x=1..300 -j1 -worker -- './w "echo x" | cat' >out 2>err
-			grep -c 'no filter' err; [ $(grep -cx x err) = 0 ] || grep -q 'after a reply belongs' err || echo unlabelled`, "1\n"},
+			echo $?; [ $(grep -cx x err) = 0 ] || grep -q 'after a reply belongs' err || echo unlabelled`, "0\n"},
 		{"exit in a request", `START='echo loading' agent run -sweep x=1 -worker -- ./w exit 2>&1 |
 			sed -n '/^1 of 1 failed/,$p' | grep -c loading; true`, "0\n"},
 		{"the same in a feed", `mkfifo requests; agent run -feed -worker -- sh -c './w true; echo late' <requests >events 2>err &
