@@ -40,6 +40,7 @@ type Options struct {
 	Flat       bool         // no directory per partition
 	// BareOutputs, if set, has the names of all outputs. Only they are written, directly into the directory.
 	BareOutputs []string
+	Quiet       bool // only a terminal gets the totals
 }
 
 // Write writes a run's result to a directory.
@@ -118,7 +119,11 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 		d.UI.Warn(output.Count(sum.Unlinked, "link") +
 			" missing: this system or your permissions do not allow symbolic links; manifest.json lists them")
 	}
-	d.UI.Hintf("%s: %s of output, %s%s", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes), logs)
+	report := d.UI.Hintf
+	if o.Quiet {
+		report = d.UI.Progressf
+	}
+	report("%s: %s of output, %s%s", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes), logs)
 	return nil
 }
 

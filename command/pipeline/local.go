@@ -161,7 +161,7 @@ func (l *Local) Run(ctx context.Context) error {
 		}
 		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
 		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }) {
-			l.UI.Hintf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
+			l.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
 		return err
 	})

@@ -51,7 +51,7 @@ func outputNames(job *sheaf.Job) (names []string) {
 
 // Watch shows the progress of all runs until they have ended.
 func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
-	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs)
+	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local)
 }
 
 // Finish writes the outputs of the successful runs to dir, if it is set, prints how each run ended, and returns the outcome.
@@ -65,7 +65,7 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			outcome = exit.ForRun(s.RunStub)
 		}
 		if names := outputNames(job); dir != "" && names != nil && s.Status == sheaf.RunSucceeded {
-			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), download.Options{BareOutputs: names}))
+			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), download.Options{BareOutputs: names, Quiet: p.Local}))
 		}
 	}
 	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""

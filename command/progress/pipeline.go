@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -16,9 +17,13 @@ import (
 // maxRunLines is the number of runs that a terminal shows at a time: it cannot redraw more lines than its height.
 const maxRunLines = 16
 
-// WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries.
-func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub) ([]sheaf.RunSummary, error) {
-	b := &board{ui: ui}
+// stallTime is how long all runs must have waited before a quiet display gives the reason.
+const stallTime = 5 * time.Second
+
+// WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries. With quiet, a
+// redirected stderr only learns why nothing runs.
+func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub, quiet bool) ([]sheaf.RunSummary, error) {
+	b := &board{ui: ui, quiet: quiet, lastActive: time.Now()}
 	for _, run := range runs {
 		b.runs = append(b.runs, sheaf.RunSummary{RunStub: run})
 	}
@@ -47,6 +52,9 @@ type board struct {
 	ui   *output.UI
 	mu   sync.Mutex
 	runs []sheaf.RunSummary
+
+	quiet      bool
+	lastActive time.Time // when a run was last seen working
 }
 
 // boardRow is the display of one run of a board.
@@ -60,9 +68,20 @@ func (r *boardRow) update(s sheaf.RunSummary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.runs[r.index] = s
-	if r.log != nil && s.Status != sheaf.RunFailed { // the outcome distinguishes failed runs from those that could not start
+	if slices.ContainsFunc(r.runs, isActive) {
+		r.lastActive = time.Now()
+	}
+	isStalled := len(s.Waiting) > 0 && time.Since(r.lastActive) > stallTime
+	if r.log == nil || r.quiet && !isStalled {
+		return
+	}
+	if s.Status != sheaf.RunFailed { // the outcome distinguishes failed runs from those that could not start
 		r.log.update(s)
 	}
+}
+
+func isActive(s sheaf.RunSummary) bool {
+	return s.Partitions.Running > 0 || !s.Status.Terminal() && len(s.Waiting) == 0
 }
 
 func (r *boardRow) close() {}

@@ -26,7 +26,8 @@ type resumeFlags struct {
 func (f *resumeFlags) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.resume, "resume", false, "run only items that are new or unfinished, or whose files or command have changed")
 	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
-	flags.StringArrayVar(&f.with, "with", nil, "all tasks read this file, directory or glob `PATH`: after a change, -resume runs every item")
+	flags.StringArrayVar(&f.with, "with", nil,
+		"all tasks read this file, directory or glob `PATH`: after a change, -resume runs every item")
 	flags.StringArrayVar(&f.ignore, "ignore", nil, "neither compare the paths that match `GLOB`, nor report that remote tasks missed them")
 	flags.BoolVar(&f.noTrace, "no-trace", false, "do not trace which files the tasks use")
 	flags.BoolVar(&f.prune, "prune", false, "with -resume: remove unedited outputs in -o that a run from nothing would not write")

@@ -161,15 +161,8 @@ func (r *Runner) reportPreset(p *preset.Preset) {
 	if p.Stale {
 		r.UI.Warnf("your uv does not confirm that %s is up to date, but its versions are installed\nrun: uv lock", output.Escape(p.List))
 	}
-	if p.Locked && p.Installer == "uv" {
-		hint += " as it is (after changes to markers, indexes or settings, run uv lock)"
-	}
-	hint += "; the installed packages are kept until that changes, if only in a comment"
 	if len(p.Imported) > 0 {
 		hint += "; your packages are not built, but imported from " + output.Escape(strings.Join(p.Imported, ", "))
-	}
-	if len(p.Sources) > 0 {
-		hint += "; edits of " + output.Escape(strings.Join(p.Sources, ", ")) + " take effect only if the install is editable"
 	}
 	if len(p.Unbuilt) > 0 {
 		hint += "; these are only put on the import path, without their dynamic version or entry points: " +

@@ -146,7 +146,8 @@ func (r *recorder) inherit(earlier *recorder, accesses map[string]deps.Access, i
 	for path, a := range accesses {
 		isWatched := a.IsWritten() && !earlier.isLater && a.Stamp.Kind == deps.File && a.Use&deps.Appended == 0
 		if !stems[deps.Stem(path)] && (isWatched || !a.IsWritten()) {
-			r.entries[path] = &entry{use: a.Use &^ (deps.Written | deps.Truncated), first: a.Stamp, mayWrite: earlier.entries[path].mayWrite}
+			use := a.Use &^ (deps.Written | deps.Truncated)
+			r.entries[path] = &entry{use: use, first: a.Stamp, mayWrite: earlier.entries[path].mayWrite}
 		}
 	}
 	for dir, l := range earlier.listings {

@@ -37,7 +37,8 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 	}
 	for range maxInterpreters {
 		var stat unix.Stat_t
-		if unix.Stat(r.hostPath(n.path), &stat) != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Mode&0o111 == 0 { // the call will fail
+		err := unix.Stat(r.hostPath(n.path), &stat)
+		if err != nil || stat.Mode&unix.S_IFMT != unix.S_IFREG || stat.Mode&0o111 == 0 { // the call will fail
 			r.probe(n, true)
 			return
 		}

@@ -94,7 +94,8 @@ func InstallerSettings(environ []string) map[string]string {
 		for _, path := range findConfigs(name, value) {
 			digests[path] = fmt.Sprintf("%x", sha256.Sum256(urlCredentials().ReplaceAll(appendFile(nil, path), []byte("://"))))
 		}
-		if !IsForInstallers(name) || connection().MatchString(name) || incidental().MatchString(name) || installerCredential().MatchString(name) {
+		if !IsForInstallers(name) || connection().MatchString(name) || incidental().MatchString(name) ||
+			installerCredential().MatchString(name) {
 			continue
 		}
 		facts := []byte(urlCredentials().ReplaceAllString(value, "://"))

@@ -89,7 +89,8 @@ func (f *GapFinder) checkNode(ctx context.Context, n *state.Node, req *wire.Chec
 	case status.Code(err) == codes.Unimplemented:
 		return &wire.CheckTracesReply{Untraced: req.Runs}
 	case err != nil:
-		return &wire.CheckTracesReply{Difference: fmt.Sprintf("node %s cannot compare its files: %s", n.Name, status.Convert(err).Message())}
+		message := status.Convert(err).Message()
+		return &wire.CheckTracesReply{Difference: fmt.Sprintf("node %s cannot compare its files: %s", n.Name, message)}
 	}
 	return reply
 }

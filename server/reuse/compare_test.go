@@ -124,9 +124,9 @@ func TestCompare(t *testing.T) {
 		snap := w.store.Snapshot()
 		found := map[int]produced{}
 		last := -1
-		err := Compare(t.Context(), w.store, snap, func(m state.Origin) bool {
+		err := Compare(t.Context(), w.store, snap, Nodes{CheckTraces: alwaysComplete.CheckTraces, StdoutComplete: func(m state.Origin) bool {
 			return !cut[produced{m.Run.ID, m.Partition}]
-		}, snap.Run("new"), func(matches []Match) error {
+		}}, snap.Run("new"), func(matches []Match) error {
 			for _, m := range matches {
 				for i := range m.Count {
 					p := int(m.First + i)
@@ -203,7 +203,7 @@ func TestCompareChunks(t *testing.T) {
 				for i := range m.Count {
 					p, q := int(m.First+i), int(m.SourceFirst+i)
 					if c.reads[p] != all[q] || (m.Source.ID == "newest") == (q%1000 == 7) ||
-						!newOutputs(snap, alwaysComplete, m.Source.Job).available(m.Source, q) {
+						!newOutputs(snap, alwaysComplete, newManifests(nil, m.Source.Job)).available(m.Source, q) {
 						t.Fatalf("%s: partition %d reads %s: got partition %d of %s, want the newest available output with that content",
 							c.run, p, c.reads[p], q, m.Source.ID)
 					}
@@ -253,4 +253,7 @@ func BenchmarkCompareMillion(b *testing.B) {
 	}
 }
 
-func alwaysComplete(state.Origin) bool { return true }
+var alwaysComplete = Nodes{
+	StdoutComplete: func(state.Origin) bool { return true },
+	CheckTraces:    func(*state.Run) (string, []*state.Run) { return "", nil },
+}

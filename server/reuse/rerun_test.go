@@ -16,7 +16,7 @@ func TestRerunInvalidatesEarlierRuns(t *testing.T) {
 	w.run("new", "task", reads, func(int) bool { return false })
 	snap := w.store.Snapshot()
 	var got [2]sheaf.RunID
-	err := Compare(t.Context(), w.store, snap, func(state.Origin) bool { return true }, snap.Run("new"), func(found []Match) error {
+	err := Compare(t.Context(), w.store, snap, alwaysComplete, snap.Run("new"), func(found []Match) error {
 		for _, m := range found {
 			for i := range m.Count {
 				got[m.First+i] = m.Source.ID

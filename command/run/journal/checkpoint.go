@@ -18,7 +18,8 @@ import (
 // derivedFile has a line of JSON for each derivedState. A later one replaces an earlier one with its key.
 const derivedFile = "checkpoint-files"
 
-// StartsOver reports whether nothing that tasks of the earlier run have left may be used: that was not requested, or the command has changed.
+// StartsOver reports whether nothing that tasks of the earlier run have left may be used: that was not requested, or the command has
+// changed.
 func (j *Journal) StartsOver() bool { return j.startsOver }
 
 // hasStaleCheckpoints reports whether there are checkpoints that count no more. Their attempts are results without a trace.

@@ -224,7 +224,7 @@ func (o *Orphan) Record(r Result, commit func() ([]string, error)) (err error) {
 		case !isConsumed && len(changedSince(item.Paths, run.plan.Files, ended)) > 0:
 			later = append(later, item)
 		case !traced:
-			doubtful = doubtful || o.hasLaterChange(item)
+			doubtful = doubtful || o.hasLaterChange(item, ended)
 		}
 	}
 	if doubtful && !edited {

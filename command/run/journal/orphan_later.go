@@ -64,8 +64,8 @@ func (o *Orphan) taskItems(units []int32) (items []*savedItem) {
 }
 
 // hasLaterChange reports whether the other files of an item may not be as its task left them. Other tasks may write to these and beside
-// them, so the end of the run is the limit.
-func (o *Orphan) hasLaterChange(item *savedItem) bool {
+// them, so the end of the run is the limit. For a file that is gone, it is the end of the task.
+func (o *Orphan) hasLaterChange(item *savedItem, ended int64) bool {
 	for k, glob := range item.Named {
 		path := filepath.Clean(unescape(glob))
 		if slices.ContainsFunc(item.Paths, func(p string) bool { return filepath.Clean(p) == path }) {
@@ -81,8 +81,8 @@ func (o *Orphan) hasLaterChange(item *savedItem) bool {
 			if path != "." && !o.run.paths.isOut(path) { // their entries change with every command and commit
 				changed = max(changed, dirChange(path))
 			}
-		case isGone(path) && o.isPath(k):
-			changed = lastChange(path, false)
+		case isGone(path) && o.isPath(k) && lastChange(path, false) > ended:
+			return true
 		}
 		if changed > o.end {
 			return true

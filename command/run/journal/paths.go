@@ -152,7 +152,7 @@ func isCommon(path string) bool {
 }
 
 func isWithin(path string, dirs ...string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return path == dir || strings.HasPrefix(path, dir+string(filepath.Separator)) })
+	return slices.ContainsFunc(dirs, func(dir string) bool { return deps.IsBelow(path, dir) })
 }
 
 func isDir(path string) bool {

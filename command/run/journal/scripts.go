@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"io/fs"
 	"iter"
 	"os"
@@ -27,12 +28,32 @@ func (j *Journal) lastScriptChange() scriptChange {
 		return *j.script
 	}
 	j.script = &scriptChange{time: j.earlier.Runs[0].Start}
+	var outputs []scriptChange // unless few items have one
 	for path, info := range j.paths.walkProject(j.opts.Command.Modules) {
-		if _, changed := deps.InodeState(info); changed > j.script.time && isScript(path) && !j.isOutput(j.paths.Resolve(path)) {
+		_, changed := deps.InodeState(info)
+		if changed <= j.script.time || !isScript(path) {
+			continue
+		}
+		switch name := j.paths.Resolve(path); {
+		case j.writers.Has(name):
+		case j.origins.isUntracedOutput(name):
+			outputs = append(outputs, scriptChange{name, changed})
+		default:
 			*j.script = scriptChange{path, changed}
 		}
 	}
+	if len(outputs) > 0 && !j.areUsualOutputs(outputs) {
+		*j.script = slices.MaxFunc(append(outputs, *j.script), func(a, b scriptChange) int { return cmp.Compare(a.time, b.time) })
+	}
 	return *j.script
+}
+
+func (j *Journal) areUsualOutputs(scripts []scriptChange) bool {
+	paths, all := make([]string, len(scripts)), make([]int, len(scripts))
+	for i, script := range scripts {
+		paths[i], all[i] = script.path, i
+	}
+	return j.origins.isUsual(paths, all)
 }
 
 func isScript(path string) bool {
@@ -56,7 +77,7 @@ func (p *paths) walkProject(others []string) iter.Seq2[string, fs.FileInfo] {
 				}
 				switch info, err := os.Stat(path); {
 				case err != nil:
-				case info.IsDir() && (e.IsDir() || dirs[0] == "." && p.isListable(realPath(p.absolute(path)))): // deeper links may form cycles
+				case e.IsDir(), info.IsDir() && dirs[0] == "." && p.isListable(realPath(p.absolute(path))): // deeper links may be cycles
 					dirs = append(dirs, path)
 				case info.Mode().IsRegular() && !yield(path, info):
 					return
