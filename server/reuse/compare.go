@@ -98,11 +98,8 @@ func compare(ctx context.Context, chunks Chunks, snap *state.Snapshot, nodes Nod
 		return nil
 	}
 	m := newManifests(chunks, r.Job)
-	id, err := m.id(ctx, r, 0)
+	id, err := m.loadStart(r)
 	if err != nil || id == (shard.ID{}) {
-		return err
-	}
-	if err := m.loadPrograms(r); err != nil {
 		return err
 	}
 	n, available := int(r.Manifest.Partitions), newOutputs(snap, nodes, m)

@@ -28,7 +28,7 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 	if _, reused := r.ReusedRangeAt(p); reused {
 		return []string{"its reused output was lost, so it ran again"}, nil
 	}
-	if err := m.loadPrograms(r); err != nil {
+	if _, err := m.loadStart(r); err != nil {
 		return nil, err
 	}
 	outcome, err := previousOutcome(ctx, m, newOutputs(snap, nodes, m), r, p, earlier)

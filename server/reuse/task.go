@@ -150,11 +150,21 @@ func (m manifests) id(ctx context.Context, r *state.Run, p int) (id shard.ID, er
 	return id, err
 }
 
-// loadPrograms sets programsMs from a run of the job.
-func (m *manifests) loadPrograms(r *state.Run) error {
+// loadStart sets programsMs from a run of the job. It returns the ID of its first partition, like id.
+func (m *manifests) loadStart(r *state.Run) (first shard.ID, err error) {
+	if len(r.Manifest.Chunks) == 0 {
+		return first, nil
+	}
 	chunk, err := m.Chunk(r, 0)
+	if err != nil {
+		return first, err
+	}
 	m.programsMs = shard.ProgramsModifiedMs(chunk)
-	return err
+	_, ids, err := m.decode(chunk)
+	if len(ids) > 0 {
+		first = ids[0]
+	}
+	return first, err
 }
 
 // trusted reports whether an earlier run can be compared by fingerprints alone. It must have begun after the job's programs were modified.
