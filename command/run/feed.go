@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -35,6 +36,10 @@ type feedRequest struct {
 	List  bool     `json:"list"`
 	Code  []string `json:"code"`
 	Stop  bool     `json:"stop"`
+
+	Open   string         `json:"open"`
+	Resume *resumeRequest `json:"resume"`
+	Calls  [][]int32      `json:"calls"` // by item
 }
 
 // feedEvent is a line of stdout with -feed.
@@ -56,6 +61,8 @@ type feedEvent struct {
 	Repeated  []int    `json:"repeated,omitempty"` // the partitions in place that may have started more than once
 
 	Files map[string]uint64 `json:"files,omitempty"` // the digest of each file that is code
+	Copy  int               `json:"copy,omitempty"`  // how many other programs have the key open
+	Note  string            `json:"note,omitempty"`
 }
 
 // feedConflicts are the flags that name items, or that concern the command's own outputs and outcome.
@@ -67,6 +74,7 @@ type feed struct {
 	*Runner
 	argv  []string
 	local sharedAgent
+	calls callJournal
 
 	mu      sync.Mutex
 	encoder *json.Encoder
@@ -91,6 +99,7 @@ func (r *Runner) runFeed(parent context.Context, argv []string) error {
 	ctx, cancel := context.WithCancelCause(parent)
 	f := &feed{Runner: r, argv: argv, encoder: json.NewEncoder(r.UI.Stdout)}
 	r.workerFlags.invocation = launcher.FeedPrefix + rand.Text()
+	defer f.calls.close()
 	defer f.local.close()
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -152,10 +161,21 @@ func (f *feed) send(e feedEvent) error {
 
 // handle serves one request, and completes the event that ends it.
 func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (err error) {
-	if req.Code != nil {
+	switch {
+	case req.Code != nil:
 		done.Data, done.Files = journal.Digest(f.setupFlags.code(req.Code, req.Code))
-		return nil
+	case req.Open != "":
+		done.Copy, err = f.calls.open(req.Open)
+	case req.Resume != nil:
+		err = f.calls.start(f.Runner, req.Resume, done)
+	default:
+		err = f.run(ctx, req, done)
 	}
+	return err
+}
+
+// run lists the items of a request, and runs them.
+func (f *feed) run(ctx context.Context, req feedRequest, done *feedEvent) (err error) {
 	r, release := f.fork(req.Jobs)
 	defer release()
 	o := items.Options{Args: req.Globs, Null: true, BatchSize: req.Batch}
@@ -178,16 +198,53 @@ func (f *feed) handle(ctx context.Context, req feedRequest, done *feedEvent) (er
 	if err := errors.Join(r.checkProgram(), r.planItems()); err != nil || r.plan != nil && r.plan.Len() == 0 {
 		return err
 	}
+	if r.plan != nil {
+		if err := f.calls.checkCalls(req.Calls, r.list.Len()); err != nil {
+			return err
+		}
+	}
+	request, traced := f.calls.traceRequest(r)
 	job, err := r.buildJob(ctx)
 	if err != nil {
 		return err
 	}
 	r.applySetup(job)
-	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, done, s) })
+	if r.traced = traced; traced {
+		setMeta(job, deps.RequestMeta, request.Encode())
+	}
+	if u := r.sender(); u != nil {
+		u.tree.OnReturn = f.calls.noteReturn
+		defer func() { r.warnLines(u.missed.Warning()) }()
+	}
+	return r.target.run(ctx, job, func(ctx context.Context, s submission) error { return f.follow(ctx, r, req.Calls, done, s) })
+}
+
+// finish receives the files of a partition that has ended, and records its calls. It returns why the files did not come back.
+func (f *feed) finish(r *Runner, s submission, e api.Ended, callsByItem [][]int32) (receiveErr error) {
+	var t *deps.Trace
+	if r.traced {
+		t = decodeTrace(e)
+		if u := r.sender(); u != nil {
+			u.missed.Add(t, e.State == sheaf.PartitionFailed)
+		}
+	}
+	var calls []int32
+	if callsByItem != nil && r.plan != nil {
+		for _, item := range r.plan.Items(e.Partition) {
+			calls = append(calls, callsByItem[item]...)
+		}
+	}
+	f.calls.record(r, e, t, calls, fmt.Sprintf("%s-%d", s.id, e.Partition), func() bool {
+		if e.State != sheaf.PartitionFailed && s.receive != nil {
+			_, receiveErr = s.receive(e, func() ([]string, error) { return nil, nil })
+		}
+		return e.State != sheaf.PartitionFailed && receiveErr == nil
+	})
+	return receiveErr
 }
 
 // follow reports the partitions of a run as they end. When ctx is done it stops the run, and still reports those that have finished.
-func (f *feed) follow(ctx context.Context, r *Runner, done *feedEvent, s submission) error {
+func (f *feed) follow(ctx context.Context, r *Runner, calls [][]int32, done *feedEvent, s submission) error {
 	id := done.ID
 	followCtx, release := stopWhenDone(ctx, s)
 	defer release()
@@ -198,9 +255,7 @@ func (f *feed) follow(ctx context.Context, r *Runner, done *feedEvent, s submiss
 			if !r.uploadsFiles() && e.Attempt > 1 {
 				done.Repeated = append(done.Repeated, e.Partition)
 			}
-			if e.State != sheaf.PartitionFailed && s.receive != nil {
-				_, receiveErrors[e.Partition] = s.receive(e, func() ([]string, error) { return nil, nil })
-			}
+			receiveErrors[e.Partition] = f.finish(r, s, e, calls)
 			return nil
 		},
 		Output: func(partition int, stderr bool, data []byte) error {

@@ -8,15 +8,17 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// wantsTrace reports whether the tasks are traced, if they can be. Call it before the journal starts.
+// canTrace reports whether the flags allow tracing.
+func (r *Runner) canTrace() bool {
+	return !r.resumeFlags.noTrace && r.setupFlags.image.driver == "" && !r.remoteFlags.detach
+}
+
+// wantsTrace reports whether the tasks of a command are traced, if they can be. Call it before the journal starts. A feed decides itself.
 func (r *Runner) wantsTrace() bool {
-	switch {
-	case r.resumeFlags.noTrace, r.setupFlags.image.driver != "", r.remoteFlags.detach, r.journal != nil && r.journal.IsUntraceable():
+	if !r.canTrace() || r.workerFlags.feed || r.journal != nil && r.journal.IsUntraceable() {
 		return false
-	case r.uploadsFiles():
-		return !r.workerFlags.feed // it keeps no journal, and reports nothing
 	}
-	return r.resumeFlags.resume || r.resumeFlags.onlyFailed && r.journal.WasTraced()
+	return r.uploadsFiles() || r.resumeFlags.resume || r.resumeFlags.onlyFailed && r.journal.WasTraced()
 }
 
 // requestTrace has the tasks of a job traced, if the run wants that.

@@ -1,7 +1,6 @@
 package trace
 
 import (
-	"cmp"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -12,25 +11,46 @@ import (
 // MaxBytes bounds an encoded trace, which travels in one message.
 const MaxBytes = 4 << 20
 
-// finish returns the result of the task, and the recorder for the next one.
-func (r *recorder) finish(e Ending) (Result, *recorder) {
+// part is the trace of a task, a request or a call, before its sets are attached.
+type part struct {
+	gap      string
+	accesses []deps.Access
+	sets     []*set
+	listings []describedListing
+}
+
+// finish returns the result of the task or request. The recorder then records the next one.
+func (r *recorder) finish(e Ending) Result {
+	accesses := r.classifyAll()
+	result := Result{AbortCause: r.abortCause, Changed: r.findUnrepeatable(accesses, e.Items)}
+	var whole part
+	var calls []part
+	if e.Continues || r.memory != nil {
+		whole = r.cut(accesses, e.Items)
+		calls, r.memory.calls = r.memory.calls, nil
+	} else {
+		whole = r.share(accesses)
+	}
+	if r.abortCause != "" {
+		result.Trace = (&deps.Trace{Gap: r.abortCause, Aborted: true}).Encode()
+	} else if result.Trace = r.run.buildTrace(whole, calls, e.Succeeded).Encode(); len(result.Trace) > MaxBytes {
+		result.Trace = (&deps.Trace{Gap: "its trace is larger than 4 MiB"}).Encode()
+	}
+	if !e.Continues {
+		*r = *newRecorder(r.context)
+	}
+	return result
+}
+
+// classifyAll returns the paths that count, by their absolute paths.
+func (r *recorder) classifyAll() map[string]deps.Access {
 	accesses := make(map[string]deps.Access, len(r.entries))
 	for path, entry := range r.entries {
 		if a, counts := r.classify(path, entry); counts {
 			accesses[path] = a
 		}
 	}
-	next := newRecorder(r.context)
-	if e.Continues {
-		next.inherit(r, accesses, e.Items)
-	}
-	result := Result{AbortCause: r.abortCause}
-	if gap := cmp.Or(r.abortCause, r.gap); gap != "" {
-		result.Trace, result.Changed = (&deps.Trace{Gap: gap, Aborted: r.abortCause != ""}).Encode(), r.findUnrepeatable(accesses, e.Items)
-	} else if result.Trace = r.buildTrace(accesses, e.Succeeded).Encode(); len(result.Trace) > MaxBytes {
-		result.Trace = (&deps.Trace{Gap: "its trace is larger than 4 MiB"}).Encode()
-	}
-	return result, next
+	return accesses
 }
 
 // classify decides whether a path is an input, an output or a temporary file.
@@ -87,31 +107,58 @@ func (r *recorder) relative(path string) string {
 	return deps.Relative(r.scope.Dir, path)
 }
 
-func (r *recorder) buildTrace(accesses map[string]deps.Access, succeeded bool) *deps.Trace {
-	t, inputs := &deps.Trace{Sets: deps.Sets{}}, make(map[string]deps.Access, len(accesses))
+// share returns the part of a task that has a process of its own.
+func (r *recorder) share(accesses map[string]deps.Access) part {
+	p, inputs := part{gap: r.gap, listings: r.describeListings()}, make(map[string]deps.Access, len(accesses))
+	if p.gap != "" {
+		return p
+	}
 	for _, a := range accesses {
 		if a.IsWritten() {
-			t.Accesses = append(t.Accesses, a)
+			p.accesses = append(p.accesses, a)
 		} else {
 			inputs[a.Path] = a
 		}
 	}
-	var extensions map[string][]string
-	if len(r.listings) > 0 {
-		extensions = r.openedExtensions()
-	}
 	r.run.mu.Lock()
 	defer r.run.mu.Unlock()
-	for _, s := range r.run.share(inputs) {
-		t.Shared = append(t.Shared, s.attach(t, succeeded))
+	p.sets = r.run.share(inputs)
+	p.accesses = slices.AppendSeq(p.accesses, maps.Values(inputs))
+	return p
+}
+
+// buildTrace returns the trace of a task or request, with those of its calls.
+func (r *run) buildTrace(whole part, calls []part, succeeded bool) *deps.Trace {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	carried, attached := deps.Sets{}, map[*set]bool{}
+	attach := func(s *set) deps.SetID {
+		if !attached[s] {
+			attached[s] = true
+			s.attach(carried, succeeded)
+		}
+		return s.id
 	}
-	t.Accesses = slices.AppendSeq(t.Accesses, maps.Values(inputs))
-	deps.SortAccesses(t.Accesses)
-	for _, dir := range slices.Sorted(maps.Keys(r.listings)) {
-		l := r.listings[dir]
-		slices.Sort(extensions[dir])
-		t.Listings = append(t.Listings,
-			deps.Listing{Dir: r.relative(dir), Names: l.names.attach(t, succeeded), Python: l.python, Extensions: extensions[dir]})
+	t := whole.trace(attach)
+	for _, call := range calls {
+		t.Calls = append(t.Calls, call.trace(attach))
+	}
+	t.Sets = carried
+	return t
+}
+
+func (p part) trace(attach func(*set) deps.SetID) *deps.Trace {
+	if p.gap != "" {
+		return &deps.Trace{Gap: p.gap}
+	}
+	deps.SortAccesses(p.accesses)
+	t := &deps.Trace{Accesses: p.accesses}
+	for _, s := range p.sets {
+		t.Shared = append(t.Shared, attach(s))
+	}
+	for _, l := range p.listings {
+		l.Names = attach(l.names)
+		t.Listings = append(t.Listings, l.Listing)
 	}
 	return t
 }
@@ -133,26 +180,4 @@ func (r *recorder) findUnrepeatable(accesses map[string]deps.Access, items []str
 		}
 	}
 	return ""
-}
-
-// inherit gives a worker's next request what the worker has read so far, except for the files that are named after the last items.
-// What the first request has written is watched too: a worker may keep a log open from its start.
-func (r *recorder) inherit(earlier *recorder, accesses map[string]deps.Access, items []string) {
-	stems := map[string]bool{}
-	for _, item := range items {
-		stems[deps.Stem(item)] = true
-	}
-	r.gap, r.isLater = earlier.gap, true
-	for path, a := range accesses {
-		isWatched := a.IsWritten() && !earlier.isLater && a.Stamp.Kind == deps.File && a.Use&deps.Appended == 0
-		if !stems[deps.Stem(path)] && (isWatched || !a.IsWritten()) {
-			use := a.Use &^ (deps.Written | deps.Truncated)
-			r.entries[path] = &entry{use: use, first: a.Stamp, mayWrite: earlier.entries[path].mayWrite}
-		}
-	}
-	for dir, l := range earlier.listings {
-		if !stems[deps.Stem(dir)] {
-			r.listings[dir] = l
-		}
-	}
 }

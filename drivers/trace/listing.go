@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,8 +17,15 @@ const maxSnapshots = 16
 
 // listing is a directory that a task has listed.
 type listing struct {
-	names  *set
-	python bool // see deps.Listing
+	names      *set
+	python     bool     // see deps.Listing
+	extensions []string // likewise
+}
+
+// describedListing is a listing in the form of a trace, before its set is attached.
+type describedListing struct {
+	deps.Listing
+	names *set
 }
 
 // snapshot is the latest listing of a directory in a run.
@@ -83,17 +91,31 @@ func (r *run) snapshot(dir, hostDir string) snapshot {
 	return s
 }
 
-// openedExtensions returns the extensions of the files in a directory that the task has read, other than modules.
-func (r *recorder) openedExtensions() map[string][]string {
-	extensions := map[string][]string{}
+// describeListings returns the listings so far, sorted by their directories.
+func (r *recorder) describeListings() (list []describedListing) {
+	if len(r.listings) == 0 {
+		return nil
+	}
+	r.noteExtensions()
+	for _, dir := range slices.Sorted(maps.Keys(r.listings)) {
+		l := r.listings[dir]
+		described := describedListing{deps.Listing{Dir: r.relative(dir), Python: l.python}, l.names}
+		if l.python {
+			described.Extensions = slices.Sorted(slices.Values(l.extensions))
+		}
+		list = append(list, described)
+	}
+	return list
+}
+
+// noteExtensions notes the extensions of the files that the task has read in listed directories, other than modules.
+func (r *recorder) noteExtensions() {
 	for path, e := range r.entries {
 		if e.use&deps.Opened == 0 || e.first.Kind == deps.Absent || deps.IsModule(path) {
 			continue
 		}
-		dir, ext := filepath.Dir(path), filepath.Ext(path)
-		if l := r.listings[dir]; l != nil && l.python && ext != "" && !slices.Contains(extensions[dir], ext) {
-			extensions[dir] = append(extensions[dir], ext)
+		if l, ext := r.listings[filepath.Dir(path)], filepath.Ext(path); l != nil && ext != "" && !slices.Contains(l.extensions, ext) {
+			l.extensions = append(l.extensions, ext)
 		}
 	}
-	return extensions
 }

@@ -33,7 +33,7 @@ type recorder struct {
 	dirs     map[string]string   // the results of resolveDir
 	// openedAbsolute says that the last directory was opened by an absolute path, as Python's importer does.
 	openedAbsolute bool
-	isLater        bool // it records a worker's second or later request
+	memory         *memory // nil before the end of a worker's first request
 
 	scratchEntries int // see isScratch
 
@@ -50,6 +50,9 @@ type entry struct {
 	created   bool // the task would have created it
 	exclusive bool // the task has created it by a call that fails if it exists
 	removed   bool // by the last call that changed it
+
+	watched   bool // a worker may have kept it open since its first request
+	untouched bool // it is watched, and the present request has not named it
 }
 
 func newScope(s Settings) *deps.Scope {
@@ -78,8 +81,14 @@ func resolveLinks(path string) string {
 }
 
 func newRecorder(c context) *recorder {
-	return &recorder{context: c, entries: map[string]*entry{}, listings: map[string]*listing{},
-		dirs: map[string]string{"/": "/", c.scope.Dir: c.scope.Dir}}
+	r := &recorder{context: c, listings: map[string]*listing{}}
+	r.reset(map[string]*entry{})
+	return r
+}
+
+// reset forgets the paths of a request.
+func (r *recorder) reset(entries map[string]*entry) {
+	r.entries, r.dirs, r.scratchEntries = entries, map[string]string{"/": "/", r.scope.Dir: r.scope.Dir}, 0
 }
 
 // stamp returns the present state of a path.
@@ -94,7 +103,7 @@ func (r *recorder) abort(cause string) { r.abortCause = cmp.Or(r.abortCause, cau
 func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp) *entry {
 	e := r.entries[n.path]
 	if e != nil {
-		e.use |= use
+		e.use, e.untouched = e.use|use, false
 		return e
 	}
 	if e = (&entry{use: use}); r.isScratch(n.path) {
@@ -108,7 +117,7 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 	if isElsewhere && (!n.relative || r.kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
 		return e
 	}
-	if len(r.entries) >= maxPaths {
+	if len(r.entries) >= maxPaths || r.memory != nil && len(r.memory.kept) >= maxPaths {
 		r.noteGap("it uses more than 100,000 paths")
 		return e
 	}
@@ -126,7 +135,11 @@ func (r *recorder) noteMissing(path string, e *entry) {
 	}
 }
 
-func (r *recorder) probe(n name, follow bool) { r.find(r.resolve(n, follow, 0), 0, r.stamp) }
+func (r *recorder) probe(n name, follow bool) {
+	if !r.endCall(n.path) {
+		r.find(r.resolve(n, follow, 0), 0, r.stamp)
+	}
+}
 
 func (r *recorder) open(n name, flags uint64) {
 	has := func(bits uint64) bool { return flags&bits == bits }

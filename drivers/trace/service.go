@@ -108,7 +108,7 @@ func (s *service) Finish(req FinishRequest, result *Result) error {
 		return nil
 	}
 	return fsuser.Do(w.user, func() error {
-		*result, w.task = w.task.finish(req.Ending)
+		*result = w.task.finish(req.Ending)
 		return nil
 	})
 }

@@ -25,16 +25,15 @@ type set struct {
 
 func newSet(files []deps.Access) *set { return &set{id: deps.NewSetID(files), files: files} }
 
-// attach returns the ID of a set, and adds the set to a trace if the receiver may not have it. Even the trace of a success can be lost,
-// so the first, second, fourth, eighth and so on carry it.
-func (s *set) attach(t *deps.Trace, succeeded bool) deps.SetID {
+// attach adds a set to those that a trace carries, if the receiver may not have it. Even the trace of a success can be lost, so
+// the first, second, fourth, eighth and so on carry it.
+func (s *set) attach(carried deps.Sets, succeeded bool) {
 	if next := s.uses + 1; next&s.uses == 0 {
-		t.Sets[s.id] = s.files
+		carried[s.id] = s.files
 	}
 	if succeeded {
 		s.uses++
 	}
-	return s.id
 }
 
 // share removes the inputs that a task has in common with earlier ones, and returns the sets that have them. r must be locked.

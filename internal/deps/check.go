@@ -82,7 +82,8 @@ type Verdict struct {
 // Check compares the record of a run with the present files.
 func Check(run Run, files Files) Verdict {
 	c := checker{Run: run, files: files, stamps: map[string]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
-		listings: map[listingKey]*listingChanges{}, names: map[string][]string{}, readers: map[int][]reader{}}
+		listings: map[listingKey]*listingChanges{}, names: map[string][]string{}, readers: map[int][]reader{},
+		openedItems: map[listingKey][]string{}}
 	differences, shared := map[int]Difference{}, map[string][]int{}
 	var repeated []int
 	for task := range run.Tasks {
@@ -118,6 +119,8 @@ type checker struct {
 	listings map[listingKey]*listingChanges
 	names    map[string][]string
 	readers  map[int][]reader // by the task that has written what they read
+
+	openedItems map[listingKey][]string // by a directory and a set of inputs
 }
 
 // reader is a task that has read an output of another.

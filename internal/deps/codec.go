@@ -9,8 +9,9 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// An encoded trace is its version, a flag for Aborted, Gap, and then the lists Accesses, Shared, Listings and Sets. Lists and strings
-// begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one, and the rest.
+// An encoded trace is its version, a flag for Aborted, Gap, and then the lists Accesses, Shared, Listings, Sets and Calls. Lists and
+// strings begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one, and
+// the rest. Calls is left out if it is empty, and has each trace as a string.
 const traceVersion = 1
 
 // maxPathBytes bounds what a shared prefix can expand to. It is PATH_MAX, twice: a relative path begins at a directory.
@@ -37,6 +38,12 @@ func (t *Trace) Encode() []byte {
 	b = binary.AppendUvarint(b, uint64(len(t.Sets)))
 	for _, id := range slices.Sorted(maps.Keys(t.Sets)) {
 		b = AppendSet(binary.LittleEndian.AppendUint64(b, uint64(id)), t.Sets[id])
+	}
+	if len(t.Calls) > 0 {
+		b = binary.AppendUvarint(b, uint64(len(t.Calls)))
+	}
+	for _, call := range t.Calls {
+		b = appendString(b, string(call.Encode()))
 	}
 	return b
 }
@@ -79,8 +86,25 @@ func boolByte(v bool) byte {
 // Decode reverses [Trace.Encode].
 func Decode(data []byte) (*Trace, error) {
 	d := decoder{rest: data}
+	t := d.trace()
+	if len(d.rest) > 0 {
+		for count := d.length(); count > 0 && !d.invalid; count-- {
+			call := decoder{rest: d.take(d.length())}
+			if t.Calls = append(t.Calls, call.trace()); call.end() != nil {
+				d.fail()
+			}
+		}
+	}
+	if err := d.end(); err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// trace reads a trace without its calls.
+func (d *decoder) trace() *Trace {
 	if d.byte() != traceVersion {
-		return nil, errInvalid
+		d.fail()
 	}
 	t := &Trace{Aborted: d.byte() != 0, Gap: d.string(), Accesses: d.set()}
 	for range d.length() {
@@ -100,7 +124,7 @@ func Decode(data []byte) (*Trace, error) {
 		id := SetID(d.hash())
 		t.Sets[id] = d.set()
 	}
-	return t, d.end()
+	return t
 }
 
 // DecodeSet reverses [AppendSet].

@@ -104,7 +104,21 @@ func (c *checker) addChange(changes *listingChanges, d Difference) {
 
 // openedOtherItem reports whether a task has opened an item in a directory that is not its own, or a file in such an item.
 func (c *checker) openedOtherItem(task Task, dir string) bool {
-	for a := range task.Trace.All(c.Sets) {
+	isOther := func(item string) bool { return !slices.Contains(task.Items, item) }
+	for _, id := range task.Trace.Shared {
+		key := listingKey{dir, id}
+		if _, known := c.openedItems[key]; !known {
+			c.openedItems[key] = c.findOpenedItems(c.Sets[id], dir)
+		}
+		if slices.ContainsFunc(c.openedItems[key], isOther) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(c.findOpenedItems(task.Trace.Accesses, dir), isOther)
+}
+
+func (c *checker) findOpenedItems(list []Access, dir string) (items []string) {
+	for _, a := range list {
 		if a.Use&Opened == 0 {
 			continue
 		}
@@ -112,9 +126,9 @@ func (c *checker) openedOtherItem(task Task, dir string) bool {
 		for path.Dir(name) != dir && path.Dir(name) != name {
 			name = path.Dir(name)
 		}
-		if path.Dir(name) == dir && c.IsItem(name) && !slices.Contains(task.Items, name) {
-			return true
+		if path.Dir(name) == dir && c.IsItem(name) {
+			items = append(items, name)
 		}
 	}
-	return false
+	return items
 }

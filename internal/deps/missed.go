@@ -36,6 +36,9 @@ func (m *MissFinder) Add(t *Trace, failed bool) {
 		m.sets, m.checked, m.listed = Sets{}, map[SetID]bool{}, map[viewKey][]SetID{}
 	}
 	maps.Copy(m.sets, t.Sets)
+	for _, call := range t.Calls {
+		m.Add(call, failed)
+	}
 	m.addAccesses(t.Accesses)
 	for _, id := range t.Shared {
 		if files, known := m.sets[id]; known && !m.checked[id] {

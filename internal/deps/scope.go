@@ -4,6 +4,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -22,6 +23,9 @@ var (
 	// ignoredNames begin the names that count in no directory: Python's caches, Kerberos caches, and Sheaf's staging.
 	ignoredNames = []string{"__pycache__", "krb5cc_", workdir.ReservedPrefix}
 )
+
+// pythonPackages matches the directories of installed packages, and of the standard library that has them.
+var pythonPackages = regexp.MustCompile(`(^|/)(site-packages|dist-packages|lib(64)?/python3\.\d+t?)(/|$)`)
 
 const localDir = "/usr/local"
 
@@ -86,8 +90,7 @@ func IsVirtual(name string) bool {
 
 // CountsListing reports whether the names in a directory are compared.
 func (s *Scope) CountsListing(dir string) bool {
-	isPackages := func(name string) bool { return name == "site-packages" || name == "dist-packages" }
-	return s.Counts(dir, 0) && !slices.ContainsFunc(strings.Split(dir, "/"), isPackages)
+	return s.Counts(dir, 0) && !pythonPackages.MatchString(dir)
 }
 
 // IsIgnored reports whether one of the user's globs matches a path or a directory above it.

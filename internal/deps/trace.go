@@ -49,16 +49,23 @@ type Listing struct {
 	Extensions []string
 }
 
+// CallMark begins the path that a worker probes at the end of each call of a request. The names of the call's items follow, each after a
+// slash.
+const CallMark = "/proc/sheaf-call"
+
 // Trace has the files that a task has used.
 type Trace struct {
 	Accesses []Access // sorted by path
 	Shared   []SetID  // further inputs
 	Listings []Listing
 
+	// Calls has the parts of a worker's request that it has ended with CallMark. The fields above then have only what follows them.
+	Calls []*Trace
+
 	// Sets has the sets that the receiver may not know yet. The others came with earlier traces of the same run.
 	Sets Sets
 
-	// Gap, unless it is "", says why the task has no trace. The fields above are then empty.
+	// Gap, unless it is "", says why the task has no trace. Its lists of files are then empty.
 	Gap string
 	// Aborted says that a task of the run was killed because of the gap, so that the command must not be traced again.
 	Aborted bool

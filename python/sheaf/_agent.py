@@ -3,6 +3,7 @@
 import difflib
 import os
 import re
+import shlex
 import shutil
 import sysconfig
 from collections.abc import Mapping
@@ -14,9 +15,11 @@ from ._errors import SheafError
 _ADVICE = {"add -python or -conda FILE": "add python=True or conda=FILE",
            "write results to {out} or to a new file for each item, and logs to stderr":
            "return results from the call or write a new file in each call, and print logs",
-           "print to stdout, or write one file": "return the data, or write one file"}
+           "print to stdout, or write one file": "return the data, or write one file",
+           "give each task its own file, as -o DIR and {out} do": "give each call its own file",
+           "run without -resume": "change the key of resume", "add -no-trace": "add trace=False"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
-_COMMON = "jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "timeout", "retries", "interpreter"
+_COMMON = "jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "ignore", "trace", "timeout", "retries", "interpreter"
 _SET_UP = "set up in the __init__ of a class for sheaf.map, or in a function of a module with functools.cache that each call uses"
 # The keywords of concurrent.futures, multiprocessing and joblib.
 _REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.map has batch_size=N",
@@ -39,6 +42,8 @@ def flags(options: Mapping[str, Any]) -> list[str]:
     """Returns the flags for options: max_memory="2G" is -max-memory=2G. Lists and dictionaries repeat their flag."""
     result = []
     for name, value in options.items():
+        if name == "trace":
+            name, value = "no_trace", value is False
         if value is None or value is False or name == "token":
             continue
         if isinstance(value, timedelta):
@@ -70,8 +75,16 @@ def advice(text: str) -> str:
     """Returns a message with the remedies of Python in the place of those of the command line."""
     for theirs, ours in _ADVICE.items():
         text = text.replace(theirs, ours)
+    text = re.sub(r"(?<=to send them, add )(-with [^;]*)(?=;)", _shared_paths, text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
-    return re.sub(r"(?<!\S)-(with|project) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
+    return re.sub(r"(?<!\S)-(with|project|ignore) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
+
+
+def _shared_paths(flags: re.Match[str]) -> str:
+    try:
+        return f"with_={shlex.split(flags[0])[1::2]}"
+    except ValueError:  # a name has a semicolon
+        return flags[0]
 
 
 def keywords(text: str) -> str:

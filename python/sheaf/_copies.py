@@ -9,7 +9,6 @@ import logging
 import os
 import stat
 import sys
-from os import lstat, readlink  # before a Watcher wraps them
 from typing import Any
 
 LOG_HINT = "a log file that stays open cannot come back from other machines"
@@ -61,7 +60,7 @@ class Workspace:
             for fd in os.listdir("/proc/self/fd"):
                 with contextlib.suppress(OSError):
                     link = "/proc/self/fd/" + fd
-                    if int(fd) > 2 and (path := readlink(link)).startswith(self._root) and lstat(link).st_mode & stat.S_IWUSR:
+                    if int(fd) > 2 and (path := os.readlink(link)).startswith(self._root) and os.lstat(link).st_mode & stat.S_IWUSR:
                         found.add((fd, path))
         return found
 

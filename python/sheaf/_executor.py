@@ -19,7 +19,7 @@ from . import _worker
 from ._errors import SheafError, short
 from ._scratch import main_classes
 from ._session import Event, Session, load_error, unloadable, unpicklable
-from ._state import Survey, is_own, lost_writes
+from ._state import Survey, is_own
 from ._undone import Copied
 
 P = ParamSpec("P")
@@ -114,8 +114,6 @@ class _Pool:
         self._session = Session(options)
         try:
             self._session.start("calls")
-            if not previous:
-                self._session.announce(files=False)
         except BaseException:
             self._session.close()
             raise
@@ -153,9 +151,6 @@ class _Pool:
             if not self._closed and not self._copied.add(survey, call[-1]):
                 return None
             data = pickle.dumps(call)
-            self._session.check_variables(survey.variables)
-            if warning := lost_writes(fn, *args, **kwargs):
-                self._session.show("stderr", warning)
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:

@@ -22,6 +22,9 @@ _MAX_CACHED = 1024
 
 # Returns the positions in `pending` of the items of a partition.
 Locator = Callable[[Event], range]
+# The name of an item in the journal, its digest, and the files that it names. The name of a string or a path is that path.
+Identity = tuple[bytes, bytes, list[str]]
+_MAX_NAME_BYTES = 1024
 
 
 class Items:
@@ -35,13 +38,16 @@ class Items:
     def item(self, index: int) -> Any:
         raise NotImplementedError
 
-    def identities(self) -> Iterator[tuple[bytes, list[str]]]:
-        """Returns a digest of each item, and the files that it names."""
+    def identities(self) -> Iterator[Identity]:
         return iter(())
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         """Requests a run, and returns its ID."""
         raise NotImplementedError
+
+    def calls(self, batches: Iterable[range]) -> list[list[int]] | None:
+        """Returns the indices at some ranges of positions, for the journal."""
+        return [[self.pending[position] for position in batch] for batch in batches] if self.session.resumes else None
 
     def name(self, index: int) -> str:
         return f"item {index} ({short(self.item(index))})"
@@ -61,9 +67,10 @@ class Values(Items):
         self._loads = survey.sent.loads
         self._digests = bytearray()  # objects for each item would take ten times as much
         self._named: dict[int, list[str]] = {}
+        self._paths: dict[int, bytes] = {}  # the items that may be paths
         if resume:
-            from . import _resume
-            identify_class = functools.lru_cache(_MAX_CACHED)(_resume.identify)
+            from . import _digests
+            identify_class = functools.lru_cache(_MAX_CACHED)(_digests.identify)
         self._path, self._offsets = session.scratch.path("values"), array("Q", [0])
         with open(self._path, "wb") as file:
             for index, value in enumerate(values):
@@ -72,9 +79,11 @@ class Values(Items):
                 except Exception as error:
                     raise unpicklable(f"item {index} ({short(value)})", error)
                 if resume:
-                    self._digests += _resume.identify(value, identify_class, data)
-                    if files := _resume.named_files(value):
+                    self._digests += _digests.identify(value, identify_class, data)
+                    if files := _digests.named_files(value):
                         self._named[index] = files
+                    if path := _as_path(value):
+                        self._paths[index] = path
                 self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
         self.count = len(self._offsets) - 1
 
@@ -87,11 +96,12 @@ class Values(Items):
         except Exception as error:
             return f"<cannot unpickle: {error}>"
 
-    def identities(self) -> Iterator[tuple[bytes, list[str]]]:
-        from ._resume import DIGEST_BYTES
+    def identities(self) -> Iterator[Identity]:
+        from ._digests import DIGEST_BYTES
         digests, self._digests = self._digests, bytearray()
         for index, start in enumerate(range(0, len(digests), DIGEST_BYTES)):
-            yield bytes(digests[start:start + DIGEST_BYTES]), self._named.pop(index, [])
+            digest = bytes(digests[start:start + DIGEST_BYTES])
+            yield self._paths.pop(index, b"") or digest.hex().encode(), digest, self._named.pop(index, [])
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         size, offsets = batch_size or self.automatic_size(len(positions)), self._offsets
@@ -109,7 +119,20 @@ class Values(Items):
                 name = f"item-{first}" if first == last else f"items-{first}-to-{last}"
                 paths.append(self.session.scratch.write("items/" + name, data))
                 starts.append(end)
-        return self.session.request(paths), lambda ended: range(starts[ended.get("first", 0)], starts[ended.get("first", 0) + 1])
+        calls = self.calls(range(start, end) for start, end in zip(starts, starts[1:]))
+        number = self.session.request(paths, calls=calls)
+        return number, lambda ended: range(starts[ended.get("first", 0)], starts[ended.get("first", 0) + 1])
+
+
+def _as_path(value: object) -> bytes:
+    """Returns a string or a path as the name of a file, or nothing if it cannot be one."""
+    if not isinstance(value, (str, os.PathLike)):
+        return b""
+    try:
+        path = os.fsencode(value)
+    except UnicodeError:
+        return b""
+    return path if len(path) <= _MAX_NAME_BYTES and b"\0" not in path else b""
 
 
 class Paths(Items):
@@ -124,13 +147,14 @@ class Paths(Items):
     def item(self, index: int) -> str:
         return self._paths[index]
 
-    def identities(self) -> Iterator[tuple[bytes, list[str]]]:
-        from . import _resume
-        return ((_resume.digest(os.fsencode(path)), [path]) for path in self._paths)
+    def identities(self) -> Iterator[Identity]:
+        from . import _digests
+        return ((os.fsencode(path), _digests.digest(os.fsencode(path)), [path]) for path in self._paths)
 
     def send(self, positions: range, batch_size: int | None) -> tuple[int, Locator]:
         paths = (self._paths[self.pending[position]] for position in positions)
-        number = self.session.request(paths, n=batch_size or self.automatic_size(len(positions)))
+        calls = self.calls(range(position, position + 1) for position in positions)
+        number = self.session.request(paths, calls=calls, n=batch_size or self.automatic_size(len(positions)))
         return number, lambda ended: positions[ended.get("first", 0):][:ended["count"]]
 
 

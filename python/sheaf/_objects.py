@@ -7,16 +7,14 @@ import contextlib
 import functools
 import gc
 import itertools
-import os
 import sys
 import types
-from typing import Any, Callable
+from typing import Any
 
 PLAIN = frozenset([type(None), bool, int, float, str, bytes])
 VIRTUAL = "_abc_impl"  # the name of the classes that are registered with an abstract one
 _OF_FUNCTOOLS = "cache_parameters", "register", "dispatch", "registry", "_clear_cache"
 _MAX_CACHED = 1000  # the entries of a cache that are compared
-_MAX_ITEM_PARTS = 64  # of a tuple, list or dict, that are checked for the names of files before a retry
 
 
 def resolve(name: str) -> Any:
@@ -152,12 +150,3 @@ def is_computed(owner: Any, name: str) -> bool:
     except (OSError, SyntaxError, TypeError, ValueError, AttributeError):
         return True
     return False
-
-
-def warn_edited(item: Any, stamps: dict[str, str], stamp: Callable[[str], str]) -> None:
-    """Before each attempt at an item, names its files that an earlier one has changed. The first one fills stamps."""
-    parts = item.values() if isinstance(item, dict) else item if isinstance(item, (tuple, list)) else [item]
-    for path in {os.fsdecode(part) for part in itertools.islice(parts, _MAX_ITEM_PARTS) if isinstance(part, (str, os.PathLike))}:
-        now = stamp(path) if os.path.isfile(path) else ""
-        if stamps.setdefault(path, now) not in ("", now):
-            print(f"warning: {path!r} may be modified twice: a failed call has changed it, and is retried", file=sys.stderr)

@@ -1,220 +1,147 @@
-"""What `resume` compares: digests of code and values, and the files that they name."""
+"""Decides which calls of a map have to run, and keeps the results of the others."""
 
-import dis
-import enum
-import functools
-import glob
-import hashlib
-import io
+import base64
 import os
-import re
 import sys
-import types
+from array import array
 from collections import Counter
-from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from collections.abc import Iterable, Iterator
+from typing import Any
 
-from . import _objects, _worker
-from ._imports import is_installed
-from ._pickler import spelled_globals
-from ._reads import stamp
-from ._source import nested_code
-from ._state import Survey, is_own
+from . import _store, _variables, _worker
+from ._digests import digest, identify, plain_globals, stamps
+from ._items import Items
+from ._session import Event, Session, encode_names
+from ._show import show
+from ._state import Survey
+from ._upgrade import EarlierStore
+from ._worker import Record
 
-_MAX_PATH_LENGTH = 4096
-DIGEST_BYTES = 16
-# Attributes of a class that Python fills in as it goes, or that depend on the line of the class.
-_INCIDENTAL = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "_abc_impl", "_value2member_map_", "__annotations_cache__"}
-_HEAP_TYPE = 1 << 9  # the flag of classes that are created at run time
-
-
-def source_files(survey: Survey) -> list[str]:
-    """Returns the user's script, and modules from each of the user's directories. The binary finds the other source files from these."""
-    paths = [getattr(module, "__file__", None) for module in (sys.modules["__main__"], *filter(is_own, survey.owners.values()))]
-    for entry in sys.path:
-        if not is_installed(entry):
-            paths += [entry] if os.path.isfile(entry) else []  # an archive
-            for pattern in "*.py", "*/*.py":
-                paths += sorted(path for path in glob.glob(os.path.join(glob.escape(entry), pattern))
-                                if os.path.dirname(os.path.abspath(path)) != os.path.dirname(os.path.abspath(__file__)))[:1]
-    return sorted({os.path.abspath(path) for path in paths if path and not is_installed(path)})
+# What the store has of a call, as the binary takes it.
+_NO_RESULT, _RESULT, _EARLIER_RESULT, _EARLIER_EDIT = range(4)
 
 
-def identify(value: Any, identify_class: Callable[[type], bytes] | None = None, pickled: bytes = b"") -> bytes:
-    """Returns a digest of all that a pickle would hold, without what differs between processes, such as line numbers and set order."""
-    pickler = _worker.pickler()(io.BytesIO())
+def code_parts(function: Any, survey: Survey, options: dict[str, Any]) -> dict[str, bytes]:
+    """Returns digests of the values that all calls depend on, by their names for the user. That of the function is empty."""
+    env = options.get("env") or []
+    named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
+    parts = {f"{path.replace(':', '.')}.{name}": identify(value) for (path, name), value in (survey.values | survey.expected).items()}
+    parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items() if not _variables.is_credential(name)}
+    parts["$TZ"] = identify(os.environ.get("TZ"))  # the C library reads it for datetime
+    parts |= {path: stamps(path) for path in survey.mapped}  # a new one lacks what finished calls have written
+    parts |= {"env": digest(ascii([env, named]).encode()), "": identify(function)}
+    return parts | {name: identify(value) for name, value in plain_globals(function).items()}
 
-    def walk(value: Any, seen: dict[int, tuple[int, object]]) -> str:
-        kind = type(value)
-        if value is None or kind in (bool, float, complex, str, TypeVar):
-            return ascii(value)
-        if kind is int:
-            return hex(value)
-        if kind in (bytes, bytearray):
-            return kind.__name__ + digest(value).hex()
-        if identify_class and issubclass(kind, type):
-            return identify_class(value).hex()
-        if id(value) in seen:
-            return f"@{seen[id(value)][0]}"
-        if kind not in (tuple, frozenset):  # whether equal ones are shared means nothing
-            seen[id(value)] = len(seen), value
-        if kind in (set, frozenset):
-            parts = sorted(walk(member, seen if type(member) in (str, int) else dict(seen)) for member in value)
+
+def usable_parts(survey: Survey, options: dict[str, Any]) -> dict[str, bytes]:
+    """Returns digests of what counts only if a worker uses it: the settings of each package, and the environment variables."""
+    parts = {package: identify(sorted(values.items())) for package, values in survey.settings.items()}
+    return parts | {"$" + name: digest(os.fsencode(value)) for name, value in _variables.compared(options).items()}
+
+
+class Resumer:
+    """A call is done if the store has its result, and the binary's journal finds that its files are the same.
+
+    The calls of URLs are known only after they have run. Their workers get the digests of those that are done, and skip them.
+    """
+
+    def __init__(self, session: Session, items: Items, identity: object, parts: dict[str, bytes], usable: dict[str, bytes]) -> None:
+        self._session, self._items, self._usable = session, items, usable
+        self._names: list[bytes] = []  # of the calls in the store; an equal item has a NUL and a number after its name
+        self._digests: list[bytes] = []
+        self._named: dict[int, list[str]] = {}  # the files that items name
+        key = digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex()
+        path = os.path.join(_store.directory(), key)
+        self._store = _store.Store(f"{path}.{session.ask(open=key).get('copy', 0)}")
+        try:
+            self._list_calls()
+            states = bytearray(map(self._has_result, range(len(self._names))))
+            changes = self._store.changes(parts, usable)
+            if os.path.exists(path):
+                self._upgrade(EarlierStore(path, session, parts, usable), states)
+            self.pending = self._compare(states, changes)
+            self._store.replace_code(parts, forget_used=bool(changes))
+        except BaseException:
+            self._store.close()
+            raise
+        if items.count is None:
+            self._by_digest = {content: name for name, (_, content) in self._store.rows.items()}
+            session.scratch.write("lib/finished", b"".join(_worker.LENGTH.pack(len(content)) + content for content in self._by_digest))
+
+    @property
+    def names_files(self) -> bool:
+        return bool(self._named)
+
+    def _list_calls(self) -> None:
+        if self._items.count is None:
+            self._names, self._digests = list(self._store.rows), [content for _, content in self._store.rows.values()]
+        seen: Counter[bytes] = Counter()
+        for index, (name, item_digest, files) in enumerate(self._items.identities()):
+            seen[name] += 1
+            self._names.append(name if seen[name] == 1 else b"%s\0%d" % (name, seen[name]))
+            self._digests.append(item_digest)
+            if files:
+                self._named[index] = files
+
+    def _has_result(self, index: int) -> bool:
+        row = self._store.rows.get(self._names[index])
+        return row is not None and row[1] == self._digests[index]
+
+    def _upgrade(self, earlier: EarlierStore, states: bytearray) -> None:
+        """Moves the valid results of 0.3.0 into the store."""
+        if self._items.count is None:
+            keys = {len(states) + i: key for i, key in enumerate(earlier.valid)}
+            self._names += [key.hex().encode() for key in keys.values()]
+            self._digests += keys.values()
+            states += bytes(len(keys))
         else:
-            parts = [walk(part, seen) for part in _parts(value, pickler)]
-        return digest(ascii([kind.__name__, parts]).encode()).hex()
+            keys = {index: earlier.key(item_digest, self._named.get(index, [])) for index, item_digest in enumerate(self._digests)}
+        taken = {index: key for index, key in keys.items() if key in earlier.valid and states[index] == _NO_RESULT}
+        self._store.remove(self._names[index] for index in taken)
+        self._store.rows |= self._store.put(((self._names[i], self._digests[i], earlier.get(key)) for i, key in taken.items()), ())
+        for index, key in taken.items():
+            states[index] = _EARLIER_EDIT if key in earlier.edited else _EARLIER_RESULT
+        earlier.close(keys.values())
 
-    try:
-        return digest(walk(value, {}).encode())
-    except Exception:  # such as a RecursionError. Without a pickle, it then counts as changed.
-        return digest(pickled or os.urandom(DIGEST_BYTES))
+    def _compare(self, states: bytearray, changes: list[str]) -> "array[int]":
+        """Returns the indices of the calls that have to run, and removes their old results."""
+        named = {index: encode_names(map(os.fsencode, files)) for index, files in self._named.items()}
+        causes = [name for name in changes if name] or ["the function"]
+        reply = self._session.ask(resume={
+            "names": encode_names(name.partition(b"\0")[0] for name in self._names), "states": base64.b64encode(states).decode(),
+            "named": {} if self._items.kind == "files" else named, "files": self._items.kind == "files",
+            "outdated": f"{causes[0]} changed" if changes else ""})
+        if _RESULT in states and not self._session.quiet:
+            show("stderr", reply["note"] + "\n")
+        pending = array("Q", (index for index, runs in enumerate(base64.b64decode(reply.get("data", ""))) if runs))
+        self._store.remove(self._names[index] for index in pending)
+        if changes and not self._named:  # nothing can bring back the results of other items
+            self._store.remove(self._store.rows.keys() - set(self._names))
+        return pending
 
+    def get(self, index: int) -> Record:
+        return self._store.get(self._names[index])
 
-def _parts(value: Any, pickler: Any) -> Iterable[object]:
-    kind = type(value)
-    if kind in (list, tuple, dict):
-        return list(value.items() if kind is dict else value)
-    if issubclass(kind, types.CodeType):
-        return [getattr(value, "co_" + name, None) for name in
-                ("code", "consts", "names", "varnames", "freevars", "argcount", "kwonlyargcount", "flags", "exceptiontable")]
-    if kind in (types.GetSetDescriptorType, types.MemberDescriptorType):
-        return [value.__name__]
-    if issubclass(kind, enum.Enum):
-        return [kind, value._name_, value._value_, _objects.attributes(value)]
-    built_in = kind is type and not value.__flags__ & _HEAP_TYPE
-    if built_in or issubclass(kind, (type, types.FunctionType)) and pickler.reducer_override(value) is NotImplemented:  # it is imported
-        return [value.__module__, value.__qualname__]
-    if issubclass(kind, type):
-        members = {key: member for key, member in vars(value).items() if key not in _INCIDENTAL}
-        _objects.evaluate_annotations(value, members)
-        if "__dataclass_fields__" in members and str(value.__doc__).startswith(value.__name__ + "("):
-            del members["__doc__"]  # it is generated from the defaults, with their addresses and set order
-        return [value.__qualname__, kind, value.__bases__, members]
-    if issubclass(kind, types.FunctionType) and not _objects.is_dispatcher(value):
-        return [value.__qualname__, value.__code__, value.__defaults__, value.__kwdefaults__, value.__closure__, vars(value),
-                _globals(value)]
-    if (reduced := pickler.reducer_override(value)) is NotImplemented:
-        reduced = pickler.dispatch_table[kind](value) if kind in pickler.dispatch_table else value.__reduce_ex__(4)
-    if isinstance(reduced, str):
-        return [getattr(value, "__module__", None), reduced]
-    if issubclass(kind, (set, frozenset)):
-        return [kind, set(value), reduced[2:]]
-    return [*reduced[:3], *(list(items or ()) for items in reduced[3:5])]
+    def get_skipped(self, record: Record) -> Record:
+        """Returns the result of a URL that a worker has skipped."""
+        return self._store.get(self._by_digest[record.key])
 
+    def put(self, ended: Event, records: Iterable[tuple[int, Record]]) -> None:
+        """Keeps the results of a partition, which come with the indices of their items."""
+        def results() -> Iterator[tuple[bytes, bytes, Record]]:
+            for index, record in records:
+                if record.status != _worker.RETURNED:
+                    continue
+                if self._items.count is None:
+                    yield f"{ended['run']}-{ended['partition']}".encode(), record.key, record
+                else:
+                    yield self._names[index], self._digests[index], record
 
-def plain_globals(function: object) -> dict[str, object]:
-    """Returns the numbers, strings and paths that a function of the script names."""
-    if isinstance(function, functools.partial):
-        return plain_globals(function.func)
-    if not isinstance(function, types.FunctionType) or function.__module__ != "__main__":
-        return {}
-    return {name: value for name, value in _globals(function).items() if type(value) in _worker.PLAIN or isinstance(value, os.PathLike)}
+        def used() -> Iterator[tuple[str, bytes]]:  # it is complete only after the records are read
+            yield from ((name, self._usable.get(name, _store.UNSET)) for name in self._session.used)
 
+        self._store.put(results(), used())
+        self._session.used.clear()
 
-def _globals(function: types.FunctionType) -> dict[str, object]:
-    names = {op.argval for code in nested_code(function.__code__) for op in dis.get_instructions(code)
-             if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-    return {name: function.__globals__[name] for name in sorted(names) if name in function.__globals__} | spelled_globals(function)
-
-
-def digest(data: bytes) -> bytes:
-    return hashlib.sha256(data).digest()[:DIGEST_BYTES]
-
-
-def named_files(value: object) -> list[str]:
-    """Returns the files and directories that exist, and that a path or a string anywhere in a value names."""
-    found: set[str] = set()
-    texts: Counter[str] = Counter()  # without the names of fields, since "data" or "out" often is a directory by chance
-    dicts: dict[int, object] = {}
-
-    def note(part: Any) -> int | None:
-        if isinstance(part, os.PathLike):
-            found.add(os.fsdecode(part))
-        elif isinstance(part, (str, bytes)):
-            if len(part) <= _MAX_PATH_LENGTH:
-                texts[os.fsdecode(part)] += 1
-        elif isinstance(part, dict) and id(part) not in dicts:
-            dicts[id(part)] = part
-            texts.subtract(key for key in part if isinstance(key, str) and key.isidentifier())
-            return None
-        elif type(part).__module__.startswith(("numpy", "pandas")) and getattr(getattr(part, "dtype", None), "kind", "f") in "OSUTV" \
-                and hasattr(part, "tolist"):  # its pickle may hold strings as bytes
-            found.update(named_files(part.tolist()))
-        elif not isinstance(part, type):
-            return None
-        return 0
-
-    if not isinstance(value, (int, float, type(None))) and (isinstance(value, dict) or note(value) is None):
-        _finder()(types.SimpleNamespace(write=id), note).dump(value)
-    for url in [text for text in texts if text.startswith("file:")]:
-        if match := re.match(r"file:(?://localhost|//)?(/(?!/)[^?#]*)", url):
-            from urllib.request import url2pathname
-            texts[url2pathname(match[1])] += 1
-    found.update(text for text, count in texts.items() if text.strip("./~") and (count > 0 or os.path.isfile(text)))
-    found.discard(getattr(sys.modules["__main__"], "__file__", ""))  # each of its functions names it, and it counts as source
-    return sorted(filter(os.path.exists, {os.path.expanduser(path) if path.startswith("~/") else str(path) for path in found}))
-
-
-@functools.lru_cache(maxsize=1)
-def _finder() -> Any:
-    class Finder(_worker.pickler()):  # type: ignore[misc]
-        def __init__(self, file: object, note: Callable[[Any], int | None]) -> None:
-            self.note = note
-            super().__init__(file)
-
-        def persistent_id(self, part: object) -> int | None:
-            return self.note(part)
-
-    return Finder
-
-
-def stamps(path: str) -> bytes:
-    """Returns a digest that changes with a file, or with anything in a directory."""
-    return digest(ascii([(name, stamp(name)) for name in tree(path)]).encode())
-
-
-def tree(path: str) -> list[str]:
-    """It follows links to directories, but to each only once, and not to those that hold the link."""
-    names: list[str] = []
-    followed: set[str] = set()
-    for parent, directories, files in os.walk(path, followlinks=True):
-        names += [os.path.join(parent, name) for name in directories + files]
-        directories.sort()
-        for name in [name for name in directories if os.path.islink(os.path.join(parent, name))]:
-            target = os.path.join(os.path.realpath(os.path.join(parent, name)), "")
-            if target in followed or os.path.join(os.path.realpath(parent), "").startswith(target):
-                directories.remove(name)
-            followed.add(target)
-    return [path, *sorted(names)]
-
-
-class Stamps:
-    """The files that items name. One that a single item names counts as it is after the call, which may have edited it."""
-
-    def __init__(self) -> None:
-        self.known: dict[str, bytes] = {}
-        self.owners: dict[str, int] = {}  # the index of that item, until it has succeeded
-        self.edited: list[str] = []
-
-    def before(self, index: int, paths: list[str]) -> bytes:
-        for path in paths:
-            if path in self.known:
-                self.owners.pop(path, None)
-            else:
-                self.known[path], self.owners[path] = stamps(path), index
-        return digest(b"".join(self.known[path] for path in paths)) if paths else b""
-
-    def after(self, index: int, paths: list[str]) -> bytes:
-        for path in paths:
-            if path not in self.known:
-                self.known[path] = stamps(path)
-            elif self.owners.get(path) == index:
-                del self.owners[path]
-                if (now := stamps(path)) != self.known[path]:
-                    self.known[path] = now
-                    self.edited.append(path)
-        return digest(b"".join(self.known[path] for path in paths)) if paths else b""
-
-    def half_done(self) -> list[str]:
-        """Returns the changed files of the items that have not succeeded."""
-        return [path for path in self.owners if os.path.exists(path) and stamps(path) != self.known[path]]
+    def close(self) -> None:
+        self._store.close()

@@ -13,8 +13,8 @@ from typing import Any
 
 import cloudpickle
 
-from . import _copies, _imports, _objects, _reads, _returns, _settings, _worker
-from ._imports import is_installed
+from . import _calls, _copies, _objects, _returns, _settings, _worker
+from ._installed import is_installed
 
 _PREFIX = ".sheaf-python-"
 # An unlocked directory that is younger may be about to be locked.
@@ -74,7 +74,7 @@ class Scratch:
             os.symlink(source, copy)
         else:
             shutil.copytree(source, copy, ignore=shutil.ignore_patterns("__pycache__"))
-        for module in _copies.__file__, _imports.__file__, _objects.__file__, _reads.__file__, _returns.__file__, _settings.__file__:
+        for module in _calls.__file__, _copies.__file__, _objects.__file__, _returns.__file__, _settings.__file__:
             shutil.copyfile(module, self.path("lib", "sheaf" + os.path.basename(module)))
         with open(_worker.__file__, "rb") as file:
             return self.write("lib/sheaf-worker.py", file.read())

@@ -4,7 +4,6 @@ import atexit
 import base64
 import codecs
 import contextlib
-import io
 import itertools
 import json
 import os
@@ -14,27 +13,22 @@ import re
 import subprocess
 import sys
 import threading
-import time
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 
-from . import _agent, _reads, _variables, _worker
+from . import _agent, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
-from ._imports import content
 from ._scratch import Scratch
 from ._show import show, warned
-from ._state import is_own
 from ._worker import Record
 
 Event = dict[str, Any]
 
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
-# If each item misses a file of its own, the first ones show that.
-_MAX_NAMED_ABSENT = 3
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
-_WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.RETURN_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT,
+_WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT,
                  _worker.settings.HANDLER_HINT, _worker.copies.LOG_HINT)
 _STILL_OPEN = " at the worker's reply: close it first"
 _CLOSE_HINT = "close it before the function returns: use `with open(...)`, or contextlib.closing for a database or a handler of logging"
@@ -58,29 +52,23 @@ class Session:
         self._shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
         self.in_place = self.local or self._shared
         self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
-        self.slots = 1
+        self.slots, self.resumes = 1, False
         self._ids = itertools.count(1)
         self._warnings: set[str] = set()
-        self._absent: set[str] = set()  # the files that stayed behind, and that calls wanted
-        self._started = time.time()
         self.forked = False  # this process is a child of the one that has the session
         self._process: subprocess.Popen[bytes] | None = None
         self._readers: list[threading.Thread] = []
         self._stdin_lock, self._stderr_lock = threading.Lock(), threading.Lock()
         self._held: list[str] | None = []  # stderr until the binary is ready
-        self.cwd = os.getcwd()
-        files = (object.__getattribute__(module, "__dict__").get("__file__") for module in sys.modules.copy().values() if is_own(module))
-        self._versions = {os.path.abspath(path): content(path) for path in files if path}  # the first of each source file
         self._reports: set[bytes] = set()
-        self.imported: dict[str, bytes] = {}  # by the workers, until a store takes them. Packages and variables have no digest.
-        self.mixed = False  # a worker has imported another version
+        self.used: set[str] = set()  # the packages and the $variables that workers have used, until a store takes them
         self.scratch = Scratch(self.local, self._shared)
         atexit.register(self.close)
         _sessions.add(self)
 
     def start(self, kind: str, resume: bool = False, spread: bool = False) -> None:
         """Starts the binary, and returns when it takes requests."""
-        options = self._options
+        options, self.resumes = self._options, resume
         own = (self.local or self._shared) and not options.get("python") and not options.get("conda")
         interpreter = options.pop("interpreter", None) or (sys.executable if own else "python3")
         worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0),
@@ -119,29 +107,6 @@ class Session:
                     repeated = line.startswith("warning: ") and line in self._warnings
                     self._warnings.add(line)
 
-    def announce(self, files: bool) -> None:
-        """Says what workers will not see, and what their imports would destroy."""
-        if not self.in_place and not self.quiet:
-            what = " and of their own items, not the other items or" if files else ", not"
-            show("stderr", f"tasks see copies of the project's files{what} ignored files, unless with_=PATH adds them\n")
-        for module in filter(is_own, sys.modules.copy().values()):
-            variables = object.__getattribute__(module, "__dict__")
-            for name, file in list(variables.items()):
-                if type(file).__name__ == "FileHandler":
-                    file = getattr(file, "stream", None)
-                if (issubclass(type(file), (io.TextIOWrapper, io.BufferedWriter, io.FileIO)) and "w" in getattr(file, "mode", "")
-                        and not file.closed and isinstance(file.name, (str, os.PathLike)) and os.path.isfile(file.name)):
-                    show("stderr", f"warning: {variables['__name__']}.{name} has {file.name} open for writing; if the import opens it, "
-                                   'each worker that imports the module empties it\nopen it in the script, or with mode "a"\n')
-
-    def check_variables(self, names: Iterable[str]) -> None:
-        """Warns of inherited variables that the code may read. They may be secret, so they are not sent unasked."""
-        if self._options.get("image") or not self.local and not self._on.startswith("slurm"):
-            if missing := [name for name in _variables.left_behind(names, self._options) if name not in self._warnings]:
-                self._warnings.update(missing)
-                show("stderr", f"warning: workers do not get these environment variables: {', '.join(missing)}; "
-                               f"send them with env={missing}\n")
-
     def _read_stdout(self, process: "subprocess.Popen[bytes]") -> None:
         assert process.stdout
         try:
@@ -167,7 +132,7 @@ class Session:
         """Sends a request, and returns the ID that its events have."""
         fields["id"] = number = next(self._ids)
         if paths is not None:
-            fields["items"] = base64.b64encode(b"".join(os.fsencode(path) + b"\0" for path in paths)).decode()
+            fields["items"] = encode_names(map(os.fsencode, paths))
         assert self._process and self._process.stdin
         with self._stdin_lock, contextlib.suppress(OSError, ValueError):  # then "exit" follows
             self._process.stdin.write(json.dumps(fields).encode() + b"\n")
@@ -197,39 +162,21 @@ class Session:
             for header in iter(lambda: file.read(_worker.HEADER.size), b""):
                 status, *sizes = _worker.HEADER.unpack(header)
                 record = Record(status, *map(file.read, sizes))
-                if status != _worker.IMPORTED:
-                    if record.reads and not self.in_place:
-                        read, *_, made = pickle.loads(record.reads)
-                        self._check_absent(read, set(made))
+                if status != _worker.USED:
                     yield record
                 elif record.payload not in self._reports:
                     self._reports.add(record.payload)
-                    self._compare(*pickle.loads(record.payload))
+                    self._note_use(*pickle.loads(record.payload))
 
-    def _check_absent(self, read: list[tuple[str, str]], made: set[str]) -> None:
-        for name in dict.fromkeys(name for name, old in read if old in _reads.ABSENT and name not in self._absent and name not in made):
-            with contextlib.suppress(OSError):
-                older = os.stat(path := os.path.join(self.cwd, name)).st_ctime <= self._started  # so no task has returned it
-                if older and len(self._absent) < _MAX_NAMED_ABSENT and _reads.version(path, _reads.LIVE) not in _reads.ABSENT:
-                    self._absent.add(name)
-                    remedy = "use a relative path, and send it with with_" if os.path.isabs(name) else f"send it with with_={name!r}"
-                    show("stderr", f"warning: a call has looked for {name!r}, which is here, but missing or empty on its node\n{remedy}\n")
-
-    def _compare(self, imported: list[tuple[str, bytes]], packages: list[str], variables: dict[str, bool]) -> None:
-        self.imported.update(dict.fromkeys([*packages, *variables], b""))
-        self.check_variables(name[1:] for name, missed in variables.items() if missed and not _variables.is_of_login(name[1:]))
-        for name, version in imported:
-            path = os.path.normpath(os.path.join(self.cwd, name))
-            self.imported[path] = self._versions.setdefault(path, version)
-            if self.imported[path] != version:
-                self.mixed = True
-                self.warn_once(f"warning: {path} was edited during the run, and a worker has imported the new code\n"
-                               "results may come from either version, and resume keeps no more of them; run it again\n")
-
-    def warn_once(self, text: str) -> None:
-        if text not in self._warnings:
-            self._warnings.add(text)
-            show("stderr", text)
+    def _note_use(self, packages: list[str], variables: dict[str, bool]) -> None:
+        """Warns of inherited variables that calls have missed. They may be secret, so they are not sent unasked."""
+        self.used.update(packages, ("$" + name for name in variables))
+        if self._options.get("image") or not self.local and not self._on.startswith("slurm"):
+            missed = [name for name, missing in variables.items() if missing and not _variables.is_of_login(name)]
+            if missed := [name for name in _variables.left_behind(missed, self._options) if name not in self._warnings]:
+                self._warnings.update(missed)
+                show("stderr", f"warning: workers do not get these environment variables: {', '.join(missed)}; "
+                               f"send them with env={missed}\n")
 
     def show_logs(self, ended: Event) -> None:
         for stream in "stdout", "stderr":
@@ -308,6 +255,11 @@ class Session:
             self.stop()
         finally:
             self.scratch.remove()
+
+
+def encode_names(names: Iterable[bytes]) -> str:
+    """Returns a list in the form of a request."""
+    return base64.b64encode(b"".join(name + b"\0" for name in names)).decode()
 
 
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()  # the open ones

@@ -137,11 +137,11 @@ def follow(value: Any, steps: list[tuple[bool, Any]], imports: bool = False) -> 
 
 
 class Script:
-    """Repeats the caller's assignments to a package, or warns, once this process has imported that package."""
+    """Repeats the caller's assignments to a package, once this process has imported that package."""
 
     def __init__(self) -> None:
-        # The place, the origin, the steps, the pickle, and the modules whose import does it anyway.
-        self.pending: list[tuple[str, str, list[tuple[bool, Any]], bytes, tuple[str, ...]]] = []
+        # The place, the origin, the steps, the pickle, and the module whose import does it anyway, if any.
+        self.pending: list[tuple[str, str, list[tuple[bool, Any]], bytes, str]] = []
         self.busy = False
         exec_module = SourceFileLoader.exec_module
 
@@ -157,18 +157,15 @@ class Script:
 
         setattr(SourceFileLoader, "exec_module", executing)
 
-    def apply(self, after_calls: bool = False) -> None:
+    def apply(self) -> None:
         import pkgutil
         self.busy = True
-        while due := next((entry for entry in self.pending if entry[1].partition(".")[0] in sys.modules
-                           and (entry[3] or not entry[4] or after_calls)), None):  # a call may yet import one of the modules
+        while due := next((entry for entry in self.pending if entry[1].partition(".")[0] in sys.modules), None):
             self.pending.remove(due)
-            place, origin, steps, data, modules = due
-            if any(name in sys.modules for name in modules):
+            place, origin, steps, data, importer = due
+            if importer in sys.modules:
                 continue
             try:
-                if not data:
-                    raise ValueError("it cannot be copied")
                 item, key = steps[-1]
                 owner, value = follow(pkgutil.resolve_name(origin), steps[:-1], imports=True), pickle.loads(data)
                 owner.__setitem__(key, value) if item else setattr(owner, key, value)

@@ -12,14 +12,12 @@ _REFLECTION = {"getattr", "globals", "vars", "__dict__"}  # with these, code can
 # The instructions after getattr in getattr(a.b, "name") and getattr(a.b, "name", default).
 _LITERAL_GETATTR = re.compile(r"(PUSH_NULL )?LOAD_\w+ (LOAD_ATTR )*LOAD_CONST (LOAD_(CONST|SMALL_INT|FAST\w*|GLOBAL) )?(PRE)?CALL")
 _EVALUATORS = {"eval", "exec", "globals", "evaluate"}  # with these, any word of a string may be a variable
-_ADDERS = {"append", "extend", "add", "update"}
 
 
 class Uses(NamedTuple):
     names: set[str]
     reflects: bool
     imports: list[tuple[str, tuple[str, ...]]]  # the module, with its leading dots, and what is imported from it
-    seeded: set[str]  # the variables whose method `seed` it calls
     assigned: set[str]  # global variables
 
 
@@ -28,7 +26,6 @@ class Source(NamedTuple):
     shapes: set[object]
     names: set[str]  # that its top level mentions
     variables: set[str]  # that it assigns
-    texts: set[str]  # the strings of its top level
 
 
 def nested_code(code: types.CodeType) -> list[types.CodeType]:
@@ -63,8 +60,6 @@ def uses(code: types.CodeType) -> Uses:
         names.update(value for value in code.co_consts if isinstance(value, str))
     return Uses(names, reflects, [("." * ops[i - 2].argval + op.argval, ops[i - 1].argval or ())
                                   for i, op in enumerate(ops) if op.opname == "IMPORT_NAME"],
-                {op.argval for op, after in zip(ops, ops[1:]) if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF") and after.argval == "seed"
-                 and after.opname in ("LOAD_ATTR", "LOAD_METHOD")},
                 {op.argval for op in ops if op.opname == "STORE_GLOBAL"})
 
 
@@ -103,58 +98,10 @@ def _compile(path: str, *version: int) -> Source:
     with open(path, "rb") as file:
         code = compile(file.read(), path, "exec", dont_inherit=True)
     return Source(set(map(shape, nested_code(code))), set(code.co_names),
-                  {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")}, strings(code.co_consts))
-
-
-def filled(function: object, /, *args: object, **kwargs: object) -> dict[str, object]:
-    """Returns the variables and the arguments that a function without results names only once, to store into them."""
-    if isinstance(function, functools.partial):
-        return filled(function.func, *function.args, *args, **{**function.keywords, **kwargs})
-    if isinstance(function, types.MethodType):
-        return filled(function.__func__, function.__self__, *args, **kwargs)
-    if not isinstance(function, types.FunctionType) or not (names := _stored_into(code := function.__code__)):
-        return {}
-    scope, empty = {name: function.__globals__.get(name) for name in names if name in code.co_names}, types.CellType()
-    scope.update((name, cell.cell_contents) for name, cell in zip(code.co_freevars, function.__closure__ or ()) if cell != empty)
-    # Workers see for themselves whether such variables grow.
-    scope = {name: value for name, value in scope.items() if names.get(name) and not isinstance(value, dict)}
-    scope.update(zip(code.co_varnames[:code.co_argcount], args), **kwargs)
-    return {name: scope[name] for name in names
-            if isinstance(scope.get(name), (list, dict, set)) or type(scope.get(name)).__name__ in ("ndarray", "DataFrame", "Series")}
-
-
-@functools.lru_cache(maxsize=4096)
-def _stored_into(code: types.CodeType) -> dict[str, bool]:
-    """Each name comes with whether the code assigns to an element, rather than calls a method that adds one."""
-    ops = [op for op in dis.get_instructions(code) if op.opname != "EXTENDED_ARG"]
-    returned = [before if op.opname == "RETURN_VALUE" else op for before, op in zip(ops, ops[1:])
-                if op.opname in ("RETURN_VALUE", "RETURN_CONST")]
-    if any(op.opcode not in dis.hasconst or code.co_consts[op.arg or 0] is not None for op in returned):
-        return {}
-    names = [name for op in ops for name in _loaded(op)]
-    names += [op.argval for inner in nested_code(code)[1:] for op in dis.get_instructions(inner)
-              if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF")]
-    return {name: assigns for i, op in enumerate(ops) for depth, name in enumerate(reversed(_loaded(op)), 1)
-            if names.count(name) == 1 and name not in code.co_cellvars
-            and ((assigns := _assigns_element(ops[i:], depth)) or depth == 1 and _adds(ops[i + 1]))}
-
-
-def _adds(op: dis.Instruction) -> bool:
-    return op.opname in ("LOAD_ATTR", "LOAD_METHOD") and op.argval in _ADDERS
+                  {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")})
 
 
 def _loaded(op: dis.Instruction) -> tuple[str, ...]:
     """Since Python 3.13, an instruction may load two variables, or store one and load another."""
     count = len(re.findall("LOAD_(GLOBAL|DEREF|FAST)", op.opname))
     return () if not count else op.argval[-count:] if isinstance(op.argval, tuple) else (op.argval,)
-
-
-def _assigns_element(ops: list[dis.Instruction], depth: int) -> bool:
-    """Reports whether what the first instruction leaves at a depth of the stack is the x of `x[i] = y`, `x.loc[i] = y` or `x[i] += y`."""
-    for before, op in zip(ops, ops[1:]):
-        if operands := {"STORE_SUBSCR": 2, "STORE_SLICE": 3}.get(op.opname):
-            return depth == operands + before.opname.startswith(("SWAP", "ROT_"))
-        depth += dis.stack_effect(op.opcode, op.arg, jump=False)
-        if depth < 1:
-            break
-    return False

@@ -15,10 +15,10 @@ import types
 from typing import Any
 
 from . import _identity, _objects, _pickler, _script, _settings, _worker
-from ._imports import is_installed
+from ._installed import is_installed
 from ._objects import path_of
 from ._show import warn
-from ._source import filled, nested_code, shape, source, strings, used_whole, uses
+from ._source import nested_code, shape, source, used_whole, uses
 from ._worker import ASSIGN, CACHED, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
@@ -26,9 +26,6 @@ _MAX_VARIABLE_BYTES = 4 << 20
 _GENERATORS = {"Random", "Generator", "RandomState", "BitGenerator"}  # of random and numpy.random
 _MAX_GENERATORS = 10_000  # that are kept to find those that items share
 _SEED_HINT = "pass another seed with each item, and create the generator from it in the function"
-_APPLIERS = {"predict", "predict_proba", "predict_log_proba", "decision_function", "score", "transform"}  # of scikit-learn
-_DRAWERS = re.compile(r"(^|_)fit|sample|random_state|cross_val")
-_GLOBAL_DRAWERS = re.compile(r"^(rand|choices?$|uniform$|gauss$|rvs$|fit)|sample|shuffle|permut|bootstrap|_split$|cross_val")
 _IMPORTERS = {"import_module", "__import__", "resolve_name", "exec_module", "run_module", "run_path"}
 _ARGV_READERS = {"argv", "parse_args", "parse_known_args", "parse_intermixed_args", "docopt"}
 _KERNEL_FILE = re.compile(r"kernel.*\.json$")  # Jupyter's argument
@@ -91,10 +88,6 @@ class Survey:
         self.pieces: set[tuple[str, str]] = set()  # the state that the code may use, whether or not it travels
         self.settings: dict[str, dict[str, object]] = {}  # the values that the user's code has assigned to each package
         self.names: set[str] = set()  # all that the code mentions
-        self._entries: set[str] = set()  # the names of the function, and of bound methods
-        self.variables: set[str] = set()  # of the environment, that it may read
-        self._seeded: set[int] = set()  # the IDs of the generators that it seeds
-        self._of_models: set[int] = set()  # the IDs of the attributes of scikit-learn's objects
         self._assigned: set[tuple[str, str]] = set()  # the variables of modules that it sets
         self._seen: dict[int, object] = {}
         self._generators: list[object] = []  # in the last pickle
@@ -150,24 +143,9 @@ class Survey:
         warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
              'return the values; if they only read it, open it with mode="r"')
 
-    def literals(self) -> list[object]:
-        """Returns the strings and paths of the code that it has met, with defaults and attributes of classes."""
-        found: list[object] = [file.texts for owner in self.owners.values() if is_own(owner) and (file := source(owner))]
-        values: list[object] = []
-        for seen in self._seen.values():
-            if isinstance(seen, type) and seen.__module__ == "__main__":
-                values += vars(seen).values()
-            elif isinstance(seen, types.FunctionType) and (is_own(_module_of(seen)) or seen.__module__ == "__main__"):
-                found += [strings(code.co_consts) for code in nested_code(seen.__code__)]
-                values += [*(seen.__defaults__ or ()), *(seen.__kwdefaults__ or {}).values()]
-                values += [seen.__globals__.get(name) for code in nested_code(seen.__code__) for name in code.co_names]
-        return found + [value for value in values if isinstance(value, (str, os.PathLike))]
-
     def dump_function(self, function: object) -> bytes:
-        self._generators = []
-        self._entries.add(str(getattr(function.func if isinstance(function, functools.partial) else function, "__name__", "")))
         try:
-            data = self._dump_intact(function, io.BytesIO)
+            return self._dump_intact(function, io.BytesIO)
         except Exception as error:
             script = vars(sys.modules["__main__"])
             for name in sorted(self.names.intersection(script), key=lambda name: (callable(script[name]), name)):
@@ -177,18 +155,6 @@ class Survey:
                     if str(cause) == str(error):
                         raise pickle.PicklingError(f"it uses {name}: {error}") from error
             raise
-        if unseeded := self._unseeded():
-            warn(f"the function uses {_describe(unseeded[0], function)}, whose copies in the workers all yield the same numbers\n"
-                 + _SEED_HINT)
-        return data
-
-    def _unseeded(self) -> list[object]:
-        return [generator for generator in self._generators if id(generator) not in self._seeded and not self._is_idle(generator)]
-
-    def _is_idle(self, generator: object) -> bool:
-        """Reports whether it belongs to a model that the code only applies, which draws no numbers."""
-        return (id(generator) in self._of_models and bool(self.names & _APPLIERS) and not any(map(_DRAWERS.search, self.names))
-                and not any(name[0] != "_" and name in self.names for name in dir(generator)))
 
     def dump_item(self, item: object) -> bytes:
         self._generators = []
@@ -214,9 +180,8 @@ class Survey:
                     arrays[key] = array
                     holders.setdefault(key, []).append((path, name))
         self.pieces = set(found)
-        called = self._called() if any(names for names, _ in script) else set()
-        if entries := [entry for names, entry in script if not names or not names <= called]:
-            found["__main__", SCRIPT] = ASSIGN, pickle.dumps(entries)
+        if script:
+            found["__main__", SCRIPT] = ASSIGN, pickle.dumps(script)
         for *_, group in _identity.overlapping(arrays.values()):
             for one, other in _identity.sharing(group):
                 if holders[id(one)] != holders[id(other)]:
@@ -245,50 +210,25 @@ class Survey:
         return [seen for seen in self._seen.values()
                 if isinstance(seen, type) and seen.__module__ != "builtins" and not _objects.is_importable(seen)]
 
-    def _dump_script(self) -> list[tuple[set[str], object]]:
-        """Returns the entries of _settings.Script. Those without a pickle give a warning, unless the call has the names that come with it.
-
-        The present value is the right one whether or not its assignment has run.
-        """
-        entries: dict[object, tuple[set[str], object]] = {}
-        for statement, modules in _script.statements(_own_modules(tuple(sys.modules))):
-            (top, *inner), steps, data = statement.origin.split("."), statement.steps, b""
+    def _dump_script(self) -> list[object]:
+        """Returns the entries of _settings.Script. The present value is the right one whether or not its assignment has run."""
+        entries: dict[object, object] = {}
+        for statement in _script.statements(_own_modules(tuple(sys.modules))):
+            (top, *inner), steps = statement.origin.split("."), statement.steps
             if not (package := sys.modules.get(top)) or is_own(package):
                 continue
-            if statement.is_seed():
-                names = self._called() if modules is not None else set()
-                if any(map(_GLOBAL_DRAWERS.search, names)) and not names & {"seed", "default_rng", *_GENERATORS}:
-                    warn(f"{statement.block.file}:{statement.line}: {statement.text} has no effect on calls, "
-                         f"so what they draw without a seed of their own differs in each run\n{_SEED_HINT}")
+            try:
+                origin = sys.modules.get(statement.origin) or functools.reduce(getattr, inner, package)
+                owner = _settings.follow(origin, steps[:-1])
+                value = vars(owner)[steps[-1][1]] if isinstance(owner, type) else _settings.follow(owner, steps[-1:])
+                data = self._dump_intact(value, _LimitedFile)
+            except Exception:  # the statement has not run, or its value cannot travel
                 continue
-            if statement.assigns:
-                try:
-                    origin = sys.modules.get(statement.origin) or functools.reduce(getattr, inner, package)
-                    owner = _settings.follow(origin, steps[:-1])
-                    value = vars(owner)[steps[-1][1]] if isinstance(owner, type) else _settings.follow(owner, steps[-1:])
-                except Exception:  # the statement has not run
-                    continue
-                with contextlib.suppress(Exception):
-                    data = self._dump_intact(value, _LimitedFile)
-                    self.settings.setdefault(top, {})[f"{statement.text} {steps}"] = value
-            if data or modules is not None:
-                entry = f"{statement.block.file}:{statement.line}: {statement.text}", statement.origin, steps, data, modules or ()
-                entries[statement.origin, statement.text, ascii(steps), modules or ()] = set() if data else statement.names, entry
+            self.settings.setdefault(top, {})[f"{statement.text} {steps}"] = value
+            place = f"{statement.block.file}:{statement.line}: {statement.text}"
+            key = statement.origin, statement.text, ascii(steps), statement.importer()
+            entries[key] = place, statement.origin, steps, data, statement.importer()
         return list(entries.values())
-
-    def _called(self) -> set[str]:
-        """Returns the names in the code that a call may run. An object brings along other methods too, such as its __init__."""
-        names, size = set(self._entries), -1
-        while size < (size := len(names)):
-            for seen in self._seen.values():
-                if isinstance(seen, type) and seen.__name__ in names:
-                    names.update(f"{base.__qualname__}.__init__" for base in seen.__mro__)
-                elif isinstance(seen, types.FunctionType) and (seen.__module__ == "__main__" or is_own(_module_of(seen))):
-                    owner, _, name = seen.__qualname__.rpartition(".")
-                    implicit = not owner or owner.endswith(">") or name.startswith(("__", "<")) and name != "__init__"
-                    if implicit or name in names or seen.__qualname__ in names:
-                        names.update(*(code.co_names + code.co_freevars for code in nested_code(seen.__code__)))
-        return names
 
     def _add_subclasses(self, found: dict[tuple[str, str], tuple[int, bytes]]) -> bool:
         """Adds the script's classes that the code may find only through their bases, and reports whether there are new ones."""
@@ -367,10 +307,7 @@ class Survey:
         except Exception:  # such as a lock or a connection. A private one is most likely created at its first use.
             private = name[0] == "_" and action == ASSIGN and not _objects.is_contextual(value)
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
-        if self._unseeded() and (name != CACHED or "()" in value):
-            warn(f"{path.replace(':', '.')}.{name} has a random generator, which each worker creates anew: if it is seeded, "
-                 f"all yield the same numbers\n{_SEED_HINT}")
-        if self._generators:
+        if self._generators:  # each worker creates its own
             return action, b""
         if name != CACHED:  # any trial call fills a cache
             (self.values if action == ASSIGN or name == "__subclasses__" else self.expected)[path, name] = value
@@ -382,8 +319,6 @@ class Survey:
             self._visit_class(kind)
         if issubclass(kind, types.FunctionType):
             self._visit_function(value)
-        elif issubclass(kind, types.MethodType):
-            self._entries.add(getattr(value, "__name__", ""))
         elif issubclass(kind, types.ModuleType):
             if is_own(value):
                 self.owners[value.__name__] = value
@@ -396,8 +331,6 @@ class Survey:
                 self.owners[_objects.cache_path(value)] = value
         elif str(kind.__module__).startswith(("random", "numpy.random")) and not _objects.global_generator(value):
             self._generators += [value] if any(base.__name__ in _GENERATORS for base in kind.__mro__) else []
-        elif str(kind.__module__).startswith("sklearn.") and not kind.__module__.startswith(("sklearn.dummy", "sklearn.impute")):
-            self._of_models.update(map(id, getattr(value, "__dict__", {}).values()))
         elif str(kind.__module__).startswith("tqdm.") and any(base.__name__ == "tqdm" for base in kind.__mro__) and "fp" in vars(value):
             raise pickle.PicklingError("workers cannot update a progress bar\nupdate it in the loop over the results, or use progress=True")
 
@@ -424,14 +357,8 @@ class Survey:
                 for name in code.co_names + code.co_freevars:
                     if is_own(held := closure.get(name, function.__globals__.get(name))):
                         self._aliases.setdefault(held.__name__, set()).add(name)
-                names, reflects, imports, seeded, assigned = uses(code)
+                names, reflects, imports, assigned = uses(code)
                 self._assigned.update((function.__globals__.get("__name__", ""), name) for name in assigned)
-                if seeded:
-                    with contextlib.suppress(ValueError):  # a cell is empty
-                        scope = {**function.__globals__, **inspect.getclosurevars(function).nonlocals}
-                        self._seeded.update(id(scope[name]) for name in seeded if name in scope)
-                if names & {"environ", "getenv"}:
-                    self.variables.update(value for value in code.co_consts if isinstance(value, str))
                 self.names |= names
                 self._reflects |= reflects
                 self._open |= bool(names & _IMPORTERS)
@@ -473,12 +400,6 @@ class Survey:
                 for member in list(vars(base).values()):
                     for part in filter(callable, (member.fget, member.fset) if type(member) is property else [_objects.unwrap(member)]):
                         self._visit(part)
-
-
-def lost_writes(function: object, /, *args: object, **kwargs: object) -> str:
-    """Returns warnings for what a call only fills."""
-    return "".join(f"warning: the function stores into {name}, but only into the worker's copy\n{_worker.RETURN_HINT}\n"
-                   for name, value in filled(function, *args, **kwargs).items() if _pickler.mapping(value) is None)
 
 
 def _describe(generator: object, value: object) -> str:

@@ -43,14 +43,11 @@ def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
 
 def compared(options: Mapping[str, Any]) -> dict[str, str]:
     """Returns the variables on which results depend if calls read them."""
-    return {name: os.environ[name] for name in _others(os.environ, options) if not (is_of_login(name) or _CREDENTIAL.search(name))}
+    return {name: os.environ[name] for name in _others(os.environ, options) if not (is_of_login(name) or is_credential(name))}
 
 
-def spelled(variables: dict[str, str], texts: list[Any]) -> dict[str, str]:
-    """Returns those that code with these strings, and sets of them, may look up in a copy: by their names, or by a prefix such as APP_."""
-    words = {str(word).upper() for text in texts for word in (text if isinstance(text, set) else [text])}
-    prefixes = tuple(word for word in words if word.endswith("_") and word[0] != "_")
-    return {name: value for name, value in variables.items() if name.upper() in words or name.upper().startswith(prefixes)}
+def is_credential(name: str) -> bool:
+    return bool(_CREDENTIAL.search(name))
 
 
 def is_of_login(name: str) -> bool:

@@ -9,7 +9,6 @@ A batch is a file of pickles, each after its length. Each attempt at a partition
 from __future__ import annotations
 
 import collections
-import dis
 import enum
 import faulthandler
 import functools
@@ -26,19 +25,18 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-copies, objects, reads, returns, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
-                                             for name in ("copies", "objects", "reads", "returns", "settings"))
+calls, copies, objects, returns, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
+                                             for name in ("calls", "copies", "objects", "returns", "settings"))
 returns = sys.modules.setdefault(returns.NAME, returns)  # a worker that calls sheaf.map has one already
 
 LENGTH = struct.Struct("<Q")
-HEADER = struct.Struct("<BQQQBQ")  # the status, and the lengths of the other fields of a Record
+HEADER = struct.Struct("<BQQQB")  # the status, and the lengths of the other fields of a Record
 
 RETURNED = 0  # the payload is the pickle of the result
 RAISED = 1  # it is the pickle of the traceback and of the exception's pickle
 FATAL = 2  # likewise, but no item can run
 SKIPPED = 3  # the caller has the record with this key
-IMPORTED = 4  # of no item: the pickle of the source files, the packages and the variables that the worker has used so far
-UNTOUCHED = b"="  # the key of a file that is after its call as it was before
+USED = 4  # of no item: the pickle of the packages and the environment variables that the worker has used so far
 
 # What a worker does with a piece of the caller's state, if its own differs. It warns about whatever it cannot assign.
 ASSIGN = 0
@@ -52,7 +50,6 @@ CACHED = "cached()"  # of the results in a cache of functools
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
-RETURN_HINT = "changes to variables never come back: return the values"
 VIEW_HINT = "if the function writes to them, create the views in it; if not, use .copy()"
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
@@ -68,10 +65,9 @@ class Record(NamedTuple):
     stdout: bytes = b""
     stderr: bytes = b""
     key: bytes = b""  # for resuming, if only the worker knows it
-    reads: bytes = b""  # the report of a Watcher
 
     def write(self, file: IO[bytes]) -> None:
-        file.write(HEADER.pack(self.status, len(self.payload), len(self.stdout), len(self.stderr), len(self.key), len(self.reads)))
+        file.write(HEADER.pack(self.status, len(self.payload), len(self.stdout), len(self.stderr), len(self.key)))
         file.writelines(self[1:])
 
 
@@ -244,8 +240,6 @@ def pickler() -> Any:
                 return by_name("dataclasses:" + names[0])  # a marker such as MISSING
             elif obj is sys.stdout or obj is sys.stderr:
                 return by_name("sys:stdout" if obj is sys.stdout else "sys:stderr")
-            elif kind is type(len) and obj.__module__ == os.name and obj.__name__ in reads.WRAPPED:
-                return by_name("os:" + obj.__name__)
             elif issubclass(kind, (collections.defaultdict, collections.Counter)) and getattr(obj, "__dict__", None):
                 if not isinstance(kind.__reduce__, FUNCTION) or kind.__reduce__.__module__ == "collections":  # it omits the attributes
                     create, args, *rest = obj.__reduce__()
@@ -317,17 +311,17 @@ class Worker:
         self.classes: list[type] = []  # their bases do not keep them alive
         self.roots = [] if self.task["local"] else copies.project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
-        self.imported: dict[tuple[str, bytes], None] = {}
-        self.collectors: list[tuple[str, Any, int]] = []  # until a call returns something
-        self.pid, self.imports = os.getpid(), (0, b"")  # the number of modules, and the payload of IMPORTED
-        self.watcher: Any = None
+        self.finished: set[bytes] = set()  # the keys of the URLs whose results the caller has
+        self.pid = os.getpid()
+        self.item: object = None  # of the present call
+        self.looked_up: dict[str, bool] = {}  # the environment variables, with whether each was missing
+        self.used = 0, b""  # the number of modules and variables, and the payload of USED
         self.workspace = None if self.task["in_place"] else copies.Workspace()
         try:
             self.function = self.load()
             settings.separate_generators()
-            self.collectors = [] if self.task["kind"] == "calls" else collectors(self.function)
         except BaseException as error:
-            self.fatal = self.failure(FATAL, error)._replace(reads=self.watcher.report(False) if self.watcher else b"")
+            self.fatal = self.failure(FATAL, error)
 
     def load(self) -> Any:
         ours, theirs = self.version, self.task["version"]
@@ -340,9 +334,8 @@ class Worker:
             else:
                 os.environ[name] = value
         pickler()  # while the copy of cloudpickle comes first
-        __import__("sheaf_imports").watch(self.imported, "" if self.task["in_place"] else self.cwd)
         if self.task["resume"] or not self.task["in_place"]:
-            self.watcher = reads.Watcher(os.path.dirname(self.lib), self.task["in_place"], self.task["resume"])
+            calls.watch_variables(self.looked_up)
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
         sys.argv[:] = self.task["argv"]
         if self.task["kind"] == "calls":
@@ -468,15 +461,11 @@ class Worker:
         for tap in self.taps:
             tap.held = [] if on else None
 
-    def attempt(self, item: str | bytes, stamps: dict[str, str]) -> Record:
+    def attempt(self, item: str | bytes) -> Record:
         try:
             if isinstance(item, str):  # it may be relative
                 os.chdir(self.cwd)
-            value = item if isinstance(item, str) else pickle.loads(item)
-            if self.task["retries"]:
-                objects.warn_edited(value, stamps, reads.stamp)
-            if self.task["resume"]:
-                self.watcher.value, self.watcher.function = value, self.function
+            value = self.item = item if isinstance(item, str) else pickle.loads(item)
             value = self.function(*value) if self.task["spread"] else self.function(value)
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
@@ -487,33 +476,36 @@ class Worker:
             return self.failure(RAISED, error)
         if os.getpid() != self.pid:
             os._exit(0)
-        self.collectors = self.collectors if value is None else []
         try:
             return Record(RETURNED, self.dump_result(value))
         except Exception as error:
             return self.failure(RAISED, pickle.PicklingError(f"cannot pickle the result, a {type(value).__name__}: {error}"))
 
     def run(self, item: str | bytes, request: dict[str, Any]) -> Record:
-        if self.fatal:
-            return self.fatal
-        key = b""
+        key, self.item = b"", None
         if self.task["kind"] == "urls" and self.task["resume"]:
-            key = reads.content_key(str(item), request["inputs"])
+            key = calls.content_key(str(item), request["inputs"])
             if key in self.finished:
                 return Record(SKIPPED, b"", key=key)
-        path = os.path.abspath(os.path.join(self.cwd, item)) if isinstance(item, str) else ""
-        if self.watcher:
-            self.watcher.item = path
-        before = reads.stamp(path) if self.task["kind"] == "files" and os.path.isfile(path) else ""
-        stamps: dict[str, str] = {}
+        record = self.fatal or self.attempt_until_success(item)._replace(key=key)
+        if self.task["resume"]:
+            calls.mark_end(self.item)
+        return record
+
+    def attempt_until_success(self, item: str | bytes) -> Record:
         for _ in range(self.task["retries"] + 1):
-            record = self.attempt(item, stamps)
-            stdout, stderr = self.taps[0].take(), self.taps[1].take()
+            record = self.attempt(item)._replace(stdout=self.taps[0].take(), stderr=self.taps[1].take())
             if record.status == RETURNED:
                 break
-        key = UNTOUCHED if before and before == reads.stamp(path) else key
-        report = self.watcher.report(record.status == RETURNED) if self.watcher else b""
-        return Record(record.status, record.payload, stdout, stderr, key, report)
+        return record
+
+    def describe_use(self) -> bytes:
+        """Returns the payload of USED. It is the same object as long as that stays."""
+        count = len(sys.modules) + len(self.looked_up)
+        if self.used[0] != count:
+            packages = [name for name in map(str, list(sys.modules)) if "." not in name] if self.task["resume"] else []
+            self.used = count, pickle.dumps((packages, self.looked_up.copy()))
+        return self.used[1]
 
     def handle(self, request: dict[str, Any]) -> None:
         os.chdir(self.cwd)
@@ -526,23 +518,15 @@ class Worker:
         os.makedirs(self.task["results"], exist_ok=True)
         with open(os.path.join(self.task["results"], name), "wb") as results:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
-            if self.watcher:
-                self.watcher.begin_batch()
-            reported, variables = b"", self.watcher.variables if self.watcher else {}
+            reported = b""
             for record in (self.run(item, request) for item in items):
-                if self.imports[0] != (count := len(self.imported) + len(sys.modules) + len(variables)):
-                    packages = [name for name in map(str, list(sys.modules)) if "." not in name] if self.task["resume"] else []
-                    self.imports = count, pickle.dumps((list(self.imported), packages, variables.copy()))
-                if reported is not (reported := self.imports[1]):
-                    Record(IMPORTED, reported).write(results)
+                if reported is not (reported := self.describe_use()):
+                    Record(USED, reported).write(results)
                 record.write(results)
             self.hold(False)
         self.compare_caches()
         if ("__main__", SCRIPT) in self.variables:
-            settings.script().apply(after_calls=True)
-        for variable, value, size in self.collectors:
-            if len(value) > size:  # the caller shows it once
-                print(f"warning: the function adds to {variable}, but only to the worker's copy\n{RETURN_HINT}", file=sys.stderr)
+            settings.script().apply()
         if self.workspace:
             self.workspace.close_garbage()
 
@@ -550,17 +534,6 @@ class Worker:
 def warn_of_state(path: str, reason: object) -> None:
     label = path.removeprefix("__main__:").replace(":", ".", 1).replace(".register.__self__.dispatcher", "")
     sys.stderr.write(f"warning: {label} does not have the caller's value, but that of a new import: {reason}\n{STATE_HINT}\n")
-
-
-def collectors(function: Any) -> list[tuple[str, Any, int]]:
-    """Returns the lists, dictionaries and sets that a function names once, with their sizes. It would name a cache again to read it."""
-    if type(function) is not FUNCTION:
-        return collectors(function.func) if isinstance(function, functools.partial) else []
-    code, cells = function.__code__, function.__closure__ or ()
-    scope = {**function.__globals__, **{name: cell.cell_contents for name, cell in zip(code.co_freevars, cells) if cell != EMPTY_CELL}}
-    names = [op.argval for op in dis.get_instructions(code) if op.opname in ("LOAD_GLOBAL", "LOAD_DEREF")]
-    return [(name, scope[name], len(scope[name])) for name in names
-            if names.count(name) == 1 and name not in code.co_cellvars and issubclass(type(scope.get(name)), (list, dict, set))]
 
 
 def portable(value: object, roots: list[tuple[str, str]]) -> bytes:

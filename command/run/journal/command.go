@@ -23,6 +23,8 @@ type Command struct {
 	Modules []string // directories from which the environment of the tasks imports
 	Env     []string // NAME=VALUE of the variables that flags set; only hashes are stored
 	OutDir  string   // -o
+	// Outdated, unless it is "", says how something else has changed that the caller compares.
+	Outdated string
 }
 
 // role says what a part of a command is. Journals store these numbers; those of 0.3.0 have others too, which are not compared.
@@ -73,6 +75,7 @@ func (c *commandChange) add(r role, format string, args ...any) {
 
 // compareCommand stamps the parts of the command, and compares them with those of the earlier run.
 func (j *Journal) compareCommand() (change commandChange) {
+	change.all = j.opts.Command.Outdated
 	j.compareFiles(&change)
 	j.compareVariables(&change)
 	for _, name := range slices.Sorted(maps.Keys(j.words.bodies)) {

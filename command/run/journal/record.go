@@ -12,10 +12,11 @@ import (
 // Result describes a task that has succeeded.
 type Result struct {
 	Units     []int32
-	Outputs   []string // the names of its files below Command.OutDir
-	Stdout    func(io.Writer) error
-	Continued bool        // it has started from a checkpoint
-	Trace     *deps.Trace // nil or with a Gap if it has none. NoteTrace must have seen it
+	Outputs   []string              // the names of its files below Command.OutDir
+	Stdout    func(io.Writer) error // may be nil
+	Edited    bool                  // it has changed its item before this run
+	Continued bool                  // it has started from a checkpoint
+	Trace     *deps.Trace           // nil or with a Gap if it has none. NoteTrace must have seen it
 	Started   time.Time
 	Duration  time.Duration
 }
@@ -37,8 +38,8 @@ func (j *Journal) Record(r Result) {
 		for i, end := j.plan.Range(int(unit)); i < end; i++ {
 			files := j.statItem(i)
 			m := member{Name: j.plan.Name(i), Repeat: j.repeats[int32(i)], Modes: files.modes}
-			m.Modified = j.plan.Files && (j.hasChanged(&files, r.Outputs) || files.stamp.Visible == 0 && isGone(m.Name))
-			if trace != nil && j.plan.Files {
+			m.Modified = r.Edited || j.plan.isFile(i) && (j.hasChanged(&files, r.Outputs) || files.stamp.Visible == 0 && isGone(m.Name))
+			if trace != nil && j.plan.isFile(i) {
 				written, isKnown := j.cutItem(trace, m.Name)
 				if isKnown && !j.plan.OnCopies {
 					m.Modified = written
@@ -59,12 +60,29 @@ func (j *Journal) Record(r Result) {
 		s.Trace = trace.Encode()
 		j.traces.truncations.Add(trace, r.Started, r.Duration)
 	}
-	s.Stdout = j.stdout.add(r.Stdout)
+	if r.Stdout != nil {
+		s.Stdout = j.stdout.add(r.Stdout)
+	}
 	j.seeksProducts = j.seeksProducts || trace == nil
 	j.addOutputs(r.Outputs)
 	j.noteReplaced(&s)
 	j.watchFiles(false)
 	j.append(&s)
+}
+
+// RecordCalls records each unit of a worker's request as a task of its own. t is the trace of the request, or nil.
+func (j *Journal) RecordCalls(units []int32, t *deps.Trace, started time.Time, duration time.Duration) {
+	if len(units) > 1 { // only their traces say which of them has written a file
+		j.traces.returning = nil
+	}
+	duration /= time.Duration(len(units))
+	for i := range units {
+		r := Result{Units: units[i : i+1], Started: started.Add(time.Duration(i) * duration), Duration: duration}
+		if t != nil && len(t.Calls) == len(units) {
+			r.Trace = t.Calls[i]
+		}
+		j.Record(r)
+	}
 }
 
 // statItem returns the present files of an item.

@@ -43,13 +43,21 @@ func (j *Journal) NoteTrace(t *deps.Trace) {
 	if t.Aborted && j.markStored(0) {
 		j.append(&part{Key: untraceableKey, Role: roleSetting})
 	}
+	j.storeSets(t, t.Sets)
+	for _, call := range t.Calls {
+		j.storeSets(call, t.Sets)
+	}
+}
+
+// storeSets stores those sets of a trace that have come with it.
+func (j *Journal) storeSets(t *deps.Trace, sets deps.Sets) {
 	for _, id := range t.Shared {
-		if files, carried := t.Sets[id]; carried && j.markStored(j.storedID(id)) {
+		if files, carried := sets[id]; carried && j.markStored(j.storedID(id)) {
 			j.append(&storedSet{j.storedID(id), j.localAccesses(files)})
 		}
 	}
 	for _, l := range t.Listings {
-		names, carried := t.Sets[l.Names]
+		names, carried := sets[l.Names]
 		if !carried || !j.markStored(j.listingID(l)) {
 			continue
 		}

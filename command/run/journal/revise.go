@@ -59,6 +59,10 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 		r.keepUnlisted(s, t)
 		return
 	}
+	if slices.ContainsFunc(items, r.plan.isLost) {
+		r.void(s)
+		return
+	}
 	if r.opts.Mode == All {
 		if s.consumedItems() {
 			s.Outputs = nil // see void
@@ -143,7 +147,8 @@ func (r *revision) wouldRepeat(s *success) bool {
 	}
 	return slices.ContainsFunc(s.Members, func(m member) bool {
 		item := r.find(m.Name, m.Repeat)
-		return item < 0 || r.compareMember(s, t, &m, item) != "" || !r.plan.Batches && r.signature(r.unit(item)) != s.Signature
+		return item < 0 || r.plan.isLost(item) || r.compareMember(s, t, &m, item) != "" ||
+			!r.plan.Batches && r.signature(r.unit(item)) != s.Signature
 	})
 }
 

@@ -35,6 +35,10 @@ type Plan struct {
 	Paths func(item int) []string
 	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
+	// IsFile reports whether an item is a file although Files is not set. It may be nil.
+	IsFile func(item int) bool
+	// IsLost reports whether the caller, which keeps the results itself, lacks that of an item. It may be nil.
+	IsLost func(item int) bool
 	// Columns has the names of the values of an item, if the items are rows.
 	Columns []string
 	// WorkDir has the words, such as * and ., by which the command reads the working directory.
@@ -67,6 +71,10 @@ type Plan struct {
 	// PieceBytes is the size at which files were cut, if the items are pieces. Their names then end with a NUL and their place.
 	PieceBytes int64
 }
+
+func (p *Plan) isFile(item int) bool { return p.Files || p.IsFile != nil && p.IsFile(item) }
+
+func (p *Plan) isLost(item int) bool { return item >= 0 && p.IsLost != nil && p.IsLost(item) }
 
 // State is the state of a unit when the run starts.
 type State uint8

@@ -1,0 +1,75 @@
+"""What a worker notes about its calls. It has a copy of this module, which therefore needs only the standard library."""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import os
+from typing import Any, Iterator
+
+# The tracer ends the trace of a call when this path is probed.
+_MARK = b"/proc/sheaf-call"
+_MAX_MARK_BYTES = 4000
+_MAX_NAME_LENGTH = 255
+_MAX_ITEM_PARTS = 100  # that are searched for names
+_MAX_ABSENT_VARIABLES = 1000
+
+
+def mark_end(item: object) -> None:
+    """Ends the trace of a call. Later calls do not depend on the files that are named after its item."""
+    mark = _MARK
+    for name in _names(item):
+        if len(mark) + len(name) < _MAX_MARK_BYTES:
+            mark += b"/" + name
+    os.access(mark, os.F_OK)
+
+
+def _names(item: object) -> Iterator[bytes]:
+    """Returns the integers in an item, and the last elements of its strings and paths."""
+    parts = [item]
+    for part in parts:  # it grows
+        if isinstance(part, (str, os.PathLike)) or type(part) is int and part.bit_length() <= 64:
+            name = os.path.basename(str(part)[-_MAX_NAME_LENGTH:].rstrip("/")).partition("\0")[0]
+            try:
+                yield os.fsencode(name)
+            except UnicodeError:  # then no file has it
+                continue
+        else:
+            members = part if isinstance(part, (tuple, list, dict)) else vars(part) if type(part).__dictoffset__ else ()
+            parts += itertools.islice(members.values() if isinstance(members, dict) else members, _MAX_ITEM_PARTS - len(parts))
+
+
+def content_key(path: str, inputs: dict[str, str]) -> bytes:
+    """Returns a digest of the local copy of a URL, and of its path within its input."""
+    names = [f"{name}/{os.path.relpath(path, root)}" for name, root in sorted(inputs.items()) if (path + "/").startswith(root + "/")]
+    digest = hashlib.sha256(os.fsencode(names[0] if names else path) + b"\0")
+    with open(path, "rb") as file:
+        for chunk in iter(lambda: file.read(1 << 20), b""):
+            digest.update(chunk)
+    return digest.digest()
+
+
+def watch_variables(variables: dict[str, bool]) -> None:
+    """From now on adds each environment variable that is looked up by its name, with whether it was missing."""
+    cls: Any = type(os.environ)
+    get, iterate = cls.__getitem__, cls.__iter__
+    listed: dict[object, object] = {}  # the very strings that iteration has yielded
+
+    def __iter__(self: Any) -> Iterator[Any]:
+        for name in iterate(self):
+            if len(name) > 1:  # shorter ones are shared with the code
+                listed[name] = name
+            yield name
+
+    def __getitem__(self: Any, name: Any) -> Any:
+        try:
+            value = get(self, name)
+        except KeyError:
+            if len(variables) < _MAX_ABSENT_VARIABLES:
+                variables.setdefault(os.fsdecode(name), True)
+            raise
+        if listed.get(name) is not name:
+            variables.setdefault(os.fsdecode(name), False)
+        return value
+
+    cls.__iter__, cls.__getitem__ = __iter__, __getitem__
