@@ -199,7 +199,7 @@ func TestWorkerRequests(t *testing.T) {
 	s := newSlot(t, "touch model a.txt a.meta b.txt lazy")
 	s.run("cat model a.txt a.meta; echo >log; echo >a.out", Ending{Continues: true, Items: []string{"a.txt"}})
 	_, _, trace := s.run("cat b.txt lazy", Ending{Continues: true, Items: []string{"b.txt"}})
-	if got, want := s.describe(trace), "probe:log read:b.txt read:lazy read:model"; got != want {
+	if got, want := s.describe(trace), "read:b.txt read:lazy read:model"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -17,6 +17,7 @@ var testedPackages = []struct{ pkg, skip string }{
 	{"drivers/cgroup", ""},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
+	{"drivers/trace", ""},
 	{"drivers/wasm", "TestPrepareRejectsLocations"},
 }
 
