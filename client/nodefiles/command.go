@@ -25,7 +25,8 @@ var shells = []string{"sh", "bash", "dash", "env"}
 
 // Command describes the files of a task's command line.
 type Command struct {
-	// Digest covers the program. It goes into the stamps of manifests, so a change of its format would repeat all jobs.
+	// Digest covers the program, and what the command line inherits. It goes into the stamps of manifests, so a change of its format
+	// would repeat all jobs.
 	Digest [sha256.Size]byte
 	// ReadsIndex says that the program, or a file among the arguments, mentions the variable with the partition's index.
 	ReadsIndex bool
@@ -52,6 +53,7 @@ func (t Task) ReadCommand(ctx context.Context) (c Command, err error) {
 			c.ArgumentsChangedMs, c.ReadsIndex = max(c.ArgumentsChangedMs, changed/1e6), c.ReadsIndex || t.mentionsIndex(name)
 		}
 	}
+	t.writeInherited(sum)
 	c.Digest = [sha256.Size]byte(sum.Sum(nil))
 	return c, ctx.Err()
 }

@@ -1,0 +1,58 @@
+package resume
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// TestTransparency: a command has the same result with and without a trace. Where there can be none, one warning says so, once.
+func TestTransparency(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name, flags, script, stdout string
+		code                        int
+		untraced                    bool
+	}{
+		{name: "a timeout", flags: "-timeout 1s", script: "echo begun; sleep 600; echo ended", stdout: "begun\n", code: 3},
+		{name: "a memory limit", flags: "-memory 40M", code: 3,
+			script: `python3 -c "import time; b = b\"x\" * 2**28; time.sleep(600)"; echo ended`},
+		{name: "a background process", script: "(sleep 0.2; cat {} > late) & echo early; wait; cat late", stdout: "early\n1\n"},
+		{name: "a process that outlives its shell", script: "(sleep 0.2; cat {}) &", stdout: "1\n"},
+		{name: "Node", script: `UV_USE_IO_URING=0 node -e "fs.promises.readFile(process.argv[1], \"utf8\").then(console.log)" {}`,
+			stdout: "1\n\n"},
+		{name: "set-ID", script: "./id -u; cat {}", stdout: "0\n1\n", untraced: true},
+		{name: "strace", script: "strace -qq -e trace=none cat {}", stdout: "1\n", untraced: true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			p := newProject(t, map[string]string{"a": "1\n", "id": harness.ReadFile(t, "/usr/bin/id")})
+			p.check(os.Chown(p.path("id"), 0, 0))
+			p.check(os.Chmod(p.path("id"), 0o755|os.ModeSetuid))
+			for i, flags := range []string{"", "-resume", "-resume"} {
+				p.mustRun("touch a")
+				got := p.run("agent run a " + c.flags + " " + flags + " -- '" + c.script + "'")
+				warnings := 0
+				if c.untraced && i == 1 {
+					warnings = 1
+				}
+				if got.Stdout != c.stdout || got.Code != c.code || strings.Count(got.Stderr, "without a trace") != warnings {
+					t.Errorf("run %d: got %+v, want stdout %q, code %d and %d warnings", i, got, c.stdout, c.code, warnings)
+				}
+			}
+		})
+	}
+}
+
+// TestTracedCommand: under a debugger, tasks run without a trace.
+func TestTracedCommand(t *testing.T) {
+	t.Parallel()
+	p := newProject(t, map[string]string{"a": "1\n"})
+	got := p.run(`strace -f -qq -e trace=none -e signal=none "$0" run a -resume -- 'cat {}; echo {} >> $CALLS'`)
+	if got.Stdout != "1\n" || got.Code != 0 || !slices.Equal(got.calls, []string{"a"}) || strings.Count(got.Stderr, "without a trace") != 1 {
+		t.Errorf("got %+v, want one task, and a warning that it has no trace", got)
+	}
+}
