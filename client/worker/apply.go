@@ -165,7 +165,7 @@ func (w *Worker) start(x *execution.Execution) {
 	s.CpuMhz, s.MemoryBytes, s.Pids, s.Network = int64(res.CPU), int64(res.Memory), int64(res.Pids), d.job.Task.Network
 	s.SampleMemory = res.Memory > 0 && samplesMemory(&d.job.Task)
 	s.AwaitBackground = d.job.Task.AwaitBackground || isShellCommand(&d.job.Task)
-	s.Tracing = d.tracing.request(x)
+	s.Tracing = d.tracing.request(x, w.cfg.Dir)
 	if len(x.Devices) > 0 {
 		s.Share = "" // an idle sandbox would keep the devices
 		var err error

@@ -31,12 +31,12 @@ func (w *Worker) tracedPaths(job *sheaf.Job) *driverpb.Tracing {
 }
 
 // request returns what the driver needs to trace x, or nil.
-func (t *tracing) request(x *execution.Execution) *driverpb.Tracing {
+func (t *tracing) request(x *execution.Execution, clientDir string) *driverpb.Tracing {
 	if t.paths == nil || t.aborted != nil {
 		return nil
 	}
 	if space := ensureTask(x).space; space != nil && space.WorkspaceDir() != "" && !t.paths.Reuse {
-		return &driverpb.Tracing{Copy: []byte(space.WorkspaceDir())}
+		return &driverpb.Tracing{Copy: []byte(space.WorkspaceDir()), Own: [][]byte{[]byte(clientDir)}}
 	}
 	return t.paths
 }

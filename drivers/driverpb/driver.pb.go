@@ -799,7 +799,7 @@ type Tracing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Roots         [][]byte               `protobuf:"bytes,1,rep,name=roots,proto3" json:"roots,omitempty"`  // they count even among the files of the operating system
 	Own           [][]byte               `protobuf:"bytes,2,rep,name=own,proto3" json:"own,omitempty"`      // they never count
-	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`    // the directory with copies of the user's files, if the task works there; other files then do not count
+	Copy          []byte                 `protobuf:"bytes,3,opt,name=copy,proto3" json:"copy,omitempty"`    // the directory with copies of the user's files, if the task works there
 	Reuse         bool                   `protobuf:"varint,4,opt,name=reuse,proto3" json:"reuse,omitempty"` // it is a task of a job with reuse, whose own directory and mounts do not count
 	Path          []byte                 `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`    // with reuse: the PATH that a later comparison searches
 	unknownFields protoimpl.UnknownFields

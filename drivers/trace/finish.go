@@ -65,7 +65,7 @@ func (r *recorder) classify(path string, e *entry) (a deps.Access, counts bool) 
 	var last deps.Stamp
 	switch {
 	case e.created && e.removed: // what is there now belongs to another task
-	case e.use&deps.Appended != 0:
+	case e.use&deps.Appended != 0, r.kind == OnCopies && !r.isPrivate(path):
 		last = r.kindOnly(path)
 	default:
 		last = deps.Disk{Settled: true}.Stamp(r.hostPath(path), e.first)
@@ -95,10 +95,12 @@ func (r *recorder) isUnique(path string) bool {
 	return false
 }
 
-// relative returns a path in the form of deps.Access. On copies, that is always relative.
+// relative returns a path in the form of deps.Access. That of a copy is relative even above the working directory.
 func (r *recorder) relative(path string) string {
 	switch {
 	case r.kind == Job && !r.isScratch(path):
+		return path
+	case r.kind == OnCopies && !r.isPrivate(path) && !r.isBesideCopies(path):
 		return path
 	case r.kind == OnCopies:
 		relative, _ := filepath.Rel(r.scope.Dir, path) // both are absolute

@@ -3,6 +3,7 @@ package trace
 import (
 	"cmp"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -18,10 +19,20 @@ const maxScratchEntries = 1000
 // context is what stays the same for the requests of a worker.
 type context struct {
 	disk
-	run        *run
-	scope      *deps.Scope
-	kind       Kind
-	searchPath string // see Settings.Path
+	run          *run
+	scope        *deps.Scope
+	kind         Kind
+	searchPath   string   // see Settings.Path
+	aroundCopies []string // on copies, the directories of Settings.Own, which have those
+}
+
+func newContext(r *run, s Settings) (context, error) {
+	d, err := openDisk(s)
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, searchPath: s.Path}
+	if s.Kind == OnCopies {
+		c.aroundCopies, c.scope.Own = c.scope.Own, nil
+	}
+	return c, err
 }
 
 // recorder collects what one task does to files. It sees each call before the kernel does.
@@ -113,8 +124,10 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 	if n.path == "" || !r.scope.Counts(n.path, use) {
 		return e
 	}
-	isElsewhere := r.kind == OnCopies && !r.isPrivate(n.path)
-	if isElsewhere && (!n.relative || r.kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
+	if r.kind == OnCopies && !r.isPrivate(n.path) {
+		stamp = r.kindOnly // the user's file of that path is compared
+	}
+	if r.isBesideCopies(n.path) && (!n.relative || r.kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
 		return e
 	}
 	if len(r.entries) >= maxPaths || r.memory != nil && len(r.memory.kept) >= maxPaths {
@@ -123,6 +136,12 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 	}
 	e.first, r.entries[n.path] = stamp(n.path), e
 	return e
+}
+
+// isBesideCopies reports whether a path of a task on copies is among the client's other files, or above them.
+func (r *recorder) isBesideCopies(path string) bool {
+	isRelated := func(dir string) bool { return deps.IsBelow(path, dir) || deps.IsBelow(dir, path) }
+	return !r.isPrivate(path) && slices.ContainsFunc(r.aroundCopies, isRelated)
 }
 
 // isScratch reports whether a path is in the directory of a job's task. There only what the task misses is noted, for the user.
@@ -152,7 +171,9 @@ func (r *recorder) open(n name, flags uint64) {
 		r.openedAbsolute = !n.relative
 		r.probe(n, follow)
 	case has(unix.O_CREAT | unix.O_EXCL):
-		r.create(n)
+		if e := r.create(n); e.exclusive { // cp does this for a new file, and truncates an old one
+			e.use |= deps.Truncated
+		}
 	case has(unix.O_TRUNC):
 		r.replace(r.resolve(n, follow, 0), deps.Truncated)
 	case has(unix.O_APPEND) && flags&unix.O_ACCMODE != unix.O_RDONLY:
@@ -174,9 +195,10 @@ func (r *recorder) update(n name, use deps.Use, creates bool) *entry {
 }
 
 // create notes a call that creates a path unless it exists.
-func (r *recorder) create(n name) {
+func (r *recorder) create(n name) *entry {
 	e := r.update(r.resolve(n, false, 0), 0, true)
 	e.exclusive = e.first.Kind == deps.Absent
+	return e
 }
 
 // replace notes a file that the task surely changes. how is Truncated, Appended or 0.

@@ -82,11 +82,11 @@ func (s *service) Begin(req BeginRequest, _ *bool) error {
 	if err != nil {
 		return err
 	}
-	d, err := openDisk(req.Settings)
+	c, err := newContext(s.run(req.Run), req.Settings)
 	if err != nil {
 		return err
 	}
-	task := newRecorder(context{disk: d, run: s.run(req.Run), scope: newScope(req.Settings), kind: req.Kind, searchPath: req.Path})
+	task := newRecorder(c)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.task != nil {

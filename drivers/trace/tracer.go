@@ -25,7 +25,7 @@ type Kind uint8
 // The kinds.
 const (
 	InPlace  Kind = iota
-	OnCopies      // only those in Private, which has copies of the user's files
+	OnCopies      // Private has copies of the user's files, and is within Own
 	Job           // those outside Private, by their absolute paths
 )
 

@@ -23,27 +23,6 @@ type Field struct {
 	Appended bool // stdout is appended to it, by >> or tee -a
 }
 
-// Braces returns the alternatives of a word such as a.{b,c} or a{1..3}.
-func Braces(text string) []string {
-	var words []string
-	for _, w := range alternatives(&syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: text}}}) {
-		words = append(words, w.Lit())
-	}
-	return words
-}
-
-func alternatives(w *syntax.Word) (words []*syntax.Word) {
-	word := *w // SplitBraces replaces its parts
-	syntax.SplitBraces(&word)
-	for alternative, err := range expand.BracesSeq(nil, &word) {
-		if err != nil || len(words) == maxFields {
-			break
-		}
-		words = append(words, alternative)
-	}
-	return words
-}
-
 // Fields returns the words of a script that may name files, as far as they are known without running it: it expands braces, ~, $(pwd), and
 // the variables of getenv and of its assignments, but no globs. Text that is no script has none.
 func Fields(script string, getenv func(name string) string) []Field {

@@ -4,7 +4,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 var functionName = regexp.MustCompile(`\w[\w.:-]*`)
@@ -21,16 +20,4 @@ func ExportedFunctions(texts []string) map[string]string {
 		}
 	}
 	return found
-}
-
-// CallsFunction reports whether variable has an exported function, and a script seems to call it without defining it.
-func CallsFunction(script, variable string) bool {
-	name, isFunction := strings.CutPrefix(strings.TrimSuffix(variable, "%%"), "BASH_FUNC_")
-	if !isFunction || !strings.Contains(script, name) {
-		return false
-	}
-	name = regexp.QuoteMeta(name)
-	const start = "(?m)(^|[;|&(`!{]|\\b(if|then|else|do|while|until|time) )[ \t]*"
-	return regexp.MustCompile(start+name+"([;|&)`]|[ \t]+[^= \t]|[ \t]*$)").MatchString(script) &&
-		!regexp.MustCompile(`\bfunction +`+name+`\b|\b`+name+` *\(\)`).MatchString(script)
 }

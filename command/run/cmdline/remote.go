@@ -117,23 +117,6 @@ func (c *Command) name(w word, at position) Name {
 	return n
 }
 
-var itemDirWord = regexp.MustCompile(`(-C +)?["']?\{//\}`)
-
-// ListsItemDir reports whether the command reads the directory of its item, as `ls {//}` does.
-func (c *Command) ListsItemDir() bool {
-	args := c.Typed()
-	if call, ok := shellscript.FindShell(args); ok {
-		args = args[call.Script : call.Script+1]
-	}
-	for part := range strings.FieldsFuncSeq(strings.Join(args, " "), func(r rune) bool { return strings.ContainsRune("\n;|&()`", r) }) {
-		part, _, _ = strings.Cut(strings.TrimSpace(part), ">")
-		if m := itemDirWord.FindStringSubmatch(part); m != nil && m[1] == "" && treeReader.MatchString(part) {
-			return true
-		}
-	}
-	return false
-}
-
 // Functions returns the variables with the exported functions of bash that the command calls, directly or not.
 func (c *Command) Functions() map[string]string {
 	found := shellscript.ExportedFunctions(c.Typed())

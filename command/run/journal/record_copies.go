@@ -13,7 +13,7 @@ import (
 )
 
 // Tasks that work on copies see the files as they were at the submission, and change only those that they return. Their traces only
-// select paths.
+// select paths. An absolute one stands for the user's file at that path, which the node may share or lack.
 
 // maxLinks is the number of links after which Linux gives up on a path.
 const maxLinks = 40
@@ -46,6 +46,9 @@ func (j *Journal) submittedAccesses(a deps.Access) (list []deps.Access) {
 	use := a.Use &^ deps.Truncated                           // each task has truncated its own copy
 	if !isOutput {
 		use &= deps.Opened
+	}
+	if path.IsAbs(a.Path) && !isOutput {
+		a.Stamp = deps.Stamp{} // that the node has a file says nothing about this machine
 	}
 	name := j.paths.Resolve(a.Path)
 	if name != a.Path && !isOutput { // a link above it may get another target
@@ -90,6 +93,9 @@ func (j *Journal) changedSinceStart(name string) bool {
 
 // submittedNames returns the names in the user's directory at the submission. seen has those that a task has found in its copy.
 func (j *Journal) submittedNames(dir string, seen []deps.Access) []deps.Access {
+	if path.IsAbs(dir) {
+		seen = nil
+	}
 	names := slices.Clone(seen)
 	for _, name := range (deps.Disk{}).Names(dir) {
 		_, found := slices.BinarySearchFunc(seen, name, func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })

@@ -25,7 +25,12 @@ type Missed struct {
 // NewMissed returns an empty Missed for a complete tree. Paths outside the scope are never missed.
 func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
 	m := &Missed{tree: t, scope: scope, paths: map[string]bool{}}
-	m.Names = func(dir string) []string { return deps.Disk{}.Names(t.local(dir)) }
+	m.Names = func(dir string) []string {
+		if path.IsAbs(dir) { // no flag sends files there
+			return nil
+		}
+		return deps.Disk{}.Names(t.local(dir))
+	}
 	m.Absent, m.Unlisted = m.add, m.addUnlisted
 	return m
 }
@@ -48,7 +53,7 @@ func (m *Missed) isImportable(p string) bool {
 
 // add adds a path if the user had it at the submission, and no run has returned it.
 func (m *Missed) add(p string) {
-	if len(m.paths) == maxMissed || !m.scope.Counts(p, 0) {
+	if len(m.paths) == maxMissed || path.IsAbs(p) || !m.scope.Counts(p, 0) {
 		return
 	}
 	info, err := os.Stat(m.tree.local(p))
