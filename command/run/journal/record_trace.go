@@ -170,7 +170,8 @@ func (j *Journal) cutItem(t *deps.Trace, item string) (written, isKnown bool) {
 		return slices.ContainsFunc(roots, func(root string) bool { return deps.IsBelow(name, root) })
 	}
 	disk := j.disk()
-	t.Listings = slices.DeleteFunc(t.Listings, func(l deps.Listing) bool { return isOwn(l.Dir) })
+	isTouched := slices.ContainsFunc(t.Accesses, func(a deps.Access) bool { return a.IsWritten() && isOwn(a.Path) })
+	t.Listings = slices.DeleteFunc(t.Listings, func(l deps.Listing) bool { return isOwn(l.Dir) && (isTouched || j.isAsListed(l)) })
 	t.Accesses = slices.DeleteFunc(t.Accesses, func(a deps.Access) bool {
 		if !isOwn(a.Path) {
 			return false
@@ -185,6 +186,18 @@ func (j *Journal) cutItem(t *deps.Trace, item string) (written, isKnown bool) {
 	})
 	target := roots[len(roots)-1]
 	return written, t.Gap == "" && j.paths.scope.Counts(target, 0) && j.isVisible(target)
+}
+
+// isAsListed reports whether a directory has the names of a listing of localTrace. On copies, hasUserChange finds new ones.
+func (j *Journal) isAsListed(l deps.Listing) bool {
+	if j.plan.OnCopies {
+		return true
+	}
+	var names []deps.Access
+	for _, name := range j.disk().Names(l.Dir) {
+		names = append(names, deps.Access{Path: name})
+	}
+	return j.storedID(deps.NewSetID(names)) == l.Names
 }
 
 // warnOverwritten warns about the files that several tasks have truncated.
