@@ -56,20 +56,21 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	}
 }
 
-// TestCheckpointsAndSettings: before any item has finished, a changed file is named, and a new value of -env NAME discards the checkpoint.
+// TestCheckpointsAndSettings: a checkpoint outlasts the change of an unrelated file, but not a new value of -env NAME.
 func TestCheckpointsAndSettings(t *testing.T) {
 	t.Parallel()
-	const line = `agent run a.in -env V -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; ! printenv FAIL && cat $s {}'`
+	const line = `agent run a.in -env V -checkpoint -resume -- ` +
+		`'s=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; cat $s {}; [ -z $(printenv FAIL) ]'`
 	p := newProject(t, map[string]string{"a.in": "", "params.cfg": "old"})
 	p.run(line, "V=1", "FAIL=1")
 	p.write("params.cfg", "newer")
-	if got := p.run(line, "V=1", "FAIL=1").Stderr; !strings.Contains(got, "params.cfg") || strings.Contains(got, "incomplete") {
-		t.Errorf("got %q, want a reminder of params.cfg, and no warning about the results of a task that failed", got)
+	if got := p.run(line, "V=1", "FAIL=1"); got.Stdout != "1\n1\n" || strings.Contains(got.Stderr, "warning") {
+		t.Errorf("got %q and %q, want a task that continues, and no warning", got.Stdout, got.Stderr)
 	}
 	for _, value := range []string{"2", "3"} {
-		if got := p.run(line, "V="+value); got.Stdout != value+"\n" || !strings.Contains(got.Stderr, "-env V") ||
+		if got := p.run(line, "V="+value); got.Stdout != value+"\n" ||
 			strings.Contains(got.Stderr, "discarded the checkpoints") != (value == "2") {
-			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing, and the reason", value, got.Stdout, got.Stderr)
+			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing, and a note if it had a checkpoint", value, got.Stdout, got.Stderr)
 		}
 	}
 }

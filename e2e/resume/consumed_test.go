@@ -18,7 +18,8 @@ func TestConsumedItems(t *testing.T) {
 		emptying = `agent run 'c/*' -o lib -resume -env V=$V -- 'cat {} >{out}; : >{}'; `
 		sourcing = `agent run c/a -resume -- ../bin/s; `
 	)
-	for name, c := range map[string]struct{ line, stdout, want, absent string }{
+	pruning := func(line string) string { return strings.Replace(line, " -- ", " -resume -prune -- ", 1) }
+	runScripts(t, map[string]script{
 		"same name":         {line: move + "echo 3 >c/a; " + move + kept, stdout: "3\n1\n", want: "kept in", absent: "to remove them"},
 		"same content":      {line: move + "echo 1 >c/a; " + move + "ls -A lib", stdout: "a\nb\n", absent: "warning"},
 		"emptied":           {line: emptying + "echo 3 >c/a; " + emptying + kept, stdout: "3\n1\n", want: "kept in"},
@@ -27,7 +28,7 @@ func TestConsumedItems(t *testing.T) {
 		"full stdout": {line: `for f in null full; do agent run 'c/*' -resume -- cat >/dev/$f; echo $?; done`, stdout: "0\n1\n",
 			want: "write to standard output"},
 		"no clobber":   {line: copying + "echo 3 >c/a; " + copying + kept, stdout: "3\n1\n", want: "always a new path"},
-		"deleted":      {line: copying + "rm c/a; " + copying, want: "only copies; to remove them"},
+		"deleted":      {line: copying + "rm c/a; " + copying, want: `would not: "lib/a"`},
 		"number taken": {line: numbered + "echo 3 >c/0; " + numbered + "cat img*", stdout: "1\n2\n", want: "would get the numbers"},
 		"number again": {line: numbered + "echo 3 >c/a; " + numbered + "cat img*", stdout: "1\n2\n", want: "would get the numbers"},
 		"next number":  {line: numbered + "echo 3 >c/c; " + numbered + "cat img*", stdout: "1\n2\n3\n"},
@@ -35,19 +36,12 @@ func TestConsumedItems(t *testing.T) {
 		"group":        {line: group + "echo 3 >c/c; " + group + group + "cat all", stdout: "1\n2\n3\n", absent: "failed"},
 		"unfinished":   {line: `for i in 1 2; do agent run 'c/*' -resume -- 'grep -q 2 {} || ! rm {}'; done`, want: `halfway: "c/a"`},
 		"host":         {line: `for h in x y; do HOST=$h agent run c/a -resume -- 'echo $HOST; : {}'; done`, stdout: "x\ny\n"},
-		"display": {line: `for d in x y; do DISPLAY=$d agent run c/a -resume -- ': $DISPLAY {}'; done`,
-			want: `-env NAME: "DISPLAY"`},
-		"outside":  {line: "mkdir ../ext; " + outside + "rm ../ext/a.x; " + outside, want: `a.x"`},
-		"brackets": {line: `mkdir 'x [raw]'; agent run 'x [raw]/*' -- echo; true`, want: `'x \[raw]/*'`},
+		"display":      {line: `for d in x y; do DISPLAY=$d agent run c/a -resume -- 'echo $DISPLAY; : {}'; done`, stdout: "x\ny\n"},
+		"pruned":       {line: copying + "rm c/a; " + pruning(copying) + "ls lib", stdout: "b\n"},
+		"not pruned":   {line: move + "echo 3 >c/c; " + pruning(move) + "ls lib", stdout: "a\nb\nc\n"},
+		"outside":      {line: "mkdir ../ext; " + outside + "rm ../ext/a.x; " + outside, want: `a.x"`},
+		"brackets":     {line: `mkdir 'x [raw]'; agent run 'x [raw]/*' -- echo; true`, want: `'x \[raw]/*'`},
 		"sourced": {line: `mkdir ../bin ../l; printf '#!/bin/sh\n. "$(dirname "$0")/../l/c.sh"\n' >../bin/s; chmod +x ../bin/s; ` +
 			"echo echo x >../l/c.sh; " + sourcing + "echo echo y >../l/c.sh; " + sourcing, stdout: "x\ny\n"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			got := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n"}).mustRun(`agent() { "$0" "$@"; }; ` + c.line)
-			if got.Stdout != c.stdout || !strings.Contains(got.Stderr, c.want) || c.absent != "" && strings.Contains(got.Stderr, c.absent) {
-				t.Errorf("got %q and %q, want %q and %q, and not %q", got.Stdout, got.Stderr, c.stdout, c.want, c.absent)
-			}
-		})
-	}
+	})
 }

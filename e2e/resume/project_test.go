@@ -97,7 +97,7 @@ type outcome struct {
 func (p *project) run(line string, env ...string) outcome {
 	p.t.Helper()
 	calls := filepath.Join(p.root, "calls")
-	_ = os.Remove(calls) // it may not exist
+	_ = os.Truncate(calls, 0) // it may not exist; removing it would cause a warning about a shared file
 	var stdout, stderr strings.Builder
 	cmd := p.command(line, env...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
@@ -136,4 +136,24 @@ func (p *project) tree() map[string]string {
 		return err
 	}))
 	return files
+}
+
+// script is a line of bash that must succeed in a project with the items c/a and c/b.
+type script struct {
+	line, stdout string
+	want, absent string // parts of stderr
+	quiet        bool   // stderr must be empty
+}
+
+func runScripts(t *testing.T, scripts map[string]script) {
+	for name, s := range scripts {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			got := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n"}).mustRun(`agent() { "$0" "$@"; }; ` + s.line)
+			if got.Stdout != s.stdout || !strings.Contains(got.Stderr, s.want) || s.absent != "" && strings.Contains(got.Stderr, s.absent) ||
+				s.quiet && got.Stderr != "" {
+				t.Errorf("got %q and %q, want %+v", got.Stdout, got.Stderr, s)
+			}
+		})
+	}
 }

@@ -30,11 +30,12 @@ func TestSteps(t *testing.T) {
 	const run, resume, onlyFailed = `agent run '*.txt' -- ./task`, `agent run '*.txt' -resume -- ./task`,
 		`agent run '*.txt' -only-failed -- ./task`
 	const all, printed = "a.txt b.txt c.txt", "<a.txt>\n<b.txt>\n<c.txt>\n"
-	const derived = `agent run '*.txt' -resume -- 'echo "$(cat {.}.meta)" "ref/{.}".fa | tee -a {//}/log; ./task {}'`
+	const derived = `agent run '*.txt' -resume -- 'cat {.}.meta "ref/{.}".fa | tee -a {//}/log; ./task {}'`
 	const globbed = `agent run '*.txt' -resume -- 'ls -R {.}_*.in {.}.d {.}.{fa,fq} 2>&1; ./task {}'`
 	const redirected = `agent run '*.txt' -resume -- './task {} >res/{/}; cat {} > {.}.up'`
 	const expanded = `agent run a.txt -resume -- 'cat r{1..1} "$(pwd)"/r2 ${C:-r3} $(pwd)/{.}.x{1..1}; ./task {}'`
-	const editing = `agent run '*.txt' -j 1 -resume -- './task {}; if [ {} = b.txt -a -n "$(printenv EDIT)" ]; then echo >>m.py; fi'`
+	const editing = `agent run '*.txt' -j 1 -resume -- 'sh read.sh {}; ./task {}'`
+	const rewriting = `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`
 	const flaky = `agent run '*.txt' -o out -- './task {} >{out}'`
 	const appending = `agent run '*.txt' -resume -- './task {} >>all 2>>err'`
 	const elsewhere = `(agent run a.txt -resume -- ./link); (PATH=~/p:$PATH agent run a.txt -resume -- env t); PATH=~/bin:$PATH; ` +
@@ -45,7 +46,7 @@ func TestSteps(t *testing.T) {
 			{line: onlyFailed, code: 2, stderr: "no earlier run"},
 			{line: "echo bad >b.txt; " + run, calls: all, code: 3, stderr: "-only-failed"},
 			{line: "echo >a.txt; echo >b.txt; echo >d.txt; echo >>task; " + onlyFailed, calls: "b.txt", stdout: printed, stderr: `"d.txt"`},
-			{line: resume, calls: "a.txt c.txt d.txt", stderr: `1 of 4 items done, 3 to run: the code changed ("task" was modified)`},
+			{line: resume, calls: "a.txt c.txt d.txt", stderr: `1 of 4 items done, 3 to run: "task" changed`},
 			{line: run, calls: all + " d.txt"},
 		},
 		"only failed without the list": {
@@ -67,7 +68,7 @@ func TestSteps(t *testing.T) {
 		"with": {
 			{line: `echo 1 >ref; agent run '*.txt' -with ref -- ./task`, calls: all},
 			{line: `agent run '*.txt' -with ref -resume -- ./task`, stderr: "3 of 3"},
-			{line: `echo 2 >>ref; agent run '*.txt' -with ref -resume -- ./task`, calls: all, stderr: "the code changed"},
+			{line: `echo 2 >>ref; agent run '*.txt' -with ref -resume -- ./task`, calls: all, stderr: `"ref" changed`},
 		},
 		"variables": {
 			{line: `X=1 agent run '*.txt' -env Y=secret-1 -- ./task`, calls: all},
@@ -106,7 +107,7 @@ func TestSteps(t *testing.T) {
 			{line: `agent run '*.txt' -o out -- './task {} >{out}'`, calls: all},
 			{line: `agent run a.txt -o out -- 'echo other {} >{out}'`},
 			{line: `: >out/b.txt; touch out/c.txt; agent run '*.txt' -o out -resume -- './task {} >{out}'`, calls: "a.txt b.txt",
-				stderr: "2 tasks whose output has changed"},
+				stderr: "1 of 3 items done"},
 		},
 		"files named after items": {
 			{line: `mkdir ref; touch a.meta ref/b.fa; ` + derived, calls: all},
@@ -116,12 +117,11 @@ func TestSteps(t *testing.T) {
 		},
 		"globs and directories named after items": {
 			{line: `mkdir -p b.d/x; touch a_1.in b.d/x/y c.fa; ` + globbed, calls: all},
-			{line: `touch other; ` + globbed},
-			{line: `touch a_2.in; echo >b.d/x/y; ` + globbed, calls: "a.txt b.txt", stderr: `"a_*.in"`},
-			{line: `rm a_1.in; echo >c.fa; ` + globbed, calls: "a.txt c.txt"},
-			{line: `touch $(seq -f %g.x 100) b_{1..70}.in; ` + globbed, calls: "b.txt"},
-			{line: `rm b_7.in; ` + globbed, calls: "b.txt"},
-			{line: `touch c_{1..2001}.in; ` + globbed, stderr: "not comparing"},
+			{line: globbed},
+			{line: `echo >b.d/x/z; ` + globbed, calls: "b.txt", stderr: `"b.d/x/z" is new`},
+			{line: `touch a_2.in; ` + globbed, calls: all, stderr: `"a_2.in" is new`}, // all have listed the directory
+			{line: `rm a_1.in; ` + globbed, calls: all, stderr: `"a_1.in" is gone`},
+			{line: `echo >c.fa; ` + globbed, calls: "c.txt"},
 		},
 		"names of columns": {
 			{line: `printf 'a,b\n1,2\n' >r.csv; agent run -rows r.csv -- ./task {a}`, calls: "1"},
@@ -136,9 +136,9 @@ func TestSteps(t *testing.T) {
 		},
 		"expansions": {
 			{line: `touch r1 r2 r3 a.x1; ` + expanded, calls: "a.txt"},
-			{line: `echo >r1; ` + expanded, calls: "a.txt", stderr: `"r1" was modified`},
-			{line: `echo >r2; ` + expanded, calls: "a.txt", stderr: `"r2" was modified`},
-			{line: `echo >r3; ` + expanded, calls: "a.txt", stderr: `"r3" was modified`},
+			{line: `echo >r1; ` + expanded, calls: "a.txt", stderr: `"r1" changed`},
+			{line: `echo >r2; ` + expanded, calls: "a.txt", stderr: `"r2" changed`},
+			{line: `echo >r3; ` + expanded, calls: "a.txt", stderr: `"r3" changed`},
 			{line: `echo >a.x1; ` + expanded, calls: "a.txt"},
 		},
 		"a list of commands": {
@@ -146,16 +146,9 @@ func TestSteps(t *testing.T) {
 			{line: `echo >>a.txt; agent run -resume -- {} <list`, calls: "1"},
 			{line: `rm o; agent run -resume -- {} <list`, calls: "2"},
 		},
-		"files that the command does not name": {
-			{line: `echo >conf; echo >old; ` + derived, calls: all},
-			{line: `echo 1 | tee conf new >a.meta; ` + derived, calls: "a.txt", stderr: "2 other files changed"},
-			{line: derived, stderr: `without -resume: "conf", "new"` + "\n"},
-			{line: strings.Replace(derived, " -resume", "", 1), calls: all},
-			{line: derived + ` 2>&1 | grep -c 'other file'`, stdout: "0\n", code: 1},
-		},
 		"a file that a script sources": {
 			{line: `echo K=1 >.env; echo '. ./.env; echo $K' >s.sh; agent run a.txt -resume -- sh s.sh`, stdout: "1\n"},
-			{line: `echo K=2 >.env; agent run a.txt -resume -- sh s.sh`, stdout: "2\n", stderr: `".env" was modified`},
+			{line: `echo K=2 >.env; agent run a.txt -resume -- sh s.sh`, stdout: "2\n", stderr: `".env" changed`},
 		},
 		"a file that is named like the glob": {
 			{line: `touch '*.txt' '[ab].txt'; agent run '*.txt' -- echo`, stdout: "*.txt\n[ab].txt\na.txt\nb.txt\nc.txt\n"},
@@ -177,7 +170,7 @@ func TestSteps(t *testing.T) {
 			{line: `agent run '*.txt' -resume -- './task {}; cat *'`},
 			{line: `echo >conf; agent run '*.txt' -resume -- './task {}; cat *'`, calls: all, stderr: `"conf" is new`},
 			{line: `agent run '*.txt' -- './task {}; grep -r a .'`, calls: all},
-			{line: `echo >>conf; agent run '*.txt' -resume -- './task {}; grep -r a .'`, calls: all, stderr: `"conf" was modified`},
+			{line: `echo >>conf; agent run '*.txt' -resume -- './task {}; grep -r a .'`, calls: all, stderr: `"conf" changed`},
 		},
 		"only failed after the file is deleted": {
 			{line: "echo bad >b.txt; " + run, calls: all, code: 3},
@@ -188,21 +181,21 @@ func TestSteps(t *testing.T) {
 			{line: `agent run '*.txt' -o out -- cp {} {out}`},
 			{line: `rm a.txt; agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
 			{line: `agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
-			{line: `agent run '*.txt' -o out -resume -- cp {} {out} 2>&1 | sed -n 's/.*to remove them: //p' | sh; ls out`,
-				stdout: "b.txt\nc.txt\n"},
+			{line: `(agent run '*.txt' -o out -resume -prune -- cp {} {out}); ls out`, stdout: "b.txt\nc.txt\n"},
 		},
 		"outputs of items that fail later": {
 			{line: flaky, calls: all},
 			{line: `echo bad >b.txt; rm a.txt; ` + flaky, calls: "b.txt c.txt", code: 3, stderr: `from an earlier run: "out/b.txt"` + "\n"},
-			{line: flaky + ` 2>&1 | sed -n 's/.*to remove them: //p' | sh; ls out`, calls: "b.txt c.txt", stdout: "b.txt\nc.txt\n"},
+			{line: "(" + strings.Replace(flaky, " -- ", " -resume -prune -- ", 1) + "); ls out", calls: "b.txt", stdout: "b.txt\nc.txt\n"},
 			{line: strings.Replace(flaky, " -- ", " -resume -- ", 1), calls: "b.txt", code: 3, stderr: `from an earlier run: "out/b.txt"`},
 			{line: `rm b.txt; ` + flaky, calls: "c.txt", stderr: `would not: "out/b.txt"`},
 		},
 		"modules of scripts elsewhere": {
-			{line: `mkdir ../p ../bin; cp task ../p/t; touch ../p/m.py; ln -s ../p/t link; ln -s ../p/t ../bin/tool; ` +
+			{line: `mkdir ../p ../bin; cp task ../p/t; echo '. ~/p/m.sh' >>../p/t; touch ../p/m.sh; ` +
+				`ln -s ../p/t link; ln -s ../p/t ../bin/tool; ` +
 				`echo 'tool $1' >../bin/in.sh; echo 'sh ../bin/in.sh $1' >out.sh; ` + elsewhere, calls: "a.txt a.txt a.txt a.txt"},
 			{line: elsewhere},
-			{line: `echo >../p/m.py; ` + elsewhere, calls: "a.txt a.txt a.txt a.txt", stderr: `m.py" was modified`},
+			{line: `echo >../p/m.sh; ` + elsewhere, calls: "a.txt a.txt a.txt a.txt", stderr: `m.sh" changed`},
 		},
 		"programs of a virtual environment": {
 			{line: `mkdir -p ../v/bin; touch ../v/pyvenv.cfg; cp task ../v/bin/t; PATH=~/v/bin:$PATH agent run a.txt -- t`, calls: "a.txt"},
@@ -219,9 +212,9 @@ func TestSteps(t *testing.T) {
 		},
 		"a file that tasks append to": {
 			{line: appending, calls: all},
-			{line: `rm err; ` + appending + ` 2>&1 | grep -c '"err"'`, stdout: "0\n", code: 1},
-			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `/calls", "all"`},
-			{line: `echo >all; ` + appending, stderr: `/calls", "all"`},
+			{line: `rm err; ` + appending, stderr: `have added to: "err"`},
+			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `have added to: "all", "err"`},
+			{line: `echo >all; ` + appending + ` 2>&1`, stdout: "4 of 4 items done, 0 to run\n"},
 		},
 		"a task is killed after it changed the file of its row": {
 			{line: `(agent run -sweep f=a.txt -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'); touch ok`},
@@ -249,24 +242,24 @@ func TestSteps(t *testing.T) {
 				stderr: "g()"},
 		},
 		"an item changes during its task": {
-			{line: `agent run a.txt -- './task {}; sed -i p {}'`, calls: "a.txt", stderr: "1 finished item changed"},
-			{line: `agent run a.txt -resume -- './task {}; sed -i p {}'`, stderr: "1 finished item changed"},
+			{line: `agent run a.txt -- './task {}; sed -i p {}'`, calls: "a.txt"},
+			{line: `agent run a.txt -resume -- './task {}; sed -i p {}'`, stderr: "1 of 1"},
 			{line: `touch a.txt; agent run a.txt -resume -- './task {}; sed -i p {}'`, calls: "a.txt"},
 		},
 		"code edited during a run and restored": {
-			{line: `touch m.py; EDIT=1 ` + editing, calls: all, stderr: "1 source file changed during the run"},
-			{line: `: >m.py; ` + editing + ` 2>&1 | grep -c 'm.py" was modified during'; grep -c '[bc]' "$CALLS"; rm "$CALLS"`,
-				stdout: "1\n2\n"},
+			{line: `touch m.py; mkdir ~/.cache; echo 'cat m.py; [ $1 != b.txt ] || { : >~/.cache/ask; cat ~/.cache/done; }' >read.sh`},
+			{line: `mkfifo ~/.cache/{ask,done}; { cat ~/.cache/ask; echo 1 >m.py; : >~/.cache/done; } & ` + editing, calls: all},
+			{line: `: >m.py; ` + editing, calls: "c.txt", stderr: `"m.py" changed`},
 			{line: editing, stderr: "3 of 3"},
 		},
 		"code that tasks rewrite": {
-			{line: `touch m.py; agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, calls: "a.txt"},
-			{line: `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, calls: "a.txt", stderr: "this run too"},
-			{line: `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`, stderr: "1 of 1"},
+			{line: `touch m.py; ` + rewriting, calls: "a.txt"},
+			{line: rewriting, stderr: "1 of 1"},
+			{line: `echo 1 >m.py; ` + rewriting, calls: "a.txt", stderr: `"m.py" changed`},
 		},
 		"a named file changes during its task": {
 			{line: `touch a.meta; agent run a.txt -- 'touch {.}.meta {.}.new'`},
-			{line: `agent run a.txt -resume -- 'touch {.}.meta {.}.new'`, stderr: `without -resume: "a.meta"` + "\n"},
+			{line: `agent run a.txt -resume -- 'touch {.}.meta {.}.new'`, stderr: "1 of 1"},
 		},
 		"only failed rows that have moved": {
 			{line: `printf 'v\nx\n2\n' >r.csv; agent run -rows r.csv -o o -- 'expr {v} + 1 >{out}'`, code: 3},

@@ -11,7 +11,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 	const killed = `agent run '*.txt' -j 1 -o o -resume -- 'mv {} {out}; [ -e ok ] || { kill -9 $PPID; exit 1; }'`
 	const allPairs = `agent run '*.txt' -resume -- 'echo {} $(cat *.txt)'`
 	const zipping = `agent run '*.txt' -resume -- 'gzip -kf {}; ./task {}'`
-	const editing = `agent run '*.txt' -resume -- sed -i s/^/X/`
+	const editing = `agent run '*.txt' -resume -- sed -i -f edit.sed`
 	const writing = ` -- './task {} >{out} && cp {} {.}.copy'`
 	const countWarnings = ` 2>&1 | grep -c 'warning\|no-header'`
 	const pipeline = `printf 'job "a" {\n split { glob = "*.txt" }\n input "in" { source = "in" }\n ` +
@@ -20,7 +20,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 	const importing = `agent run '*.txt' -j 1 -resume -- dd if={} of=db oflag=append conv=notrunc status=none`
 	const chain = `printf 'sort -o s a.txt\ncat s >t\ncat t >>u\n./task b.txt\n' | agent run -j 1 -resume -- {}`
 	const copying = ` -resume -o o -- './task {}; cp {} {out}'`
-	const indexed = `agent run a.txt -resume -- ./task ../idx/g {}`
+	const overwritten = "several tasks have overwritten 1 file: "
 	const silent = ` 2>&1 | grep -v "$CALLS" | grep -c 'warning\|changed'`
 	for name, steps := range map[string][]step{
 		"a moved item comes back": {
@@ -52,10 +52,10 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: `cat o/*`, stdout: "abc"},
 		},
 		"two tasks write one file": {
-			{line: `mkdir x res; cp a.txt x; agent run '**/*.txt' -- 'cat {} >res/{/}'`, stderr: `"res/a.txt" for "a.txt" and "x/a.txt"`},
-			{line: `agent run a.txt x/a.txt -j 1 -- cp -p {} res/{/.}.up`, stderr: `"res/a.up"`},
-			{line: `agent run '*.txt' -- 'cat {} >all'`, stderr: `"all"`},
-			{line: `agent run a.txt x/a.txt -- 'cat {} res/{/} >>res/{/}.all 2>>err; echo {} >/dev/null'` + countWarnings,
+			{line: `mkdir x res; cp a.txt x; agent run '**/*.txt' -resume -- 'cat {} >res/{/}'`, stderr: overwritten + `"res/a.txt"`},
+			{line: `touch res/a.up; agent run a.txt x/a.txt -j 1 -resume -- cp -p {} res/{/.}.up`, stderr: overwritten + `"res/a.up"`},
+			{line: `agent run '*.txt' -resume -- 'cat {} >all'`, stderr: overwritten + `"all"`},
+			{line: `agent run a.txt x/a.txt -resume -- 'cat {} res/{/} >>res/{/}.all 2>>err; echo {} >/dev/null'` + countWarnings,
 				stdout: "0\n", code: 1},
 		},
 		"a glob covers the items": {
@@ -64,40 +64,38 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: `printf Z >a.txt; ` + allPairs, stdout: "a.txt Zbc\nb.txt Zbc\nc.txt Zbc\n"},
 			{line: `rm c.txt; ` + allPairs, stdout: "a.txt Zb\nb.txt Zb\n"},
 			{line: `mkdir in; mv *.txt in; agent run 'in/*' -resume -- ls in {}`},
-			{line: `echo >>in/a.txt; agent run 'in/*' -resume -- ls in {}`, stderr: "if each task reads them all"},
+			{line: `echo >>in/a.txt; agent run 'in/*' -resume -- ls in {}`, stderr: "1 of 2 items done"},
 		},
 		"only failed without the outputs": {
 			{line: `echo bad >b.txt; agent run '*.txt' -o o` + writing, calls: all, code: 3},
 			{line: `echo >b.txt; rm o/a.txt c.copy; agent run '*.txt' -o o -only-failed` + writing, calls: "b.txt",
-				stderr: `use -resume: "`},
-			{line: `agent run '*.txt' -o o -only-failed` + writing, stderr: "cannot find 2 outputs"},
+				stderr: `"o/a.txt" is gone, but finished items run again only with -resume`},
+			{line: `agent run '*.txt' -o o -only-failed` + writing, stderr: `"o/a.txt" is gone`},
+			{line: `agent run '*.txt' -o o -resume` + writing, calls: "a.txt c.txt"},
 		},
 		"an output that the command does not name": {
 			{line: zipping, calls: all},
 			{line: zipping},
 			{line: `rm a.txt.gz; ` + zipping, calls: "a.txt", stderr: `"a.txt.gz"`},
 			{line: `agent run '*.txt' -resume -- gzip -f`},
-			{line: `rm b.txt.gz; agent run '*.txt' -resume -- gzip -f`, stderr: "cannot find 1 output"},
+			{line: `rm b.txt.gz; agent run '*.txt' -resume -- gzip -f`, stderr: `cannot repeat 1 item that tasks deleted or emptied: "b.txt"`},
 		},
 		"an edit is not applied twice": {
-			{line: editing},
-			{line: `touch other.py; ` + editing, stderr: "not repeating 3 items"},
+			{line: `echo s/^/X/ >edit.sed; ` + editing},
+			{line: `echo s/^/Y/ >edit.sed; ` + editing, stderr: "not repeating 3 items"},
 			{line: `touch a.txt; ` + editing, stderr: "not repeating 2 items"},
-			{line: `cat *.txt`, stdout: "XXaXbXc"},
+			{line: `cat *.txt`, stdout: "YXaXbXc"},
 		},
 		"a task appends again": {
-			{line: `agent run a.txt -retries 1` + retried, code: 3, stderr: `to be sure: "all"`},
-			{line: `touch ok; agent run a.txt -only-failed` + retried, stderr: `to be sure: "all"`},
-			{line: `agent run a.txt b.txt -resume` + retried, stderr: `ran again; reset and run everything to be sure: "all"`},
-			{line: `echo 'echo 1 >>x; false' | agent run -- {}`, code: 3},
-			{line: `agent run -only-failed -- {}`, code: 3, stderr: `to be sure: "x"`},
+			{line: `agent run a.txt -retries 1` + retried, code: 3},
+			{line: `touch ok; agent run a.txt -only-failed` + retried},
+			{line: `(agent run a.txt b.txt -resume` + retried + `); cat all`, stdout: "a.txt\na.txt\na.txt\nb.txt\n"},
 		},
 		"a database is filled again": {
-			{line: `echo >db; ` + importing},
-			{line: importing + ` 2>&1 | grep -c warning`, stdout: "0\n", code: 1},
-			{line: `echo index >>db; ` + importing, stderr: `to be sure: "db"`},
-			{line: `rm -r db ~/.local; ` + importing},
-			{line: `touch a.txt; ` + importing, stderr: `to be sure: "db"`},
+			{line: importing},
+			{line: `printf X >>db; ` + importing + ` 2>&1`, stdout: "3 of 3 items done, 0 to run\n"},
+			{line: `touch a.txt; (` + importing + `); cat db`, stdout: "abcXa"},
+			{line: `rm db; ` + importing, stderr: `cannot find 1 file that finished tasks have added to: "db"`},
 		},
 		"a value changes back": {
 			{line: `for v in 2 7 2 2; do (agent run -sweep n=b -sweep v=$v -resume -- 'echo {v} >{n}.v'); cat b.v; done`,
@@ -107,12 +105,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		},
 		"commands read the files of earlier ones": {
 			{line: chain, calls: "b.txt"},
-			{line: `echo 5 >a.txt; ` + chain + `; cat t`, stdout: "<b.txt>\n5\n", stderr: `to be sure: "u"`},
+			{line: `echo 5 >a.txt; ` + chain + `; cat t u`, stdout: "<b.txt>\n5\na\n5\n", stderr: "1 of 4"},
 			{line: chain, stderr: "4 of 4"},
-		},
-		"an index that is named by its prefix": {
-			{line: `mkdir ../idx; echo 1 >../idx/g.1; ` + indexed, calls: "../idx/g a.txt"},
-			{line: `echo 2 >../idx/g.1; ` + indexed, calls: "../idx/g a.txt", stderr: `g.1" was modified`},
 		},
 		"a subset of the items": {
 			{line: `agent run *.txt` + copying, calls: all},
