@@ -14,8 +14,9 @@ func TestBatchesAndNumbers(t *testing.T) {
 		hidden = `n=SHEAF_PARTITION; printenv ${n}_INDEX ${n}_COUNT | xargs`
 	)
 	for name, c := range map[string]struct{ line, files, want string }{
-		"edits":     {line: "r -n 2; echo B >c/b; echo H >c/h; r -n 2 -resume", files: "b:Bd f:fH j:j"},
-		"new items": {line: "r -n 2; echo c >c/c; echo k >c/k; echo J >c/j; r -n 2 -resume", files: "b:bd c:ck f:fh j:J", want: "4 of 7 items done"},
+		"edits": {line: "r -n 2; echo B >c/b; echo H >c/h; r -n 2 -resume", files: "b:Bd f:fH j:j"},
+		"new items": {line: "r -n 2; echo c >c/c; echo k >c/k; echo J >c/j; r -n 2 -resume", files: "b:bd c:ck f:fh j:J",
+			want: "4 of 7 items done"},
 		"printed": {line: "echo '; echo $@' >>pack; r -n 2 >all; echo c >c/c; r -n 2 -resume >z/0",
 			files: "0:c/bc/cc/dc/fc/hc/j b:b c:c d:d f:fh j:j"},
 		"new code":   {line: "r -n 2; echo c >c/c; r -n 2 -resume; echo >>pack; r -n 2 -resume", files: "b:bd c:c f:fh j:j"},

@@ -70,7 +70,7 @@ func TestCheckpointsAndSettings(t *testing.T) {
 	for _, value := range []string{"2", "3"} {
 		if got := p.run(line, "V="+value); got.Stdout != value+"\n" ||
 			strings.Contains(got.Stderr, "discarded the checkpoints") != (value == "2") {
-			t.Errorf("V=%s: got %q and %q, want a task that starts from nothing, and a note if it had a checkpoint", value, got.Stdout, got.Stderr)
+			t.Errorf("V=%s: got %q and %q, want a new start, and a note if there was a checkpoint", value, got.Stdout, got.Stderr)
 		}
 	}
 }

@@ -21,8 +21,8 @@ var (
 	seeds     = flag.Uint64("seeds", 1, "the number of histories for each command")
 )
 
-// routineLines matches all that -q may hide.
-var routineLines = regexp.MustCompile(`(?m)^\d+ of \d+ items? done, \d+ to run(: no earlier run .*)?\n`)
+// countLine matches all that -q may hide.
+var countLine = regexp.MustCompile(`(?m)^\d+ of \d+ items? done, \d+ to run(: .*)?\n`)
 
 // workScript is the task. It fails for the item $FAIL, and blocks halfway for the item $BLOCK.
 const workScript = `#!/bin/sh
@@ -66,9 +66,9 @@ type scenario struct {
 	reverts bool
 	// product is the extension of an output that the command does not name.
 	product string
-	// appends means that tasks append to all.log, which may differ from that of a run from nothing after a warning.
+	// appends means that tasks append to all.log, which also keeps what earlier attempts have added.
 	appends bool
-	// unnamed means that nothing links the outputs in res to their items. They may differ after a warning that names one.
+	// unnamed means that only a trace links the outputs in res to their items, so all runs have one.
 	unnamed bool
 	// packs means that each batch writes one file, named after its first item. Together they have the records of a run from nothing.
 	packs bool
@@ -130,7 +130,6 @@ type history struct {
 	edits   int
 	started bool
 	deleted bool
-	warned  bool // that results may be doubled
 }
 
 func (h *history) play() {
@@ -154,17 +153,10 @@ func (h *history) play() {
 		h.check(os.Remove(h.path("res/r" + strings.TrimSuffix(filepath.Base(item), ".txt"))))
 	}
 	loud, quiet := h.run(h.withFlags("-resume -dry-run")).Stderr, h.run(h.withFlags("-resume -dry-run -q")).Stderr
-	if want := routineLines.ReplaceAllString(loud, ""); quiet != want {
+	if want := countLine.ReplaceAllString(loud, ""); quiet != want {
 		h.t.Errorf("-q: got %q, want %q", quiet, want)
 	}
-	got := h.mustRun(h.withFlags("-resume -q")) // what the user has to act on is printed even so
-	if h.unnamed && strings.Contains(got.Stderr, `will not be made again`) && strings.Contains(got.Stderr, `"res/r`) {
-		got = h.mustRun(h.withFlags(""))
-	}
-	if _, removal, found := strings.Cut(got.Stderr, "to remove them: "); found {
-		removal, _, _ = strings.Cut(removal, "\n")
-		h.mustRun(removal)
-	}
+	got := h.mustRun(h.withFlags("-resume -prune -q"))           // what the user has to act on is printed even so
 	if h.deleted && strings.Contains(got.Stderr, "is kept in") { // after kill -9, nobody knows that no task deleted the item
 		h.mustRun("rm -r out/.sheaf-kept-*")
 	}
@@ -179,8 +171,8 @@ func (h *history) play() {
 		h.unpack(wantTree)
 	}
 	if h.appends {
-		lines := func(tree map[string]string) []string { return sortedLines(tree["all.log"]) }
-		if h.observe(got.Stderr); h.warned || h.deleted || slices.Equal(lines(gotTree), lines(wantTree)) {
+		isMissing := func(line string) bool { return !strings.Contains(gotTree["all.log"], line) }
+		if !slices.ContainsFunc(sortedLines(wantTree["all.log"]), isMissing) {
 			gotTree["all.log"] = wantTree["all.log"]
 		}
 	}
@@ -291,10 +283,6 @@ func (h *history) editAndRestore() {
 	h.set(item, content)
 }
 
-func (h *history) observe(stderr string) {
-	h.warned = h.warned || strings.Contains(stderr, "results twice")
-}
-
 // editPart writes or deletes a file that the task of an item finds by a glob.
 func (h *history) editPart() {
 	item := h.pickItem()
@@ -311,17 +299,18 @@ func (h *history) editPart() {
 func (h *history) attempt() {
 	flags := []string{"-resume", "-resume", "-resume", "-only-failed"}[h.random.IntN(4)]
 	if !h.started {
-		flags, h.started = "", true
+		if flags, h.started = "", true; h.unnamed {
+			flags = "-resume"
+		}
 	}
 	item := h.pickItem()
 	switch h.random.IntN(6) {
 	case 0:
-		got := h.run(h.withFlags(flags))
-		if h.observe(got.Stderr); got.Code != 0 && (!h.deleted || !strings.Contains(got.Stderr, "the list lacks")) {
+		if got := h.run(h.withFlags(flags)); got.Code != 0 && (!h.deleted || !strings.Contains(got.Stderr, "the list lacks")) {
 			h.t.Fatalf("got exit code %d, want 0", got.Code)
 		}
 	case 1:
-		h.observe(h.run(h.withFlags(flags), "FAIL="+item).Stderr)
+		h.run(h.withFlags(flags), "FAIL="+item)
 	case 2, 3:
 		h.interrupt(flags, item, syscall.SIGINT)
 	default:
@@ -352,6 +341,5 @@ func (h *history) interrupt(flags, item string, signal syscall.Signal) {
 	})
 	_ = cmd.Process.Signal(signal) // it may have ended
 	harness.WaitFor(h.t, "the command to exit", func() bool { return !process.Running() })
-	h.observe(process.Log())
 	h.t.Logf("$ %s, %s at %s: %s\n%s", h.withFlags(flags), signal, item, process.State(), process.Log())
 }

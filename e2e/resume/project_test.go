@@ -150,8 +150,8 @@ func runScripts(t *testing.T, scripts map[string]script) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			got := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n"}).mustRun(`agent() { "$0" "$@"; }; ` + s.line)
-			if got.Stdout != s.stdout || !strings.Contains(got.Stderr, s.want) || s.absent != "" && strings.Contains(got.Stderr, s.absent) ||
-				s.quiet && got.Stderr != "" {
+			if got.Stdout != s.stdout || !strings.Contains(got.Stderr, s.want) || s.quiet && got.Stderr != "" ||
+				s.absent != "" && strings.Contains(got.Stderr, s.absent) {
 				t.Errorf("got %q and %q, want %+v", got.Stdout, got.Stderr, s)
 			}
 		})

@@ -78,7 +78,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: zipping},
 			{line: `rm a.txt.gz; ` + zipping, calls: "a.txt", stderr: `"a.txt.gz"`},
 			{line: `agent run '*.txt' -resume -- gzip -f`},
-			{line: `rm b.txt.gz; agent run '*.txt' -resume -- gzip -f`, stderr: `cannot repeat 1 item that tasks deleted or emptied: "b.txt"`},
+			{line: `rm b.txt.gz; agent run '*.txt' -resume -- gzip -f`, stderr: `deleted or emptied: "b.txt"`},
 		},
 		"an edit is not applied twice": {
 			{line: `echo s/^/X/ >edit.sed; ` + editing},
