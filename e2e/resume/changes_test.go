@@ -176,7 +176,11 @@ func TestChangedOutputs(t *testing.T) {
 		"own item":           {task: "echo 3 >>{}", show: "cat c/*", result: "1 3 2 3"},
 		"edited own item":    {task: "echo 3 >>{}; cat c/b", edit: "echo 4 >c/a", ran: "a", result: "2 3 2 3"},
 		"streams":            {task: "ls >/dev/null", edit: "r -resume >../ext/out1 2>../ext/err1; r -resume >../ext/out2"},
-		"temporary":          {task: "cp {} tmp; cat tmp; rm tmp", edit: "echo 3 >c/a", ran: "a"},
+		"listed, of a deleted item": {args: "'c/?' -o o", task: "ls c >/dev/null; cp {} {}.x; cp {} {out}",
+			edit: "touch c/b; r -resume; rm c/a c/a.x o/a; r -resume"},
+		"listed and pruned": {args: "'c/*' -o o", task: "ls o >/dev/null; cp {} {out}",
+			edit: "touch c/b; r -resume; rm c/a; r -resume -prune; r -resume"},
+		"temporary": {task: "cp {} tmp; cat tmp; rm tmp", edit: "echo 3 >c/a", ran: "a"},
 
 		"edited log":     {task: "cat {} >>all", edit: "echo 3 >all", show: "cat all", result: "3"},
 		"deleted log":    {task: "cat {} | tee -a all", edit: "rm all", warning: missing, result: "1 2"},

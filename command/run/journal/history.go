@@ -15,6 +15,7 @@ type history struct {
 	size        int64
 	parts       map[string]*part
 	sets        deps.Sets
+	listed      map[uint64]bool // hashes of the paths in sets; see isOnlyListed
 	stdoutBytes int64
 	batches     unfinishedBatches
 

@@ -57,7 +57,7 @@ func (j *Journal) indexWriters() {
 		// Another task that replaces a file takes its place. One that updates it shares it.
 		t.Accesses = slices.DeleteFunc(t.Accesses, func(a deps.Access) bool {
 			isFormer := s.Void || a.Use&(deps.Opened|deps.Appended|deps.Shared|deps.Temporary) == 0
-			if isFormer && a.IsWritten() && (!s.Void || isAsLeft(a)) {
+			if isFormer && a.IsWritten() && (!s.Void || isAsLeft(a) || j.earlier.isOnlyListed(a.Path)) {
 				j.writers.AddFormer(a.Path)
 			}
 			return isFormer
@@ -70,6 +70,19 @@ func (j *Journal) indexWriters() {
 func isAsLeft(a deps.Access) bool {
 	now := deps.Disk{}.Stamp(a.Path, a.Stamp)
 	return now.Kind != deps.Absent && (now.Equal(a.Stamp) || a.Use&(deps.Appended|deps.Shared) != 0)
+}
+
+// isOnlyListed reports whether a path is gone, but a listing may have its name. It must then remain known as an output.
+func (h *history) isOnlyListed(path string) bool {
+	if h.listed == nil {
+		h.listed = map[uint64]bool{}
+		for _, set := range h.sets {
+			for _, a := range set {
+				h.listed[xxh3.HashString(a.Path)] = true
+			}
+		}
+	}
+	return h.listed[xxh3.HashString(filepath.Base(path))] && isGone(path)
 }
 
 // isOutput reports whether a task has written a path in the form of traces, or probably has because it is named after its item.
@@ -169,17 +182,28 @@ func (r *revision) carry(s *success, t *deps.Trace) {
 	r.put(s)
 }
 
-// remainingOutputs returns a trace with only the files that a void success has written and that are still as it left them, or nil.
+// remainingOutputs returns a trace with only the files that a void success has written and that are still as it left them, or only in a
+// listing. It returns nil if there are none.
 func (r *revision) remainingOutputs(s *success) []byte {
 	t := s.trace()
-	if t == nil || r.opts.Mode == All { // a run of everything takes them for items
+	if t == nil && len(s.Outputs) == 0 || r.opts.Mode == All { // a run of everything takes them for items
 		return nil
 	}
-	files := slices.DeleteFunc(t.Accesses, func(a deps.Access) bool {
+	var files []deps.Access
+	if t != nil {
+		files = t.Accesses
+	}
+	for _, name := range s.Outputs {
+		if path := r.paths.outputPath(name); s.Void && r.earlier.isOnlyListed(path) {
+			files = append(files, deps.Access{Path: r.paths.Resolve(path), Use: deps.Written, Stamp: deps.Stamp{Kind: deps.Unknown}})
+		}
+	}
+	files = slices.DeleteFunc(files, func(a deps.Access) bool {
 		return !a.IsWritten() || a.Stamp.Kind == deps.Absent || s.Void && (r.writers.IsClaimed(a.Path) || !r.writers.Has(a.Path))
 	})
 	if len(files) == 0 {
 		return nil
 	}
+	deps.SortAccesses(files)
 	return (&deps.Trace{Accesses: files}).Encode()
 }
