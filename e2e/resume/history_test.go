@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	firstSeed = flag.Uint64("seed", 1, "the first seed of TestHistories")
+	firstSeed = flag.Uint64("seed", 1, "the first seed of TestHistories and TestOracle")
 	seeds     = flag.Uint64("seeds", 1, "the number of histories for each command")
 )
 

@@ -97,9 +97,11 @@ type record struct {
 	writers []string          // the items whose results it has read
 }
 
-// play makes each edit twice, in a random order. A -resume follows every other edit, and a third of them get a signal first.
+// play makes each edit twice, in a random order. A -resume follows every other edit, and an interrupted one every sixth.
 func (o *oracle) play() {
 	o.create()
+	o.resume()
+	o.addItem() // it counts only for the listing of the task that has read all items
 	o.resume()
 	edits := []func(){o.addItem, o.editItem, o.touchItem, o.deleteItem, o.editHeader, o.editHeader, o.editOptions, o.editNote,
 		o.editOutput, o.deleteOutput, o.rewriteFiles, o.editUnrelated, o.editShared}
@@ -129,8 +131,11 @@ func (o *oracle) create() {
 	for n := range headers - 1 {
 		o.write(fmt.Sprintf("inc/%d.h", n), o.newHeader(n))
 	}
-	for range 6 {
+	for range 5 {
 		o.addItem()
+	}
+	if !o.onCopies {
+		o.set("src/"+o.pick(o.items())+".in", "items\n")
 	}
 }
 
