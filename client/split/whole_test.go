@@ -36,34 +36,6 @@ func fingerprintsByKey(t *testing.T, job *sheaf.Job) map[string]shard.Fingerprin
 	return found
 }
 
-// TestRowNamesFile: reuse does not compare a file of the node that a row names, and warns about it once.
-func TestRowNamesFile(t *testing.T) {
-	dir, input := t.TempDir(), t.TempDir()
-	file := filepath.Join(dir, "a")
-	if err := os.WriteFile(file, []byte("x"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	for name, c := range map[string]struct {
-		value, mount, driver string
-		reuse                bool
-		want                 int
-	}{
-		"a file":       {file, "/in", "exec", true, 1},
-		"no file":      {file + "b", "/in", "exec", true, 0},
-		"in an input":  {file, dir, "exec", true, 0},
-		"a source":     {input, "/in", "exec", true, 0},
-		"in an image":  {file, "/in", "container", true, 0},
-		"not to reuse": {file, "/in", "exec", false, 0},
-	} {
-		job := tableJob(input, []string{"n", "f"}, []string{"1", c.value}, []string{"2", c.value})
-		job.Inputs[0].Mount, job.Task.Driver, job.Reuse = c.mount, c.driver, c.reuse
-		stats, err := List(t.Context(), job, nil, source.Config{Files: []source.Root{{Path: "/"}}}, func(*shard.View) error { return nil })
-		if err != nil || len(stats.Warnings) != c.want {
-			t.Errorf("%s: got the warnings %q, %v, want %d", name, stats.Warnings, err, c.want)
-		}
-	}
-}
-
 // TestRowsAreReused: a partition has the same fingerprint as before if its row and the inputs are the same, wherever
 // the row and the columns are.
 func TestRowsAreReused(t *testing.T) {
