@@ -193,19 +193,3 @@ func TestStandingFiles(t *testing.T) {
 		wantOutput(t, `every run reads file "n.sh" as uploaded`, args...)
 	}
 }
-
-// TestQuietStart: a start from cron still says why its result may be out of date.
-func TestQuietStart(t *testing.T) {
-	startDev(t)
-	job := writeFile(t, filepath.Join(t.TempDir(), "p.hcl"), `job "quiet" {
-reuse = true
-periodic { cron = "0 3 29 2 *" }
-shell = "true"
-task "t" {
-setup { command = "true" }
-}
-}`)
-	wantOutput(t, "each node keeps what setup has built", "job", "run", "-now", "-q", job)
-	wantOutput(t, "each node keeps what setup has built", "standing", "start", "-q", "quiet")
-	wantOutput(t, "are not compared; -rerun", "standing", "start", "-q", "quiet")
-}

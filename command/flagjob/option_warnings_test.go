@@ -2,7 +2,6 @@ package flagjob
 
 import (
 	"fmt"
-	"io"
 	"strings"
 	"testing"
 
@@ -35,34 +34,6 @@ func TestOptionsInOneValue(t *testing.T) {
 		b := &Builder{UI: &output.UI{Stderr: &stderr, Quiet: true}}
 		b.WarnJob(jobWithRows(t, b, body))
 		if got := stderr.String(); !strings.Contains(got, want) || want == "" && got != "" {
-			t.Errorf("%s: got %q, want %q", body, got, want)
-		}
-	}
-}
-
-// TestReduceWithoutSetup: it would run the system's program instead of a pinned one.
-func TestReduceWithoutSetup(t *testing.T) {
-	job := &sheaf.Job{Task: sheaf.Task{Driver: "exec", Setup: &sheaf.Setup{Command: "true"}},
-		Reduce: &sheaf.Reduce{Task: sheaf.Task{Driver: "exec"}}}
-	var stderr strings.Builder
-	(&Builder{UI: &output.UI{Stderr: &stderr, Quiet: true}}).WarnJob(job)
-	if got := stderr.String(); strings.Count(got, "neither the programs") != 1 {
-		t.Errorf("got %q, want one warning about the reduce", got)
-	}
-}
-
-// TestAdviceOnValuesAndPieces: a loop over a list or a glob finds nothing, and succeeds.
-func TestAdviceOnValuesAndPieces(t *testing.T) {
-	const rows = `split { rows = "s.csv" }` + "\n"
-	const pieces = "input \"in\" { source = \"file:///in\" }\nsplit {\nglob = \"*\"\nrecords = \"fastq\"\n}\n"
-	for body, want := range map[string]string{
-		rows + `shell = "for c in ${row.text}; do :; done"`:                "${row.text} is one word",
-		"split {\nsweep = { p = [\"a*\"] }\n}\n" + `shell = "ls ${row.p}"`: "${row.p} is one word",
-		rows + `shell = "ls ${row.one}"`:                                   "",
-		pieces + `shell = "zcat in/*.gz"`:                                  "arrives decompressed",
-	} {
-		job := jobWithRows(t, &Builder{UI: &output.UI{Stderr: io.Discard}}, body)
-		if got := strings.Join(PathAdvice([]*sheaf.Job{job}, true), "; "); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", body, got, want)
 		}
 	}

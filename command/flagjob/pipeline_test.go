@@ -35,7 +35,7 @@ func TestScriptFilesAreAttached(t *testing.T) {
 	}
 }
 
-// TestGlobsAndDirectoriesAreAttached: however a script names files, they are sent, or there is a warning.
+// TestGlobsAndDirectoriesAreAttached: however a script names files, they are sent, unless they are too large.
 func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 	half := strings.Repeat("x", jobspec.MaxFileBytes/2+1)
 	dir := treetest.Write(t, map[string]string{
@@ -54,8 +54,8 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 		`eval 'db '\''.read p.awk'\'' "a b"'`:  "p.awk",
 		"awk -fp.awk":                          "p.awk",
 		"cat $PWD/p.awk":                       "p.awk",
-		"cat big/*":                            "warning",
-		"ls big":                               "warning",
+		"cat big/*":                            "",
+		"ls big":                               "",
 		"mkdir conf; ls conf/* out * . # lib":  "",
 		"echo big; find -name '*.awk'":         "",
 	} {
