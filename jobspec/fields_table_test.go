@@ -34,7 +34,7 @@ const (
 	inScope    reuseRule = "only runs with the same value are compared"
 	afterRun   reuseRule = "applies after the partitions, in every run"
 	placement  reuseRule = "determines where, when or how often a partition runs, not its output"
-	uncompared reuseRule = "is not compared, so that a fresh clone reuses outputs; a run that reuses says so"
+	uncompared reuseRule = "is not compared, so that a fresh clone reuses outputs"
 )
 
 // observable returns the part of the rule that the task key shows. All other rules are reasons for leaving the key unchanged.
@@ -244,6 +244,11 @@ var fieldDecisions = map[string]decision{
 	"Start.SampleMemory":      {poolKey: notInPoolKey},
 	"Start.User":              {poolKey: notInPoolKey}, // only exec gets it, which keeps no sandbox
 	"Start.AwaitBackground":   {poolKey: notInPoolKey}, // applied per execution
+	"Start.Tracing.Roots":     {poolKey: notInPoolKey}, // only exec gets it
+	"Start.Tracing.Own":       {poolKey: notInPoolKey},
+	"Start.Tracing.Copy":      {poolKey: notInPoolKey},
+	"Start.Tracing.Reuse":     {poolKey: notInPoolKey},
+	"Start.Tracing.Path":      {poolKey: notInPoolKey},
 	"Start.CpuMhz":            {poolKey: inPoolKey},
 	"Start.MemoryBytes":       {poolKey: inPoolKey},
 	"Start.Pids":              {poolKey: inPoolKey},
@@ -260,6 +265,7 @@ var sampleUpload = sheaf.UploadURL("default", strings.Repeat("0", 64))
 var fieldSamples = map[string]any{
 	"Task.Files.Source":   sampleUpload,
 	"Task.Files.Modified": time.Unix(7, 0).UTC(),
+	"Task.Trace":          new(false),
 	"ScheduledAt":         new(time.Unix(7, 0)),
 	"Split.Combine.Kind":  "union",
 	"Split.Combine.Of":    []sheaf.Combine{{Kind: "over", Over: &sheaf.Over{Input: "other"}}},
