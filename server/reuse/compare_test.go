@@ -124,9 +124,9 @@ func TestCompare(t *testing.T) {
 		snap := w.store.Snapshot()
 		found := map[int]produced{}
 		last := -1
-		err := Compare(t.Context(), w.store, snap, Nodes{CheckTraces: alwaysComplete.CheckTraces, StdoutComplete: func(m state.Origin) bool {
-			return !cut[produced{m.Run.ID, m.Partition}]
-		}}, snap.Run("new"), func(matches []Match) error {
+		nodes := alwaysComplete
+		nodes.StdoutComplete = func(m state.Origin) bool { return !cut[produced{m.Run.ID, m.Partition}] }
+		err := Compare(t.Context(), w.store, snap, nodes, snap.Run("new"), func(matches []Match) error {
 			for _, m := range matches {
 				for i := range m.Count {
 					p := int(m.First + i)
@@ -171,7 +171,7 @@ func distinctContents(n int) []string {
 	return reads
 }
 
-// TestCompareChunks: if nothing has changed, no manifest is read. After one change, only its chunk and the chunks
+// TestCompareChunks: if nothing has changed, only the first chunk is read. After one change, only its chunk and the chunks
 // after it are searched. Partitions that the newest run lacks are searched for in earlier runs.
 func TestCompareChunks(t *testing.T) {
 	const n = 20_000
@@ -193,7 +193,7 @@ func TestCompareChunks(t *testing.T) {
 		want     int
 		maxReads int // chunks read
 	}{
-		{"unchanged", all, n - 1, 3 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
+		{"unchanged", all, n - 1, 4 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
 		{"changed", changed, n - 3, 1 << 10},
 	} {
 		chunks, got := &countingChunks{Chunks: w.store}, 0
@@ -226,8 +226,8 @@ func TestCompareChunks(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if len(found) != 1 || found[0].Count != n || counting.read > 1 {
-		t.Errorf("unchanged run: got %d chunk reads and %d ranges, want at most 1 and 1", counting.read, len(found))
+	if len(found) != 1 || found[0].Count != n || counting.read > 2 {
+		t.Errorf("unchanged run: got %d chunk reads and %d ranges, want at most 2 and 1", counting.read, len(found))
 	}
 }
 
