@@ -2,6 +2,7 @@ package nodefiles
 
 import (
 	"maps"
+	"path"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -40,8 +41,12 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 func (t *Traces) Check(task Task, clientDir string) (first deps.Difference, err error) {
 	never := func(string) bool { return false }
 	run := deps.Run{Tasks: t.tasks, Sets: t.sets, Writers: &t.writers, Scope: task.Scope(clientDir), IsItem: never, IsOutput: never}
+	files := visibleFiles{Disk: deps.Disk{Path: task.SearchPath()}, resolver: deps.NewResolver("")}
+	for _, dir := range task.Sources.Hidden {
+		files.hidden = append(files.hidden, deps.NewResolver("").ResolveDir(dir))
+	}
 	err = task.Sources.AsUser(func() error {
-		if differences := deps.Check(run, deps.Disk{Path: task.SearchPath()}).Differences; len(differences) > 0 {
+		if differences := deps.Check(run, files).Differences; len(differences) > 0 {
 			first = differences[slices.Min(slices.Collect(maps.Keys(differences)))]
 		}
 		return nil
@@ -55,4 +60,31 @@ func (t *Traces) tasks(yield func(deps.Task) bool) {
 			return
 		}
 	}
+}
+
+// visibleFiles leaves out what is hidden from tasks. A link that has replaced a directory of a trace may lead there.
+type visibleFiles struct {
+	deps.Disk
+	resolver *deps.Resolver
+	hidden   []string // without links
+}
+
+func (v visibleFiles) Stamp(name string, known deps.Stamp) deps.Stamp {
+	if v.isHidden(path.Dir(name), path.Base(name)) {
+		return deps.Stamp{}
+	}
+	return v.Disk.Stamp(name, known)
+}
+
+func (v visibleFiles) Names(dir string) []string {
+	if v.isHidden(dir, "") {
+		return nil
+	}
+	return v.Disk.Names(dir)
+}
+
+func (v visibleFiles) isHidden(dir, base string) bool {
+	return slices.ContainsFunc(v.hidden, func(hidden string) bool {
+		return deps.IsBelow(path.Join(v.resolver.ResolveDir(dir), base), hidden)
+	})
 }
