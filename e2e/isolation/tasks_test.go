@@ -108,7 +108,7 @@ func TestWhatTasksFind(t *testing.T) {
 			if !slices.Equal(got, want) {
 				t.Errorf("got the treasures %q, want %q", got, want)
 			}
-			n.checkReuseWarnings(t, c.method == "")
+			n.checkReuseReasons(t, c.method == "")
 			node, _, err := n.API.Node(t.Context(), string(self.NodeID), api.Read{})
 			check(t, err)
 			attrs := node.Drivers[0].Attributes
@@ -121,19 +121,6 @@ func TestWhatTasksFind(t *testing.T) {
 				t.Errorf("got the closed directories %q, want the home directory only with Landlock", closed)
 			}
 		})
-	}
-}
-
-// checkReuseWarnings: the warnings about paths that reuse does not compare told a namespace which files the agent has.
-func (n *node) checkReuseWarnings(t *testing.T, visible bool) {
-	dir := "/srv/lib/" + filepath.Base(n.srv) + "/client/"
-	for _, c := range [][2]string{
-		{": " + dir + "set", "count = 1"}, {": " + dir + "setup/*", "count = 1"}, {"true", `split { rows = ["` + dir + `set"] }`},
-	} {
-		r := n.Run("-namespace", "b", "job", "run", jobFile(t, c[0], "", "reuse = true\n"+c[1]))
-		if r.Code != 0 || strings.Contains(r.Stderr, "reuse does not notice") != visible {
-			t.Errorf("%q: got exit code %d and %q, want a warning: %t", c, r.Code, r.Stderr, visible)
-		}
 	}
 }
 
