@@ -3,9 +3,11 @@ package pipelines
 import (
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/jobspec"
 )
 
-// TestFilesNextToTheJobspec: a task gets what its settings name, the run reports the rest, and the remedies work.
+// TestFilesNextToTheJobspec: a task gets what its settings name, the run reports what it missed, and the remedies work.
 func TestFilesNextToTheJobspec(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
@@ -30,40 +32,47 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		}
 		return out
 	}
-	run("", "", "got a 0.", "names, not .toolrc, more/;", "add -L to find")
+	run("", "", "got a 0.", `were not sent: ".toolrc", "more/c"`, "add the comment # .toolrc")
 	p.ran()
 	p.write("conf/unrelated", "")
-	run("", "", "got a 0.", "names, not conf/unrelated, .toolrc, more/;")
-	if got := p.ran(); len(got) > 0 {
-		t.Errorf("got runs of %q after an unrelated edit, want none", got)
-	}
-	if out := run("-L", "# .toolrc more/ conf/", "got abc 1."); strings.Contains(out, ", not ") {
-		t.Errorf("got\n%s\nwant no unseen files", out)
+	run("", "", "got a 0.", `were not sent: ".toolrc", "conf/unrelated", "more/c"`)
+	p.wantRan("after an unrelated edit")
+	if out := run("-L", "# .toolrc more/ conf/", "got abc 1."); strings.Contains(out, "warning") {
+		t.Errorf("got\n%s\nwant no missed files", out)
 	}
 }
 
-// TestLimitsOfReuse: a run names an editable install and hidden matches, and says what reuse does not compare.
-func TestLimitsOfReuse(t *testing.T) {
+// TestMissedFilesOfFailure: a job that fails names what it missed, also files that are too large, but not what .sheafignore lists.
+func TestMissedFilesOfFailure(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
-	for name, content := range map[string]string{"bin/python": "#!/bin/sh\n", "pyvenv.cfg": "", "src/u.py": "", "in/.d/a.csv": "",
-		"lib/python3/site-packages/u.pth": p.dir + "/src\n", "p.hcl": `job "a" {
-  input "in" { source = "in" }
-  split { glob = "**/*.csv" }
-  shell = "python"
-}`} {
+	for name, content := range map[string]string{"big": strings.Repeat("x", jobspec.MaxFileBytes+1), "x.log": "", "unused": "",
+		".sheafignore": "*.log", "p.hcl": `job "a" { shell = "e=log; cat big x.$e" }`} {
 		p.write(name, content)
 	}
-	for _, reused := range []bool{false, true} {
-		out := p.run("state", 0, "run", "p.hcl")
-		if !strings.Contains(out, `does not notice changes to "`+p.dir+`/src"`) || !strings.Contains(out, "1 match is hidden") ||
-			strings.Contains(out, "are not compared; -rerun") != reused {
-			t.Errorf("got\n%s\nwant warnings about src and .d, and the limit of reuse: %t", out, reused)
+	if got, want := p.run("state", 3, "run", "p.hcl"), "were not sent: \"big\"\n"; !strings.Contains(got, want) {
+		t.Errorf("got\n%s\nwant %q", got, want)
+	}
+}
+
+// TestHiddenMatches: a run names hidden matches, even if it reuses them.
+func TestHiddenMatches(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("in/.d/a.csv", "")
+	p.write("p.hcl", `job "a" {
+  input "in" { source = "in" }
+  split { glob = "**/*.csv" }
+  shell = "true"
+}`)
+	for range 2 {
+		if out := p.run("state", 0, "run", "p.hcl"); !strings.Contains(out, "1 match is hidden") {
+			t.Errorf("got\n%s\nwant a warning about .d", out)
 		}
 	}
 }
 
-// TestPathsAndOldFolders: a run says how paths differ from a shell's, and names the folder of a job that the file no longer has.
+// TestPathsAndOldFolders: a task has relative paths for its items, and a run names the folder of a job that the file no longer has.
 func TestPathsAndOldFolders(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
@@ -84,15 +93,9 @@ job "`+second+`" {
 }`)
 		return p.run("state", 0, append([]string{"run", "p.hcl", "-o", "out"}, args...)...)
 	}
-	const links, item, orphan = "inputs and outputs are links", "${item.path} is a temporary", "no job of this file updates it"
-	out := run("wc -l ${item.path}", "m")
-	if !strings.Contains(out, links) || !strings.Contains(out, item) || strings.Contains(out, orphan) {
-		t.Errorf("got\n%s\nwant %q and %q, and not %q", out, links, item, orphan)
-	}
-	const script = "wc -l in/${item.name}"
-	out = run(script, "m", "-only", "a")
-	if !strings.Contains(out, links) || strings.Contains(out, item) || strings.Contains(out, orphan) {
-		t.Errorf("got\n%s\nwant %q, and neither %q nor %q", out, links, item, orphan)
+	const script, orphan = "wc -l in/${item.name}", "no job of this file updates it"
+	if out := run("wc -l ${item.path}", "m") + run(script, "m", "-only", "a"); strings.Contains(out, orphan) {
+		t.Errorf("got\n%s\nwant no %q", out, orphan)
 	}
 	if out := run(script, "n"); !strings.Contains(out, `"out/m" has the outputs of an earlier run`) || strings.Count(out, orphan) != 1 {
 		t.Errorf("got\n%s\nwant a warning about out/m only", out)

@@ -34,7 +34,7 @@ func TestPathsThroughLinks(t *testing.T) {
 			r 2>&1 | grep -c 'twice.*"d/latest"'; done; true`, "1\n1\n0\n0\n"},
 		{"beside a linked script", `mkdir -p ../repo/ref s d; ln -s ../../repo/t.sh s; echo x >../repo/list; echo y >../repo/ref/a
 			echo 'd=$(dirname "$(readlink -f "$0")"); . "$d/lib.sh"; : $d/ref/*' >../repo/t.sh; echo 'cat "$d/list"' >../repo/lib.sh
-			job d '' 'bash s/t.sh'; r 2>../log; grep -c 'names.*repo/ref/.*cannot be sent' ../log`, "x\n1\n"},
+			job d '' 'bash s/t.sh'; r; echo z >../repo/list; r`, "x\nz\n"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

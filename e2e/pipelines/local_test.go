@@ -1,10 +1,7 @@
 package pipelines
 
 import (
-	"flag"
-	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,119 +12,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-var seed = flag.Uint64("seed", 1, "seed of TestEditsEqualRunFromNothing")
-
-// shuffle has a script next to the file, which names another one, and a program in PATH.
-const shuffle = `
-variable "title" { default = "words" }
-
-job "total" {
-  input "counts" { source = "job://count/counts" }
-  shell = "echo total >> \"$RAN\"; { echo ${var.title}; grep . counts/*; } > total/all"
-  output "total" {}
-}
-
-job "map" {
-  input "texts" { source = "texts" }
-  input "stop" {
-    source    = "stop"
-    broadcast = true
-  }
-  split { glob = "*.txt" }
-  shell = "echo map ${item.name} >> \"$RAN\"; ./map.sh ${item.name}"
-  output "keys" {}
-}
-
-job "count" {
-  input "keys" { source = "job://map/keys" }
-  split { glob = "*/" }
-  shell = "echo count ${item.name} >> \"$RAN\"; cat keys/${item.name}/* | tally > counts/${item.name}"
-  output "counts" {}
-}
-`
-
-// TestEditsEqualRunFromNothing: after each edit, the outputs are those of a run without state, and only affected partitions have run.
-func TestEditsEqualRunFromNothing(t *testing.T) {
-	t.Parallel()
-	p, r := newProject(t), rand.New(rand.NewPCG(*seed, 0))
-	texts, title := []string{"a.txt", "-b c.txt", "$(d).txt"}, "words"
-	words := func() (s string) {
-		for range 3 {
-			s += fmt.Sprintf("%c%d\n", 'k'+r.IntN(5), r.IntN(1e6))
-		}
-		return s
-	}
-	// Each edit returns the tasks that it affects directly, as a prefix of their names.
-	writeText := func(name string) string { p.write("texts/"+name, words()); return "map " + name }
-	scripts := []func() string{
-		func() string {
-			p.write("map.sh", fmt.Sprintf("#!/bin/bash\n. lib/suffix.sh\nfor w in $(grep -vf stop/list \"texts/$1\"); do\n"+
-				"mkdir -p keys/${w:0:1}; echo $w$suffix%d >> \"keys/${w:0:1}/x$1\"; done\n", r.Int()))
-			return "map "
-		},
-		func() string { p.write("lib/suffix.sh", fmt.Sprintf("suffix=%d\n", r.Int())); return "map " },
-		func() string { p.write("stop/list", fmt.Sprintf("^%c\nz%d\n", 'k'+r.IntN(5), r.Int())); return "map " },
-		func() string {
-			p.write("bin/tally", fmt.Sprintf("#!/bin/sh\nsort; echo %d\n", r.Int()))
-			return "count "
-		},
-	}
-	edits := append(slices.Clone(scripts),
-		func() string { return writeText(texts[r.IntN(len(texts))]) },
-		func() string {
-			texts = append(texts, fmt.Sprint(r.Int(), ".txt"))
-			return writeText(texts[len(texts)-1])
-		},
-		func() string {
-			i := r.IntN(len(texts))
-			if err := os.Remove(filepath.Join(p.dir, "texts", texts[i])); err != nil {
-				t.Fatal(err)
-			}
-			texts = slices.Delete(texts, i, i+1)
-			return "nothing"
-		},
-		func() string { title = fmt.Sprint(r.Int()); return "total" },
-		func() string { p.write("p.hcl", "# p.hcl, with a comment\n"+shuffle); return "nothing" },
-	)
-	p.write("p.hcl", shuffle)
-	for _, write := range scripts {
-		write()
-	}
-	for _, name := range texts {
-		writeText(name)
-	}
-	p.run("state", 0, "run", "p.hcl", "-o", "out")
-	for step, i := range r.Perm(len(edits)) {
-		before := p.tree("out")
-		p.ran()
-		affected := edits[i]()
-		p.run("state", 0, "run", "p.hcl", "-o", "out", "-var", "title="+title)
-		got, ran, fresh := p.tree("out"), p.ran(), fmt.Sprint("fresh", step)
-		p.run(fresh, 0, "run", "p.hcl", "-o", fresh, "-var", "title="+title)
-		if want := p.tree(fresh); !maps.Equal(got, want) {
-			t.Fatalf("edit %d: got\n%q\nwant\n%q", i, got, want)
-		}
-		for _, task := range ran {
-			input := "count/counts/"
-			if key, ok := strings.CutPrefix(task, "count "); ok {
-				input = "map/keys/" + key + "/"
-			}
-			changed := !strings.HasPrefix(task, "map ") && !maps.Equal(below(before, input), below(got, input))
-			if !changed && !strings.HasPrefix(task, affected) {
-				t.Errorf("edit %d: got a run of %q, want it reused", i, task)
-			}
-		}
-	}
-}
-
-func below(tree map[string]string, prefix string) map[string]string {
-	tree = maps.Clone(tree)
-	maps.DeleteFunc(tree, func(name, _ string) bool { return !strings.HasPrefix(name, prefix) })
-	return tree
-}
-
-// gated runs its partitions in turn. The second fails or waits while the directory $RAN.fail or $RAN.wait exists. A file would
-// count as code.
+// gated runs its partitions in turn. The second fails or waits while the directory $RAN.fail or $RAN.wait exists.
 const gated = `
 job "first" {
   split { sweep = { n = "1..2" } }

@@ -17,10 +17,14 @@ func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
 
 const nobody = 65534
 
+// home is the path of $HOME from a project. Tasks get no copies of the files there.
+const home = "../my home/"
+
 // project is a user's directory, with a state directory of its own. Tasks append their names to the file $RAN.
 type project struct {
 	t         *testing.T
 	dir, home string
+	env       []string // overrides variables of commands
 }
 
 func newProject(t *testing.T) *project {
@@ -54,11 +58,26 @@ func (p *project) write(name, content string) {
 	}
 }
 
+func (p *project) remove(name string) {
+	if err := os.RemoveAll(filepath.Join(p.dir, name)); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+// link creates or replaces a symbolic link.
+func (p *project) link(name, target string) {
+	p.remove(name)
+	if err := os.Symlink(target, filepath.Join(p.dir, name)); err != nil {
+		p.t.Fatal(err)
+	}
+}
+
 func (p *project) command(state string, args ...string) *exec.Cmd {
 	cmd := exec.Command(harness.Binary, args...)
 	cmd.Dir = p.dir
 	cmd.Env = []string{"HOME=" + p.home, "TMPDIR=" + filepath.Dir(p.home), "XDG_STATE_HOME=" + filepath.Join(p.home, state),
 		"RAN=" + filepath.Join(p.home, "ran"), "PATH=" + filepath.Join(p.dir, "bin") + ":/usr/bin:/bin"}
+	cmd.Env = append(cmd.Env, p.env...)
 	if os.Geteuid() == 0 {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	}
@@ -82,6 +101,14 @@ func (p *project) ran() []string {
 	harness.WriteFile(p.t, filepath.Join(p.home, "ran"), "")
 	slices.Sort(names)
 	return names
+}
+
+// wantRan checks which tasks have started since the last call of ran.
+func (p *project) wantRan(when string, want ...string) {
+	p.t.Helper()
+	if got := p.ran(); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		p.t.Errorf("%s: got runs of %q, want %q", when, got, want)
+	}
 }
 
 // tree returns the contents of the files below a directory, by path. Directories end with a slash.

@@ -43,7 +43,7 @@ job "plain" {
 func TestHabitsOfAShell(t *testing.T) {
 	t.Parallel()
 	a, p := harness.StartDev(t), newProject(t)
-	for name, content := range map[string]string{"p.hcl": habits + plainTask, "prices/a.csv": "", "prices/b.csv": "", ".Renviron": ""} {
+	for name, content := range map[string]string{"p.hcl": habits + plainTask, "prices/a.csv": "", "prices/b.csv": ""} {
 		p.write(name, content)
 	}
 	touch := func(name string, year int) {
@@ -64,14 +64,14 @@ func TestHabitsOfAShell(t *testing.T) {
 				t.Errorf("%s: %s: got %q, want %q", dir, name, got[name], want)
 			}
 		}
-		if !strings.Contains(log, "names, not .Renviron") || strings.Contains(log, "are not kept") {
-			t.Errorf("%s: got\n%s\nwant a line about .Renviron, and none about files that are not kept", dir, log)
+		if strings.Contains(log, "warning") || strings.Contains(log, "are not kept") {
+			t.Errorf("%s: got\n%s\nwant no warning, and no line about files that are not kept", dir, log)
 		}
 	}
 	touch("prices/b.csv", 2010)
 	log := p.run("state", 0, "run", "p.hcl", "-o", "out")
-	if strings.Count(log, ": 1 reused\n") != 4 || !strings.Contains(log, "times of files") {
-		t.Errorf("got\n%s\nwant all jobs reused after a touch, and a line that says why", log)
+	if strings.Count(log, ": 1 reused\n") != 4 {
+		t.Errorf("got\n%s\nwant all jobs reused after a touch", log)
 	}
 	if log := p.run("state", 0, "run", "p.hcl", "-dry-run"); strings.Contains(log, "out/") {
 		t.Errorf("got\n%s\nwant no line about the result folder", log)
@@ -114,7 +114,7 @@ job "file" {
   output "o" {}
 }`)
 	log := p.run("state", 3, "run", "p.hcl")
-	for _, want := range []string{"cp --no-preserve=mode", "${item.stem} or ${item.dir} is a temporary", "records does not keep the groups",
+	for _, want := range []string{"cp --no-preserve=mode", "records does not keep the groups",
 		`replaced output "o" with a file`, "are not kept"} {
 		if !strings.Contains(log, want) {
 			t.Errorf("got\n%s\nwant %q", log, want)

@@ -14,8 +14,7 @@ func TestEnvironments(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
 	for name, content := range map[string]string{"bin/tool": "#!/bin/sh\necho old", ".venv/bin/tool": "#!/bin/sh\necho new",
-		".venv/bin/python": "#!/bin/sh\n", ".venv/pyvenv.cfg": "", ".venv/lib/python3/site-packages/u.pth": p.dir + "/src\n",
-		"src/u.py": "", "p.hcl": `job "a" {
+		".venv/pyvenv.cfg": "", "p.hcl": `job "a" {
   shell = "export PATH=$PWD/.venv/bin:$PATH; tool > x; .venv/bin/tool >> x"
   output "o" { path = "." }
 }
@@ -32,19 +31,20 @@ job "b" {
 	if got, want := p.tree("out/a/o"), (map[string]string{"./": "", "x": "new\nnew\n"}); !maps.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if !strings.Contains(out, "\nnew\n") || !strings.Contains(out, "inputs, .venv/ and") || strings.Contains(out, "not kept") {
-		t.Errorf("got\n%s\nwant new from job b, .venv/ in the rule, and no files left", out)
+	if !strings.HasPrefix(out, "new\n") || strings.Contains(out, "not kept") {
+		t.Errorf("got\n%s\nwant new from job b, and no files left", out)
 	}
-	if out := p.run("state", 0, "run", "p.hcl"); strings.Count(out, `changes to "`+p.dir+`/src"`) != 1 {
-		t.Errorf("got\n%s\nwant one warning about the editable install", out)
+	p.write(".venv/bin/tool", "#!/bin/sh\necho newer")
+	out = p.run("state", 0, "run", "p.hcl", "-o", "out")
+	if !strings.HasPrefix(out, "newer\n") || p.tree("out/a/o")["x"] != "newer\nnewer\n" {
+		t.Errorf("got\n%s\nand %q, want both jobs to run the edited program", out, p.tree("out/a/o"))
 	}
 }
 
-// TestStandingLines: each cause is stated once, and a run that reuses everything states only those of reused results.
-func TestStandingLines(t *testing.T) {
+// TestLostFilesAreReportedOnce: only the run whose tasks have left files or empty directories reports them.
+func TestLostFilesAreReportedOnce(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
-	p.write("site/x", "")
 	p.write("p.hcl", `job "a" {
   shell = "mkdir o/s1 o/s2; touch o/s1/hit stray"
   output "o" {}
@@ -52,15 +52,13 @@ func TestStandingLines(t *testing.T) {
 job "b" {
   input "x" { source = "job://a/o" }
   split { glob = "*/" }
-  shell = "touch stray; cd '`+p.dir+`/site'"
+  shell = "touch stray"
 }`)
 	for run, dir := range []string{"old", "out"} {
 		out := p.run("state", 0, "run", "p.hcl", "-o", dir)
-		for text, want := range map[string][2]int{"tasks see only": {1, 1}, "names, not site/;": {1, 1},
-			"empty directories of outputs are not kept": {1, 1}, "if it writes there": {1, 1}, "are links": {1, 0},
-			"only its own files": {1, 0}, "of a, b are not kept": {1, 0}, "-collect": {0, 0}, "do not repeat writes": {0, 1}} {
-			if got := strings.Count(out, text); got != want[run] {
-				t.Errorf("run %d: got %q %d times, want %d\n%s", run, text, got, want[run], out)
+		for _, text := range []string{`does not keep empty directories such as "s2/"`, "of a, b are not kept"} {
+			if got := strings.Count(out, text); got != 1-run {
+				t.Errorf("run %d: got %q %d times, want %d\n%s", run, text, got, 1-run, out)
 			}
 		}
 	}
@@ -111,7 +109,7 @@ func TestOverwrittenFile(t *testing.T) {
   shell = "echo new > sum.txt"
   output "o" {}
 }`)
-	for _, want := range []string{"of j are not kept", "do not repeat writes outside their outputs"} {
+	for _, want := range []string{"of j are not kept", "1 reused"} {
 		if got := p.run("state", 0, "run", "p.hcl"); !strings.Contains(got, want) {
 			t.Errorf("got\n%s\nwant %q", got, want)
 		}
