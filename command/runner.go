@@ -234,8 +234,7 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 	}
 	progress.FetchLogGaps(ctx, client, &s)
 	if ok, printErr := r.ui.Encode(s, id); ok {
-		if progress.WarnIfQuiet(r.ui, s); !r.ui.JSON {
-		}
+		progress.WarnIfQuiet(r.ui, s)
 		return errors.Join(err, printErr, exit.ForRun(s.RunStub))
 	}
 	progress.PrintOutcome(r.ui, r.ui.Stderr, s, runArgs)

@@ -53,7 +53,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 		},
 		"two tasks write one file": {
 			{line: `mkdir x res; cp a.txt x; agent run '**/*.txt' -resume -- 'cat {} >res/{/}'`, stderr: overwritten + `"res/a.txt"`},
-			{line: `touch res/a.up; agent run a.txt x/a.txt -j 1 -resume -- cp -p {} res/{/.}.up`, stderr: overwritten + `"res/a.up"`},
+			{line: `agent run a.txt x/a.txt -j 1 -resume -- cp -p {} res/{/.}.up`, stderr: overwritten + `"res/a.up"`},
 			{line: `agent run '*.txt' -resume -- 'cat {} >all'`, stderr: overwritten + `"all"`},
 			{line: `agent run a.txt x/a.txt -resume -- 'cat {} res/{/} >>res/{/}.all 2>>err; echo {} >/dev/null'` + countWarnings,
 				stdout: "0\n", code: 1},

@@ -13,9 +13,8 @@ const maxPackageDepth = 32
 const importPattern = `(?:from\b\s*([\w.]+)\s*)?\bimport\b\s*(\((?:[^)#]|#.*)*\)|[\w.,* \t]+)`
 
 var (
-	importStatement = regexp.MustCompile(`(?m)(?:^|[;:"'])\s*` + importPattern)
-	importMention   = regexp.MustCompile(`\b` + importPattern)
-	moduleName      = regexp.MustCompile(`[\w.]+`)
+	importMention = regexp.MustCompile(`\b` + importPattern)
+	moduleName    = regexp.MustCompile(`[\w.]+`)
 	// dynamicImport matches import_module("a.b") and __import__("a").
 	dynamicImport = regexp.MustCompile(`(?:import_module|__import__)\(\s*["']([\w.]+)["']`)
 	// exportList matches the names in __all__, which "from a import *" imports from the directory of package a.
@@ -24,29 +23,20 @@ var (
 	logicalLines = strings.NewReplacer("\ufeff", "", "\\\n", " ", "\\\r\n", " ")
 )
 
-// ModulePathVariables has, by interpreter, the variable with the directories in which it finds modules. Python has PYTHONPATH.
-var ModulePathVariables = map[string]string{"awk": "AWKPATH", "java": "CLASSPATH", "julia": "JULIA_LOAD_PATH", "matlab": "MATLABPATH",
-	"node": "NODE_PATH", "perl": "PERL5LIB", "ruby": "RUBYLIB"}
-
 // Import is a name that may be a Python module.
 type Import struct {
 	Level  int    // the number of dots before a relative name
 	Module string // as in a.b
 }
 
-// Imports returns what the statements of Python code may import. Stored fingerprints depend on its results and their order.
-func Imports(text string) []Import { return findImports(importStatement, text) }
-
-// MentionedImports is like Imports, but also finds those within a line, as in a comment.
-func MentionedImports(text string) []Import { return findImports(importMention, text) }
-
-func findImports(statement *regexp.Regexp, text string) (imports []Import) {
+// MentionedImports returns what Python code may import. It also finds statements within a line, as in a comment.
+func MentionedImports(text string) (imports []Import) {
 	add := func(level int, module string) {
 		if module = strings.Trim(module, "."); module != "" {
 			imports = append(imports, Import{level, module})
 		}
 	}
-	for _, m := range statement.FindAllStringSubmatch(logicalLines.Replace(text), -1) {
+	for _, m := range importMention.FindAllStringSubmatch(logicalLines.Replace(text), -1) {
 		level := len(m[1]) - len(strings.TrimLeft(m[1], "."))
 		for _, name := range moduleName.FindAllString(m[2], -1) {
 			add(level, m[1]+"."+name)

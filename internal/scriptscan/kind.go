@@ -53,14 +53,3 @@ func ReadText(name string) string {
 	data, _ := os.ReadFile(name) // the upload or the task reports errors
 	return string(data)
 }
-
-// ReadScript returns the text of a script, or "" for any other file.
-func ReadScript(name string) string {
-	if !IsScript(name, "#!") {
-		return ""
-	}
-	if text := ReadText(name); IsScript(name, text) {
-		return text
-	}
-	return ""
-}

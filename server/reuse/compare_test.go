@@ -193,7 +193,7 @@ func TestCompareChunks(t *testing.T) {
 		want     int
 		maxReads int // chunks read
 	}{
-		{"unchanged", all, n - 1, 4 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
+		{"unchanged", all, n - 1, 3 + 3*len(snap.Run("unchanged").Manifest.Chunks)}, // no run has made partition 3
 		{"changed", changed, n - 3, 1 << 10},
 	} {
 		chunks, got := &countingChunks{Chunks: w.store}, 0
@@ -226,8 +226,8 @@ func TestCompareChunks(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if len(found) != 1 || found[0].Count != n || counting.read > 2 {
-		t.Errorf("unchanged run: got %d chunk reads and %d ranges, want at most 2 and 1", counting.read, len(found))
+	if len(found) != 1 || found[0].Count != n || counting.read > 1 {
+		t.Errorf("unchanged run: got %d chunk reads and %d ranges, want at most 1 and 1", counting.read, len(found))
 	}
 }
 
