@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+import sheaf
+
 MARKER = "SHEAF_PYTHON_TEST"
 
 
@@ -74,3 +76,19 @@ def run_script(text):
     stdout, stderr = process.communicate()
     assert process.returncode == 0, stderr
     return stdout
+
+
+def resumer(function, items, **options):
+    """Returns a function that resumes a map with one worker, and returns its values and the items that have run, as one string.
+
+    A call returns a value and random bytes. Those tell a new result from a kept one.
+    """
+    def run(**more):
+        results = list(sheaf.map(function, items, **{"resume": "v1", "jobs": 1, **options, **more}))
+        results = [(type(result.error), os.urandom(8)) if isinstance(result, sheaf.Failure) else result for result in results]
+        ran = [item for item, (_, token) in zip(items, results, strict=True) if token not in seen]
+        seen.update(token for _, token in results)
+        return [value for value, _ in results], "".join(map(str, ran))
+
+    seen = set()
+    return run

@@ -210,3 +210,37 @@ def test_workers_warn_once():
         list(sheaf.map(meet, [0, 1], jobs=2))
         """)
     assert process.communicate()[1].count("warning: lib.f.__defaults__") == 1
+
+
+def test_one_warning_for_an_imported_object():
+    write("config.py", "import threading, types\nsettings = types.SimpleNamespace(rate=1, lock=threading.Lock())")
+    write("core.py", "import config\nfrom config import settings\ndef rate(x): return settings.rate, config.settings.rate")
+    script = "import core, sheaf\ncore.settings.rate = 2\nlist(sheaf.map(core.rate, [1]))"
+    assert start_script(script).communicate()[1].count("settings does not have the caller's value") == 1
+
+
+def test_module_as_a_value():
+    write("cfg.py", "RATE = 1")
+    write("work.py", """
+        import cfg as settings, operator
+        def text(_): return "{c.RATE}".format(c=settings)
+        def local(_):
+            import cfg
+            return operator.attrgetter("RATE")(cfg)
+        """)
+    assert run_script("""
+        import cfg, functools, sheaf, work
+        cfg.RATE = 2
+        print([list(sheaf.map(f, [0]))[0] for f in (work.text, work.local, functools.partial("{0.RATE}".format, cfg))])
+        """) == "['2', 2, '2']\n"
+
+
+def test_log_file_of_the_script():
+    quiet, loud = start_script("""
+        import logging, sys, sheaf
+        logging.basicConfig(filename="run.log", level=logging.INFO)
+        list(sheaf.map(lambda x: logging.debug("hidden"), [0]))
+        print("next", file=sys.stderr)
+        list(sheaf.map(lambda x: logging.info("did %s", x), range(4), jobs=2))
+        """).communicate()[1].split("next\n")
+    assert quiet == "" and loud.count("records do not reach 'run.log'") == 1 and "did 3" in loud, loud

@@ -10,6 +10,7 @@ import pytest
 
 import sheaf
 from conftest import processes, run_script, write
+from sheaf import _agent
 
 
 def make_function():
@@ -91,25 +92,6 @@ def test_retries():
     assert list(sheaf.map(flaky, ["crash", "raise"], retries=1)) == ["crash", "raise"]
 
 
-@pytest.mark.parametrize("files", [False, True])
-@pytest.mark.parametrize("crash", [False, True])
-def test_repeated_edit_is_named(capfd, files, crash):
-    def edit(path):
-        if path != "read.txt":
-            with open(path, "a") as file:
-                file.write("x")
-        if path != "once.txt" and not os.path.exists(path + ".tried"):
-            os.mkdir(path + ".tried")
-            os._exit(1) if crash else 1 / 0
-
-    names = ["once.txt", "read.txt", "twice.txt"]
-    for name in names:
-        open(name, "w").close()
-    list(sheaf.map(edit, sheaf.files("*.txt") if files else names, retries=1, batch_size=1))
-    warnings = "".join(line for line in capfd.readouterr().err.splitlines() if "modified twice" in line)
-    assert [name for name in names if name in warnings] == ["twice.txt"]
-
-
 def test_exit_is_no_success():
     with pytest.raises(sheaf.SheafError, match=r"item 0 \(0\) raised SystemExit"):
         list(sheaf.map(sys.exit, [0]))
@@ -160,3 +142,20 @@ def test_crash_at_the_start():
 def test_invalid_options(items, options, message):
     with pytest.raises(sheaf.SheafError, match="(?i)" + message):
         list(sheaf.map(str, items, **options))
+
+
+def test_calls_that_write_one_file(on):
+    def append(k):
+        with open("rows.csv", "a") as file:
+            file.write(str(k))
+
+    results = sheaf.map(append, range(2), on=on, batch_size=1, jobs=1)
+    if on in ("local", "slurm"):
+        assert list(results) == [None, None]
+    else:
+        with pytest.raises(sheaf.SheafError, match="different content.*\nwrite a file for each item"):
+            list(results)
+
+
+def test_advice_names_the_keyword():
+    assert _agent.advice("send it with -with, or with -with PATH") == "send it with with_=, or with with_=PATH"

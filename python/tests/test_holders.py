@@ -57,11 +57,11 @@ CACHES = [(f"@functools.{cache}\ndef H(*args, **kwargs): return [1]", f"H('other
 
 SCRIPT = """
 import os, sheaf
-from sheaf._map import _Run
+from sheaf._resume import Survey, code_parts
 def digest(function):
-    run = _Run(types.SimpleNamespace(local=True, ask=lambda **_: {"data": ""}), False)
-    run.survey.dump_function(function), run.survey.state()
-    return run.code(function, {})[0]
+    survey = Survey()
+    survey.dump_function(function), survey.state()
+    return code_parts(function, survey, {})
 def run(): return list(sheaf.map(lambda i: (calls[i](), os.urandom(4)), range(len(calls)), resume="v1", jobs=1, quiet=True))
 first, unseen = run(), []
 assert first == run() and {value for value, _ in first} == {1}, first

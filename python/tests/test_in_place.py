@@ -1,6 +1,6 @@
 """Resuming a map whose calls edit their items."""
 
-import os
+import re
 from pathlib import Path
 
 import pytest
@@ -20,21 +20,23 @@ def test_edits_in_place_are_not_repeated(items, capsys):
     assert run(2) == run(2) == ["400", "400"]
     write("b", "80")
     assert run(4) == ["400", "20"]
-    assert "touch them to run them again" in capsys.readouterr().err
+    assert 'already changed: "a"\n' in capsys.readouterr().err
+
+
+def test_edit_in_place_is_not_repeated_for_a_changed_file():
+    write("a", "a")
+    for suffix in "122":
+        write("suffix.txt", suffix)
+        list(sheaf.map(lambda path: path.write_text(path.read_text() + Path("suffix" + ".txt").read_text()), [Path("a")], resume="v1"))
+    assert Path("a").read_text() == "a1"
 
 
 def test_unfinished_edit_is_named(capsys):
     write("a")
-    with pytest.raises(ZeroDivisionError):
-        list(sheaf.map(lambda path: Path(path).write_text("x") / 0, ["a"], resume="v1"))
-    assert "unfinished items changed during the run: ['a']" in capsys.readouterr().err
-
-
-def test_only_present_items_are_counted(capsys):
-    for text in "1", "22", None:
-        write("a", text) if text else os.remove("out")
-        list(sheaf.map(lambda path: Path("out").exists() or Path("out").touch() or "out", ["a", 1], resume="v1", jobs=1))
-    assert "gone run again" not in capsys.readouterr().err  # it was an earlier version of "a" that returned the name
+    for _ in range(2):
+        with pytest.raises(ZeroDivisionError):
+            list(sheaf.map(lambda path: Path(path).write_text("x") / 0, ["a"], resume="v1"))
+    assert re.findall(r"(?m)^warning: repeating 1 item .*: (.*)", capsys.readouterr().err) == ['"a"']
 
 
 def test_edit_by_the_user_runs_again(on):

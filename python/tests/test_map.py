@@ -10,7 +10,7 @@ import pytest
 
 import sheaf
 from conftest import processes, run_script, start_script, wait_until, write
-from sheaf._resume import identify
+from sheaf._digests import identify
 
 
 def test_script(on):
@@ -92,7 +92,7 @@ def test_resume(ordered):
         assert run("yx") == ""
         assert run("ab", key="v2") == "ab"
         write("module.py")
-        assert run("ab") == "ab"
+        assert run("ab") == ""
 
 
 def test_resume_tells_functions_apart():

@@ -1,4 +1,4 @@
-"""What a call uses beyond the variables that its code names: source files, data files, mapped files and names in strings."""
+"""What a call uses beyond the variables that its code names: source files, mapped files and names in strings."""
 
 import functools
 import io
@@ -7,9 +7,8 @@ import types
 import numpy
 
 import sheaf
-from conftest import run_script, start_script, write
+from conftest import run_script, write
 from sheaf._session import Session
-from sheaf._state import lost_writes
 
 
 def test_module_edited_during_a_map():
@@ -24,7 +23,7 @@ def test_module_edited_during_a_map():
     script = "import lib, sheaf\nprint(*(r for r in sheaf.map(lib.f, range(3), jobs=1, errors='return', resume='v1') if type(r) is str))"
     write("lib.py", source % "old")
     write("edit", source % "newer")
-    assert start_script(script).communicate()[1].count("lib.py was edited during the run") == 1
+    assert run_script(script) == "old newer\n"
     write("lib.py", source % "old")
     assert run_script(script) == "old old old\n"
 
@@ -44,26 +43,6 @@ def test_module_that_only_workers_import():
     assert results[0] == results[1] and results[2] == results[3] and results[2][0] == 22
 
 
-def test_paths_in_the_code():
-    """posix.stat stands for a library in C."""
-    write("lib.py", "from posix import stat\nstat('top')\ndef f(path='default'): return stat(path), stat('literal')")
-    names = "top", "default", "literal", "attribute", "init", "keyword", "global"
-    for text in "1", "22":
-        for name in names:
-            write(name, text)
-        stderr = start_script("""
-            import lib, sheaf
-            PATH = "global"
-            class Model:
-                path = "attribute"
-                def __init__(self, *, path="keyword"): lib.f(), lib.stat("init"), lib.stat(PATH)
-                def __call__(self, x): return x
-            sheaf._map.short = str
-            list(sheaf.map(Model, [0], resume="v1"))
-            """).communicate()[1]
-    assert f"do not run again: {sorted(names)}" in stderr
-
-
 def test_names_in_strings(on):
     assert run_script(f"""
         import threading, sheaf
@@ -78,7 +57,7 @@ def fill(i, out):
     out[i] = i + 1
 
 
-def test_memmap_is_shared(capsys):
+def test_memmap_is_shared():
     for _ in range(2):  # the second file is as empty as the first was
         out = numpy.memmap("out", "i4", "w+", offset=12, shape=(3, 4))
         list(sheaf.map(functools.partial(lambda i, out: out.__setitem__(i, i + 1) or out.flush(), out=out[::-1, 1]), range(3), resume="v1"))
@@ -87,23 +66,11 @@ def test_memmap_is_shared(capsys):
         pool.submit(fill, 3, numpy.asarray(out)[2]).result()
         pool.submit(fill, 0, numpy.memmap("out", "i4", "c")).result()
     assert numpy.fromfile("out", "i4").tolist() == [0, 0, 0, 0, 3, 0, 0, 0, 2, 0, 0, 0, 1, 0, 4]
-    assert "stores into" not in capsys.readouterr().err
 
 
 def test_memmap_is_copied_to_other_machines(capsys):
     sheaf._state.Survey(local=False).dumps(numpy.memmap("out", "i4", "w+", shape=2))
     assert "what they write to it is lost" in capsys.readouterr().err
-
-
-def test_filled_argument(capsys):
-    def add(out, i):
-        out.append(i)
-
-    for function in functools.partial(fill, out=numpy.zeros(2)), functools.partial(fill, out={}), functools.partial(add, []):
-        assert "stores into out" in lost_writes(function)
-    with sheaf.Executor() as pool:
-        list(pool.map(fill, range(2), [numpy.zeros(2)] * 2))
-    assert capsys.readouterr().err.count("stores into out") == 1
 
 
 def test_only_real_reasons_to_wait_are_shown(capsys):

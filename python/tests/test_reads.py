@@ -1,31 +1,23 @@
-"""The files that calls open by computed paths."""
+"""Which calls run again after a change to the files that they use."""
 
 import contextlib
 import functools
 import os
-import re
-import shutil
 import sqlite3
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
 import pytest
 
 import sheaf
-from conftest import run_script, start_script, write
+from conftest import resumer, run_script, start_script, write
 
 
-def resumer(function, items, **options):
-    """Returns a function that resumes a map, and returns its results and the items that have run."""
-    def run():
-        results = list(sheaf.map(function, items, resume="v1", jobs=1, **options))
-        ran = [item for item, result in zip(items, results) if result[1] not in seen]
-        seen.update(token for _, token in results)
-        return [value for value, _ in results], "".join(map(str, ran))
-
-    seen = set()
-    return run
+def execute(name, statements):
+    with contextlib.closing(sqlite3.connect(name)) as db:
+        db.executescript(statements)
 
 
 def test_files_of_each_call_and_of_all(on, capsys):
@@ -43,163 +35,180 @@ def test_files_of_each_call_and_of_all(on, capsys):
     write("b.meta", "B")
     write("conf.txt", "c")  # the same content
     assert run() == (["ac", "Bc", "cc"], "b")
-    assert "changed run again: ['b.meta']" in capsys.readouterr().err
+    assert '2 of 3 items done, 1 to run: "b.meta" changed\n' in capsys.readouterr().err
     write("conf.txt", "C")
     assert run() == (["aC", "BC", "cC"], "abc")
 
 
+# A shell command that prepares files, an expression that uses them, a command that changes them, and whether the call then runs again.
+# @ stands for the item, so that no call depends on the files of an earlier one.
+USES = [
+    ("echo 1 >@", "open('@').read()", "echo 2 >@", True),
+    ("echo 1 >@", "open('@', 'r+').read()", "echo 2 >@", True),
+    ("echo 1 >@", "os.path.getsize('@')", "echo 22 >@", True),
+    ("", "os.path.exists('@.option')", "touch @.option", True),
+    ("echo 1 >@", "os.path.exists('@')", "rm @", True),
+    ("mkdir @", "os.listdir('@')", "touch @/new", True),
+    ("mkdir @", "os.listdir('@')", "touch @/.done", True),
+    ("", "[path.name for path in pathlib.Path('@').glob('*.csv')]", "mkdir @; touch @/x.csv", True),
+    ("ln -s one @", "os.readlink('@')", "ln -sfn two @", True),
+    ("mkdir @.1 @.2; echo 1 >@.1/@; echo 2 >@.2/@; ln -s @.1 @", "pathlib.Path('@/@').resolve().read_text()", "ln -sfn @.2 @", True),
+    ("mkdir -p @.real/@; echo 1 | tee @.real/@.v >@.v; ln -s @.real/@ @", "open('@/../@.v').read()", "echo 2 >@.real/@.v", True),
+    ("echo 1 >@.a; echo 2 >@.b; touch -r @.a @.b", "open('@.a').read()", "mv @.b @.a", True),
+    ("echo 1 >~/.config/@", "(pathlib.Path.home() / '.config/@').read_text()", "echo 2 >~/.config/@", True),
+    # SQLite opens its files in C.
+    ("cp ../1.db @.db", "version('@.db')", "cp ../2.db @.db", True),
+    ("cp ../1.db '@.é b'", "version(pathlib.Path('@.é b').resolve().as_uri(), uri=True)", "cp ../2.db '@.é b'", True),
+    # Child processes.
+    ("echo 1 >'@. in'", "subprocess.check_output(['cat', '@. in'])", "echo 2 >'@. in'", True),
+    ("mkdir @; echo 1 >@/@", "subprocess.getoutput('cd @ && cat @')", "echo 2 >@/@", True),
+    ("mkdir @; echo 1 >@/@.1", "subprocess.getoutput('cat @/*')", "echo 2 >@/@.2", True),
+    ("mkdir -p @/@; echo 1 >@/@/@", "subprocess.getoutput('grep -rh . @')", "echo 2 >@/@/@", True),
+    ("printf '#!/bin/sh\\ncat $0.k' >@; chmod +x @; echo 1 >@.k", "subprocess.getoutput('./@')", "echo 2 >@.k", True),
+    ("printf '#!/bin/sh\\necho 1' >@; chmod +x @", "subprocess.getoutput('./@')", "echo 2 >>@", True),
+    ("mkdir @; echo 'print(open(\"../@.k\").read())' >@/@.py; echo 1 >@.k",
+     "subprocess.check_output([sys.executable, '-Sm', '@'], cwd='@')", "echo 2 >@.k", True),
+    ("echo 1 >@", "open('@').read()", "cp @ @.copy; mv @.copy @", False),
+    ("echo 1 >@", "os.stat('@').st_mtime", "touch -t 200001010000 @", False),
+    ("mkdir @", "os.listdir('@')", "touch @/.sheaf-out-1; mkdir @/__pycache__", False),
+    ("mkdir @", "os.path.isdir('@')", "touch @/new", False),
+    ("mkdir @; echo 1 >@/@", "open('@/@').read()", "echo 2 >@/@.png", False),
+    ("echo 'see @.k' >@; echo 1 >@.k", "subprocess.getoutput('cat @')", "echo 2 >@.k", False),
+    ("echo 1 >~/.cache/@", "(pathlib.Path.home() / '.cache/@').read_text()", "echo 2 >~/.cache/@", False),
+    ("", "open('@.log', 'a').write('x')", "echo 2 >@.log", False),
+]
+
+
+def test_ways_to_use_a_file(tmp_path, monkeypatch):
+    def work(item):
+        import pathlib
+        space = {"os": os, "pathlib": pathlib, "subprocess": subprocess, "sys": sys,
+                 "version": lambda *args, **kwargs: sqlite3.connect(*args, **kwargs).execute("PRAGMA user_version").fetchone()}
+        os.chdir(directory)
+        return eval(USES[item][1].replace("@", str(item)), space), os.urandom(8)
+
+    def shell(column, rows):
+        subprocess.run(["sh", "-ec", "\n".join(USES[i][column].replace("@", str(i)) for i in rows)], cwd=directory, check=True)
+
+    def run():
+        return list(sheaf.map(work, rows, resume="v1", jobs=1, batch_size=8))
+
+    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    directory, rows = os.path.abspath("files"), range(len(USES))
+    for name in directory, tmp_path / "home/.config", tmp_path / "home/.cache":
+        os.makedirs(name)
+    for number in 1, 2:
+        execute(f"{number}.db", f"PRAGMA user_version = {number}")
+    shell(0, rows)
+    after = run()
+    for changed in rows[::2], rows[1::2]:
+        shell(2, changed)
+        before, after = after, run()
+        want = [USES[i] for i in changed if USES[i][3]]
+        assert [USES[i] for i in rows if after[i] != before[i]] == want
+        assert [USES[i] for i in rows if after[i][0] != before[i][0]] == want
+
+
 def test_cached_file_counts_for_later_calls():
     @functools.cache
-    def table(name):
-        return Path(name + ".txt").read_text()
+    def load(name):
+        return Path(f"{name}.txt").read_text()
 
-    write("x.txt", "1")
-    write("y.txt", "2" * 300_000)
-    run = resumer(lambda i: (table("xxyy"[i])[:1], os.urandom(8)), range(4))
-    assert run() == (list("1122"), "0123")
-    write("y.txt", "3" * 300_001)
-    assert run() == (list("1133"), "0123")
+    for name in *range(4), "x", "y":
+        write(f"{name}.txt", "1")
+    run = resumer(lambda i: (load(i) + load("xxyy"[i]), os.urandom(8)), range(4))
+    assert run() == (["11"] * 4, "0123")
+    write("y.txt", "2")
+    assert run() == (["11", "11", "12", "12"], "23")
+    write("0.txt", "3")
+    assert run() == (["31", "11", "12", "12"], "0")
+    write("x.txt", "4")  # the worker of the last two has not read it
+    assert run() == (["34", "14", "12", "12"], "01")
 
 
-def test_listing_database_and_missing_file():
-    def work(item):
-        with contextlib.suppress(FileNotFoundError):
-            open(f"{item}.option").close()
-        return (len(os.listdir(f"{item}.d")), len(sqlite3.connect(f"{item}.db").execute("SELECT * FROM t").fetchall())), os.urandom(8)
+def test_cached_file_of_a_later_item():
+    load = functools.cache(lambda i: int(Path(f"{i}.in").read_text()))
+    for i in range(4):
+        write(f"{i}.in", str(10 * i))
+    run = resumer(lambda i: (load(i + 1) - load(i), os.urandom(8)), range(3))
+    assert run() == ([10, 10, 10], "012")
+    write("2.in", "25")
+    assert run() == ([10, 15, 5], "12")
 
-    def execute(name, statement):
-        with contextlib.closing(sqlite3.connect(name)) as db:
-            db.executescript(statement)
 
-    for item in "abcd":
-        os.mkdir(item + ".d")
-        execute(item + ".db", "CREATE TABLE t (a)")
-    run = resumer(work, "abcd")
+@pytest.mark.parametrize("items", [sheaf.files, lambda *names: names])
+def test_cached_file_of_an_earlier_item_needs_with(items):
+    def work(path):
+        return int(Path(path).read_text()) - base(), os.urandom(8)
+
+    base = functools.cache(lambda: int(Path("d" + "1").read_text()))
+    for name in "d1", "d2":
+        write(name, "5")
+    run = resumer(work, items("d1", "d2"))
     run()
-    write("a.d/new")
-    execute("b.db", "INSERT INTO t VALUES (1)")
-    write("c.option")
-    assert run() == ([(1, 0), (0, 1), (0, 0), (0, 0)], "abc")
+    write("d1", "6")
+    assert run()[1] == "d1"
+    run(with_="d1")
+    write("d1", "7")
+    assert run(with_="d1") == ([0, -2], "d1d2")
 
 
-def test_outputs_do_not_count(capsys):
+def test_written_files(on):
     def work(item):
-        os.listdir("out")
+        os.makedirs("out", exist_ok=True)
+        with tempfile.NamedTemporaryFile("w", dir="out", delete=False) as file:
+            file.write(item)
+        os.replace(file.name, f"out/{item}.txt")
+        return os.system(f"seq 2 | split -l 1 - out/{item}_"), os.urandom(8)
+
+    run = resumer(work, "abcd", on=on)
+    assert (run()[1], run()[1]) == ("abcd", "")
+    os.remove("out/a.txt")
+    write("out/c.txt", "edited")
+    os.remove("out/d_ab")
+    assert (run()[1], Path("out/c.txt").read_text(), run()[1]) == ("acd", "c", "")
+
+
+def test_shared_and_temporary_files_repeat_nothing(capsys):
+    def work(item):
+        for name in "log", "gone":
+            with open(name, "a") as file:
+                file.write(item)
         with contextlib.suppress(FileNotFoundError):
             Path("count").read_text()
         Path("count.new").write_text(item)
         os.replace("count.new", "count")
-        with contextlib.closing(sqlite3.connect("log.db")) as db:
+        with contextlib.closing(sqlite3.connect("rows.db")) as db:
             db.executescript("CREATE TABLE IF NOT EXISTS t (a); INSERT INTO t VALUES (1)")
         with tempfile.TemporaryDirectory() as directory:
-            subprocess.run(["touch", directory + "/made", "out/" + item])
-            return Path(directory, "made").read_text() + Path("out", item).read_text(), os.urandom(8)
+            subprocess.run(["touch", directory + "/made"])
+            return Path(directory, "made").read_text(), os.urandom(8)
 
-    os.mkdir("out")
-    run = resumer(work, "ab")
-    assert (run()[1], run()[1], capsys.readouterr().err.partition(";")[0]) == ("ab", "", "2 of 2 items are resumed")
-
-
-def test_edit_in_place_is_not_repeated_for_a_changed_file(capsys):
-    write("a", "a")
-    for suffix in "122":
-        write("suffix.txt", suffix)
-        list(sheaf.map(lambda path: path.write_text(path.read_text() + Path("suffix" + ".txt").read_text()), [Path("a")], resume="v1"))
-    stderr = capsys.readouterr().err
-    assert (Path("a").read_text(), stderr.count("touch them"), "changed run again" in stderr) == ("a1", 2, False)
-
-
-def test_what_a_call_misses(on, capsys):
-    def work(name):
-        try:
-            return bool(os.listdir(name) if name == "dir" else Path(name).exists() if name == "flag" else Path(name).read_text())
-        except FileNotFoundError:
-            return False
-
-    write(".gitignore", "file\ndir/\nflag")
-    for name in "file", "dir/a", "flag", "sent":
-        write(name, "x")
-    names = ["file", "dir", "flag", "sent", "nowhere"]
-    missed = [name for name, found in zip(names[:-1], list(sheaf.map(work, names, on=on))) if not found]
-    warned = [line.split("'")[1] for line in capsys.readouterr().err.splitlines() if "a call has looked for" in line]
-    assert warned == missed == ([] if on in ("local", "slurm") else ["file", "dir", "flag"])
-
-
-def test_other_working_directory(capsys, monkeypatch):
-    os.mkdir("below")
-    results = sheaf.map(lambda name: Path(name).touch() or name, ["a"], resume="v1")
-    monkeypatch.chdir("below")
-    assert list(results) == ["a"] and "resume keeps no results" in capsys.readouterr().err
-
-
-@pytest.mark.parametrize("cache", [functools.cache, lambda load: lambda name, kept={}: kept.get(name) or kept.setdefault(name, load(name))])
-def test_one_cache_for_own_and_shared_files(cache):
-    load = cache(lambda name: Path(name).read_text())
-    for name in "a.in", "b.in", "unit.in":
-        write(name, "1")
-    run = resumer(lambda item: (load(item + ".in") + load("unit" + ".in"), os.urandom(8)), "ab")
+    items = ["a", "b"]
+    run = resumer(work, items)
     run()
-    write("unit.in", "3")
-    assert run() == (["13", "13"], "ab")
-    write("b.in", "2")
-    assert run() == (["13", "23"], "ab")  # the cache may have given it to others
+    items.append("c")
+    assert (run()[1], capsys.readouterr().err) == ("c", "2 of 3 items done, 1 to run\n")
+    write("log", "header")
+    write("count", "edited")
+    execute("rows.db", "DELETE FROM t")
+    os.remove("gone")
+    assert run()[1] == ""
+    assert [line.split('"')[1::2] for line in capsys.readouterr().err.splitlines() if line.startswith("warning")] == [["gone"]]
 
 
-@pytest.mark.parametrize("items", ["range(4)", "[(0, 1), (1, 2), (2, 3), (3, 4)]"])
-def test_sliding_window_over_a_dictionary(items):
-    script = f"""
-        import sheaf
-        cache = {{}}
-        def load(i):
-            if i not in cache:
-                cache[i] = int(open(f"{{i}}.in").read())
-            return cache[i]
-        def work(item):
-            first, second = item if isinstance(item, tuple) else (item, item + 1)
-            return load(second) - load(first)
-        print(*sheaf.map(work, {items}, resume="v1", jobs=1))
-        """
-    for i in range(5):
-        write(f"{i}.in", str(10 * i))
-    assert run_script(script) == "10 10 10 10\n"
-    write("2.in", "25")
-    assert run_script(script) == "10 15 5 10\n"
-
-
-def test_shared_outputs_that_are_reset(capsys):
+def test_listing_without_the_outputs_of_calls():
     def work(item):
-        for name in "rows", "log", "gone":
-            with open(name + ".txt", "a") as file:
-                file.write(item)
-        execute("INSERT INTO t VALUES (1)")
+        Path(f"d/{item}.total").write_text(str(count := len(list(Path("d").glob(item + "*.csv")))))
+        return count, os.urandom(8)
 
-    def execute(statements):
-        with contextlib.closing(sqlite3.connect("out" + ".db")) as db:
-            db.executescript(statements)
-
-    def warned(items, key="v1"):
-        list(sheaf.map(work, items, resume=key, jobs=1))
-        return " ".join(re.findall("may be (?:missing|mixed): (.*)", capsys.readouterr().err))
-
-    execute("CREATE TABLE t (a)")
-    assert warned("ab") == ""
-    write("log.txt", "ab and more")
-    assert warned("abc") == ""
-    write("rows.txt", "header")
-    os.remove("gone.txt")
-    execute("DELETE FROM t")
-    assert warned("abc") == warned("abc") == "['out.db'] ['gone.txt', 'rows.txt']"
-    assert warned("d") == warned("abc", "v2") == ""
-
-
-def test_cached_file_of_another_item():
-    write("lib.py", "import functools\n@functools.cache\ndef load(n): return open(f'{n}.in').read()")
-    script = "import lib, sheaf; print(*sheaf.map(lambda n: lib.load(n) + lib.load(max(n - 1, 0)), range(3), resume='v1', jobs=1))"
-    for n in range(3):
-        write(f"{n}.in", "a")
-    run_script(script)
-    write("1.in", "b")
-    assert run_script(script) == "aa ba ab\n"
+    write("d/a1.csv")
+    run = resumer(work, "ab")
+    run()
+    os.remove("d/a.total")
+    assert run()[1] == "a"
+    write("d/b1.csv")
+    assert (run(), run()[1]) == (([1, 1], "ab"), "")
 
 
 def test_file_that_one_call_writes_for_all():
@@ -214,117 +223,108 @@ def test_file_that_one_call_writes_for_all():
     assert (run(), run()[1]) == ((["22"] * 3, "abc"), "")
 
 
-def test_uris_appending_and_hidden_files_of_the_home(tmp_path, monkeypatch):
+def test_failed_call_in_a_batch():
     def work(item):
-        with open(item + ".log", "a+") as log, contextlib.closing(sqlite3.connect(Path(f"é {item}").resolve().as_uri(), uri=True)) as db:
-            log.seek(0)
-            texts = [(Path.home() / directory / item).read_text() for directory in (".config", ".cache")]
-            return log.read() + texts[0] + str(*db.execute("PRAGMA user_version").fetchone()), os.urandom(8)
+        if (text := Path(item + ".in").read_text()) == "crash":
+            os._exit(1)
+        return int(text), os.urandom(8)
 
-    def set_version(item, number):
-        with contextlib.closing(sqlite3.connect(f"é {item}")) as db:
-            db.execute(f"PRAGMA user_version = {number}")
+    for item, text in zip("abcdef", ["1", "raise", "3", "4", "crash", "6"]):
+        write(item + ".in", text)
+    run = resumer(work, "abcdef", batch_size=3, errors="return")
+    assert run() == ([1, ValueError, 3, 4, sheaf.CrashError, 6], "abcdef")
+    write("c.in", "30")
+    write("e.in", "5")
+    assert run() == ([1, ValueError, 30, 4, 5, 6], "bce")
+    write("b.in", "2")
+    write("f.in", "60")
+    assert run() == ([1, 2, 30, 4, 5, 60], "bf")
 
-    monkeypatch.setenv("HOME", str(home := tmp_path / "home"))
-    for item in "abcd":
-        set_version(item, 1)
-        write(home / ".config" / item)
-        write(home / ".cache" / item)
-    run = resumer(work, "abcd")
+
+def test_ignore():
+    run = resumer(lambda item: (Path(item + ".in").read_text() + Path("state/" + "clock").read_text(), os.urandom(8)), "ab")
+    for name in "a.in", "b.in", "state/clock":
+        write(name, "1")
     run()
-    set_version("a", 2)
-    for path in "b.log", home / ".config/c", home / ".cache/d":
-        write(path, "x")
-    assert run() == (["2", "x1", "x1", "1"], "abc")
+    for name in "b.in", "state/clock":
+        write(name, "2")
+    assert run(ignore=["*.log", "state/*"]) == (["11", "22"], "b")
+    assert run() == (["12", "22"], "a")
 
 
-def test_resuming_is_never_silent(capsys):
+def test_without_a_trace(capsys):
+    def work(item):
+        is_traced = "TracerPid:\t0\n" not in Path("/proc/self/status").read_text()
+        return (Path(item).read_text() + Path("un" + "it").read_text(), is_traced), os.urandom(8)
+
+    for name in "a", "b", "unit", "tool.sh":
+        write(name, "1")
+    run = resumer(work, "ab", trace=False)
+    assert run() == ([("11", False)] * 2, "ab")
+    for name in "b", "unit":
+        write(name, "22")
+    assert run() == ([("11", False), ("2222", False)], "b")
+    write("tool.sh", "2")
+    assert run() == ([("122", False), ("2222", False)], "ab")
+    assert "warning" not in capsys.readouterr().err
+
+
+def test_what_a_call_misses(on, capsys):
+    def work(name):
+        name = name.lower()  # an item that names a file might send it
+        try:
+            return bool(os.listdir(name) if name == "dir" else Path(name).exists() if name == "flag" else Path(name).read_text())
+        except FileNotFoundError:
+            return False
+
+    write(".gitignore", "file\ndir/\nflag\nunwanted")
+    for name in "file", "dir/a", "flag", "unwanted", "sent":
+        write(name, "x")
+    names = ["FILE", "DIR", "FLAG", "UNWANTED", "SENT", "NOWHERE"]
+    in_place = on in ("local", "slurm")
+    assert list(sheaf.map(work, names, on=on, ignore="unwanted")) == [in_place] * 4 + [True, False]
+    stderr = capsys.readouterr().err
+    assert [name for name in names if f'"{name.lower()}' in stderr] == ([] if in_place else names[:3]), stderr
+    assert stderr.count("with_=") == (not in_place), stderr
+
+
+def test_other_working_directory(monkeypatch, work):
+    def touch(name):
+        return Path(name).touch(), os.urandom(8)
+
+    os.mkdir("below")
+    results = sheaf.map(touch, ["a"], resume="v1")
+    monkeypatch.chdir("below")
+    first = list(results)
+    monkeypatch.chdir(work)
+    assert list(sheaf.map(touch, ["a"], resume="v1")) == first and os.listdir("below") == []
+
+
+def test_resumed_map_prints_one_line(capsys):
     lines = []
-    for options in {}, {}, {"quiet": True}, {"progress": False}:
+    for options in {}, {"quiet": True}, {"progress": False}:
         assert list(sheaf.map(abs, [-1, -2], resume="v1", **options)) == [1, 2]
-        lines.append(capsys.readouterr().err.partition(":")[0])
-    assert lines == ["", "2 of 2 items are resumed; not compared", "", "2 of 2 items are resumed; not compared"]
+        lines.append(capsys.readouterr().err)
+    assert lines == ["", "", "2 of 2 items done, 0 to run\n"]
 
 
-def test_database_that_the_caller_writes_before_it_is_killed():
+def test_file_that_the_caller_changes_before_it_is_killed():
     script = """
-        import os, sqlite3, sys, sheaf
+        import os, sqlite3, sheaf
         db = sqlite3.connect("s.db", isolation_level=None)
         db.execute("CREATE TABLE IF NOT EXISTS t (a)")
-        def work(k):
-            while k == 1 and not os.path.getsize("s.db") > 10_000: pass
-            return sqlite3.connect("s.db").execute("SELECT ?", [k]).fetchone()
-        for k, in sheaf.map(work, range(2), resume="v1", jobs=1):
-            db.execute("INSERT INTO t VALUES (zeroblob(10000))")
-            if k == 1: os.kill(os.getpid(), 9)
+        def count(_): return sqlite3.connect("s.db").execute("SELECT count(*) FROM t").fetchone()
+        for rows, in sheaf.map(count, [0], resume="v1"):
+            print(rows, flush=True)
+            db.execute("INSERT INTO t VALUES (1)")
+            os.kill(os.getpid(), 9)
         """
-    assert "warning" not in start_script(script).communicate()[1]
-    assert "warning: databases that resumed items have read" in start_script(script).communicate()[1]
-
-
-@pytest.mark.parametrize("items, first", [("sheaf.files('d*')", 1), ("['d1', 'd2', 'd3']", 1), ("['d1', 'd2', 'd3']", 2)])
-def test_baseline_that_is_an_item(items, first):
-    script = f"""
-        import functools, os, sheaf
-        def read(path): return int(open(path).read())
-        base = functools.cache(lambda: read("d" + str({first})))
-        class Lazy:
-            base = None
-            def __call__(self, path):
-                self.base = self.base or read("d" + str({first}))
-                return read(path) - self.base, os.urandom(4).hex()
-        def cached(path): return read(path) - base(), os.urandom(4).hex()
-        for f in Lazy, cached:
-            print(*(word for result in sheaf.map(f, {items}, resume="v1", jobs=1) for word in result))
-        """
-    for n in 1, 2, 3:
-        write(f"d{n}", "5")
-    run_script(script)
-    write(f"d{first}", "10")
-    words = run_script(script).split()
-    assert words[::2] == ["0" if n == first else "-5" for n in (1, 2, 3)] * 2
-    write("d3", "15")
-    assert [old == new for old, new in zip(words, run_script(script).split())][1::2] == [True, True, False] * 2
-
-
-def test_outputs_that_begin_with_a_word_of_a_command():
-    def work(item):
-        command = f"seq 2 | split -l 1 - out/{item}_" if item == "a" else f"touch $(printf out/{item}%02d 1)"
-        return os.system(command), os.urandom(8)
-
-    os.mkdir("out")
-    run = resumer(work, "ab")
-    assert (run()[1], run()[1]) == ("ab", "")
-    os.remove("out/a_ab")
-    assert run()[1] == "a"
-    os.remove("out/b01")
-    assert run()[1] == "b"
-
-
-def test_unrelated_file_in_a_directory_whose_reads_are_seen(capsys):
-    for text in "1", "22":
-        for name in "notes.txt", "a_mask.png", "model.h5":
-            write("raw/" + name, text)
-        for name in "ab":
-            write(f"raw/{name}.csv")
-        list(sheaf.map(lambda n: (Path(f"raw/{n}.csv").read_text(), "model.h5"), "ab", resume="v1"))
-    assert "do not run again: ['raw/a_mask.png', 'raw/model.h5']" in capsys.readouterr().err
-
-
-def test_new_inodes_are_named_as_the_cause(capsys):
-    write("item")
-    write("large", "x" * 300_000)
-    for restored in "", "item", "large":
-        if restored:
-            os.replace(shutil.copy2(restored, "copy"), restored)
-        list(sheaf.map(lambda _: len(Path("large").read_text()), ["item"], resume="v1"))
-        assert ("inode" in capsys.readouterr().err) == bool(restored)
+    assert [start_script(script).communicate()[0] for _ in range(2)] == ["0\n", "1\n"]
 
 
 @pytest.mark.parametrize("opened", ["pass", "self(0)"])
 def test_script_with_a_write_ahead_log(on, opened):
-    with contextlib.closing(sqlite3.connect("s.db")) as db:
-        db.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (a)")
+    execute("s.db", "PRAGMA journal_mode = WAL; CREATE TABLE t (a)")
     stdout = run_script(f"""
         import sqlite3, sheaf
         class Work:

@@ -25,12 +25,6 @@ def test_value_of_a_named_variable(monkeypatch):
         assert list(sheaf.map(lambda x: os.getenv("V"), [0], resume="v1", env=["V"])) == [value]
 
 
-def test_removed_output_of_an_item():
-    for _ in range(2):
-        list(sheaf.map(lambda name: Path(name).write_text("x"), ["out"], resume="v1"))
-        os.remove("out")
-
-
 def test_outputs_are_compared(on):
     def work(name):
         os.makedirs("out/directory", exist_ok=True)
@@ -45,16 +39,17 @@ def test_outputs_are_compared(on):
     assert [Path("out", name).read_text() for name in names] == ["whole"] * 3 and second[2] == first[2]
 
 
-def test_names_of_inputs(monkeypatch, work, capsys):
+@pytest.mark.parametrize("trace", [True, False])
+def test_names_in_items(trace, monkeypatch, work):
+    """The calls read nothing. An item that is a path is always compared, and the paths within one only without a trace."""
     monkeypatch.setenv("HOME", str(work))
-    changing = ["data", "~/data/a", Path("~/data/a"), b"data/a", {"data": "data"}, {"data/a": 1}]
-    others = [{"data": 1}, types.SimpleNamespace(data=1), "/", ("a", ".")]
+    paths, holders = ["data/a", Path("data/a")], ["data", "~/data/a", Path("~/data/a"), b"data/a", {"data": "data"}, {"data/a": 1}]
+    items = paths + holders + [{"data": 1}, types.SimpleNamespace(data=1), "/", ("a", ".")]
     results = []
     for text in "1", "22":
         write("data/a", text)
-        results.append(list(sheaf.map(lambda x: os.urandom(8), changing + others, resume="v1")))
-    assert [a != b for a, b in zip(*results)] == [True] * len(changing) + [False] * len(others)
-    assert f"have changed run again: {len(changing)}\n" in capsys.readouterr().err
+        results.append(list(sheaf.map(lambda x: os.urandom(8), items, resume="v1", trace=trace)))
+    assert [item for item, old, new in zip(items, *results) if old != new] == paths + ([] if trace else holders)
 
 
 def test_items_of_the_script(monkeypatch):
@@ -77,7 +72,7 @@ def test_items_of_the_script(monkeypatch):
     for seed in "12":
         monkeypatch.setenv("PYTHONHASHSEED", seed)
         process = subprocess.run([sys.executable, "main.py"], capture_output=True, text=True)
-        assert process.stderr.partition(";")[0] == ("" if seed == "1" else "4 of 5 items are resumed")
+        assert process.stderr == ("" if seed == "1" else "4 of 5 items done, 1 to run\n")
         results.append(process.stdout.split())
     assert [a == b for a, b in zip(*results)] == [True] * 4 + [False]
 
@@ -102,3 +97,57 @@ def test_state_directory_without_locks(code, monkeypatch):
     with pytest.raises(sheaf.SheafError, match="set XDG_STATE_HOME") as caught:
         list(sheaf.map(abs, [-1], resume="v1"))
     assert os.environ["XDG_STATE_HOME"] in str(caught.value)
+
+
+def test_inherited_variables(on):
+    write("main.py", f"""
+        import os, sheaf
+        def work(name):
+            return os.environ.copy() and [os.getenv(key, "none") for key in ("SSH_TTY", "API_KEY", name)][-1], os.urandom(8).hex()
+        print(*list(sheaf.map(work, ["RATE"], resume="v1", on={on!r}))[0])
+        """)
+
+    def run(**env):
+        process = subprocess.run([sys.executable, "main.py"], env=os.environ | env, capture_output=True, text=True, check=True)
+        return process.stdout.split(), process.stderr
+
+    first = run(SSH_TTY="1", API_KEY="1", OTHER="1")[0]
+    assert run(SSH_TTY="2", API_KEY="2", OTHER="2")[0] == first
+    (value, _), stderr = run(RATE="2")
+    assert "0 of 1 item done, 1 to run: $RATE changed" in stderr
+    assert (value, "env=['RATE']" in stderr) == (("2", False) if on in ("local", "slurm") else ("none", True))
+
+
+def test_time_zone():
+    write("main.py", """
+        import datetime, sheaf
+        print(*sheaf.map(lambda day: datetime.datetime.fromisoformat(day).timestamp(), ["1970-01-02"], resume="v1"))
+        """)
+    for zone, want in (("UTC", "86400.0\n"), ("JST-9", "54000.0\n")):
+        assert subprocess.check_output([sys.executable, "main.py"], env=os.environ | {"TZ": zone}, text=True) == want
+
+
+def test_changed_code_is_named(capsys):
+    for content in "12":
+        write("table.txt", content)
+        list(sheaf.map(abs, [1], resume="v1", with_="table.txt"))
+    assert capsys.readouterr().err == '0 of 1 item done, 1 to run: "table.txt" changed\n'
+
+
+def test_concurrent_maps_with_one_key():
+    def start(items):
+        return sheaf.map(lambda item: (item, os.urandom(8)), items, resume="v1", jobs=1)
+
+    def run_both():
+        first, second = start("ab"), start("bc")
+        return list(second), list(first)
+
+    second, first = run_both()
+    assert [item for item, _ in first + second] == list("abbc") and first[1] != second[0]
+    assert run_both() == (second, first)
+
+
+def test_removed_output_of_an_item():
+    for _ in range(2):
+        list(sheaf.map(lambda name: Path(name).write_text("x"), ["out"], resume="v1"))
+        os.remove("out")

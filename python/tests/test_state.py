@@ -13,7 +13,7 @@ import pytest
 
 import sheaf
 from conftest import run_script, start_script, write
-from sheaf._resume import identify
+from sheaf._digests import identify
 
 # Cells of a notebook that define f, with two values for @@.
 EDITS = [
@@ -34,7 +34,7 @@ EDITS = [
 
 def test_resume_sees_each_edit():
     script = f"""
-        from sheaf._resume import identify
+        from sheaf._digests import identify
         for cell, *values in {EDITS!r}:
             for value in values:
                 space = {{"__name__": "__main__"}}
@@ -130,14 +130,11 @@ def test_executor_follows_the_caller(monkeypatch, work):
 
 
 @pytest.mark.filterwarnings("ignore")
-def test_random_numbers(capsys):
+def test_random_numbers():
     import numpy
     draws = random.random, functools.partial(random.randint, 0, 1 << 60), numpy.random.rand
     results = list(sheaf.map(lambda more: [draw() for draw in draws + more], [draws] * 4, jobs=2))
     assert len({number for numbers in results for number in numbers}) == 24
-    for generator in random.Random(), numpy.random.default_rng():
-        sheaf.map(lambda x: generator.random(), []).close()
-        assert "same numbers" in capsys.readouterr().err
 
 
 def test_resume_sees_files_that_values_name():
@@ -203,20 +200,3 @@ def test_exceptions_come_back_unchanged():
     for want, failure in zip(errors, sheaf.map(fail, errors, errors="return"), strict=True):
         vars(failure.error).pop("__notes__", None)
         assert (type(failure.error), str(failure.error), vars(failure.error)) == (type(want), str(want), vars(want))
-
-
-def test_shared_generators_are_named(monkeypatch, work, capsys):
-    write("seeded.py", "import random\nRNG = random.Random(0)\ndef draw(x): return RNG.random()")
-    monkeypatch.syspath_prepend(work)
-    model = argparse.Namespace(rng=random.Random(0))
-    for function, items, name in [(lambda x: model, [], "Namespace.rng"), (len, [(i, model.rng) for i in range(3)], "several items"),
-                                  (importlib.import_module("seeded").draw, [], "seeded.RNG")]:
-        sheaf.map(function, items).close()
-        assert capsys.readouterr().err.count(name) == 1
-    del sys.modules["seeded"]
-    with sheaf.Executor(1) as pool:
-        for _ in range(3):
-            pool.submit(id, model)
-    assert capsys.readouterr().err.count("several items or calls") == 1
-    sheaf.map(id, (random.Random(seed) for seed in range(9))).close()
-    assert "same numbers" not in capsys.readouterr().err

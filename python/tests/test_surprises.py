@@ -20,12 +20,6 @@ def test_script_variables(on, monkeypatch):
             """) == mode + "\n"
 
 
-def test_named_variable_is_compared(monkeypatch):
-    for mode in "fast", "exact":
-        monkeypatch.setenv("MODE", mode)
-        assert run_script("import os, sheaf; print(*sheaf.map(os.getenv, ['MODE'], env=['MODE'], resume='v1'))") == mode + "\n"
-
-
 def test_what_stays_behind_is_named(on, monkeypatch):
     monkeypatch.setenv("MODE", "fast")
     write(".gitignore", "stop.txt")
@@ -37,7 +31,7 @@ def test_what_stays_behind_is_named(on, monkeypatch):
                 found = pool.submit(lambda: (os.path.exists("stop.txt"), os.getenv("MODE"))).result()
         print(*found)
         """).communicate()
-    assert stderr.count('ignored files: "stop.txt"; send them with with_=PATH') == stdout.count("False"), stderr
+    assert stderr.count("with_=['stop.txt']") == stdout.count("False"), stderr
     assert stderr.count("env=['MODE']") == stdout.count("None") and len(stdout.split()) == 2, stderr
 
 

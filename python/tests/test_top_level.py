@@ -12,52 +12,26 @@ from conftest import start_script, write
 
 
 def test_settings_of_packages():
-    for name in "early", "late", "unused":
-        write(f"site-packages/{name}.py", "LIMIT = 1\nparams = {}\ndef set_threads(n): pass\ndef register(f): return f\ndef show(): pass")
-    stdout, stderr = start_script("""\
-        import atexit, sys
+    for name in "early", "late":
+        write(f"site-packages/{name}.py", "LIMIT = 1\nparams = {}\ndef register(f): return f")
+    assert start_script("""
+        import http.client, sys
         sys.path.append("site-packages")
-        import early, sheaf, unused
+        import early, sheaf
         from late import params
         early.LIMIT = 2
-        early.set_threads(0)
-        unused.set_threads(0)
-        early.show()
-        atexit.register(int)
+        http.client._MAXHEADERS = 1000
         @early.register
         def read(x):
             import late
-            return early.LIMIT, late.params
+            return early.LIMIT, late.params, http.client._MAXHEADERS
         if __name__ == "__main__":
             params["size"] = 3
-            print(*sheaf.map(read, range(2), jobs=2, batch_size=1))
+            print(*sheaf.map(read, range(2), jobs=2, batch_size=1), sep="\\n")
             with sheaf.Executor(1) as pool:
+                pool.submit(abs, 1).result()
                 print(pool.submit(read, 0).result())
-            early.set_threads(1)
-        """).communicate()
-    assert stdout.count("(2, {'size': 3})") == 3, stderr
-    places = [line.split("main.py:")[1].split(" has")[0] for line in stderr.splitlines() if line.startswith("warning")]
-    assert places == ["6: early.set_threads", "10: early.register"] * 2
-
-
-def test_settings_of_the_standard_library():
-    stdout, stderr = start_script("""\
-        import argparse, http.client, mimetypes, sheaf, sys, urllib.parse
-        http.client._MAXHEADERS = 1000
-        mimetypes.add_type("application/warc", ".warc")
-        urllib.parse.uses_relative.append("s3")
-        sys.path.append("lib")
-        parser = argparse.ArgumentParser()
-        parser.add_argument("-n")
-        def read(x):
-            [].append(mimetypes.guess_type("a"))
-            return http.client._MAXHEADERS
-        with sheaf.Executor(1) as pool:
-            print(pool.submit(abs, 1).result(), pool.submit(read, 0).result())
-        """).communicate()
-    assert stdout == "1 1000\n", stderr
-    places = [line.split("main.py:")[1].split(" has")[0] for line in stderr.splitlines() if line.startswith("warning")]
-    assert sorted(places) == ["3: mimetypes.add_type", "4: urllib.parse.uses_relative.append"]
+        """).communicate() == ("(2, {'size': 3}, 1000)\n" * 3, "")
 
 
 @pytest.mark.parametrize("batch_size", [1, 2])
@@ -92,18 +66,6 @@ def test_subclasses_of_the_script():
         def names(cls): return [(sub.__name__, names(sub)) for sub in cls.__subclasses__()]
         print(*sheaf.map(lambda x: names(Rule), [0], resume="v1"))
         """).communicate() == ("[('B', []), ('A', [('C', [])])]\n", "")
-
-
-def test_file_that_an_import_empties():
-    write("out.py", "import sys\nOUT, LOG, ERR = open('out', 'w'), open('log', 'a'), sys.stderr\ndef f(x): return x")
-    stderr = start_script("import out, sheaf\nlist(sheaf.map(out.f, [1]))").communicate()[1]
-    assert (stderr.count("warning"), "out.OUT has out open" in stderr) == (1, True)
-
-
-def test_line_about_copies(on, capsys):
-    write("a")
-    list(sheaf.map(len, sheaf.files("a"), on=on))
-    assert capsys.readouterr().err.count("not the other items") == (on not in ("local", "slurm"))
 
 
 def test_resume_behind_a_link():

@@ -1,8 +1,5 @@
 """The calls of one Executor agree with direct calls, whatever the caller sets and undoes between them."""
 
-import os
-
-import sheaf
 from conftest import start_script, write
 
 CONF = """
@@ -82,16 +79,3 @@ def test_alternation_and_new_values_keep_workers():
             pids.update(pool.submit(pid, function).result() for function in (classes, modules, packages, conf.price, Model))
         assert len(pids) == 1, pids
     """)
-
-
-def test_listings_count_hidden_names():
-    def listed():
-        return list(sheaf.map(lambda item: (os.listdir("di" + item), os.urandom(8)), "r", resume="v1"))
-
-    os.mkdir("dir")
-    first = listed()
-    for name in ".git", ".DS_Store", ".a.txt.swp", ".#a", ".sheaf-out-1", ".ipynb_checkpoints":
-        write("dir/" + name)
-    assert listed() == first
-    write("dir/.done")
-    assert ".done" in listed()[0][0]

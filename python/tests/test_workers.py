@@ -2,8 +2,6 @@
 
 import functools
 import os
-import posix
-import random
 import shutil
 from pathlib import Path
 
@@ -11,7 +9,7 @@ import cloudpickle
 import pytest
 
 import sheaf
-from conftest import run_script, start_script, write
+from conftest import resumer, run_script, start_script, write
 
 
 def test_seeds():
@@ -58,22 +56,20 @@ def test_settings_of_libraries():
         """) == "float64\n"
 
 
-def test_changed_directory_of_the_function(capsys):
+def test_changed_directory_of_the_function():
     def work(x, model, out, here):
-        (out / f"{x}.txt").write_text(str(posix.stat(model / "deep/w").st_size + random.random()))  # unseen, like a library in C
-
-    def run(*items):
-        list(sheaf.map(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), items, resume="v1", quiet=True))
-        write("out/summary", str(items))
-        return capsys.readouterr().err
+        (out / f"{x}.txt").write_text((model / "deep/w").read_text())
+        return None, os.urandom(8)
 
     write("model/deep/w", "1")
     write("out/old")
-    assert run(1) == run(1, 2) == run(2) == ""
+    run = resumer(functools.partial(work, model=Path("model"), out=Path("out"), here=Path(".")), "ab")
+    run()
     write("model/new")
-    assert run(1) == ""
+    write("out/summary")
+    assert run()[1] == ""
     write("model/deep/w", "100")
-    assert "do not run again: ['model/deep/w']" in run(1)
+    assert run()[1] == "ab"
 
 
 def test_unknown_keyword():
