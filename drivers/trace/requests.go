@@ -70,8 +70,9 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string) part {
 		case !e.untouched:
 			inputs = append(inputs, a)
 		}
-		// A worker may keep a log or a database open from its start. After a second request has written it, it is shared.
-		mayStayOpen := isFirst && e.mayWrite && !isOwn && a.Stamp.Kind == deps.File && a.Use&deps.Appended == 0
+		// A worker in place may keep a log or a database open from its start. After a second request has written it, it is shared.
+		isWritable := e.mayWrite && a.Stamp.Kind == deps.File && a.Use&deps.Appended == 0
+		mayStayOpen := isFirst && isWritable && !isOwn && r.kind != OnCopies
 		if mayStayOpen || e.watched && !a.IsWritten() {
 			watched[path] = &entry{first: a.Stamp, mayWrite: true, watched: true, untouched: true}
 		}

@@ -106,6 +106,7 @@ class _Run:
     def __init__(self, session: Session, return_errors: bool) -> None:
         self.session, self.return_errors = session, return_errors
         self.open: dict[int, Locator] = {}  # by the ID of the request
+        self.sending = threading.Lock()  # held until a new request is in there
         self.ended: OrderedDict[int, tuple[range, Event]] = OrderedDict()  # by first position, until they are yielded
         self.error = ""
         self.survey = Survey(local=session.local)
@@ -141,6 +142,15 @@ class _Run:
         self.resumer = Resumer(self.session, self.items, identity, parts, usable_parts(self.survey, options))
         if self.items.count is not None:
             self.items.pending = self.resumer.pending
+        self.session.on_ended = self.keep
+
+    def keep(self, event: Event) -> None:
+        """Stores the results of a partition. That does not wait for their turn: the script may be killed before."""
+        assert self.resumer
+        if "failure" not in event:
+            with self.sending:
+                locate = self.open[event["id"]]
+            self.resumer.put(event, self.records_with_logs(locate(event), event))
 
     def start(self, batch_size: int | None, progress: bool | None) -> None:
         count = self.items.count
@@ -153,10 +163,11 @@ class _Run:
             self.bar = tqdm(total=count, initial=0 if count is None else count - len(self.items.pending), unit=" items", delay=0.5)
 
     def send(self, positions: range, batch_size: int | None) -> None:
-        number, locate = self.items.send(positions, batch_size)
-        self.open[number] = locate
+        with self.sending:
+            number, locate = self.items.send(positions, batch_size)
+            self.open[number] = locate
 
-    def receive(self, closing: bool = False) -> None:
+    def receive(self) -> None:
         """Handles the next event."""
         if self.session.forked:
             raise SheafError("cannot take results in a forked child: the map belongs to its parent")
@@ -168,11 +179,8 @@ class _Run:
         positions = self.open[event["id"]](event)
         if "failure" in event and len(positions) > 1:  # find the item, and get the results of the others
             self.session.discard(event)
-            if not closing:
-                self.send(positions, 1)
+            self.send(positions, 1)
             return
-        if self.resumer and "failure" not in event:
-            self.resumer.put(event, self.records_with_logs(positions, event))
         self.ended[positions.start] = positions, event
         if self.bar is not None:
             self.bar.update(len(positions))
@@ -274,11 +282,8 @@ class _Run:
         if self.session.is_reader():  # the garbage collector has found the iterator
             return threading.Thread(target=self.close, name="sheaf", daemon=False).start()
         with contextlib.ExitStack() as stack:
-            stack.callback(self.session.close)
-            if self.bar is not None:
-                stack.callback(self.bar.close)
             if self.resumer:
                 stack.callback(self.resumer.close)
-                self.session.stop()
-                while not self.session.events.empty():  # keep what has finished
-                    self.receive(closing=True)
+            stack.callback(self.session.close)  # it waits until all that has finished is kept
+            if self.bar is not None:
+                stack.callback(self.bar.close)

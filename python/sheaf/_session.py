@@ -52,6 +52,7 @@ class Session:
         self._shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
         self.in_place = self.local or self._shared
         self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
+        self.on_ended: Callable[[Event], None] | None = None  # gets those events at once, in another thread
         self.slots, self.resumes = 1, False
         self._ids = itertools.count(1)
         self._warnings: set[str] = set()
@@ -116,8 +117,10 @@ class Session:
                     if event["type"] in ("stdout", "stderr"):
                         with open(self._log(event, event["type"]), "ab") as log:
                             log.write(base64.b64decode(event["data"]))
-                    else:
-                        self.events.put(event)
+                        continue
+                    if event["type"] == "ended" and self.on_ended:
+                        self.on_ended(event)
+                    self.events.put(event)
             code = process.wait()
             self._readers[0].join(1)  # a child of the binary may hold its stderr
             error = _agent.message("".join(self._held or [])) or f"{self._program} exited with code {code}"

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import sheaf
-from conftest import wait_until, write
+from conftest import processes, run_script, start_script, wait_until, write
 
 
 @pytest.mark.parametrize("items", [sheaf.files, lambda *names: [Path(name) for name in names]])
@@ -46,3 +46,27 @@ def test_edit_by_the_user_runs_again(on):
     write("a", "22")
     assert list(results) == ["1"]
     assert list(sheaf.map(lambda path: Path(path).read_text(), sheaf.files("a"), resume="v1", on=on)) == ["22"]
+
+
+def test_edit_whose_result_was_not_taken():
+    """A call that has finished is kept at once, so kill -9 does not make it edit its file twice."""
+    write("a")
+    write("b")
+    script = """
+        import os, sheaf, sqlite3, glob, time
+        def edit(path):
+            with open(path, "a") as file:
+                file.write("x")
+        results = sheaf.map(edit, sheaf.files("a", "b"), resume="v1", jobs=1)
+        if not os.path.exists("../killed"):
+            os.mkdir("../killed")
+            store = sqlite3.connect(*glob.glob(os.environ["XDG_STATE_HOME"] + "/sheaf-python/*.0"))
+            while len(store.execute("SELECT 1 FROM results").fetchall()) < 2:
+                time.sleep(0.01)
+            os.kill(os.getpid(), 9)
+        print(len(list(results)))
+    """
+    start_script(script).communicate()
+    wait_until(lambda: not processes(), "end of the tasks")
+    assert run_script(script) == "2\n"
+    assert Path("a").read_text() + Path("b").read_text() == "xx"

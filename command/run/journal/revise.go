@@ -60,6 +60,9 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 		return
 	}
 	if slices.ContainsFunc(items, r.plan.isLost) {
+		for _, m := range s.Members {
+			r.noteRepeated(&m)
+		}
 		r.void(s)
 		return
 	}
@@ -74,8 +77,8 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 	done := r.doneMembers(s, t, items, stale)
 	r.noteBatch(s, items, done)
 	for i, m := range s.Members {
-		if items[i] >= 0 && !done[i] && m.isEdited() && statFiles([]string{m.Name}, false).stamp.Visible == m.Stamp.Visible {
-			r.twice.add(m.Name)
+		if items[i] >= 0 && !done[i] {
+			r.noteRepeated(&m)
 		}
 	}
 	if !slices.Contains(done, true) {
@@ -114,6 +117,13 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 		r.opts.KeepOutput(name)
 	}
 	r.carry(s, t)
+}
+
+// noteRepeated notes an item that runs again, if it is still as its task has edited it.
+func (r *revision) noteRepeated(m *member) {
+	if m.isEdited() && statFiles([]string{m.Name}, false).stamp.Visible == m.Stamp.Visible {
+		r.twice.add(m.Name)
+	}
 }
 
 // findStaleness returns why a success no longer counts for any member, apart from its trace t and its {out}, or "".
