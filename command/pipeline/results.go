@@ -124,7 +124,7 @@ func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
 		}
 	}
 	if len(names) > 0 {
-		p.UI.Hintf("files left in the working directory or inputs of %s are not kept (write to an output)", strings.Join(names, ", "))
+		p.UI.Warnf("files left in the working directory or inputs of %s are not kept (write to an output)", strings.Join(names, ", "))
 	}
 }
 

@@ -3,6 +3,7 @@ package exec
 import (
 	"cmp"
 	"fmt"
+	"path/filepath"
 	"reflect"
 	"strings"
 
@@ -24,7 +25,7 @@ type tracing struct {
 // place has the directories of an execution.
 type place struct {
 	hostDir string   // its working directory outside its mounts; "" if it works in place
-	own     []string // its temporary directory, and the targets of its mounts
+	own     []string // the temporary directories of all slots, and the targets of its mounts
 }
 
 // setPlace notes where the slot's next program runs.
@@ -37,7 +38,7 @@ func (t *slot) setPlace(hostDir string, inPlace bool, mounts []*driverpb.Mount) 
 		p.hostDir = hostDir
 	}
 	if t.tmp != nil {
-		p.own = append(p.own, t.tmp.path)
+		p.own = append(p.own, filepath.Dir(t.tmp.path))
 	}
 	for i := 0; t.hostNS >= 0 && i < len(mounts); i++ {
 		p.own = append(p.own, mounts[i].GetTarget())
@@ -78,6 +79,7 @@ func (t *tracing) settingsFor(start *driverpb.Start, dir string, env []string) t
 		Roots: toStrings(request.GetRoots()), Own: toStrings(request.GetOwn())}
 	if copies := string(request.GetCopy()); copies != "" {
 		s.Kind, s.Private, s.HostPrivate = trace.OnCopies, copies, copies
+		s.Own = append(s.Own, t.place.own...)
 		return s
 	}
 	s.Own = append(s.Own, t.hidden...)

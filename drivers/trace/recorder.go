@@ -24,6 +24,7 @@ type context struct {
 	kind         Kind
 	searchPath   string   // see Settings.Path
 	aroundCopies []string // on copies, the directories of Settings.Own, which have those
+	openFiles    func() map[string]bool
 }
 
 func newContext(r *run, s Settings) (context, error) {
@@ -62,6 +63,7 @@ type entry struct {
 	exclusive bool // the task has created it by a call that fails if it exists
 	removed   bool // by the last call that changed it
 
+	atStart   bool // a worker may have written it before its first call
 	watched   bool // a worker may have kept it open since its first request
 	untouched bool // it is watched, and the present request has not named it
 }
@@ -155,7 +157,7 @@ func (r *recorder) noteMissing(path string, e *entry) {
 }
 
 func (r *recorder) probe(n name, follow bool) {
-	if !r.endCall(n.path) {
+	if !r.handleMark(n.path) {
 		r.find(r.resolve(n, follow, 0), 0, r.stamp)
 	}
 }

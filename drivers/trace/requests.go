@@ -38,8 +38,14 @@ func (m *memory) add(inputs []deps.Access) {
 	m.sets = append(m.sets[:n:n], newSet(added)) // earlier parts have the old list
 }
 
-// endCall handles a probe of deps.CallMark, and reports whether a path is one. The recorder then records the next call.
-func (r *recorder) endCall(path string) bool {
+// handleMark reports whether a probed path is deps.StartMark or begins with deps.CallMark. After the latter, it records the next call.
+func (r *recorder) handleMark(path string) bool {
+	if path == deps.StartMark {
+		for _, e := range r.entries {
+			e.atStart = e.mayWrite
+		}
+		return true
+	}
 	items, isMark := strings.CutPrefix(path, deps.CallMark)
 	if isMark && (r.memory == nil || len(r.memory.calls) < maxCalls) {
 		call := r.cut(r.classifyAll(), strings.Split(items, "/"))
@@ -52,7 +58,9 @@ func (r *recorder) endCall(path string) bool {
 // for the files that are named after the items so far.
 func (r *recorder) cut(accesses map[string]deps.Access, items []string) part {
 	isFirst := r.memory == nil
+	var open map[string]bool
 	if isFirst {
+		open = r.openFiles()
 		r.memory = &memory{kept: map[string]deps.Access{}}
 	}
 	stems := map[string]bool{}
@@ -64,6 +72,10 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string) part {
 	watched := map[string]*entry{}
 	for path, a := range accesses {
 		e, isOwn := r.entries[path], stems[deps.Stem(path)]
+		// What the worker has made for itself is no output of an item. It often removes that when it exits.
+		if a.IsWritten() && a.Use&deps.Appended == 0 && !isOwn && (e.atStart || open[path]) {
+			a.Use |= deps.Temporary
+		}
 		switch {
 		case a.IsWritten(), isOwn && !e.untouched:
 			p.accesses = append(p.accesses, a)

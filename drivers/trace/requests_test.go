@@ -27,7 +27,8 @@ func TestCallsOfRequests(t *testing.T) {
 		"across requests": {[]string{"cat model a.txt; end a", "cat b.txt; end b", "end c"}, []string{"read:model", "read:model"}},
 		"outputs are not inherited": {[]string{"end a; echo >result; echo >>log; end b; end c"},
 			[]string{"", "append:log truncate:result", "", ""}},
-		"a file that stays open": {[]string{"exec 3>db; end a; end b; echo x >&3; end c"}, []string{"truncate:db", "", "write:db", ""}},
+		"a file that stays open": {[]string{"exec 3>db; end a; end b; echo x >&3; end c"}, []string{"temp:db", "", "write:db", ""}},
+		"a file of the start":    {[]string{"echo >x; test -e " + deps.StartMark + "; echo >y; end a"}, []string{"temp:x truncate:y", ""}},
 		"listings": {[]string{"echo d/*; end d; end a; echo d/*; end b"},
 			[]string{"list:d probe:d", "", "list:d probe:d", "list:d probe:d"}},
 	} {

@@ -86,6 +86,7 @@ func (s *service) Begin(req BeginRequest, _ *bool) error {
 	if err != nil {
 		return err
 	}
+	c.openFiles = w.openFiles
 	task := newRecorder(c)
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -86,14 +86,35 @@ func (w *watcher) handleCall(pid int) {
 	}
 }
 
-// killTracees kills all processes that the watcher traces, other than the driver.
-func (w *watcher) killTracees() {
+// tracees returns the processes that the watcher traces, other than the driver.
+func (w *watcher) tracees() (pids []int) {
 	mark := fmt.Appendf(nil, "\nTracerPid:\t%d\n", w.tid)
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, dir := range processes {
 		status, _ := os.ReadFile(dir + "/status") // it may have exited
 		if pid, _ := strconv.Atoi(filepath.Base(dir)); bytes.Contains(status, mark) && pid != w.parent {
-			_ = unix.Kill(pid, unix.SIGKILL)
+			pids = append(pids, pid)
 		}
 	}
+	return pids
+}
+
+func (w *watcher) killTracees() {
+	for _, pid := range w.tracees() {
+		_ = unix.Kill(pid, unix.SIGKILL)
+	}
+}
+
+// openFiles returns the paths that the tracees have open.
+func (w *watcher) openFiles() map[string]bool {
+	open := map[string]bool{}
+	for _, pid := range w.tracees() {
+		links, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/fd/*") // the pattern is valid
+		for _, link := range links {
+			if path, err := os.Readlink(link); err == nil {
+				open[path] = true
+			}
+		}
+	}
+	return open
 }

@@ -53,6 +53,9 @@ type Listing struct {
 // slash.
 const CallMark = "/proc/sheaf-call"
 
+// StartMark is the path that a worker probes before its first call. What it has written until then is no output.
+const StartMark = "/proc/sheaf-start"
+
 // Trace has the files that a task has used.
 type Trace struct {
 	Accesses []Access // sorted by path

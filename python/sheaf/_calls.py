@@ -9,10 +9,16 @@ from typing import Any, Iterator
 
 # The tracer ends the trace of a call when this path is probed.
 _MARK = b"/proc/sheaf-call"
+_START_MARK = b"/proc/sheaf-start"
 _MAX_MARK_BYTES = 4000
 _MAX_NAME_LENGTH = 255
 _MAX_ITEM_PARTS = 100  # that are searched for names
 _MAX_ABSENT_VARIABLES = 1000
+
+
+def mark_start() -> None:
+    """Tells the tracer that what the imports and __init__ have written is the output of no call."""
+    os.access(_START_MARK, os.F_OK)
 
 
 def mark_end(item: object) -> None:

@@ -322,6 +322,8 @@ class Worker:
             settings.separate_generators()
         except BaseException as error:
             self.fatal = self.failure(FATAL, error)
+        if self.task["resume"]:
+            calls.mark_start()
 
     def load(self) -> Any:
         ours, theirs = self.version, self.task["version"]

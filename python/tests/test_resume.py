@@ -1,9 +1,12 @@
 """A resumed map equals a fresh one, and runs only what it has to."""
 
+import contextlib
 import errno
 import os
+import sqlite3
 import subprocess
 import sys
+import tempfile
 import types
 from pathlib import Path
 
@@ -151,3 +154,23 @@ def test_removed_output_of_an_item():
     for _ in range(2):
         list(sheaf.map(lambda name: Path(name).write_text("x"), ["out"], resume="v1"))
         os.remove("out")
+
+
+def test_files_of_a_worker_are_no_outputs(on, capsys):
+    """It removes them when it exits. A child resolves the path of the temporary directory."""
+    with contextlib.closing(sqlite3.connect("ref.db")) as db:
+        db.executescript("PRAGMA journal_mode = wal; CREATE TABLE t (v); INSERT INTO t VALUES (5)")
+
+    class Query:
+        def __init__(self):
+            self.scratch, self.db = tempfile.TemporaryDirectory(), None
+            Path(self.scratch.name, "model").resolve().write_text("x")
+
+        def __call__(self, item):
+            self.db = self.db or sqlite3.connect("ref.db" if on == "local" else ":memory:")
+            return self.db.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]
+
+    for _ in range(2):
+        capsys.readouterr()
+        list(sheaf.map(Query, range(4), resume="v1", jobs=1, on=on))
+    assert "4 of 4 items done" in capsys.readouterr().err
