@@ -171,7 +171,8 @@ func TestStampIsOfFirstUse(t *testing.T) {
 	check(t, user.Start())
 	_, _, trace := s.run("cat a; echo >read; read <changed; cat a", Ending{})
 	check(t, user.Wait())
-	if i := slices.IndexFunc(trace.Accesses, func(a deps.Access) bool { return a.Path == "a" }); i < 0 || !trace.Accesses[i].Stamp.Equal(first) {
+	i := slices.IndexFunc(trace.Accesses, func(a deps.Access) bool { return a.Path == "a" })
+	if i < 0 || !trace.Accesses[i].Stamp.Equal(first) {
 		t.Errorf("got %+v, want a with %+v", trace.Accesses, first)
 	}
 }
@@ -230,7 +231,8 @@ func TestAbort(t *testing.T) {
 		t.Run(script, func(t *testing.T) {
 			s := newSlot(t, "cp /bin/true setid; chmod u+s setid; echo >item")
 			output, r, trace := s.run(script+"; touch after", Ending{Items: []string{"item", "out", "."}})
-			if _, err := os.Stat(s.dir + "/after"); !errors.Is(err, os.ErrNotExist) || !trace.Aborted || r.AbortCause == "" || r.Changed != want {
+			_, err := os.Stat(s.dir + "/after")
+			if !errors.Is(err, os.ErrNotExist) || !trace.Aborted || r.AbortCause == "" || r.Changed != want {
 				t.Errorf("got %+v, %+v and output %q, want a killed task that has changed %q", r, trace, output, want)
 			}
 		})

@@ -48,8 +48,8 @@ const gone = "\x00"
 // usage is what a task has done: "read:a list:." and so on.
 type usage string
 
-var verbs = map[string]Use{"probe": 0, "read": Opened, "run": Executed, "find": Executed | InPath, "write": Written, "temp": Written | Temporary,
-	"append": Written | Appended}
+var verbs = map[string]Use{"probe": 0, "read": Opened, "run": Executed, "find": Executed | InPath, "write": Written,
+	"temp": Written | Temporary, "append": Written | Appended}
 
 func (u usage) trace(files memory, sets Sets) *Trace {
 	t := &Trace{}
@@ -98,28 +98,34 @@ func TestCheck(t *testing.T) {
 			want:   `"conf" changed|"conf" changed|"new" is new||"a.in" is gone`},
 		"PATH": {tasks: []usage{"find:/usr/bin/cc", "run:/usr/bin/cc"}, change: memory{"/opt/bin/cc": "1"},
 			want: `PATH no longer finds "/usr/bin/cc"`},
-		"outputs": {tasks: []usage{"write:a.out", "write:b.out", "write:deleted"}, change: memory{"a.out": "", "b.out": gone, "deleted": ""},
-			want: `"a.out" changed|"b.out" is gone|"deleted" is new`},
-		"readers of outputs": {tasks: []usage{"read:conf write:a.out", "all-read:a.out write:b.out", "read:b.out"}, change: memory{"conf": ""},
-			want: `"conf" changed|"a.out" is written again|"b.out" is written again`},
+		"outputs": {tasks: []usage{"write:a.out", "write:b.out", "write:deleted"},
+			change: memory{"a.out": "", "b.out": gone, "deleted": ""}, want: `"a.out" changed|"b.out" is gone|"deleted" is new`},
+		"readers of outputs": {tasks: []usage{"read:conf write:a.out", "all-read:a.out write:b.out", "read:b.out"},
+			change: memory{"conf": ""}, want: `"conf" changed|"a.out" is written again|"b.out" is written again`},
 		"a writer whose item has changed": {tasks: []usage{"write:a.out write:res", "read:a.out", "probe:res"}, repeats: []int{0},
 			want: `|"a.out" is written again`},
-		"a writer that is not repeated": {tasks: []usage{"read:conf write:a.out", "read:a.out"}, pinned: []int{0}, change: memory{"conf": ""},
-			want: `"conf" changed`},
-		"shared files": {tasks: []usage{"append:log write:a.out", "write:a.out", "read:log all-read:a.out"}, change: memory{"log": "", "a.out": ""}},
+		"a writer that is not repeated": {tasks: []usage{"read:conf write:a.out", "read:a.out"}, pinned: []int{0},
+			change: memory{"conf": ""}, want: `"conf" changed`},
+		"shared files": {tasks: []usage{"append:log write:a.out", "write:a.out", "read:log all-read:a.out"},
+			change: memory{"log": "", "a.out": ""}},
 		"a shared file is gone": {tasks: []usage{"append:log", "write:a.out", "write:a.out", "temp:b.out", "write:b.out"},
 			change: memory{"log": gone, "a.out": gone, "b.out": gone}, missing: "a.out log"},
-		"all its writers run again":             {tasks: []usage{"append:log read:conf"}, change: memory{"log": gone, "conf": ""}, want: `"conf" changed`},
-		"listings":                              {tasks: []usage{"list:.", "list:res"}, change: memory{"conf": gone, "res/x": ""}, want: `"conf" is gone|"res/x" is new`},
-		"outputs and ignored paths in listings": {tasks: []usage{"list:.", "temp:t"}, change: memory{"t": "", "y.tmp": "", "a.guessed": ""}},
-		"items in listings":                     {tasks: []usage{"list:. read:a.in", "list:. read:a.in"}, change: memory{"c.in": ""}, want: `|"c.in" is new`},
-		"new files beside Python":               {tasks: []usage{"import:."}, change: memory{"plot.py": "", "notes.md": "", "m.py": gone}},
-		"a kind that Python read":               {tasks: []usage{"import:."}, change: memory{"u.csv": ""}, want: `"u.csv" is new`},
-		"a file beside it is gone":              {tasks: []usage{"import:."}, change: memory{"conf": gone}, want: `"conf" is gone`},
+		"all its writers run again": {tasks: []usage{"append:log read:conf"}, change: memory{"log": gone, "conf": ""},
+			want: `"conf" changed`},
+		"listings": {tasks: []usage{"list:.", "list:res"}, change: memory{"conf": gone, "res/x": ""},
+			want: `"conf" is gone|"res/x" is new`},
+		"outputs and ignored paths in listings": {tasks: []usage{"list:.", "temp:t"},
+			change: memory{"t": "", "y.tmp": "", "a.guessed": ""}},
+		"items in listings": {tasks: []usage{"list:. read:a.in", "list:. read:a.in"}, change: memory{"c.in": ""},
+			want: `|"c.in" is new`},
+		"new files beside Python":  {tasks: []usage{"import:."}, change: memory{"plot.py": "", "notes.md": "", "m.py": gone}},
+		"a kind that Python read":  {tasks: []usage{"import:."}, change: memory{"u.csv": ""}, want: `"u.csv" is new`},
+		"a file beside it is gone": {tasks: []usage{"import:."}, change: memory{"conf": gone}, want: `"conf" is gone`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := Run{Sets: Sets{}, Writers: &Writers{},
-				Scope:    &Scope{Dir: "/work", Home: "/home/u", Roots: []string{"/etc/named"}, Own: []string{"/state"}, Ignore: []string{"*.tmp"}},
+				Scope: &Scope{Dir: "/work", Home: "/home/u", Roots: []string{"/etc/named"}, Own: []string{"/state"},
+					Ignore: []string{"*.tmp"}},
 				IsItem:   func(name string) bool { return path.Ext(name) == ".in" },
 				IsOutput: func(name string) bool { return path.Ext(name) == ".guessed" }}
 			var tasks []Task
@@ -137,7 +143,8 @@ func TestCheck(t *testing.T) {
 			for i := range tasks {
 				got += verdict.Differences[i].String() + "|"
 			}
-			if got, missing := strings.TrimRight(got, "|"), strings.Join(verdict.MissingShared, " "); got != c.want || missing != c.missing {
+			got = strings.TrimRight(got, "|")
+			if missing := strings.Join(verdict.MissingShared, " "); got != c.want || missing != c.missing {
 				t.Errorf("got %s and missing %q, want %s and %q", got, missing, c.want, c.missing)
 			}
 		})

@@ -13,7 +13,8 @@ import (
 func TestScope(t *testing.T) {
 	for dir, paths := range map[string]map[string]bool{
 		"/home/u": {"a": true, ".cache/x": false, ".cached": true, ".ssh/id": false, ".config/tool": true, ".config/gcloud/x": false,
-			"/proc/1": false, "/dev/shm/x": false, "/lib64/x": false, "/library": true, "/tmp/krb5cc_0": false, "out/.sheaf-out-1/a": false},
+			"/proc/1": false, "/dev/shm/x": false, "/lib64/x": false, "/library": true, "/tmp/krb5cc_0": false,
+			"out/.sheaf-out-1/a": false},
 		"/dev/shm/p":       {"a": true, "/dev/shm/q": false, "__pycache__/a": false},
 		"/home/u/.cache/p": {"a": true, "../q": false},
 		"/":                {"data": true, "proc/1": false, "usr/lib/x": false},
@@ -49,7 +50,8 @@ func TestDiskStamps(t *testing.T) {
 
 func TestResolver(t *testing.T) {
 	root, err := filepath.EvalSymlinks(t.TempDir())
-	if err = errors.Join(err, os.MkdirAll(root+"/w/d", 0o700), os.MkdirAll(root+"/x/y", 0o700), os.Symlink("../x/y", root+"/w/l")); err != nil {
+	err = errors.Join(err, os.MkdirAll(root+"/w/d", 0o700), os.MkdirAll(root+"/x/y", 0o700), os.Symlink("../x/y", root+"/w/l"))
+	if err != nil {
 		t.Fatal(err)
 	}
 	r := NewResolver(root + "/w")
