@@ -47,6 +47,7 @@ func TestKindsAreComplete(t *testing.T) {
 }
 
 func TestRequiredLevel(t *testing.T) {
+	untraced := []byte(`{"task":{"trace":false}}`)
 	for _, tt := range []struct {
 		body Body
 		want uint32
@@ -84,6 +85,15 @@ func TestRequiredLevel(t *testing.T) {
 		{&StartStanding{Failed: true}, level.Recovery},
 		{&StartStanding{Reads: []string{"r"}}, level.Recovery},
 		{&DeleteRun{Release: []string{"r"}}, level.Recovery},
+
+		// A field of a lower level does not hide the level of the job.
+		{&RegisterJob{JobJson: untraced}, level.Traces},
+		{&RegisterJob{JobJson: untraced, Submitter: "s"}, level.Traces},
+		{&WriteStanding{JobJson: untraced, Submitter: "s"}, level.Traces},
+		{&WriteStanding{JobJson: untraced, Management: true}, level.Traces},
+		{&StartStanding{JobJson: untraced, Submitter: "s"}, level.Traces},
+		{&StartStanding{JobJson: untraced, Held: true}, level.Traces},
+		{&StartStanding{JobJson: untraced, Failed: true}, level.Traces},
 	} {
 		c := NewCommand(tt.body)
 		if got, _ := c.RequiredLevel(); got != tt.want {

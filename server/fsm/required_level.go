@@ -19,7 +19,7 @@ func (c *Command) RequiredLevel() (required uint32, feature string) {
 	return level.First, ""
 }
 
-// The functions below fill the level column of [kinds].
+// The functions below fill the level column of [kinds]. Each tests for the highest level first.
 
 func anyLevel[T any](T) (uint32, string) { return level.First, "" }
 
@@ -85,36 +85,39 @@ func (c *RetryRun) level() (uint32, string) {
 }
 
 func (c *RegisterJob) level() (uint32, string) {
-	if c.Submitter != "" {
-		return level.Teams, "submitters"
-	}
-	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
+	switch required, feature := jobJSONLevel(c.JobJson); {
+	case required > level.Teams:
 		return required, feature
-	}
-	if c.Home != "" || c.Share != nil {
+	case c.Submitter != "":
+		return level.Teams, "submitters"
+	case required > level.Regions:
+		return required, feature
+	case c.Home != "" || c.Share != nil:
 		return regionsLevel(c)
 	}
 	return level.First, ""
 }
 
 func (c *WriteStanding) level() (uint32, string) {
-	if c.Management {
+	switch required, feature := jobJSONLevel(c.JobJson); {
+	case required > level.Teams:
+		return required, feature
+	case c.Management:
 		return level.Teams, "pauses by management tokens"
-	}
-	if c.Submitter != "" {
+	case c.Submitter != "":
 		return level.Teams, "submitters"
-	}
-	if required, feature := jobJSONLevel(c.JobJson); required > level.Regions {
+	case required > level.Regions:
 		return required, feature
 	}
 	return level.Items, "standing jobs"
 }
 
 func (c *StartStanding) level() (uint32, string) {
-	if c.Submitter != "" {
-		return level.Teams, "submitters"
-	}
 	switch required, feature := jobJSONLevel(c.JobJson); {
+	case required > level.Teams:
+		return required, feature
+	case c.Submitter != "":
+		return level.Teams, "submitters"
 	case c.Held || c.Rerun:
 		return level.Recovery, "starts of standing jobs with -hold or -rerun"
 	case c.Failed || len(c.Reads) > 0:
