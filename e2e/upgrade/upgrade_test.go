@@ -145,6 +145,9 @@ func (u *rollingUpgrade) checkMixedLeaders(upgraded *harness.Agent) {
 	if u.from.level < level.Pools {
 		u.checkNoJoinTokens(upgraded)
 	}
+	if u.from.level < level.Traces {
+		u.checkUntracedJobRejected(upgraded)
+	}
 	if u.from.hasOlderLevel() {
 		u.checkSnapshotRejected(u.newerSnapshot)
 	}
