@@ -82,10 +82,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 				}
 			}
 			// Staging has changed the files' change times, and the task appends to a file that it names.
-			stderr := h.a.Run(h.arguments(h.name)...).Stderr
-			if got, want := strings.Contains(stderr, "-rerun"), strings.Contains(h.template, "DIR/tool"); got != want {
-				t.Errorf("got a hint at -rerun: %v, want one only for exec\n%s", got, stderr)
-			}
+			h.a.MustRun(h.arguments(h.name)...)
 			if p := own.Status(h.lastRun()).Partitions; p.Reused != p.Total {
 				t.Errorf("without a change: got %+v, want all reused", p)
 			}

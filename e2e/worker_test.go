@@ -216,8 +216,8 @@ job "cards" {
 	}
 }
 
-// TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same, and not with -rerun.
-// It warns then. A pipeline never gets one.
+// TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same.
+// It warns then. A job with reuse never gets one, so neither does a pipeline.
 func TestIdleWorkerWithOldCode(t *testing.T) {
 	a := startCombined(t, execOnly, `file_root "/" {}`)
 	for _, reuse := range []bool{false, true} {
@@ -242,9 +242,11 @@ job "idle" {
   }
 }`, reuse, dir))
 		// run expects the version of the code, and the number of requests that the process has had.
+		runs := 0
 		run := func(want string, flags ...string) {
 			t.Helper()
-			write(t, dir+"/in/item", want)
+			runs++
+			write(t, dir+"/in/item", fmt.Sprint("run ", runs))
 			out := filepath.Join(t.TempDir(), "out")
 			stderr := a.Run(append([]string{"job", "run", "-o", out, job}, flags...)...).Stderr
 			if got := read(t, out, "stdout"); got != want+"\n" {
@@ -252,8 +254,6 @@ job "idle" {
 			}
 			if warns := strings.HasSuffix(want, "2"); strings.Contains(stderr, "worker of an earlier run") != warns {
 				t.Errorf("reuse %t, %s: got %q, want a warning about the old worker: %t", reuse, want, stderr, warns)
-			} else if warns && reuse != strings.Contains(stderr, "with -rerun") || !strings.Contains(stderr, "last reply is lost") {
-				t.Errorf("reuse %t, %s: got %q, want the right remedy, and a line about late output", reuse, want, stderr)
 			}
 		}
 		for _, version := range []string{"old", "newer"} {
@@ -263,7 +263,11 @@ while read -r line; do
   echo "{\"id\":${id%%,*},\"exit_code\":0}" >"$SHEAF_WORKER_OUT"
 done <"$SHEAF_WORKER_IN"`)
 			run(version + " 1")
-			run(version + " 2")
+			if reuse {
+				run(version + " 1")
+			} else {
+				run(version + " 2")
+			}
 		}
 		if reuse {
 			run("newer 1", "-rerun")

@@ -131,8 +131,8 @@ END
 		export XDG_CACHE_HOME=$PWD/.c; echo 'printenv N || :' > n.sh; remote p.hcl -env OWN=2 2>&1 | grep -o 'OWN has no effect'
 		for v in 1 2; do remote p.hcl -env "CFLAGS=-a '$v'" -env N=$v; CFLAGS=-b$v agent run p.hcl -rerun; done
 		for v in 3 4; do N=$v agent run p.hcl; done
-		touch c.sh; echo '[ ! -f c.sh ] || . ./c.sh' > n.sh; remote p.hcl 2>&1 | grep -o 'mentions "c.sh"'`,
-		want: "OWN has no effect\n-a '1' 1\n-b1\n-a '2' 2\n-b2\n3\n4\nmentions \"c.sh\"\n"},
+		echo 'echo sent' > c.sh; echo '[ -f c.sh ] && . ./c.sh || echo unsent' > n.sh; remote p.hcl`,
+		want: "OWN has no effect\n-a '1' 1\n-b1\n-a '2' 2\n-b2\n3\n4\nunsent\n"},
 	{name: "files in a pipeline's variables", script: `mkdir c; echo a > c/a; echo b > c/b
 		printf 'job "j" {\nshell = "cat $A $B"\ntask "t" { env = { A = "c/a" } }\n}' > p.hcl
 		for on in local cluster; do agent run -on $on p.hcl -env B=c/b; done`, want: "a\nb\na\nb\n"},

@@ -52,7 +52,8 @@ func TestTracedCommand(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, map[string]string{"a": "1\n"})
 	got := p.run(`strace -f -qq -e trace=none -e signal=none "$0" run a -resume -- 'cat {}; echo {} >> $CALLS'`)
-	if got.Stdout != "1\n" || got.Code != 0 || !slices.Equal(got.calls, []string{"a"}) || strings.Count(got.Stderr, "without a trace") != 1 {
+	warnings := strings.Count(got.Stderr, "without a trace")
+	if got.Stdout != "1\n" || got.Code != 0 || !slices.Equal(got.calls, []string{"a"}) || warnings != 1 {
 		t.Errorf("got %+v, want one task, and a warning that it has no trace", got)
 	}
 }

@@ -37,11 +37,12 @@ func TestWorker(t *testing.T) {
 			grep -c 'after its last reply' err`, "x1\nx2\n1\n"},
 		{"the same with -resume", `for i in 1 2 3; do agent run -sweep x=1 -resume -worker -- sh -c './w "echo \$item"; echo late'
 			done 2>err; grep -c 'after its last reply' err; wc -l < starts`, "1\nlate\n1\n1\n1\n1\n"},
-		{"the same in a pipeline", `printf 'job "j" {\ntask "t" {\ndriver = "exec"\nworker {}\nconfig {\ncommand = "%s/w"\n' "$PWD" > j.hcl
-			printf 'args = ["true"]\n}\n}\n}' >> j.hcl
-			for i in 1 2; do agent run -q j.hcl 2>&1 | grep -c 'last reply is lost'; done`, "1\n1\n"},
-		{"limit of a setup", `printf 'job "j" {\nshell = "true"\ntask "t" {\nsetup { command = "true" }\n}\n}' > j.hcl
-			agent run -q j.hcl 2>&1 | grep -c 'also with -rerun'`, "1\n"},
+		{"a pipeline", `printf 'job "j" {\ntask "t" {\ndriver = "exec"\nworker {}\nconfig {\ncommand = "%s/w"\n' "$PWD" > j.hcl
+			printf 'args = ["echo >> %s/ran; echo x"]\n}\n}\n}' "$PWD" >> j.hcl
+			for i in 1 2; do agent run -q j.hcl 2>&1; done; wc -l < ran`, "x\nx\n1\n"},
+		{"-rerun keeps a setup", `printf 'job "j" {\nshell = "echo >> %s/ran"\ntask "t" {\n' "$PWD" > j.hcl
+			printf 'setup { command = "echo >> %s/built" }\n}\n}' "$PWD" >> j.hcl
+			agent run -q j.hcl 2>&1; agent run -q -rerun j.hcl 2>&1; wc -l < ran; wc -l < built`, "2\n1\n"},
 		{"slow exit", `for items in '-sweep x=1' 'in/sub/*'; do agent run $items -worker -- './w true; sleep 600' 2>&1 |
 			grep -c 'a worker was killed' & done; wait; agent run -sweep x=1 -worker -- ./w true 2>&1 | grep -c killed`, "1\n1\n0\n"},
 		{"output between requests", `agent run -sweep x=1..300 -j1 -worker -- './w "echo x" | cat' >out 2>err
