@@ -65,7 +65,8 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 			outcome = exit.ForRun(s.RunStub)
 		}
 		if names := outputNames(job); dir != "" && names != nil && s.Status == sheaf.RunSucceeded {
-			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), download.Options{BareOutputs: names, Quiet: p.Local}))
+			opts := download.Options{BareOutputs: names, Quiet: p.Local}
+			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), opts))
 		}
 	}
 	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""

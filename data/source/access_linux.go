@@ -1,8 +1,9 @@
 package source
 
 import (
-	"github.com/sheaf-run/agent/internal/fsuser"
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/fsuser"
 )
 
 // checkAsUser asks the kernel whether a user, with only the group of the same number, may read rel below root.

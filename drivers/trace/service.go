@@ -33,17 +33,17 @@ func Main() int {
 	return 0
 }
 
-// BeginRequest and FinishRequest are messages to the tracer process. Package rpc needs exported types.
-type (
-	BeginRequest struct {
-		Thread int
-		Settings
-	}
-	FinishRequest struct {
-		Thread int
-		Ending
-	}
-)
+// BeginRequest is a message to the tracer process. Package rpc needs exported types.
+type BeginRequest struct {
+	Thread int
+	Settings
+}
+
+// FinishRequest ends what a [BeginRequest] began.
+type FinishRequest struct {
+	Thread int
+	Ending
+}
 
 // service has the methods that the driver calls.
 type service struct {

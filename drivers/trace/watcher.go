@@ -9,8 +9,9 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/fsuser"
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/fsuser"
 )
 
 // watcher is a thread of the tracer process. It traces one thread of the driver, and so all processes that this one starts.

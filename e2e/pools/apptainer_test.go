@@ -72,3 +72,11 @@ func TestApptainerOnSlurm(t *testing.T) {
 	u.checkFiles("-on", "slurm", "-nodes", "1")
 	u.want("3\n", "-on", "slurm", "-nodes", "1", "-pipe", "lines", "--", "wc", "-l")
 }
+
+// want runs a command that must succeed, and whose output must contain a string.
+func (u *imageUser) want(output string, args ...string) {
+	u.t.Helper()
+	if got, err := u.run(args...); err != nil || !strings.Contains(got, output) {
+		u.t.Fatalf("%v: got %v and\n%s\nwant %q", args, err, got, output)
+	}
+}

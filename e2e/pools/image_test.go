@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -45,14 +44,6 @@ func (u *imageUser) run(args ...string) (string, error) {
 	}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
-}
-
-// want runs a command that must succeed, and whose output must contain a string.
-func (u *imageUser) want(output string, args ...string) {
-	u.t.Helper()
-	if got, err := u.run(args...); err != nil || !strings.Contains(got, output) {
-		u.t.Fatalf("%v: got %v and\n%s\nwant %q", args, err, got, output)
-	}
 }
 
 // checkFiles runs imageScript on two files, and checks what it has written.

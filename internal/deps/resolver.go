@@ -62,16 +62,16 @@ func Relative(dir, path string) string {
 	case path == dir:
 		return "."
 	case IsBelow(path, dir):
-		return filepath.ToSlash(strings.TrimLeft(path[len(dir):], separators))
+		return filepath.ToSlash(strings.TrimLeftFunc(path[len(dir):], isSeparator))
 	}
 	return path
 }
 
-// separators has the slash of traces, and the separator of this system.
-const separators = "/" + string(filepath.Separator)
+// isSeparator accepts the slash of traces, and the separator of this system.
+func isSeparator(c rune) bool { return c == '/' || c == filepath.Separator }
 
 // IsBelow reports whether a path is dir, or is below it. Both must be clean.
 func IsBelow(path, dir string) bool {
 	rest, found := strings.CutPrefix(path, dir)
-	return found && (rest == "" || dir == "/" || strings.IndexByte(separators, rest[0]) >= 0)
+	return found && (rest == "" || dir == "/" || isSeparator(rune(rest[0])))
 }

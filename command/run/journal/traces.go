@@ -85,11 +85,6 @@ func (h *history) isOnlyListed(path string) bool {
 	return h.listed[xxh3.HashString(filepath.Base(path))] && isGone(path)
 }
 
-// isOutput reports whether a task has written a path in the form of traces, or probably has because it is named after its item.
-func (j *Journal) isOutput(name string) bool {
-	return j.writers.Has(name) || j.origins.isUntracedOutput(name)
-}
-
 // checkTraces compares the traces of the earlier run with the present files.
 func (r *revision) checkTraces() {
 	if r.opts.Mode == All || !r.earlier.hasTraces {
