@@ -55,6 +55,20 @@ func (d disk) kindOnly(path string) deps.Stamp {
 	return deps.Stamp{Kind: deps.KindOf(info.Mode())}
 }
 
+// attributesOnly stamps a file without reading it. Such stamps only show whether the task has changed the file.
+func (d disk) attributesOnly(path string) deps.Stamp {
+	info, err := os.Lstat(d.hostPath(path))
+	if err != nil {
+		return deps.Stamp{}
+	}
+	stamp := deps.Stamp{Kind: deps.KindOf(info.Mode())}
+	if stamp.Kind == deps.File {
+		inode, changed := deps.InodeState(info)
+		stamp.Content = deps.Mix(uint64(info.Size()), inode, uint64(changed))
+	}
+	return stamp
+}
+
 // walk visits a path and all that can be read below it, until visit returns false.
 func (d disk) walk(root string, visit func(path string) bool) bool {
 	if !visit(root) {

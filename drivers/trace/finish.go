@@ -65,8 +65,10 @@ func (r *recorder) classify(path string, e *entry) (a deps.Access, counts bool) 
 	var last deps.Stamp
 	switch {
 	case e.created && e.removed: // what is there now belongs to another task
-	case e.use&deps.Appended != 0, r.kind == OnCopies && !r.isPrivate(path):
+	case e.use&deps.Appended != 0:
 		last = r.kindOnly(path)
+	case r.kind == OnCopies && !r.isPrivate(path):
+		last = r.attributesOnly(path)
 	default:
 		last = deps.Disk{Settled: true}.Stamp(r.hostPath(path), e.first)
 	}

@@ -127,7 +127,7 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 		return e
 	}
 	if r.kind == OnCopies && !r.isPrivate(n.path) {
-		stamp = r.kindOnly // the user's file of that path is compared
+		stamp = r.attributesOnly // the user's file of that path is compared
 	}
 	if r.isBesideCopies(n.path) && (!n.relative || r.kindOnly(n.path).Kind != deps.Absent) { // the user may have a missing ../file
 		return e

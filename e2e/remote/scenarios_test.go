@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// In a command, gate shows that the task has started, and then holds it until the script creates $SIGNALS/go. printenv keeps -resume from
-// taking these files for code.
+// In a command, gate shows that the task has started, and then holds it until the script creates $SIGNALS/go. printenv keeps the variable
+// out of the command, so that -resume does not compare it.
 const gate = `touch $(printenv SIGNALS)/started; until [ -e $(printenv SIGNALS)/go ]; do sleep 0.02; done`
 
 // holdThird lets the tasks of the items 1 and 2 finish, and holds that of 3.
