@@ -162,6 +162,7 @@ job "over" {
   }
   task "copy" {
     driver = "exec"
+    trace  = false # the gate appears during the first run
     config {
       command = "/bin/sh"
       args    = ["-c", "until [ -e %s ]; do sleep 0.05; done; cp $SHEAF_INPUT_IN/* $SHEAF_OUTPUT_OUT/"]

@@ -67,7 +67,9 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 			Message:       rec.Message,
 			StdoutMissing: rec.Stdout.Dropped, StderrMissing: rec.Stderr.Dropped}
 		if req.GetLogs() && req.GetPieces() { // a whole manifest may leave no space for it
-			m.Trace = rec.Trace
+			if m.Trace, err = st.Trace(store.Key{Partition: rec.Partition, Attempt: rec.Attempt}); err != nil {
+				return toStatus(err)
+			}
 		}
 		if req.GetPieces() {
 			m, err = sendManifest(stream, rec.Manifest, m)

@@ -65,6 +65,9 @@ func Push(ctx context.Context, holder wire.NodesClient, st *store.Run, results *
 		if rec, readErr = st.Record(k.Partition, k.Attempt); readErr != nil {
 			break
 		}
+		if rec.Trace, readErr = st.Trace(k); readErr != nil {
+			break
+		}
 		if len(rec.Trace) > 0 && w.Flush() == nil {
 			sendErr = stream.Send(&wire.PushRequest{Trace: rec.Trace, TracedResult: uint32(sent)})
 		}

@@ -110,7 +110,7 @@ func resumeElsewhere(f *federation, t *testing.T) {
 	dir := filepath.Join(f.us.Shared, "resume")
 	harness.WriteFile(t, filepath.Join(dir, "a"), "")
 	run := func(region string) *exec.Cmd {
-		cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-region", region, "-shared-fs", "-resume", "a", "--",
+		cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-region", region, "-shared-fs", "-resume", "-ignore", "go", "a", "--",
 			"echo {} >> count; until [ -e go ]; do sleep 0.05; done")
 		cmd.Dir, cmd.Env = dir, slices.Concat(os.Environ(), f.eu.Clients[0].Env(), []string{"SHEAF_TOKEN=" + f.rootToken})
 		return cmd

@@ -392,8 +392,8 @@ END
 		done`, want: "a b b\na b b\na b\n"},
 	{name: "repeated move", shared: true, script: `echo 1 > a
 		remote -shared-fs a -retries 1 -o o -- 'mv {} {out}; [ $SHEAF_ATTEMPT != 1 ]'; echo $?; cat a`, want: "3\n1\n"},
-	{name: "resume with an absolute path", script: `echo 1 > a; echo old > ref; echo 'cat "$REF"' > t; export REF=$PWD/ref
-		for text in old old new; do [ $text = old ] || echo $text > ref; remote a -env REF -resume -- sh t 2>&1 | grep -o '. to run\|^...$'
+	{name: "resume with an absolute path", script: `echo 1 > a; echo 'cat "$REF"' > t; export REF=$SIGNALS/ref
+		for text in old old new; do echo $text > $REF; remote a -env REF -resume -- sh t 2>&1 | grep -o '. to run\|^...$'
 		done | xargs`, want: "1 to run old 0 to run old 1 to run new\n"},
 	{name: "conflict hint", script: `touch a b; remote a b -- 'echo {} > log' 2>&1 | grep -o 'print to stdout\|-resume\|-only-failed'`,
 		want: "print to stdout\n"},

@@ -204,7 +204,7 @@ func TestSteps(t *testing.T) {
 		"a linked script in a pipeline": {
 			{line: `mkdir ../p; echo 'cat ?.py # import h' >../p/t.sh; echo one >../p/h.py; ln -s ../p/t.sh t.sh; ` +
 				`printf 'job "a" {\n shell = "sh t.sh | grep one"\n}\n' >p.hcl; agent run p.hcl`},
-			{line: `echo one more >h.py; agent run p.hcl`, stderr: "beside the real file"},
+			{line: `echo one more >h.py; agent run p.hcl`, stdout: "one more\n"},
 		},
 		"unused files of a group": {
 			{line: `agent run '*.txt' -group-by txt -- ./task {1} {3}`, calls: "a.txt c.txt", stderr: `uses only 2; {2} is "b.txt"`},

@@ -127,8 +127,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		},
 		"a pipeline's file is edited and restored": {
 			{line: `mkdir in; mv *.txt in; echo 1 >ref; ` + pipeline + `EDIT=$(echo $PWD/ref | rev) agent run p.hcl -j 1`,
-				stderr: "changed during the run"},
-			{line: `echo 1 >ref; EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "reuses nothing"},
+				stdout: "1\n2\n2\n"},
+			{line: `echo 1 >ref; EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "3 succeeded"},
 			{line: `EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "3 reused"},
 		},
 	} {

@@ -157,7 +157,7 @@ func TestClosed(t *testing.T) {
 	for _, reset := range []bool{false, true} {
 		var from *net.TCPAddr
 		conn := accept(t, "127.0.0.1:0", func(addr *net.TCPAddr) {
-			c, err := net.DialTCP("tcp", nil, addr)
+			c, err := net.DialTCP("tcp", &net.TCPAddr{IP: addr.IP}, addr) // a bound port is not shared with other connections
 			if err != nil {
 				t.Fatal(err)
 			}

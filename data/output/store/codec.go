@@ -93,7 +93,7 @@ const (
 	flagStdoutFile
 	flagStderrFile
 	flagExecutor
-	flagTrace
+	flagsEnd
 )
 
 // emptyDigest is the digest of an empty manifest. Records omit it to save 32 bytes.
@@ -124,9 +124,6 @@ func appendRecord(b []byte, r *Record, stdout, stderr *logPart) []byte {
 	if r.Executor != "" {
 		flags |= flagExecutor
 	}
-	if len(r.Trace) > 0 {
-		flags |= flagTrace
-	}
 	b = append(b, flags, byte(r.Outcome), byte(r.Failure))
 	for _, v := range [...]uint64{uint64(r.Partition), uint64(r.Attempt), uint64(r.Generation), uint64(r.Duration.Milliseconds()),
 		uint64(r.CPU.Milliseconds()), uint64(r.PeakMemory >> 10)} {
@@ -141,9 +138,6 @@ func appendRecord(b []byte, r *Record, stdout, stderr *logPart) []byte {
 	b = appendBytes(b, []byte(r.Message[:min(len(r.Message), MaxMessage)]))
 	if flags&flagExecutor != 0 {
 		b = appendBytes(b, []byte(r.Executor))
-	}
-	if flags&flagTrace != 0 {
-		b = appendBytes(b, r.Trace)
 	}
 	if flags&flagManifest != 0 {
 		b = appendBytes(b, r.Manifest)
@@ -207,9 +201,6 @@ func decodePayload(b []byte) (d decodedRecord, err error) {
 	if flags&flagExecutor != 0 {
 		r.Executor = string(c.bytes())
 	}
-	if flags&flagTrace != 0 {
-		r.Trace = c.bytes()
-	}
 	if flags&flagManifest != 0 {
 		r.Manifest = c.bytes()
 	}
@@ -226,7 +217,7 @@ func decodePayload(b []byte) (d decodedRecord, err error) {
 	if flags&flagStderr != 0 {
 		d.stderr = c.log(flags&flagStderrFile != 0)
 	}
-	invalid := flags&flagTrace != 0 && len(r.Trace) == 0 || flags&flagStdoutFile != 0 && flags&flagStdout == 0 ||
+	invalid := flags >= flagsEnd || flags&flagStdoutFile != 0 && flags&flagStdout == 0 ||
 		flags&flagStderrFile != 0 && flags&flagStderr == 0 || flags&flagExecutor != 0 && r.Executor == "" ||
 		flags&flagManifest != 0 && len(r.Manifest) == 0 || len(r.Message) > MaxMessage || r.Attempt == 0 || int64(r.ExitCode) != exit
 	if c.bad || invalid || len(c.b) != 0 {

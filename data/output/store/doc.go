@@ -10,6 +10,7 @@
 //	runs/<run>/log/<partition>.<attempt>.{out,err}   logs too large for a record, and those of running executions
 //	runs/<run>/out/<partition>.<attempt>/<output>/…  output files
 //	runs/<run>/failed/…               outputs of failed attempts, if the job keeps them
+//	runs/<run>/traces                 the files that traced attempts have used, append-only
 //	runs/<run>/left                   exists if tasks left files that are not kept
 //	runs/<run>/merged/<attempt>       merged manifests created here
 //	unsettled                         after a clean shutdown: the runs that the next process must check
@@ -18,7 +19,7 @@
 // Durability: a record passed to [Run.Append] is durable, with its output files and logs, once a later [Store.Sync]
 // has returned nil, and not before. One sync serves the whole batch. If a write fails because the disk is full, the
 // batch stays pending: call Sync again. If a sync fails, the store stops accepting writes (see [ErrBroken]). Memory
-// does not grow with the number of records. With a temporary [durable.Disk] nothing is synced, and records are durable
+// grows only with the number of traces in open runs. With a temporary [durable.Disk] nothing is synced, and records are durable
 // only until the process ends.
 //
 // Every byte of a record and of the index is verified when it is read. A corrupted byte is reported as [*Damage],

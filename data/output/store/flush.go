@@ -60,6 +60,11 @@ func (r *Run) write() error {
 		return wrapIOError(step, r.dir, err)
 	}
 	err := r.prepare()
+	if err == nil {
+		var created bool
+		created, err = r.traces.write(r.batch, r.batchBuf)
+		r.newDir = r.newDir || created
+	}
 	r.mu.Unlock()
 	if err != nil {
 		return wrapIOError(step, r.dir, err)
@@ -238,7 +243,10 @@ func (r *Run) sync() error {
 			g.Go(func() error { return r.store.disk.SyncDir(d) })
 		}
 	}
-	err := r.store.disk.Do(func() error { return r.store.fsync(r.seg.f) })
+	fsync := func(f *os.File) error {
+		return r.store.disk.Do(func() error { return r.store.fsync(f) })
+	}
+	err := errors.Join(r.traces.sync(fsync), fsync(r.seg.f))
 	if err = errors.Join(err, g.Wait()); err != nil {
 		return syncError{err}
 	}

@@ -21,7 +21,7 @@ type Record struct {
 	PeakMemory int64         // bytes, stored in whole KiB
 	Message    string        // reason of a failure; truncated to MaxMessage bytes
 	Executor   string        // the transient client that ran the attempt, if it was pushed
-	Trace      []byte        // the files that the task has used, if it was traced; see package deps
+	Trace      []byte        // the files that the task has used, if it was traced; only for Append, see [Run.Trace]
 
 	Manifest []byte            // of the outputs, from output.Manifest.Encode; empty without files
 	Digest   [sha256.Size]byte // of Manifest; zeros unless the attempt succeeded or saved a checkpoint

@@ -29,6 +29,7 @@ type Run struct {
 	id        sheaf.RunID
 	dir       string
 	leftovers atomic.Bool // see MarkLeftovers
+	traces    traceFile
 
 	flushing  sync.Mutex      // held while a batch is written; guards the following fields up to mu
 	batch     []pendingRecord // taken from waiting, not durable yet
@@ -60,6 +61,7 @@ type Run struct {
 type pendingRecord struct {
 	key      Key
 	off, len int   // in the buffer
+	traceLen int   // the trace follows the record there
 	files    int64 // number of its output files
 	logs     *Logs
 	prev     loc
@@ -164,8 +166,9 @@ func (r *Run) Append(rec Record, logs *Logs) error {
 	}
 	off := len(r.buf)
 	r.buf = appendRecord(r.buf, &rec, &parts[0], &parts[1])
-	r.waiting = append(r.waiting,
-		pendingRecord{key: k, off: off, len: len(r.buf) - off, files: files, logs: logs, complete: parts[0].dropped+parts[1].dropped == 0})
+	r.waiting = append(r.waiting, pendingRecord{key: k, off: off, len: len(r.buf) - off, traceLen: len(rec.Trace), files: files, logs: logs,
+		complete: parts[0].dropped+parts[1].dropped == 0})
+	r.buf = append(r.buf, rec.Trace...)
 	r.mu.Unlock()
 
 	r.store.mu.Lock()
@@ -273,6 +276,7 @@ func (r *Run) writeAck(pos loc) error {
 
 // closeFiles closes the run's files. First it writes the watermark if there are at least markFrom new records.
 func (r *Run) closeFiles(markFrom int) error {
+	r.traces.close()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ix == nil {

@@ -174,6 +174,7 @@ func (s *Store) Run(id sheaf.RunID) (*Run, error) {
 	r := s.runs[id]
 	if r == nil {
 		r = &Run{store: s, id: id, dir: filepath.Join(s.path("runs"), string(id)), live: map[Key]*Logs{}}
+		r.traces.path = filepath.Join(r.dir, tracesName)
 		s.runs[id] = r
 	}
 	return r, nil

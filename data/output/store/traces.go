@@ -6,6 +6,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// Trace returns the trace of an attempt whose record has just been read, or nil if it has none.
+func (r *Run) Trace(k Key) ([]byte, error) {
+	trace, err := r.traces.read(k)
+	if err != nil {
+		return nil, fmt.Errorf("read the traces of run %s: %w", r.id, err)
+	}
+	return trace, nil
+}
+
 // VisitTraces calls visit with the trace of each attempt that has succeeded, which is empty if it has none. Corrupt records are left out:
 // that is reported when their outputs are read.
 func (r *Run) VisitTraces(visit func(trace []byte) error) error {
@@ -23,7 +32,11 @@ func (r *Run) VisitTraces(visit func(trace []byte) error) error {
 				if d.rec.Outcome != sheaf.OutcomeSucceeded {
 					return true, nil
 				}
-				return true, visit(d.rec.Trace)
+				trace, err := r.traces.read(Key{d.rec.Partition, d.rec.Attempt})
+				if err != nil {
+					return false, err
+				}
+				return true, visit(trace)
 			})
 			if err != nil && r.noteCorruption(err) {
 				err = nil

@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"os"
 	"slices"
 	"testing"
 
@@ -41,5 +42,27 @@ func TestVisitTraces(t *testing.T) {
 	stop, calls := errors.New("stop"), 0
 	if err := r.VisitTraces(func([]byte) error { calls++; return stop }); !errors.Is(err, stop) || calls != 1 {
 		t.Errorf("got %v after %d calls, want the error of the first", err, calls)
+	}
+}
+
+// TestTracesAfterCrash: traces survive a restart, and a torn entry at the end of their file is overwritten.
+func TestTracesAfterCrash(t *testing.T) {
+	dir := t.TempDir()
+	traces := []string{"first", "second", "third"}
+	for partition, trace := range traces {
+		s := open(t, dir)
+		r := run(t, s)
+		add(t, r, Record{Partition: partition, Attempt: 1, Outcome: sheaf.OutcomeSucceeded, Trace: []byte(trace)}, "", "")
+		must(t, s.Sync())
+		for earlier, want := range traces[:partition+1] {
+			if got, err := r.Trace(Key{earlier, 1}); err != nil || string(got) != want {
+				t.Errorf("got %q and %v, want %q", got, err, want)
+			}
+		}
+		must(t, s.Close())
+		content, err := os.ReadFile(r.traces.path)
+		must(t, err)
+		torn := appendTraceEntry(content, Key{9, 1}, []byte("a longer trace than the next one"))
+		must(t, os.WriteFile(r.traces.path, torn[:len(torn)-1], 0o600))
 	}
 }
