@@ -84,7 +84,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 			// Staging has changed the files' change times, and the task appends to a file that it names.
 			h.a.MustRun(h.arguments(h.name)...)
 			if p := own.Status(h.lastRun()).Partitions; p.Reused != p.Total {
-				t.Errorf("without a change after %q: got %+v, want all reused\n%s", done, p, h.a.MustRun("job", "explain", h.lastRun()))
+				t.Errorf("without a change: got %+v, want all reused\n%s", p, h.a.MustRun("job", "explain", h.lastRun()+"/0"))
 			}
 		})
 	}

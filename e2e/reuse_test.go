@@ -163,9 +163,10 @@ job "over" {
   task "copy" {
     driver = "exec"
     trace  = false # the gate appears during the first run
+    env    = { GATE = %q }
     config {
       command = "/bin/sh"
-      args    = ["-c", "until [ -e %s ]; do sleep 0.05; done; cp $SHEAF_INPUT_IN/* $SHEAF_OUTPUT_OUT/"]
+      args    = ["-c", "until [ -e $GATE ]; do sleep 0.05; done; cp $SHEAF_INPUT_IN/* $SHEAF_OUTPUT_OUT/"]
     }
   }
   output "out" {

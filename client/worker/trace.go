@@ -5,6 +5,7 @@ import (
 	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -43,6 +44,11 @@ func (t *tracing) request(x *execution.Execution, clientDir string) *driverpb.Tr
 
 // noteExit keeps the trace of x for its record.
 func (t *tracing) noteExit(x *execution.Execution, ev *driverpb.Exited) {
+	if x.Kind == wire.Kind_KIND_REDUCE {
+		// A reduce is never reused, so nothing that it reads matters. Without a trace, its whole run would count as untraced.
+		ensureTask(x).trace = new(deps.Trace).Encode()
+		return
+	}
 	if t.paths == nil {
 		return
 	}
