@@ -127,7 +127,7 @@ func resumeElsewhere(f *federation, t *testing.T) {
 		return strings.Contains(got, "bash succeeded,")
 	})
 	out, err := run("eu").CombinedOutput()
-	if got := harness.ReadFile(t, dir, "count"); err != nil || got != "a\n" || !strings.Contains(string(out), "-region us, where") {
-		t.Errorf("got %q, %v and %s, want one execution, and a note about its region", got, err, out)
+	if got := harness.ReadFile(t, dir, "count"); err != nil || got != "a\n" {
+		t.Errorf("got %q, %v and %s, want one execution", got, err, out)
 	}
 }

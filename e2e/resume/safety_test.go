@@ -15,7 +15,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 	const writing = ` -- './task {} >{out} && cp {} {.}.copy'`
 	const countWarnings = ` 2>&1 | grep -c 'warning\|no-header'`
 	const pipeline = `printf 'job "a" {\n split { glob = "*.txt" }\n input "in" { source = "in" }\n ` +
-		`shell = "cat %s/ref; [ -z \\"$(printenv EDIT)\\" ] || echo 2 >\\"$(printenv EDIT | rev)\\""\n}\n' "$PWD" >p.hcl; `
+		`shell = "cat %s/ref; [ -z \\"$(printenv EDIT)\\" ] || { echo >$(printenv EDIT)/ask; read x <$(printenv EDIT)/done; }"\n}\n' "$PWD" >p.hcl; `
 	const retried = ` -- 'echo {} >>all; [ -e ok ]'`
 	const importing = `agent run '*.txt' -j 1 -resume -- dd if={} of=db oflag=append conv=notrunc status=none`
 	const chain = `printf 'sort -o s a.txt\ncat s >t\ncat t >>u\n./task b.txt\n' | agent run -j 1 -resume -- {}`
@@ -126,7 +126,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: `printf 'name,age\nDoe,1\n' >n.csv; agent run -rows n.csv -- echo {}` + countWarnings, stdout: "0\n", code: 1},
 		},
 		"a pipeline's file is edited and restored": {
-			{line: `mkdir in; mv *.txt in; echo 1 >ref; ` + pipeline + `EDIT=$(echo $PWD/ref | rev) agent run p.hcl -j 1`,
+			{line: `mkdir in; mv *.txt in; echo 1 >ref; ` + pipeline + `mkfifo ask done
+				for task in 1 2 3; do read x <ask; echo 2 >ref; echo >done; done & EDIT=$PWD agent run p.hcl -j 1`,
 				stdout: "1\n2\n2\n"},
 			{line: `echo 1 >ref; EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "3 succeeded"},
 			{line: `EDIT= agent run p.hcl`, stdout: "1\n1\n1\n", stderr: "3 reused"},
