@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/run"
+	"github.com/sheaf-run/agent/command/run/request"
 
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/hostpath"
@@ -41,7 +41,7 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 		}
 		i++
 		next, _ := flagName(args[i])
-		_, takesOptions := c.Flag(name).Annotations[run.TakesOptions]
+		_, takesOptions := c.Flag(name).Annotations[request.TakesOptions]
 		if c.Flag(next) != nil && !takesOptions {
 			return normalized // the value was forgotten, as in -o -flat: pflag reports that
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/run"
+	"github.com/sheaf-run/agent/command/run/target"
 )
 
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
@@ -28,17 +29,17 @@ A command of one argument runs in bash. Values are always data, never code.
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
 func (e *env) run() *cobra.Command {
-	r := &run.Runner{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn}
-	r.Linger = func(ctx context.Context) func() {
+	env := target.Env{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn}
+	env.Linger = func(ctx context.Context) func() {
 		e.hostsAgent.Store(true)
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads
 		return localagent.TerminateOnHangup()
 	}
-	r.Submit = func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
+	env.Submit = func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
 		send := func() (api.SubmitReply, error) { return client.Submit(ctx, req) }
 		return e.newRunner().resubmit(ctx, send, func(err error) error { return err })
 	}
-	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, r.Run)
+	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, nil)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}
 	c.Example = "  agent run 'pdfs/**/*.pdf' -- pdftotext {}\n" +
@@ -47,7 +48,7 @@ func (e *env) run() *cobra.Command {
 		"  find . -name '*.wav' | agent run -- ./transcribe {}\n" +
 		"  agent run -on ssh:gpu1,gpu2 'scans/*.nii' -o masks -- python segment.py {} {out}\n" +
 		"  agent run pipeline.hcl -o out"
-	r.Bind(c.Flags())
-	r.BindFile(c)
+	env.Command = c
+	c.RunE = run.Bind(env)
 	return c
 }

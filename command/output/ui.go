@@ -115,6 +115,18 @@ func (ui *UI) WarnEscaped(warnings ...string) {
 	}
 }
 
+// WarnLines prints a warning with the user's names, unless it is "". Its lines stay lines.
+func (ui *UI) WarnLines(message string) {
+	if message == "" {
+		return
+	}
+	lines := strings.Split(message, "\n")
+	for i, line := range lines {
+		lines[i] = Escape(line)
+	}
+	ui.Warn(strings.Join(lines, "\n"))
+}
+
 // WarnIgnored warns that each of the flags, if it is set, has no effect under a condition such as "with -local". It reports a
 // flag only once.
 func (ui *UI) WarnIgnored(c *cobra.Command, condition string, flags ...string) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
@@ -16,15 +17,15 @@ const lowSpace = 256 << 20
 
 // explainLowSpace names the directory of the agent in this process, if a job did not fit and its disk is nearly full. The error itself
 // speaks of a node, and the user does not know that this is one.
-func (r *Runner) explainLowSpace(err error) error {
+func explainLowSpace(req *request.Request, err error) error {
 	if exit.Code(err) != exit.Unplaced && sheaf.ClassOf(err) != sheaf.TooLarge {
 		return err
 	}
 	dir, variable := os.Getenv("TMPDIR"), "TMPDIR" // without it, the agent has chosen the largest of several
 	switch roots := statedir.Roots(); {
-	case r.taskFlags.on == clusterName:
+	case req.On.Standing:
 		return err
-	case r.taskFlags.on == localName && len(roots) > 0:
+	case req.On.Local && len(roots) > 0:
 		dir, variable = roots[0], "XDG_STATE_HOME"
 	}
 	free, known := userfile.FreeSpace(dir)

@@ -41,8 +41,6 @@ type Options struct {
 	Mode    Mode
 	Command Command
 	DryRun  bool // nothing is written
-	// KeepOutput is called by Start with the name of each output of a finished item.
-	KeepOutput func(name string)
 	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.

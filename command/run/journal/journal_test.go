@@ -131,7 +131,7 @@ func (f *fixture) run(mode Mode, task func(item string)) (ran, stdout string) {
 	f.t.Helper()
 	f.messages = ""
 	notify := func(message string) { f.messages += message + "\n" }
-	j, err := Open(f.state, Options{Mode: mode, Command: f.command, Notify: notify, Warn: notify, KeepOutput: func(string) {}})
+	j, err := Open(f.state, Options{Mode: mode, Command: f.command, Notify: notify, Warn: notify})
 	f.check(err)
 	j.stdout.limit = f.limit
 	list, _ := filepath.Glob(f.glob)
@@ -142,7 +142,7 @@ func (f *fixture) run(mode Mode, task func(item string)) (ran, stdout string) {
 	f.check(err)
 	f.check(j.Start(Plan{Items: len(list), Units: len(list), Files: f.lines == nil, Name: func(i int) string { return list[i] },
 		Paths: func(i int) []string { return list[i : i+1] }, Range: func(i int) (int, int) { return i, i + 1 },
-		Key: func(int) string { return "" }, Commands: f.lines != nil, Traced: f.traced,
+		Key: func(int) string { return "" }, Commands: f.lines != nil, Traced: f.traced, KeepOutput: func(string) {},
 		Named: func(i int) []string { return strings.Fields(list[i])[1:] }}))
 	f.waitUntil(j.started)
 	var out bytes.Buffer

@@ -114,7 +114,7 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 	r.carryProducts(s)
 	r.addOutputs(s.Outputs)
 	for _, name := range s.Outputs {
-		r.opts.KeepOutput(name)
+		r.plan.KeepOutput(name)
 	}
 	r.carry(s, t)
 }

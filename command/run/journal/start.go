@@ -54,6 +54,8 @@ type Plan struct {
 	Remote bool
 	// Traced says that tasks are traced, if they can be.
 	Traced bool
+	// KeepOutput is called with the name of each output of a finished item. It may be nil if tasks have no {out}.
+	KeepOutput func(name string)
 	// TempDir, unless it is "", has the pieces.
 	TempDir string
 

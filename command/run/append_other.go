@@ -1,8 +1,0 @@
-//go:build !unix
-
-package run
-
-import "io"
-
-// appendsToData returns false: how a file was opened is unknown here.
-func appendsToData(io.Writer) bool { return false }

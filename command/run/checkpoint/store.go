@@ -1,0 +1,201 @@
+// Package checkpoint keeps the checkpoints of `agent run` between commands. There are three modes:
+//
+//   - On this machine, tasks write directly to the [Store], so that their checkpoints survive kill -9.
+//   - On temporary nodes that share the caller's files, they do so too, under a lock.
+//   - On copies, checkpoints travel as archives with the items, and are fetched before the cluster goes.
+package checkpoint
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/statedir"
+)
+
+// Store has the checkpoints of a run, beside its journal. The number of a partition differs between runs, so a task gets the path with
+// its key, which it may save:
+//
+//	KEY/checkpoint       of the task with that journal.TaskKey
+//	KEY/checkpoint.lock  see lockScript
+//	run/PARTITION        a link to KEY, for this run
+//	run/PARTITION.kept   exists if an attempt of this run has found a checkpoint
+//
+// If the run keeps no checkpoints on this machine, Dir is "" and the methods do nothing.
+type Store struct {
+	ui   *output.UI
+	work *work.Work
+	dir  string
+
+	keys     []string             // by partition
+	restored map[int]bool         // partitions that start with the checkpoint of an earlier command
+	files    *journal.Checkpoints // nil without -checkpoint or a journal
+}
+
+// Open removes the checkpoints that a run must not use, and finds those that it continues. It precedes the start of any task.
+func Open(ui *output.UI, w *work.Work, state *resume.State) (*Store, error) {
+	s, req := &Store{ui: ui, work: w}, w.Request
+	if state.Journal == nil {
+		if req.Failure.Checkpoint && req.On.Local && !req.MayRetry() {
+			ui.Warnf("-checkpoint has no effect: this run cannot be resumed\nname items before --, or add -retries")
+		}
+		return s, nil
+	}
+	dir := state.Path("checkpoints")
+	if req.Failure.Checkpoint {
+		if err := s.revise(dir, state.Journal); err != nil {
+			return nil, err
+		}
+	}
+	if w.IsEmpty() {
+		return s, nil
+	}
+	if err := s.removeStale(dir, state.Journal); err != nil {
+		return nil, err
+	}
+	// Tasks in place on a standing cluster may run as another user, and outlive the command.
+	if !req.Failure.Checkpoint || req.On.Standing && req.Remote.SharedFS {
+		return s, nil
+	}
+	if err := os.MkdirAll(filepath.Join(dir, "run"), 0o700); err != nil {
+		return nil, fmt.Errorf("create the directory of checkpoints: %w", err)
+	}
+	s.dir = dir
+	return s, nil
+}
+
+// revise removes the checkpoints of tasks whose files have changed.
+func (s *Store) revise(dir string, j *journal.Journal) (err error) {
+	if s.files, err = j.Checkpoints(); err != nil {
+		return fmt.Errorf("compare the files of checkpoints: %w", err)
+	}
+	s.restored = map[int]bool{}
+	for partition := range s.work.Plan.Len() {
+		units := s.work.Plan.Items(partition)
+		key := j.TaskKey(units)
+		kept, err := s.files.Revise(units, key, filepath.Join(dir, key, "checkpoint"))
+		if err != nil {
+			return fmt.Errorf("remove a stale checkpoint: %w", err)
+		}
+		s.keys = append(s.keys, key)
+		if kept {
+			s.restored[partition] = true
+		}
+	}
+	return s.files.Save()
+}
+
+// removeStale removes the links of the earlier run, and all its checkpoints if this one starts over.
+func (s *Store) removeStale(dir string, j *journal.Journal) error {
+	stale := filepath.Join(dir, "run")
+	if j.StartsOver() {
+		stale = dir
+		saved, _ := fs.Glob(os.DirFS(dir), "*/checkpoint/*") // the pattern is valid
+		if len(saved) > 0 && s.work.Request.Resume.SkipsItems() {
+			s.ui.Notef("discarded the checkpoints of the earlier run: its tasks start from nothing")
+		}
+	}
+	if err := statedir.RemoveAll(stale); err != nil {
+		return fmt.Errorf("remove the checkpoints of the earlier run: %w", err)
+	}
+	return nil
+}
+
+// Dir returns the directory of the store, or "".
+func (s *Store) Dir() string { return s.dir }
+
+func (s *Store) link(partition int) string {
+	return filepath.Join(s.dir, "run", strconv.Itoa(partition))
+}
+
+func (s *Store) checkpointDir(partition int) string {
+	return filepath.Join(s.link(partition), "checkpoint")
+}
+
+func (s *Store) hasCheckpoint(partition int) bool {
+	entries, _ := os.ReadDir(s.checkpointDir(partition)) // it is created before the first attempt
+	return len(entries) > 0
+}
+
+// Prepare creates the checkpoint directory of a partition, unless it exists. It may be called concurrently.
+func (s *Store) Prepare(partition int) error {
+	if s.dir == "" {
+		return nil
+	}
+	link, key := s.link(partition), s.keys[partition]
+	err := os.Symlink(filepath.Join("..", key), link)
+	if err == nil {
+		err = os.Mkdir(filepath.Join(s.dir, key), 0o700)
+	}
+	if err == nil || errors.Is(err, fs.ErrExist) {
+		err = os.MkdirAll(s.checkpointDir(partition), 0o700)
+	}
+	if err == nil && s.hasCheckpoint(partition) {
+		err = os.WriteFile(link+".kept", nil, 0o600)
+	}
+	if err != nil {
+		return fmt.Errorf("create its checkpoint directory: %w", err)
+	}
+	return nil
+}
+
+// IsObserved reports whether this process or a script looks into the checkpoint directory before each attempt. MayHaveContinued is exact
+// only then.
+func (s *Store) IsObserved() bool {
+	return s.dir != "" && s.work.Request.On.Local || s.IsLocked()
+}
+
+// MayHaveContinued reports whether the last attempt of a partition may have started from a checkpoint. anySaved reports whether any attempt
+// of the run has saved one. It is nil if that is unknown.
+func (s *Store) MayHaveContinued(e api.Ended, anySaved func() bool) bool {
+	switch {
+	case !s.work.Request.Failure.Checkpoint:
+		return false
+	case s.IsObserved():
+		_, err := os.Stat(s.link(e.Partition) + ".kept")
+		return err == nil
+	case s.dir != "" && s.restored[e.Partition]:
+		return true
+	}
+	return e.Attempt > 1 && (anySaved == nil || anySaved()) // earlier attempts may have been lost, or only queued
+}
+
+// NoteFailure records the files that the checkpoint of a failed partition depends on.
+func (s *Store) NoteFailure(partition int) {
+	if s.files == nil {
+		return
+	}
+	if err := s.files.Failed(s.work.Plan.Items(partition)); err != nil {
+		s.ui.Warnf("cannot record the files of a checkpoint: %v", err)
+	}
+}
+
+// Remove removes the checkpoint of a partition that has succeeded. What remains after an error goes with the journal.
+func (s *Store) Remove(partition int) {
+	if s.dir == "" {
+		return
+	}
+	_ = statedir.RemoveAll(filepath.Join(s.dir, s.keys[partition]))
+	_ = os.Remove(s.link(partition))
+}
+
+// HasAny reports whether -resume would find a checkpoint.
+func (s *Store) HasAny() bool {
+	if s.dir == "" {
+		return false
+	}
+	for partition := range s.keys {
+		if s.hasCheckpoint(partition) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,153 @@
+// Package collect follows the run of a command, and handles each partition as it ends.
+package collect
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/report"
+	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Collector passes each partition that ends to the steps after the target: it has its files moved into place, records it in the journal,
+// and reports it.
+type Collector struct {
+	ui      *output.UI
+	in      target.Inputs
+	traced  bool
+	printer *report.Printer
+	table   *report.Table // nil without results.csv
+
+	// After Ctrl-C, Finish may run while Follow is blocked on stdout. So mu is never held during a call that prints.
+	mu       sync.Mutex
+	finished bool
+	tally    *report.Tally
+	caveats  caveats
+}
+
+// New returns the collector of a run. traced says that its tasks should have traces.
+func New(ui *output.UI, in target.Inputs, traced bool) *Collector {
+	w, j := in.Work, in.State.Journal
+	table := report.NewTable(w, j)
+	return &Collector{ui: ui, in: in, traced: traced, table: table, printer: report.NewPrinter(ui, w, j, table), tally: report.NewTally(w, j)}
+}
+
+// Follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.
+func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
+	output.IgnoreSIGPIPE()
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	followCtx, release := s.StopWhenDone(ctx)
+	defer release()
+	defer c.printer.ShowProgress(ctx, c.tally.Counts)()
+	checkStdout := func() error { // the partitions that have finished by then are still committed
+		if err := c.printer.Err(); err != nil {
+			stop(err)
+		}
+		return nil
+	}
+
+	w := c.in.Work
+	f := s.NewFollower()
+	f.Unordered = w.Request.Output.Unordered && !w.Once()
+	f.Live = !w.Request.MayRetry()
+	f.HoldStdout = w.HoldsStdout()
+	f.Ended = func(e api.Ended) error {
+		err := c.ended(followCtx, s, e, f.OpenLog)
+		if errors.Is(err, report.ErrOutput) { // further tasks would most likely fail the same way
+			stop(err)
+			return nil
+		}
+		return err
+	}
+	f.Output = func(partition int, stderr bool, data []byte) error {
+		if !stderr {
+			c.in.Out.Search.CheckStdout(data)
+		}
+		c.printer.Write(partition, stderr, data)
+		return checkStdout()
+	}
+	f.Printed = func(e api.Ended) error {
+		c.printed(e)
+		return checkStdout()
+	}
+	if err := f.Follow(followCtx); err != nil {
+		return err
+	}
+	c.printer.Flush()
+	summary, _, err := s.Client.Summary(followCtx, s.ID, api.Read{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tally.Summary = summary
+	return err
+}
+
+// ended commits or discards the files of a partition as soon as it has ended. It returns [report.ErrOutput] if the run should stop.
+func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended, openLog resume.LogOpener) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.finished {
+		return context.Canceled
+	}
+	defer func() { c.printer.SetCounts(c.tally.Counts) }()
+	w, j := c.in.Work, c.in.State.Journal
+
+	var trace *deps.Trace
+	if c.traced {
+		trace = resume.DecodeTrace(e)
+		if j != nil {
+			j.NoteTrace(trace) // before any file is moved
+		}
+	}
+	continued := e.State == sheaf.PartitionSucceeded && c.in.Checkpoints.MayHaveContinued(e, s.AnyCheckpoint)
+	c.caveats.add(e, trace, continued, c.printer.HasBegunStdout(e.Partition))
+	if w.Pieces != nil {
+		w.Pieces.Finish(w.FirstItem(e.Partition)) // frees its disk space
+	}
+	invalid := s.Files.NoteEnd(e, trace)
+	if e.State == sheaf.PartitionFailed {
+		c.in.Checkpoints.NoteFailure(e.Partition)
+		c.in.Out.Discard(e.Partition)
+		c.tally.Add(e)
+		return nil
+	}
+	if invalid != nil {
+		c.tally.AddInvalid(e, invalid)
+		return nil
+	}
+
+	receipt, err := s.Files.Receive(e)
+	if err != nil {
+		c.tally.AddUncommitted(e, err)
+		if _, isKept := errors.AsType[*project.KeptError](err); isKept { // that concerns only this partition
+			return nil
+		}
+		return report.ErrOutput
+	}
+	c.tally.Add(e)
+	if j != nil && !receipt.Stale {
+		result := resume.NewResult(ctx, e, w.Plan.Items(e.Partition), trace, openLog)
+		result.Outputs, result.Continued = receipt.Outputs, continued
+		j.Record(result)
+	}
+	c.in.Checkpoints.Remove(e.Partition)
+	return nil
+}
+
+// printed enters a partition into the summary and the table, after its last output.
+func (c *Collector) printed(e api.Ended) {
+	stdoutLine, stderrLine := c.printer.End(e.Partition)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.State = c.tally.Classify(e, stderrLine)
+	if c.table != nil {
+		c.table.Add(e, stdoutLine)
+	}
+}

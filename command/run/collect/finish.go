@@ -1,0 +1,54 @@
+package collect
+
+import (
+	"context"
+	"errors"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/report"
+	"github.com/sheaf-run/agent/command/run/target"
+)
+
+// Finish prints the rest of the output and the summary, writes results.csv, and returns the outcome of the command. result and runErr
+// come from the target.
+func (c *Collector) Finish(ctx context.Context, result target.Result, runErr error) error {
+	w, j := c.in.Work, c.in.State.Journal
+	if j != nil && c.isComplete(ctx) {
+		output.IgnoreSIGPIPE() // if nothing had to run, Follow has not done it
+		c.printer.ReplayRest()
+		j.HandleLeftovers(w.Request.Resume.Prune)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.finished = true
+	c.in.Out.WarnAboutResults(j)
+
+	tally := c.tally
+	wasCutShort := runErr != nil || tally.Unfinished() > 0 || w.Once() && tally.Counts.Failed > 0
+	ending := report.Ending{Interrupted: ctx.Err() != nil && wasCutShort, StdoutErr: c.printer.Err()}
+	if !ending.Interrupted {
+		ending.Err = runErr
+	}
+	if ending.Err != nil && tally.Ended() == 0 && !c.in.Checkpoints.HasAny() { // there is nothing to summarize or to continue
+		return ending.Err
+	}
+	if c.table != nil {
+		ending.Err = errors.Join(ending.Err, c.table.Save(c.ui, c.in.Out, c.in.State))
+	}
+	warnings := tally.Summary.Warnings
+	if result.Warnings != nil {
+		warnings = result.Warnings
+	}
+	c.caveats.warn(c.ui, c.in, warnings)
+	if !w.Once() {
+		tally.PrintSummary(c.ui, ending.Interrupted, j != nil)
+	}
+	return tally.Outcome(ending)
+}
+
+// isComplete reports whether all partitions have ended, and nothing has stopped the run.
+func (c *Collector) isComplete(ctx context.Context) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return ctx.Err() == nil && c.printer.Err() == nil && c.tally.Unfinished() == 0
+}

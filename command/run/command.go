@@ -1,0 +1,108 @@
+package run
+
+import (
+	"context"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/checkpoint"
+	"github.com/sheaf-run/agent/command/run/collect"
+	"github.com/sheaf-run/agent/command/run/jobdef"
+	"github.com/sheaf-run/agent/command/run/listing"
+	"github.com/sheaf-run/agent/command/run/orphan"
+	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/report"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/run/software"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+// runCommand finds the work of a command, and executes it.
+func runCommand(ctx context.Context, env target.Env, req *request.Request, tools *software.Environment, t target.Target) error {
+	ui := env.UI
+	defer place.WarnKept(ui, req)
+	source, err := listing.Open(ctx, ui, env.Builder, req)
+	if err != nil {
+		return err
+	}
+	state := resume.None(ui, req)
+	if source.HasItems() {
+		if state, err = resume.Open(ui, req, tools); err != nil {
+			return err
+		}
+	}
+	defer state.Close()
+	if err := orphan.Adopt(ctx, env, req, state); err != nil {
+		return err
+	}
+	place.Recover(ui, req)
+	selection, err := source.List(ctx, state.Journal, t.Concurrency())
+	if err != nil {
+		return err
+	}
+	defer listing.Close(ui, selection)
+	w, err := work.New(req, tools, selection)
+	if err != nil {
+		return err
+	}
+	w.WarnAboutCommand(ui)
+	w.NoteSingleRun(ui)
+	req.WarnIgnoredForItems(ui, env.Command, w.Once(), w.FromStdin)
+	if req.Output.DryRun {
+		return printPlan(ui, w, state)
+	}
+	defer w.WarnUnreadStdin(ui)
+	if err := w.CheckProgram(ui); err != nil {
+		return err
+	}
+	return execute(ctx, ui, w, state, t)
+}
+
+// execute plans the work that is pending, runs it on the target, and returns the outcome.
+func execute(ctx context.Context, ui *output.UI, w *work.Work, state *resume.State, t target.Target) error {
+	dir, err := place.OpenDir(ui, w)
+	if err != nil {
+		return err
+	}
+	defer place.CloseDir(ui, w, dir)
+	pending, err := state.Plan(w, dir)
+	if err != nil {
+		return err
+	}
+	w = w.WithPlan(pending.Plan)
+	in := target.Inputs{Work: w, State: state, OnReturn: state.NoteReturn}
+	if in.Out, err = place.NewOut(ui, w, dir); err != nil {
+		return err
+	}
+	place.WarnAppended(ui, w)
+	if in.Checkpoints, err = checkpoint.Open(ui, w, state); err != nil {
+		return err
+	}
+	collector := collect.New(ui, in, pending.Trace != nil)
+	if w.IsEmpty() {
+		return collector.Finish(ctx, target.Result{}, nil)
+	}
+	run := t.NewRun(in)
+	defer run.Close()
+	job, err := jobdef.Build(ctx, ui, w, run, jobdef.Options{Trace: pending.Trace, CheckpointDir: in.Checkpoints.Dir()})
+	if err != nil {
+		return err
+	}
+	result, err := run.Execute(ctx, job, collector.Follow)
+	if w.Request.Remote.Detach {
+		return err
+	}
+	return collector.Finish(ctx, result, err)
+}
+
+// printPlan is execute for -dry-run.
+func printPlan(ui *output.UI, w *work.Work, state *resume.State) error {
+	pending, err := state.Plan(w, nil)
+	if err != nil {
+		return err
+	}
+	w = w.WithPlan(pending.Plan)
+	place.WarnAppended(ui, w)
+	return report.PrintCommands(ui, w, state.Journal)
+}

@@ -1,0 +1,107 @@
+package feed
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/sheaf-run/agent/command/exit"
+)
+
+// message is a line of stdin with -feed. See "Feeding runs from a program" in docs/workers.md.
+type message struct {
+	ID    int      `json:"id"`
+	Globs []string `json:"globs"`
+	Items []byte   `json:"items"` // each ends with NUL
+	Batch int      `json:"n"`
+	Jobs  int      `json:"j"`
+	List  bool     `json:"list"`
+	Code  []string `json:"code"`
+	Stop  bool     `json:"stop"`
+
+	Open   string         `json:"open"`
+	Resume *resumeRequest `json:"resume"`
+	Calls  [][]int32      `json:"calls"` // by item
+}
+
+// event is a line of stdout with -feed.
+type event struct {
+	ID   int    `json:"id"`
+	Type string `json:"type"` // ready, stdout, stderr, ended or done
+
+	Run       string   `json:"run,omitempty"`
+	Partition int      `json:"partition"`
+	Attempt   uint32   `json:"attempt,omitempty"`
+	Duration  int64    `json:"duration_ms,omitempty"`
+	First     int      `json:"first,omitempty"` // the index of the partition's first item
+	Count     int      `json:"count,omitempty"`
+	URLs      []string `json:"urls,omitempty"`
+	Failure   string   `json:"failure,omitempty"`
+	Error     string   `json:"error,omitempty"`
+	Data      []byte   `json:"data,omitempty"`
+	Slots     int      `json:"slots,omitempty"`
+	Repeated  []int    `json:"repeated,omitempty"` // the partitions in place that may have started more than once
+
+	Files map[string]uint64 `json:"files,omitempty"` // the digest of each file that is code
+	Copy  int               `json:"copy,omitempty"`  // how many other programs have the key open
+	Note  string            `json:"note,omitempty"`
+}
+
+// resumeRequest lists the calls of a program that keeps their results itself. See "Resuming calls" in docs/workers.md.
+type resumeRequest struct {
+	Names    []byte         `json:"names"`  // each ends with NUL
+	States   []byte         `json:"states"` // a callState for each
+	Named    map[int][]byte `json:"named"`  // by call: the paths that its values name, in the form of Names
+	Files    bool           `json:"files"`
+	Outdated string         `json:"outdated"`
+}
+
+// callState says what the program has of a call.
+type callState byte
+
+const (
+	noResult callState = iota
+	hasResult
+	hasValidResult // from before there was a journal; the program has checked it
+	hasValidEdit   // likewise, and the call has edited the file that it is named after
+)
+
+// readRequests returns io.EOF at the regular end.
+func readRequests(ctx context.Context, stdin io.Reader, requests chan<- message) error {
+	decoder := json.NewDecoder(stdin)
+	decoder.DisallowUnknownFields()
+	for {
+		var req message
+		switch err := decoder.Decode(&req); {
+		case errors.Is(err, io.EOF):
+			return io.EOF
+		case err != nil:
+			return exit.Usagef("-feed: invalid request on standard input: %v", err)
+		case req.Stop:
+			return io.EOF
+		}
+		select {
+		case requests <- req:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// sender writes events to stdout, for concurrent requests.
+type sender struct {
+	mu      sync.Mutex
+	encoder *json.Encoder
+}
+
+func (s *sender) send(e event) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.encoder.Encode(e); err != nil {
+		return fmt.Errorf("write to standard output: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+// Package jobdef turns planned work into an ordinary job.
+package jobdef
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/internal/checkout"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Options are the parts of a job that only the caller knows.
+type Options struct {
+	// Trace is nil unless the tasks are traced.
+	Trace *deps.Request
+	// CheckpointDir has the checkpoints that containers in place must see, or is "".
+	CheckpointDir string
+	// Invocation is the same for jobs that may share workers. Without one, the job has its own.
+	Invocation string
+}
+
+// Build returns the job that runs planned work on a target.
+func Build(ctx context.Context, ui *output.UI, w *work.Work, run target.Run, o Options) (*sheaf.Job, error) {
+	if err := w.CheckStdinForRetries(ui); err != nil {
+		return nil, err
+	}
+	spec := flagjob.InPlace{Program: w.Command.Typed()[0], Inputs: w.List.Inputs}
+	settings, err := run.Describe(ctx, &spec)
+	if err != nil {
+		return nil, err
+	}
+	req := w.Request
+	var hostPaths []string
+	if req.Image.IsSet() {
+		if hostPaths, err = listHostPaths(w, o.CheckpointDir); err != nil {
+			return nil, err
+		}
+		if spec.Env, err = containerEnv(w, spec.Env); err != nil {
+			return nil, err
+		}
+	}
+	job, err := spec.Build(func(job *sheaf.Job) {
+		req.Image.Apply(job, settings.Driver, hostPaths)
+		settings.Configure(job)
+		applyRequest(job, w, o)
+		warnUnsentVariables(ui, w, job)
+	})
+	if err != nil {
+		return nil, err
+	}
+	w.Software.Apply(job)
+	return job, nil
+}
+
+// applyRequest sets what is the same on every target.
+func applyRequest(job *sheaf.Job, w *work.Work, o Options) {
+	req := w.Request
+	setIndexAndCount(job, w)
+	job.Task.Resources.Devices = req.Tasks.Devices()
+	req.Failure.Apply(job)
+	job.Retry.MaxMemory = req.Tasks.MaxMemory
+	if w.Pieces != nil && !req.OnCopies() {
+		work.SetMeta(job, checkout.TemporaryPiecesMeta, "true")
+	}
+	job.Task.Worker = w.Command.Worker()
+	if job.Task.Worker != nil {
+		work.SetMeta(job, launcher.InvocationMeta, cmp.Or(o.Invocation, rand.Text()))
+		job.Isolation = sheaf.IsolationRun
+		jobspec.Defaults(job)
+	}
+	if o.Trace != nil {
+		work.SetMeta(job, deps.RequestMeta, o.Trace.Encode())
+	}
+	if req.Output.Page && !req.Remote.Detach { // after -detach, nothing is written to -o
+		work.SetMeta(job, pageMeta, describeForPage(w))
+	}
+}
+
+// setIndexAndCount gives the tasks of a job that skips items the index and the count that they have in a run of everything. Nodes put
+// the values of these variables into SHEAF_PARTITION_INDEX and SHEAF_PARTITION_COUNT.
+func setIndexAndCount(job *sheaf.Job, w *work.Work) {
+	if w.Plan == nil || w.Plan.Total() == w.Plan.Len() {
+		return
+	}
+	if job.Task.Env == nil {
+		job.Task.Env = map[string]string{}
+	}
+	job.Task.Env["SHEAF_WHOLE_COUNT"] = strconv.Itoa(w.Plan.Total())
+	job.Task.Env["SHEAF_WHOLE_INDEX"] = w.AddPartitionColumn(job.Split, "index", func(partition int) string {
+		return strconv.Itoa(w.Plan.Number(partition))
+	})
+}
+
+// warnUnsentVariables warns about the caller's variables that the command or its installer reads, and that the job does not have.
+func warnUnsentVariables(ui *output.UI, w *work.Work, job *sheaf.Job) {
+	if w.Request.Feed { // its program knows what it needs
+		return
+	}
+	scripts := slices.AppendSeq(slices.Clone(w.Command.Typed()), maps.Values(w.Command.Functions()))
+	names := request.UnsentVariables(strings.Join(scripts, "\n"), job.Task.Env)
+	w.Request.WarnUnsent(ui, append(names, w.Software.Unsent...))
+}

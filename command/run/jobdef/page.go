@@ -1,0 +1,31 @@
+package jobdef
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+const (
+	// pageMeta is the key in a job's meta that the web page reads.
+	pageMeta = "agent_run"
+	// maxPageMeta limits its value.
+	maxPageMeta = 4 << 10
+)
+
+// describeForPage returns what the user has typed, which the page shows in place of the job's internals.
+func describeForPage(w *work.Work) string {
+	req := w.Request
+	text, _ := json.Marshal(map[string]any{ // strings and booleans
+		"columns":   w.Command.ColumnTitles(),
+		"command":   w.Command.Typed(),
+		"out":       req.Output.Dir,
+		"no_memory": req.On.Local && req.Tasks.Memory == 0,
+		"cluster":   req.On.Standing,
+	})
+	if len(text) > maxPageMeta {
+		return "{}"
+	}
+	return strings.ReplaceAll(string(text), "$", `\u0024`) // meta is a template
+}

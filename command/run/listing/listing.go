@@ -1,0 +1,101 @@
+// Package listing reads the items that a request names.
+package listing
+
+import (
+	"context"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/term"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+// Source is where the items of a request come from. Tables are read first, and files are listed only after the state of earlier runs has
+// been recovered.
+type Source struct {
+	ui        *output.UI
+	req       *request.Request
+	options   items.Options
+	fromStdin bool
+}
+
+// Open finds the source of the items: the arguments before "--" and the flags, or else stdin if the command uses any.
+func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *request.Request) (*Source, error) {
+	s := &Source{ui: ui, req: req, options: items.Options{Args: req.Args, OutDir: req.Output.Dir}}
+	if req.Pieces.IsSet() {
+		s.fromStdin = len(req.Args) == 0
+		if s.fromStdin && isTerminal(ui.Stdin) {
+			return nil, exit.Usagef("-pipe and -records need something to cut\nname files before --, or pipe data into the command")
+		}
+		return s, nil
+	}
+
+	f, o := &req.Items, &s.options
+	o.Null, o.GroupBy, o.Uneven = f.Table.Null, f.GroupBy, f.Uneven
+	o.BatchSize, o.MaxBytes = f.BatchSize, int64(f.MaxBytes)
+	var err error
+	if o.Sweep, err = builder.ParseSweep(f.Sweeps); err != nil {
+		return nil, err
+	}
+	words := slices.AppendSeq(slices.Clone(req.Command), maps.Values(req.Tasks.Env))
+	usesItems := f.AreRequired() || req.Worker || cmdline.HasPlaceholder(words...)
+	switch {
+	case f.Rows != "":
+		return s, s.readRows(ctx, builder, cmdline.Names(words...))
+	case s.HasItems():
+	case usesItems && !isTerminal(ui.Stdin):
+		s.fromStdin, o.Stdin = true, ui.Stdin
+	case req.Resume.Mode == journal.OnlyFailed: // the journal has the list that was piped into the earlier run
+		s.fromStdin, o.Stdin = true, strings.NewReader("")
+	case req.Resume.Mode == journal.Resume:
+		return nil, exit.Usagef("-resume needs items, but this command runs once\nomit the flag, or name files before --")
+	}
+	return s, nil
+}
+
+// HasItems reports whether there is a list, which may be empty. Without one the command runs once.
+func (s *Source) HasItems() bool {
+	o := &s.options
+	return s.fromStdin || len(o.Args) > 0 || o.Rows != nil || len(o.Sweep) > 0
+}
+
+// List lists the items. j may be nil. concurrency is the number of tasks that the target runs at a time.
+func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) (work.Selection, error) {
+	o := s.options
+	o.Streams = []io.Writer{s.ui.Stdout, s.ui.Stderr}
+	if s.req.Resume.SkipsItems() && !s.req.Pieces.IsSet() {
+		o.Amend, o.Spent = j.Amend, j.Spent
+	}
+	list, err := items.Read(ctx, o)
+	if err != nil {
+		return work.Selection{}, err
+	}
+	s.ui.Warn(list.Warnings...)
+	for _, note := range list.Notes {
+		s.ui.Notef("%s", note)
+	}
+	if o.Stdin != nil && list.Len() == 0 {
+		s.ui.Warn("standard input has no items, so nothing runs")
+	}
+	selection := work.Selection{List: list, FromStdin: s.fromStdin}
+	if s.req.Pieces.IsSet() {
+		selection.Pieces, err = s.cut(ctx, list, j.PieceBytes(), concurrency)
+	}
+	return selection, err
+}
+
+func isTerminal(stdin io.Reader) bool {
+	f, ok := stdin.(*os.File)
+	return ok && term.IsTerminal(int(f.Fd()))
+}

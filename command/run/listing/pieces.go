@@ -1,0 +1,84 @@
+package listing
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/pieces"
+	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// cut replaces the files of a list, or stdin, by their pieces. It returns nil for URLs, which the job's own split cuts. earlierBytes is the
+// size of the pieces of the run that is resumed, or 0.
+func (s *Source) cut(ctx context.Context, list *items.List, earlierBytes int64, concurrency int) (*pieces.Set, error) {
+	req := s.req
+	o := pieces.Options{
+		Pipe:         req.Pieces.Pipe,
+		Kind:         req.Pieces.Kind,
+		Header:       req.Pieces.Header,
+		Settings:     req.Items.Table.Settings,
+		MaxBytes:     int64(req.Items.MaxBytes),
+		EarlierBytes: earlierBytes,
+		Tasks:        cmp.Or(req.Tasks.Jobs, concurrency),
+		Stdin:        s.ui.Stdin,
+		Shared:       req.Remote.SharedFS && !req.Output.DryRun,
+		OnTemp:       func(dir *outdir.Dir) { place.RemoveAfterKill(req, dir) },
+	}
+	if list.Kind == items.Staged {
+		err := cutURLs(list, req.Args[0], o)
+		if err == nil && o.Header == nil && list.Split.Header > 0 {
+			s.ui.Notef("each piece begins with the first line of its file; if that is no header, add -no-header")
+		}
+		return nil, err
+	}
+	set, err := pieces.Cut(ctx, list, o)
+	if err != nil {
+		return nil, err
+	}
+	s.ui.Warn(set.Warnings...)
+	if name, line, number := set.DoubtfulHeader(); name != "" {
+		s.ui.Warnf("line %d of %q is repeated in each piece: %q\nif it is no header, add -header %d, or else -header %[1]d", number, name,
+			work.Shorten(line), number-1)
+	}
+	if name := set.TableCutAsLines(); name != "" {
+		s.ui.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+
+			"piece, or else -records lines", output.Escape(name))
+	}
+	if list.Len() == 0 {
+		s.ui.Warn("the input is empty, so nothing runs")
+	}
+	return set, nil
+}
+
+// cutURLs lets the job's own split cut the files of a URL.
+func cutURLs(list *items.List, url string, o pieces.Options) error {
+	s := list.Split
+	s.Records = cmp.Or(o.Kind, records.KindByName(url))
+	if s.Records == "" {
+		return exit.Usagef("the format of %q does not follow from its name\nadd -records lines, or another kind", url)
+	}
+	if o.Header != nil {
+		s.Header = *o.Header
+	} else if s.Records == sheaf.RecordsCSV {
+		s.Header = 1
+	}
+	s.Each, s.BatchSize = false, 1
+	s.Stdin = o.Pipe
+	s.MaxBytes = sheaf.Size(o.MaxBytes)
+	s.Separator, s.Quotes = o.Separator, o.Quotes
+	return nil
+}
+
+// Close removes the temporary files of pieces, if the selection has any.
+func Close(ui *output.UI, s work.Selection) {
+	if err := s.Pieces.Close(); err != nil {
+		ui.Warn(err.Error() + "\nadd -o DIR, and name the output with {out}")
+	}
+}

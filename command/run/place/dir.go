@@ -1,0 +1,105 @@
+// Package place moves the {out} of tasks into the directory of -o.
+package place
+
+import (
+	"errors"
+	"io/fs"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+// TableName is the name of the table of results below -o.
+const TableName = "results.csv"
+
+// HasTable reports whether a run writes results.csv.
+func HasTable(w *work.Work) bool {
+	return w.Request.Output.Dir != "" && (w.List.Kind == items.Rows || w.List.Kind == items.Sweep)
+}
+
+// OpenDir opens the directory of -o, and protects the user's inputs in it. It returns nil without -o.
+func OpenDir(ui *output.UI, w *work.Work) (*outdir.Dir, error) {
+	req := w.Request
+	if req.Output.Dir == "" {
+		return nil, nil
+	}
+	if err := resultdir.CheckWritable(req.Output.Dir); err != nil {
+		return nil, err
+	}
+	dir := outdir.New(items.GuardDash(req.Output.Dir))
+	if err := protectInputs(dir, w); err != nil {
+		return nil, err
+	}
+	var err error
+	if w.Command.UsesOut() {
+		dir.LinkAll = w.Command.ClimbsFromOut()
+		confined := !req.On.Local || req.Image.IsSet()
+		err = dir.OpenForTasks(confined)
+	} else {
+		err = dir.Open()
+	}
+	if err != nil {
+		return nil, exit.Usagef("write to -o %q: %v", req.Output.Dir, err)
+	}
+	if req.OnCopies() {
+		RemoveAfterKill(req, dir)
+	} else {
+		startWatchdog(req, dir, removeEmptyScript)
+	}
+	if w.Command.UsesOut() && protectsTargets(w.Command.Typed()) {
+		dir.KeepReplaced = true
+		ui.Warnf("{out} is always a new path, so tests such as -e and flags such as -n and --backup do not see the files in %q\n"+
+			"an existing file with other content is moved aside, with a warning; to skip finished items, use -resume", req.Output.Dir)
+	}
+	return dir, nil
+}
+
+func protectInputs(dir *outdir.Dir, w *work.Work) error {
+	for item := range w.List.Len() {
+		for _, file := range w.List.Files(item) {
+			dir.Protect(file)
+		}
+	}
+	rowsFile := w.Request.Items.Rows
+	if rowsFile != "" && rowsFile != "-" {
+		dir.Protect(rowsFile)
+	}
+	if !HasTable(w) {
+		return nil
+	}
+	if _, taken := dir.Owner(TableName); taken {
+		return exit.Usagef("the table of results would replace %q, which has the rows\nname another directory with -o", rowsFile)
+	}
+	dir.Reserve(TableName, outdir.Table)
+	return nil
+}
+
+// CloseDir removes the unfinished outputs from the directory of OpenDir, and reports what has happened beside {out}.
+func CloseDir(ui *output.UI, w *work.Work, dir *outdir.Dir) {
+	if dir == nil {
+		return
+	}
+	if w.Command.UsesOut() {
+		warnReplaced(ui, w.Request.Output.Dir)
+	}
+	switch err := dir.Close(); {
+	case w.Request.Remote.SharedFS && errors.Is(err, fs.ErrPermission):
+		ui.Warnf("cannot remove unfinished outputs: %v\nif the agent runs as another user, only that user or root can remove %q",
+			err, dir.Hidden(""))
+	case err != nil:
+		ui.Warnf("cannot remove unfinished outputs: %v\nthe next run with this -o removes them", err)
+	}
+	NoteRestored(ui, dir.Restored())
+	placed, unchanged := dir.Above()
+	if len(placed) > 0 {
+		ui.Notef("moved %s that tasks wrote above {out} into place, such as %q", output.Count(len(placed), "path"), placed[0])
+	}
+	if len(unchanged) > 0 {
+		ui.Warnf("tasks moved or removed %s above {out}, but that changed only a link, so %q is still there\n"+
+			"name such files without {out}", output.Count(len(unchanged), "path"), unchanged[0])
+	}
+}

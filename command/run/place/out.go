@@ -1,0 +1,185 @@
+package place
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+// ErrSameOut begins the error about a path in the {out} of two tasks.
+var ErrSameOut = errors.New("two tasks write")
+
+// Out is the destination of a run's {out}. Each task writes to a hidden directory of -o, from which Commit moves its files into place.
+type Out struct {
+	// Dir is nil without -o.
+	Dir *outdir.Dir
+	// Search looks through the results for paths that exist no more.
+	Search *hiddenpath.Search
+	// OnTable, if set, gets the path of the table of results once that is written.
+	OnTable func(path string)
+
+	ui   *output.UI
+	work *work.Work
+
+	committed, empty atomic.Int64 // tasks; the second counts those that left no file in {out}
+}
+
+// NewOut returns the destination for planned work. dir is that of OpenDir.
+func NewOut(ui *output.UI, w *work.Work, dir *outdir.Dir) (*Out, error) {
+	o := &Out{Dir: dir, ui: ui, work: w, Search: hiddenpath.New(w.Command.WritesOut(), w.Request.OnCopies(), dir)}
+	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
+		return o, nil
+	}
+	if err := dir.RecordItems(w.Plan.Len(), o.values); err != nil { // a task may move its item to {out}
+		return nil, fmt.Errorf("write to -o %q: %w", w.Request.Output.Dir, err)
+	}
+	return o, nil
+}
+
+// values returns the values of all members of a partition.
+func (o *Out) values(partition int) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for member := range o.work.Plan.Members(partition) {
+			for _, value := range o.work.List.Values(member) {
+				if !yield(value) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Staging returns the directory of a partition's {out}, as its command gets it.
+func (o *Out) Staging(partition int) string { return o.Dir.Staging(partition) }
+
+// ForCommand returns an absolute path in the hidden directory as the command needs it.
+func (o *Out) ForCommand(hidden string) string {
+	if !o.work.Command.NeedsRelativeOut() || o.work.Request.Worker {
+		return hidden
+	}
+	root := filepath.Dir(o.Dir.Hidden(""))
+	return o.Dir.Path(hidden[len(root)+1:])
+}
+
+// URLLink returns the link below which the {out} of a partition of URLs is. The task can refer only to the name of its file, so each
+// attempt points the link to the file's directory within the staging directory.
+func (o *Out) URLLink(partition string) string { return o.Dir.Hidden("link" + partition) }
+
+// Prepare gives an attempt an empty directory for its {out}.
+func (o *Out) Prepare(partition int) error {
+	w := o.work
+	if w.Plan != nil {
+		return o.Dir.Prepare(partition, w.Command.OutDirs(w.Plan, partition)...)
+	}
+	inputs, err := w.URLs.Find(partition)
+	if err != nil {
+		return err
+	}
+	_, relative := w.List.Locate(inputs.Atoms[0].Path)
+	dirs := w.Command.StagedOutDirs(relative, partition)
+	if err := o.Dir.Prepare(partition, dirs...); err != nil {
+		return err
+	}
+	err = os.Symlink(path.Join(o.Dir.AbsStaging(partition), dirs[0]), o.URLLink(strconv.Itoa(partition)))
+	if os.IsExist(err) { // from an earlier attempt
+		return nil
+	}
+	return err
+}
+
+// PrepareReceipt is Prepare for a partition that ran elsewhere. It returns where the directory of its {out} belongs.
+func (o *Out) PrepareReceipt(partition int) (string, error) {
+	if err := o.Prepare(partition); err != nil {
+		return "", err
+	}
+	if o.work.Plan != nil {
+		return o.Dir.AbsStaging(partition), nil
+	}
+	return filepath.EvalSymlinks(o.URLLink(strconv.Itoa(partition)))
+}
+
+// Commit moves the {out} of a successful partition into place, and returns the names of its files below -o.
+func (o *Out) Commit(partition int) ([]string, error) {
+	w := o.work
+	if !w.Command.UsesOut() {
+		return nil, nil
+	}
+	name := ""
+	if w.Plan != nil {
+		name = w.Plan.Out(partition)
+	}
+	files, err := o.Dir.Commit(partition, name)
+	if err != nil {
+		return files, o.explainConflict(err)
+	}
+	o.committed.Add(1)
+	if len(files) == 0 {
+		o.empty.Add(1)
+	}
+	paths := make([]string, len(files))
+	for i, name := range files {
+		paths[i] = o.Dir.Path(name)
+	}
+	o.Search.CheckOutputs(paths, func() []string { return o.findNamed(partition) })
+	return files, nil
+}
+
+// WriteTable replaces the table of results.
+func (o *Out) WriteTable(content []byte) error {
+	err := o.Dir.WriteFile(TableName, func(f *os.File) error {
+		_, err := f.Write(content)
+		return err
+	})
+	if o.OnTable != nil {
+		o.OnTable(o.Dir.Path(TableName))
+	}
+	return err
+}
+
+// Discard removes the {out} of a partition that has failed.
+func (o *Out) Discard(partition int) {
+	if o.work.Command.UsesOut() {
+		o.Dir.Discard(partition)
+	}
+}
+
+// explainConflict says whose file an output would replace. It returns other errors as they are.
+func (o *Out) explainConflict(err error) error {
+	conflict, ok := errors.AsType[*outdir.ConflictError](err)
+	if !ok {
+		return err
+	}
+	switch conflict.Owner {
+	case outdir.Item:
+		return fmt.Errorf("output %q would replace an item", conflict.Path)
+	case outdir.Table:
+		return fmt.Errorf("output %q would replace the table of results", conflict.Path)
+	case outdir.Earlier:
+		return fmt.Errorf("%w %q: the other one ran earlier", ErrSameOut, conflict.Path)
+	}
+	return fmt.Errorf("%w %q: the other one is that of %q", ErrSameOut, conflict.Path, o.work.Label(conflict.Owner))
+}
+
+// findNamed returns some of the files that the command names for the first member of a partition in place.
+func (o *Out) findNamed(partition int) (names []string) {
+	w := o.work
+	if w.Plan == nil || w.Once() || w.Request.OnCopies() {
+		return nil
+	}
+	for _, glob := range w.Command.NamedPaths()(w.FirstMember(partition)) {
+		matches, _ := filepath.Glob(glob) // an invalid one has none
+		names = append(names, matches[:min(len(matches), hiddenpath.MaxSearchedFiles)]...)
+	}
+	return names
+}

@@ -1,0 +1,62 @@
+package place
+
+import (
+	"strings"
+
+	"github.com/sheaf-run/agent/command/launch"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/request"
+)
+
+// removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.
+const removeScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0; chmod -R u+rwX "$1"; rm -rf "$1"; done`
+
+// removeEmptyScript is removeScript for a directory to which tasks may have moved their items: it stays if they have written anything.
+const removeEmptyScript = `for delay in 0 2; do sleep $delay; [ -e "$1" ] || exit 0
+find "$1" -mindepth 2 '(' -lname '*` + outdir.LinkMark + `*' -o -type d -empty ')' -delete; done
+cd "$1" && ! find . -mindepth 1 | grep -Eqv '^\./` + outdir.OwnNames + `$' && rm -rf "$1"`
+
+// RemoveAfterKill has the hidden files of dir removed if a command with temporary nodes is killed.
+func RemoveAfterKill(req *request.Request, dir *outdir.Dir) { startWatchdog(req, dir, removeScript) }
+
+func startWatchdog(req *request.Request, dir *outdir.Dir, script string) {
+	if !req.OnTemporaryNodes() {
+		return
+	}
+	finish, err := launch.StartWatchdog(script, dir.Hidden(""))
+	if err == nil { // otherwise the next run removes the files
+		dir.OnClose = func() { _ = finish() }
+	}
+}
+
+// Recover gets back the items that the tasks of a killed run had moved to {out}. It precedes the listing of items.
+func Recover(ui *output.UI, req *request.Request) {
+	if req.Output.Dir != "" && !req.Output.DryRun {
+		NoteRestored(ui, outdir.Recover(req.Output.Dir))
+	}
+}
+
+// WarnKept warns about the unfinished outputs that any run has kept, because they may be the only copies.
+func WarnKept(ui *output.UI, req *request.Request) {
+	dir := req.Output.Dir
+	if dir == "" || req.Output.DryRun {
+		return
+	}
+	for _, kept := range outdir.Kept(dir) {
+		ui.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
+			"it may have the only copy: take what you need, and remove the directory", kept)
+	}
+	for _, kept := range outdir.KeptAbove(dir) {
+		ui.Warnf("files that tasks wrote outside {out} could not be put in place, so they are kept in %q, such as %q\n"+
+			"they may be the only copies: move them, and remove the directory; to avoid this, name them without {out}",
+			kept, strings.TrimPrefix(outdir.FirstFile(kept), kept+"/"))
+	}
+}
+
+// NoteRestored reports the items that have been moved back.
+func NoteRestored(ui *output.UI, paths []string) {
+	if len(paths) > 0 {
+		ui.Notef("moved %s back from the {out} of unfinished tasks, such as %q", output.Count(len(paths), "item"), paths[0])
+	}
+}

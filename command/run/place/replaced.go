@@ -1,0 +1,60 @@
+package place
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+// noClobber matches a command with {out} and a flag that protects an existing target.
+var noClobber = regexp.MustCompile(`(--(no-clobber|backup|ignore-existing|update=none|(keep|skip)-old-files)\b|` +
+	`\b(cp|mv)( +-\S+)* +-[a-zA-Z]*[nbi])[^;&|\n]*\{out`)
+
+var (
+	// makesDir matches the creation of a directory, which writes no result.
+	makesDir = regexp.MustCompile(`(-d \S+[ \]]*\|\| *)?\bmkdir\b[^;&|\n]*`)
+	// outTest matches a test of a file, up to its {out}.
+	outTest = regexp.MustCompile(`(?:\[|\btest) (?:[^;\n]*? )??(?:-(?:[defhLrs]|[no]t) +["']?\{out|["']?\{out\S* +-[no]t )`)
+)
+
+// testsOutFirst reports whether a command tests {out} before any other use. A later test checks what the task has written.
+func testsOutFirst(command string) bool {
+	command = makesDir.ReplaceAllString(command, "")
+	match := outTest.FindStringIndex(command)
+	return match != nil && strings.Count(command[:match[1]], "{out") == 1
+}
+
+// protectsTargets reports whether a command means to keep existing files, which it cannot see at its {out}.
+func protectsTargets(words []string) bool {
+	command := strings.Join(words, " ")
+	return noClobber.MatchString(command) || testsOutFirst(command)
+}
+
+// warnReplaced reports the files that any run has moved aside for such a command.
+func warnReplaced(ui *output.UI, outDir string) {
+	for _, dir := range outdir.Replaced(outDir) {
+		ui.Warnf("outputs have replaced other files of the same name, which are kept in %q\n"+
+			"they may be the only copies: move them to where you want them", dir)
+	}
+}
+
+// WarnAppended warns about files that >> {out} seems to extend, but replaces.
+func WarnAppended(ui *output.UI, w *work.Work) {
+	if w.Plan == nil || !w.Command.UsesOut() {
+		return
+	}
+	files := slices.DeleteFunc(w.Command.AppendedOuts(w.Plan), func(path string) bool {
+		info, err := os.Stat(path)
+		return err != nil || !info.Mode().IsRegular() || info.Size() == 0
+	})
+	if len(files) > 0 {
+		ui.Warnf("{out} starts empty, so appending to it replaces %s, such as %q\n"+
+			"to keep their content, append to a path without {out}; if you mean to replace them, write > first",
+			output.Count(len(files), "existing file"), files[0])
+	}
+}

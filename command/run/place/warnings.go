@@ -1,0 +1,97 @@
+package place
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
+)
+
+// WarnAboutResults reports results that are probably not what the user expects. j may be nil.
+func (o *Out) WarnAboutResults(j *journal.Journal) {
+	command := o.work.Command
+	if command.UsesOut() {
+		o.warnStale(j)
+	}
+	if command.WritesOut() && o.committed.Load() > 0 {
+		o.warnMisplaced()
+		if command.ArchivesOut() {
+			o.Search.NoteArchive()
+		}
+	}
+	o.ui.Warn(o.Search.Warnings()...)
+}
+
+// warnMisplaced reports tasks whose results may have gone elsewhere. If some have results, the command is more likely a filter.
+func (o *Out) warnMisplaced() {
+	if joined := o.findJoined(); joined != "" {
+		o.ui.Warnf("tasks wrote their results outside -o, such as %q\n%s", joined, hiddenpath.JoinedOutHint)
+		return
+	}
+	empty := o.empty.Load()
+	if empty < o.committed.Load() {
+		return
+	}
+	remedy := "check where the command writes its results: " +
+		"{out} is an absolute path; if the program puts a directory before it, write ./{out}"
+	if o.work.Command.NeedsRelativeOut() {
+		remedy = "{out} is a relative path here: before a cd, save it with o=$(realpath {out})"
+	}
+	o.ui.Warnf("%s succeeded without a file in {out}\n%s", output.Count(int(empty), "task"), remedy)
+}
+
+// findJoined returns a file that a program has written to "./" + {out}, or "".
+func (o *Out) findJoined() string {
+	if returned := o.Search.Joined(); returned != "" {
+		return returned
+	}
+	if cwd, _ := os.Getwd(); cwd == "/" { // there both paths are the same
+		return ""
+	}
+	dir := "." + o.Dir.Hidden("")
+	if _, err := os.Lstat(dir); err != nil {
+		return ""
+	}
+	return outdir.FirstFile(dir)
+}
+
+// warnStale warns about outputs of an earlier run that had more pieces or batches: a glob over -o would count records twice.
+func (o *Out) warnStale(j *journal.Journal) {
+	w := o.work
+	var name, noun string
+	switch {
+	case w.Pieces != nil:
+		name, noun = w.Pieces.StaleOutput(w.Request.Output.Dir), "pieces"
+	case w.List.Numbered() && w.List.Len() > 0 && w.List.Out(0) != "":
+		name, noun = o.findStaleBatch(j), "batches"
+	}
+	if name != "" {
+		o.ui.Warnf("%q is left from a run with more %s, so -o has some records twice\nremove the old outputs, and run again", name, noun)
+	}
+}
+
+// findStaleBatch returns an output with the number after that of the last batch, or "".
+func (o *Out) findStaleBatch(j *journal.Journal) string {
+	req, next := o.work.Request, strconv.Itoa(o.work.List.Len()+1)
+	entries, _ := os.ReadDir(req.Output.Dir) // a missing directory has none
+	for _, e := range entries {
+		afterNumber := strings.TrimLeft(e.Name(), "0123456789")
+		if e.Name() != next+afterNumber {
+			continue
+		}
+		info, err := e.Info()
+		if err != nil {
+			continue
+		}
+		if req.Resume.Mode == journal.Resume && j.WrittenEarlier(info) { // the journal reports its own leftovers
+			continue
+		}
+		return filepath.Join(req.Output.Dir, e.Name())
+	}
+	return ""
+}

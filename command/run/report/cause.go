@@ -1,0 +1,73 @@
+package report
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/target/sharedfs"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// brokenPipe is the exit code of a shell whose command was killed by SIGPIPE.
+const brokenPipe = 141
+
+// DescribeFailure returns how a task ended and what to do about it, in terms of flags.
+func DescribeFailure(w *work.Work, e api.Ended) (cause, hint string) {
+	switch e.Failure {
+	case sheaf.FailTimeout.String():
+		return fmt.Sprintf("killed after -timeout %s", w.Request.Failure.Timeout), ""
+	case sheaf.FailMemory.String():
+		return describeMemoryKill(&w.Request.Tasks)
+	}
+	if e.ExitCode == brokenPipe && slices.Contains(w.Command.Typed(), "pipefail") {
+		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
+	}
+	isNotFound := e.ExitCode == work.NotFound || strings.Contains(e.Reason, "is not in PATH")
+	if isNotFound && hasFixedPath(w) {
+		hint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
+	}
+	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), hint
+}
+
+// describeMemoryKill returns the cause and the remedy for a task that was finally killed for memory.
+func describeMemoryKill(f *request.Tasks) (cause, hint string) {
+	switch {
+	case f.Memory == 0:
+		return "killed: the machine is out of memory", "run fewer tasks concurrently with -j"
+	case f.MaxMemory > 0:
+		return "killed: over -max-memory " + f.MaxMemoryText + ", or over what the machine has", "raise -max-memory"
+	}
+	return "killed: over -memory " + f.MemoryText, "raise -memory, or let it double as needed with -max-memory " + (8 * f.Memory).String()
+}
+
+// hasFixedPath reports whether tasks search only the system's directories of a node for programs.
+func hasFixedPath(w *work.Work) bool {
+	req := w.Request
+	if req.InheritsVariables() || req.Image.IsSet() || req.Tasks.Forwards("PATH") {
+		return false
+	}
+	_, ownPath := w.Command.Env()["PATH"]
+	return !ownPath
+}
+
+// conflictHint returns how to avoid an error, if it is that two tasks have written one path.
+func conflictHint(err error) string {
+	if _, ok := errors.AsType[*project.ConflictError](err); ok {
+		return "give each task its own file, as -o DIR and {out} do, or print to stdout and redirect that of `agent run`"
+	}
+	if errors.Is(err, sharedfs.ErrOtherUser) {
+		return "leave out -shared-fs, so that the results come back as your files, or have the agents run as you"
+	}
+	if errors.Is(err, place.ErrSameOut) {
+		return "give each task its own file: write to {out} itself or below it, or print to stdout and redirect that of `agent run`"
+	}
+	return ""
+}

@@ -1,0 +1,31 @@
+package report
+
+import (
+	"bufio"
+	"fmt"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+// PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.
+func PrintCommands(ui *output.UI, w *work.Work, j *journal.Journal) error {
+	if w.Request.Resume.Mode == journal.Resume {
+		for partition := range w.Plan.Len() {
+			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(j.Reason(w.Plan.Items(partition))))
+		}
+	}
+	partitions := 1 // for URLs, the command with its placeholders
+	if w.Plan != nil {
+		partitions = w.Plan.Len()
+	}
+	stdout := bufio.NewWriter(ui.Stdout)
+	for partition := range partitions {
+		fmt.Fprintln(stdout, w.Command.Render(w.Plan, partition))
+	}
+	if err := stdout.Flush(); err != nil {
+		return fmt.Errorf("write to standard output: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package report
+
+import (
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/work"
+)
+
+const (
+	// maxCauses limits the groups that are told apart by their message, so that a summary fits on a screen. Further failures are
+	// grouped by how their task ended.
+	maxCauses = 5
+	// maxNamedItems limits the items that a group names.
+	maxNamedItems = 10
+	// maxCommandBytes limits a command that is printed to be pasted. A longer one would hide the summary.
+	maxCommandBytes = 4 << 10
+)
+
+var digits = regexp.MustCompile(`[0-9]+`)
+
+// failure is a failed task.
+type failure struct {
+	partition int
+	label     string // names its items
+	cause     string // how it ended: "exit code 1"
+	message   string // the last line of its stderr
+	hint      string
+}
+
+// key is equal for failures that differ only in their item and in numbers, such as offsets.
+func (f failure) key() string {
+	message := f.message
+	if len(f.label) > 1 { // a single character is part of any message
+		message = strings.ReplaceAll(message, f.label, "")
+		message = strings.ReplaceAll(message, f.label[strings.LastIndexByte(f.label, '/')+1:], "")
+	}
+	return f.cause + "\n" + digits.ReplaceAllString(message, "")
+}
+
+// failureGroup has the failures with one cause.
+type failureGroup struct {
+	key    string
+	first  failure
+	labels []string
+	count  int
+}
+
+// failures groups the failures of a run in bounded memory.
+type failures struct {
+	groups []*failureGroup
+}
+
+func (s *failures) add(f failure) {
+	find := func(key string) int {
+		return slices.IndexFunc(s.groups, func(g *failureGroup) bool { return g.key == key })
+	}
+	key := f.key()
+	if find(key) < 0 && len(s.groups) >= maxCauses {
+		key, f.message = f.cause, ""
+	}
+	i := find(key)
+	if i < 0 {
+		i = len(s.groups)
+		s.groups = append(s.groups, &failureGroup{key: key, first: f})
+	}
+	g := s.groups[i]
+	if len(g.labels) < maxNamedItems {
+		g.labels = append(g.labels, output.Escape(work.Shorten(f.label)))
+	}
+	g.count++
+}
+
+// print prints each group with its items, and the command of its first task.
+func (s *failures) print(w io.Writer, command func(partition int) string) {
+	slices.SortStableFunc(s.groups, func(a, b *failureGroup) int { return b.count - a.count })
+	for _, g := range s.groups {
+		cause := g.first.cause
+		if g.first.message != "" {
+			cause += ": " + work.Shorten(strings.TrimSpace(g.first.message))
+		}
+		labels := strings.Join(g.labels, ", ")
+		if more := g.count - len(g.labels); more > 0 {
+			labels += " and " + output.Comma(more) + " more"
+		}
+		fmt.Fprintf(w, "  %s\n    %s\n", output.Escape(cause), labels)
+		if line := command(g.first.partition); line != "" && len(line) <= maxCommandBytes {
+			fmt.Fprintln(w, "   ", line)
+		}
+		if g.first.hint != "" {
+			fmt.Fprintln(w, "   ", g.first.hint)
+		}
+	}
+}

@@ -1,0 +1,172 @@
+// Package report shows a run to its user: the output of its tasks in order, the summary, results.csv and the exit code.
+package report
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+	"sync/atomic"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/internal/resulttable"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// replayBufferSize is the size of one read of the stdout that an earlier run has saved.
+const replayBufferSize = 64 << 10
+
+// Printer writes the output of tasks one after the other, and between them the stdout of the items that earlier runs have finished. Only
+// Err and SetCounts may be called concurrently with its other methods.
+type Printer struct {
+	work    *work.Work
+	console *console
+	journal *journal.Journal // nil unless it has items to replay
+	table   *Table           // nil without results.csv
+
+	stdoutErr atomic.Pointer[error]
+	buffer    []byte // for replays
+
+	// These belong to the partition whose output is being printed.
+	partition              int
+	tag                    string
+	stdoutLine, stderrLine resulttable.LastLine
+	stdoutBegun            bool
+}
+
+// NewPrinter returns the printer of planned work. j and table may be nil.
+func NewPrinter(ui *output.UI, w *work.Work, j *journal.Journal, table *Table) *Printer {
+	p := &Printer{work: w, console: newConsole(ui), table: table}
+	if !w.Request.Resume.SkipsItems() {
+		return p
+	}
+	p.journal = j
+	if j.HasReplays() && appendsToData(ui.Stdout) {
+		ui.Warn("stdout is appended to a file, and the stdout of finished items is printed again, so the file may have it twice\n" +
+			"write > instead of >>: every run prints the whole output")
+	}
+	return p
+}
+
+// Err returns the error of a write to stdout, if one has failed.
+func (p *Printer) Err() error {
+	if err := p.stdoutErr.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+func (p *Printer) noteErr(err error) {
+	if err != nil {
+		p.stdoutErr.Store(new(err))
+	}
+}
+
+// ShowProgress keeps a progress bar on a terminal until the returned function is called.
+func (p *Printer) ShowProgress(ctx context.Context, counts sheaf.PartitionCounts) (stop func()) {
+	if p.work.Once() {
+		return func() {}
+	}
+	p.SetCounts(counts)
+	return p.console.showBar(ctx)
+}
+
+// SetCounts updates the progress bar.
+func (p *Printer) SetCounts(counts sheaf.PartitionCounts) { p.console.setCounts(counts) }
+
+// Write prints a chunk of a partition's output.
+func (p *Printer) Write(partition int, stderr bool, data []byte) {
+	p.begin(partition)
+	p.replayBefore(partition)
+	if stderr {
+		_, _ = p.stderrLine.Write(data) // it never fails
+	} else {
+		p.stdoutBegun = true
+		if p.table != nil {
+			_, _ = p.stdoutLine.Write(data)
+		}
+	}
+	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
+		p.tag = output.Escape(p.work.Label(partition)) + "\t"
+	}
+	p.noteErr(p.console.write(stderr, p.tag, data))
+}
+
+// HasBegunStdout reports whether some stdout of a partition is printed, and its end is not.
+func (p *Printer) HasBegunStdout(partition int) bool {
+	return p.partition == partition && p.stdoutBegun
+}
+
+// End ends the output of a partition, and returns the last lines of its stdout and its stderr.
+func (p *Printer) End(partition int) (stdoutLine, stderrLine string) {
+	p.begin(partition)
+	stdoutLine, stderrLine = p.stdoutLine.String(), p.stderrLine.String()
+	p.Flush()
+	return stdoutLine, stderrLine
+}
+
+// begin ends the output of an earlier partition that was printed live and then cancelled, so that it never reached End.
+func (p *Printer) begin(partition int) {
+	if partition != p.partition {
+		p.Flush()
+		p.partition = partition
+	}
+}
+
+// Flush ends the output of the current partition.
+func (p *Printer) Flush() {
+	if !p.work.Once() {
+		p.noteErr(p.console.endLines(p.work.Request.Output.Tag))
+	}
+	p.tag, p.stdoutBegun = "", false
+	p.stdoutLine, p.stderrLine = resulttable.LastLine{}, resulttable.LastLine{}
+}
+
+// ReplayRest prints the stdout of the finished items after the last partition.
+func (p *Printer) ReplayRest() { p.replayBefore(math.MaxInt) }
+
+// replayBefore prints the stdout of the finished items that precede a partition, or of all if there is no such partition.
+func (p *Printer) replayBefore(partition int) {
+	if p.journal == nil {
+		return
+	}
+	before := math.MaxInt
+	if partition < p.work.Plan.Len() && !p.work.Request.Output.Unordered {
+		before = p.work.FirstMember(partition)
+	}
+	p.noteErr(p.journal.Replay(before, p.replay))
+}
+
+// replay prints the stdout of a finished task that had count members, starting with first.
+func (p *Printer) replay(first, count int, stdout io.Reader) error {
+	tagged, tag := p.work.Request.Output.Tag, ""
+	if tagged {
+		tag = output.Escape(p.work.List.TaskName(first, count)) + "\t"
+	}
+	if p.buffer == nil {
+		p.buffer = make([]byte, replayBufferSize)
+	}
+	var line resulttable.LastLine
+	for {
+		n, readErr := stdout.Read(p.buffer)
+		if p.table != nil {
+			_, _ = line.Write(p.buffer[:n]) // it never fails
+		}
+		if err := p.console.write(false, tag, p.buffer[:n]); err != nil {
+			return err
+		}
+		if errors.Is(readErr, io.EOF) {
+			break
+		}
+		if readErr != nil {
+			return readErr
+		}
+	}
+	if p.table != nil {
+		p.table.setLastLine(line.String(), int32(p.work.List.Item(first)))
+		p.table.setLastLine(line.String(), p.journal.BatchOf(first)...)
+	}
+	return p.console.endLines(tagged)
+}

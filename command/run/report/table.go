@@ -1,0 +1,155 @@
+package report
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/internal/resulttable"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// result is the outcome of one row.
+type result struct {
+	lastLine string
+	exitCode int16 // -1 if there is none
+	state    sheaf.PartitionState
+}
+
+// Table collects the outcomes of a run over rows or a sweep. Its methods may be called concurrently.
+type Table struct {
+	work *work.Work
+
+	mu      sync.Mutex
+	results []result // by item
+}
+
+// NewTable returns the table of planned work, with the items that earlier runs have finished. It returns nil if the run has none.
+func NewTable(w *work.Work, j *journal.Journal) *Table {
+	if !place.HasTable(w) {
+		return nil
+	}
+	t := &Table{work: w, results: slices.Repeat([]result{{exitCode: -1, state: sheaf.PartitionCancelled}}, w.List.Len())}
+	if w.Request.Resume.SkipsItems() {
+		for item := range t.results {
+			if j.State(item) == journal.Done {
+				t.results[item] = result{state: sheaf.PartitionSucceeded}
+			}
+		}
+	}
+	return t
+}
+
+// Add enters the outcome of a partition.
+func (t *Table) Add(e api.Ended, lastLine string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, item := range t.work.Plan.Items(e.Partition) {
+		t.results[item] = result{lastLine, int16(e.ExitCode), e.State}
+	}
+}
+
+func (t *Table) setLastLine(line string, items ...int32) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, item := range items {
+		t.results[item].lastLine = line
+	}
+}
+
+// write writes the table. A last line stays in its own column unless other columns have all of its content.
+func (t *Table) write(w io.Writer) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := t.work.List
+	var keys resulttable.Keys
+	for _, r := range t.results {
+		keys.Add(r.lastLine)
+	}
+	table := resulttable.NewWriter(w)
+	if err := table.Write(resulttable.Header(list.Columns, keys.Names)); err != nil {
+		return err
+	}
+	for i, r := range t.results {
+		code := ""
+		if r.exitCode >= 0 {
+			code = strconv.Itoa(int(r.exitCode))
+		}
+		outcome := slices.Concat([]string{r.state.String(), code}, keys.Cells(r.lastLine))
+		for member, end := list.Members(i); member < end; member++ {
+			if err := table.Write(slices.Concat(list.Values(member), outcome)); err != nil {
+				return err
+			}
+		}
+	}
+	return table.Flush()
+}
+
+// Save writes results.csv. An existing file is moved aside, unless the new one only updates what this command wrote.
+func (t *Table) Save(ui *output.UI, out *place.Out, state *resume.State) error {
+	var current bytes.Buffer
+	if err := t.write(&current); err != nil {
+		return err
+	}
+	path := out.Dir.Path(place.TableName)
+	earlier, readErr := os.ReadFile(path)
+	isUpdate := readErr == nil && state.IsOwnTable(earlier)
+	if t.work.List.Kind == items.Sweep {
+		merged, others := resulttable.Merge(bytes.NewReader(earlier), bytes.NewReader(current.Bytes()), len(t.work.List.Columns))
+		switch {
+		case others == 0:
+		case !t.work.Request.Resume.SkipsItems():
+			isUpdate = false
+		default: // a resumed sweep keeps the rows of the combinations that it leaves out
+			current.Reset()
+			if err := csv.NewWriter(&current).WriteAll(merged); err != nil {
+				return err
+			}
+			if state.Journal.StartsOver() {
+				ui.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
+					path, output.Count(others, "row"))
+			}
+		}
+	}
+	info, err := os.Stat(path)
+	exists := err == nil && info.Mode().IsRegular()
+	if exists && !isUpdate && !bytes.Equal(earlier, current.Bytes()) {
+		if err := moveAside(ui, out.Dir, path); err != nil {
+			return err
+		}
+	}
+	state.NoteTable(current.Bytes())
+	return out.WriteTable(current.Bytes())
+}
+
+// moveAside moves a table to a new directory kept-N, as `agent job run` does.
+func moveAside(ui *output.UI, out *outdir.Dir, path string) error {
+	for n := 1; ; n++ {
+		dir := out.Path("kept-" + strconv.Itoa(n))
+		if err := os.Mkdir(dir, 0o777); errors.Is(err, fs.ErrExist) {
+			continue
+		} else if err != nil {
+			return err
+		}
+		kept := dir + "/" + place.TableName
+		if err := os.Rename(path, kept); err != nil {
+			return err
+		}
+		ui.Warnf("%q was edited, or is not from this command and these items: moved it to %q", path, kept)
+		return nil
+	}
+}

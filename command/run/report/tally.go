@@ -1,0 +1,104 @@
+package report
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// ErrOutput is the cause of a failure whose task has succeeded.
+var ErrOutput = errors.New("an output cannot be moved into place")
+
+// Tally counts the partitions of a run, and groups its failures.
+type Tally struct {
+	Counts sheaf.PartitionCounts
+	// Summary is the agent's, once the run has ended.
+	Summary sheaf.RunSummary
+
+	work     *work.Work
+	failures failures
+	rejected map[int]rejection
+	conflict string    // how to avoid that two tasks write one path, if they have
+	last     api.Ended // the last partition that has ended
+}
+
+// rejection is why a partition fails although its task has succeeded.
+type rejection struct {
+	err      error
+	isCommit bool
+}
+
+// NewTally returns the tally of planned work. j may be nil.
+func NewTally(w *work.Work, j *journal.Journal) *Tally {
+	t := &Tally{work: w, rejected: map[int]rejection{}}
+	if w.Request.Resume.SkipsItems() {
+		t.Counts.Reused = j.FinishedTasks()
+	}
+	if w.Plan != nil {
+		t.Counts.Total = w.Plan.Len() + t.Counts.Reused
+	}
+	return t
+}
+
+// Add counts a partition as it has ended.
+func (t *Tally) Add(e api.Ended) {
+	t.last = e
+	if e.State == sheaf.PartitionFailed {
+		t.Counts.Failed++
+	} else {
+		t.Counts.Succeeded++
+	}
+}
+
+// AddInvalid counts a partition as failed whose success means nothing.
+func (t *Tally) AddInvalid(e api.Ended, err error) { t.reject(e, rejection{err: err}) }
+
+// AddUncommitted counts a partition as failed whose files cannot be moved into place.
+func (t *Tally) AddUncommitted(e api.Ended, err error) {
+	t.reject(e, rejection{err: err, isCommit: true})
+	t.conflict = cmp.Or(t.conflict, conflictHint(err))
+}
+
+func (t *Tally) reject(e api.Ended, r rejection) {
+	t.last = e
+	t.Counts.Failed++
+	t.rejected[e.Partition] = r
+}
+
+// Classify enters a partition that has been counted into the summary, if it has failed. message is the last line of its stderr. It returns
+// the state in which the partition was counted.
+func (t *Tally) Classify(e api.Ended, message string) sheaf.PartitionState {
+	r, isRejected := t.rejected[e.Partition]
+	if !isRejected && e.State != sheaf.PartitionFailed {
+		return e.State
+	}
+	f := failure{partition: e.Partition, label: t.work.Label(e.Partition)}
+	switch command := t.work.Command; {
+	case r.isCommit:
+		f.cause, f.message = ErrOutput.Error(), r.err.Error()
+	case isRejected:
+		f.cause = r.err.Error()
+	default:
+		f.message = message
+		f.cause, f.hint = DescribeFailure(t.work, e)
+		if command.WritesOut() && !command.NeedsRelativeOut() && hiddenpath.JoinedOut.MatchString(message) {
+			f.hint = hiddenpath.JoinedOutHint
+		}
+	}
+	t.failures.add(f)
+	return sheaf.PartitionFailed
+}
+
+// Ended returns the number of partitions that have ended in this run.
+func (t *Tally) Ended() int { return t.Counts.Succeeded + t.Counts.Failed }
+
+// Total returns the number of partitions. For URLs, only the run knows it.
+func (t *Tally) Total() int { return max(t.Counts.Total, t.Summary.Partitions.Total, t.Ended()) }
+
+// Unfinished returns the number of partitions that have not ended.
+func (t *Tally) Unfinished() int { return t.Total() - t.Ended() - t.Counts.Reused }

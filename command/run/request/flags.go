@@ -1,0 +1,99 @@
+package request
+
+import (
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+)
+
+// feedConflicts are the flags that name items, or that concern the command's own outputs and outcome.
+var feedConflicts = []string{"n", "max-bytes", "group-by", "uneven", "0", "rows", "sweep", "pipe", "records", "o", "unordered", "tag",
+	"dry-run", "resume", "only-failed", "tolerate", "stop-after", "detach", "checkpoint", "json", "t", "ui"}
+
+// Flags receives the values of the flags that all targets have.
+type Flags struct{ values Request }
+
+// Bind adds the flags to a set.
+func Bind(flags *pflag.FlagSet) *Flags {
+	f := new(Flags)
+	r := &f.values
+	r.Items.bind(flags)
+	r.Pieces.bind(flags)
+	r.Tasks.bind(flags)
+	flags.BoolVar(&r.Worker, "worker", false, "start the command once for each slot, and send it the items as JSON lines")
+	flags.BoolVar(&r.Feed, "feed", false, "for programs: read lists of items from stdin, and report their tasks on stdout, as JSON lines")
+	r.Failure.bind(flags)
+	r.Output.bind(flags)
+	r.Resume.bind(flags)
+	r.Remote.bind(flags)
+	r.Image.bind(flags)
+	r.Software.bind(flags)
+	r.Jobspec.bind(flags)
+	return f
+}
+
+// Parse checks the parsed flags of c and its arguments. targetFlags are the flags of all targets, which a jobspec allows too.
+func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits, targetFlags []string) (*Request, error) {
+	r := f.values.WithTarget(on)
+	dash := c.ArgsLenAtDash()
+	if dash < 0 && len(args) == 1 && isJobspec(args[0]) {
+		r.Jobspec.File = args[0]
+		if err := r.Jobspec.check(c, targetFlags); err != nil {
+			return nil, err
+		}
+		return r, r.checkFlags(ui, c.Flags())
+	}
+
+	ui.WarnIgnored(c, "without a jobspec", jobspecFlags...)
+	if err := checkParallelSyntax(c.CommandPath(), args[max(dash, 0):]); err != nil {
+		return nil, err
+	}
+	if dash < 0 || dash == len(args) {
+		return nil, exit.Usagef("`%s` needs -- and a command\nas in: %[1]s '*.log' -- gzip {}", c.CommandPath())
+	}
+	r.Args, r.Command = args[:dash], args[dash:]
+	if err := r.checkFlags(ui, c.Flags()); err != nil {
+		return nil, err
+	}
+	if err := r.checkFeed(c.Flags()); err != nil {
+		return nil, err
+	}
+	if c.Flags().Changed("image") {
+		return r, r.checkImage()
+	}
+	return r, r.Software.check(c.Flags())
+}
+
+// checkFlags parses the values of the flags, and returns the errors of all groups.
+func (r *Request) checkFlags(ui *output.UI, flags *pflag.FlagSet) error {
+	return errors.Join(
+		r.Items.check(flags, r.Pieces.IsSet()),
+		r.Pieces.check(flags, &r.Items.Table),
+		r.Tasks.check(ui, flags),
+		r.Failure.check(flags),
+		r.Resume.check(),
+		r.checkRemote(ui),
+	)
+}
+
+func (r *Request) checkFeed(flags *pflag.FlagSet) error {
+	if !r.Feed {
+		return nil
+	}
+	if len(r.Args) > 0 {
+		return exit.Usagef("-feed cannot be combined with items: its requests name them")
+	}
+	for _, name := range feedConflicts {
+		if flags.Changed(name) {
+			return exit.Usagef("-%s cannot be combined with -feed", name)
+		}
+	}
+	return nil
+}
+
+// TakesOptions is the annotation of a flag whose value is options of another program, which may look like flags of this one.
+const TakesOptions = "options"

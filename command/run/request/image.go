@@ -1,0 +1,111 @@
+package request
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// The drivers that run the tasks of a command.
+const (
+	Exec       = "exec"
+	Apptainer  = "apptainer"
+	Containerd = "containerd"
+)
+
+// Image puts the tasks into containers.
+type Image struct {
+	Name    string // with an absolute path, if it is an archive
+	Archive string // the path, if the image is a file of this machine
+	// Driver is the runtime of this machine for a local run, and otherwise Apptainer. The nodes of a cluster may change that choice.
+	Driver string
+
+	text string
+}
+
+func (f *Image) bind(flags *pflag.FlagSet) {
+	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with the target's Apptainer or containerd")
+}
+
+// IsSet reports whether tasks run in containers.
+func (f *Image) IsSet() bool { return f.Driver != "" }
+
+// checkImage parses -image, and chooses the runtime of a local run.
+func (r *Request) checkImage() error {
+	f := &r.Image
+	switch {
+	case f.text == "":
+		return exit.Usagef("-image is empty\nname an image such as python:3.13, or docker-archive:FILE")
+	case r.Software.IsSet():
+		return exit.Usagef("-image and %s cannot be combined\ninstall the packages in the image", r.Software.Flag())
+	case strings.HasSuffix(f.text, ".sif"):
+		return exit.Usagef("-image %q: SIF files are not supported\nname the image that it was built from", f.text)
+	}
+	if err := f.parseName(); err != nil {
+		return err
+	}
+	f.Driver = Apptainer
+	if !r.On.Local || r.Output.DryRun {
+		return nil
+	}
+	if _, err := exec.LookPath(Apptainer); err == nil {
+		return nil
+	}
+	if _, err := os.Stat(schema.ContainerdSocket()); err != nil {
+		return exit.Errorf(exit.Unplaced, "-image needs a container runtime: apptainer is not in PATH, and containerd is not at %s\n"+
+			"install Apptainer, which needs no root, or load its module", output.Escape(schema.ContainerdSocket()))
+	}
+	f.Driver = Containerd
+	return nil
+}
+
+func (f *Image) parseName() (err error) {
+	prefix, name, isArchive := sheaf.CutArchive(f.text)
+	if isArchive && !strings.Contains(name, "://") {
+		if f.Archive, err = hostpath.Abs(userfile.ExpandHome(name)); err == nil {
+			_, err = os.Stat(f.Archive)
+		}
+		if err != nil {
+			return exit.Usagef("-image %q: %v", f.text, errors.Unwrap(err))
+		}
+		f.Name = prefix + f.Archive
+		return nil
+	}
+	info, err := os.Stat(f.text)
+	if err == nil && !info.IsDir() && strings.Contains(f.text, ".t") { // .tar, .tgz
+		return exit.Usagef("-image %q: it is a file\nwrite -image %s", f.text, output.ShellQuote("docker-archive:"+f.text))
+	}
+	f.Name = strings.TrimPrefix(f.text, "docker://")
+	return nil
+}
+
+// Apply turns the exec task of a job into one of a container, which has the host's network like any other command. The container also
+// sees hostPaths. Without an image, the job stays as it is.
+func (f *Image) Apply(job *sheaf.Job, driver string, hostPaths []string) {
+	if !f.IsSet() {
+		return
+	}
+	t := &job.Task
+	t.Driver = driver
+	t.Network = sheaf.NetworkHost
+	t.Config["image"] = sheaf.EscapeTemplate(f.Name)
+	t.Config["entrypoint"] = []any{t.Config["command"]}
+	delete(t.Config, "command")
+	var list []any
+	for _, p := range hostPaths {
+		list = append(list, sheaf.EscapeTemplate(p))
+	}
+	if list != nil {
+		t.Config["host_paths"] = list
+	}
+}

@@ -1,0 +1,54 @@
+package request
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+)
+
+var (
+	// jobspecFlags apply only to `agent run FILE`.
+	jobspecFlags = []string{"only", "rerun", "var", "var-file", "param"}
+	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "ui", "env"}
+)
+
+// Jobspec selects the jobs of a file.
+type Jobspec struct {
+	File  string // "" for a command
+	Only  []string
+	Rerun bool
+}
+
+func (f *Jobspec) bind(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.Only, "only", nil, "with a jobspec: run this `JOB` and those that it needs")
+	flags.BoolVar(&f.Rerun, "rerun", false, "with a jobspec: reuse no outputs of earlier runs")
+}
+
+// check rejects the flags that apply only to a command.
+func (f *Jobspec) check(c *cobra.Command, targetFlags []string) (err error) {
+	allowed := slices.Concat(jobspecFlags, sharedFlags, targetFlags)
+	c.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
+		if flag.Changed && !slices.Contains(allowed, flag.Name) {
+			err = exit.Usagef("-%s needs -- and a command\nfor the jobs of %s, set it in the file", flag.Name, f.File)
+		}
+	})
+	return err
+}
+
+// isJobspec reports whether an argument without a command names a jobspec. Any other is an item whose command is missing.
+func isJobspec(arg string) bool {
+	if arg == "-" {
+		return true
+	}
+	if ext := filepath.Ext(arg); ext != "" {
+		return ext == ".hcl" || ext == ".json"
+	}
+	info, err := os.Stat(arg)
+	return err == nil && !info.IsDir() && info.Mode()&0o111 == 0
+}

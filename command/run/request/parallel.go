@@ -1,0 +1,68 @@
+package request
+
+import (
+	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+)
+
+// maxHintValues limits the values after ::: that a hint repeats. More of them come from a glob.
+const maxHintValues = 20
+
+func isParallelSeparator(arg string) bool {
+	return slices.Contains([]string{":::", "::::", ":::+", "::::+"}, arg)
+}
+
+// checkParallelSyntax rejects the ::: of GNU parallel, and shows the equivalent command.
+func checkParallelSyntax(program string, args []string) error {
+	start := slices.IndexFunc(args, isParallelSeparator)
+	if start < 0 || slices.ContainsFunc(args[:start], func(arg string) bool { return path.Base(arg) == "parallel" }) {
+		return nil
+	}
+	words := slices.Concat(parallelItems(args[start:]), []string{"--"}, args[:start])
+	for i, w := range words {
+		if w != "{}" {
+			words[i] = output.ShellQuote(w)
+		}
+	}
+	return exit.Usagef("%s is the syntax of GNU parallel: here the items come before --\n%s %s", args[start], program,
+		output.Escape(strings.Join(words, " ")))
+}
+
+// parallelItems translates the arguments from the first ::: on.
+func parallelItems(args []string) (words []string) {
+	switch values := args[1:]; {
+	case len(args) == 2 && args[0] == "::::":
+		return []string{"-rows", args[1]}
+	case slices.ContainsFunc(args, func(arg string) bool { return arg != ":::" && isParallelSeparator(arg) }):
+		return []string{"-rows", "TABLE.csv"}
+	case !slices.ContainsFunc(values, isMissing):
+		if len(values) > maxHintValues {
+			return []string{"*" + path.Ext(values[0])}
+		}
+		return values
+	}
+	separator := ""
+	for _, arg := range args {
+		if arg == ":::" {
+			words, separator = append(words, "-sweep", fmt.Sprintf("v%d=", len(words)/2+1)), ""
+			continue
+		}
+		if strings.ContainsAny(arg, ", \"\n") {
+			arg = `"` + strings.ReplaceAll(arg, `"`, `""`) + `"`
+		}
+		words[len(words)-1] += separator + arg
+		separator = ","
+	}
+	return words
+}
+
+func isMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return err != nil
+}

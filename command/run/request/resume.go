@@ -1,0 +1,85 @@
+package request
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/run/journal"
+)
+
+// Resume chooses which items run again.
+type Resume struct {
+	Mode           journal.Mode
+	NoTrace, Prune bool
+	With           []string // the values of -with that are paths
+	Matched        []string // the matches of those that are globs
+	Ignore         []string
+
+	resume, onlyFailed bool
+}
+
+func (f *Resume) bind(flags *pflag.FlagSet) {
+	flags.BoolVar(&f.resume, "resume", false, "run only items that are new or unfinished, or whose files or command have changed")
+	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
+	flags.StringArrayVar(&f.With, "with", nil,
+		"all tasks read this file, directory or glob `PATH`: after a change, -resume runs every item")
+	flags.StringArrayVar(&f.Ignore, "ignore", nil, "neither compare the paths that match `GLOB`, nor report that remote tasks missed them")
+	flags.BoolVar(&f.NoTrace, "no-trace", false, "do not trace which files the tasks use")
+	flags.BoolVar(&f.Prune, "prune", false, "with -resume: remove unedited outputs in -o that a run from nothing would not write")
+}
+
+func (f *Resume) check() error {
+	if f.resume && f.onlyFailed {
+		return exit.Usagef("-resume and -only-failed cannot be combined\n-resume runs the failed items too")
+	}
+	if f.resume {
+		f.Mode = journal.Resume
+	}
+	if f.onlyFailed {
+		f.Mode = journal.OnlyFailed
+	}
+	if f.Prune && !f.resume {
+		return exit.Usagef("-prune needs -resume\nadd -resume")
+	}
+	for _, glob := range f.Ignore {
+		if glob == "" || !doublestar.ValidatePattern(filepath.ToSlash(glob)) {
+			return exit.Usagef("-ignore %q: invalid glob\nwrite it as in '*.log' or 'cache/**'", glob)
+		}
+	}
+	return f.expandGlobs()
+}
+
+// expandGlobs moves the globs of -with to Matched.
+func (f *Resume) expandGlobs() error {
+	var paths []string
+	for _, path := range f.With {
+		_, err := os.Stat(path)
+		if err == nil {
+			paths = append(paths, path)
+			continue
+		}
+		if !strings.ContainsAny(path, "*?[{") {
+			return exit.Usagef("-with %q: %v\nname a file or directory of this machine", path, errors.Unwrap(err))
+		}
+		matches, _ := doublestar.FilepathGlob(path, doublestar.WithNoHidden()) // an invalid glob matches nothing
+		if len(matches) == 0 {
+			return exit.Usagef("-with %q: no file matches\nname files or directories of this machine", path)
+		}
+		f.Matched = append(f.Matched, matches...)
+	}
+	f.With = paths
+	return nil
+}
+
+// Shared returns the paths of -with, including the matches of its globs.
+func (f *Resume) Shared() []string { return slices.Concat(f.With, f.Matched) }
+
+// SkipsItems reports whether items that an earlier run has finished may be left out.
+func (f *Resume) SkipsItems() bool { return f.Mode != journal.All }

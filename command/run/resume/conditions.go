@@ -1,0 +1,71 @@
+package resume
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"os"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/envvar"
+)
+
+// conditionsFile in the state directory has the conditions of the finished items.
+const conditionsFile = "conditions"
+
+// conditions are what a run has to know about earlier ones, apart from the journal.
+type conditions struct {
+	Inherited *envvar.Snapshot // the variables of the oldest finished item
+	Table     []byte           // the digest of the last results.csv
+}
+
+// noteChangedVariables names the variables that have changed since finished items ran, and that are not compared.
+func (s *State) noteChangedVariables() {
+	c := s.readConditions()
+	hasFinished := s.Journal.FinishedTasks() > 0
+	if hasFinished && s.req.InheritsVariables() {
+		if names := c.Inherited.Changed(os.Environ(), s.req.Tasks.Env); len(names) > 0 {
+			s.ui.Notef("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
+				"and add -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
+		}
+	}
+	if c.Inherited == nil || !hasFinished {
+		c.Inherited = envvar.Take(os.Environ())
+		s.writeConditions(c)
+	}
+}
+
+// IsOwnTable reports whether the last run of this command has written this results.csv.
+func (s *State) IsOwnTable(content []byte) bool {
+	sum := sha256.Sum256(content)
+	return s.Journal != nil && bytes.Equal(s.readConditions().Table, sum[:])
+}
+
+// NoteTable records the results.csv of this run, if it can be resumed.
+func (s *State) NoteTable(content []byte) {
+	if s.Journal == nil {
+		return
+	}
+	c, sum := s.readConditions(), sha256.Sum256(content)
+	c.Table = sum[:]
+	s.writeConditions(c)
+}
+
+func (s *State) readConditions() (c conditions) {
+	if data, err := os.ReadFile(s.Path(conditionsFile)); err == nil {
+		_ = json.Unmarshal(data, &c) // it is replaced as a whole
+	}
+	return c
+}
+
+func (s *State) writeConditions(c conditions) {
+	if s.req.Output.DryRun {
+		return
+	}
+	data, _ := json.Marshal(c) // strings and bytes
+	name := s.Path(conditionsFile)
+	if os.WriteFile(name+".new", data, 0o600) == nil { // the journal reports a disk that fails
+		_ = os.Rename(name+".new", name)
+	}
+}

@@ -1,0 +1,130 @@
+// Package software prepares the packages that -python and -conda give to the tasks.
+package software
+
+import (
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/preset"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// maxSetupBytes limits the files of a preset, which are held in memory. An installer has about 50 MiB.
+const maxSetupBytes = 256 << 20
+
+// Environment is the software of the tasks. The zero value stands for what the nodes have.
+type Environment struct {
+	// Imported has the directories of the user's own packages. See [preset.Preset].
+	Imported []string
+	// Unsent names the variables that the installer would inherit on this machine, and that it does not get.
+	Unsent []string
+
+	setup    *sheaf.Setup
+	files    []sheaf.JobFile
+	paths    []string // of those files or of the image, on this machine
+	sources  []string
+	settings []string // NAME=DIGEST of the variables that the installer inherits
+}
+
+// Load reads the files of the preset that a request names.
+func Load(ui *output.UI, req *request.Request) (*Environment, error) {
+	switch {
+	case req.Image.Archive != "":
+		return &Environment{paths: []string{req.Image.Archive}}, nil
+	case req.Image.IsSet():
+		return new(Environment), nil
+	case !req.Software.IsSet():
+		suggestPreset(ui, req)
+		return new(Environment), nil
+	}
+	e := new(Environment)
+	p, err := findPreset(req)
+	if err == nil {
+		err = e.exportVariables(req, p)
+	}
+	if err == nil {
+		err = e.readFiles(req, p)
+	}
+	if err != nil {
+		return nil, exit.Usagef("%s: %s", req.Software.Flag(), output.WithHint(err))
+	}
+	reportPreset(ui, req, p)
+	return e, nil
+}
+
+func findPreset(req *request.Request) (*preset.Preset, error) {
+	if req.Software.Python {
+		return preset.Python(".", req.Command)
+	}
+	return preset.Conda(userfile.ExpandHome(req.Software.Conda))
+}
+
+// readFiles reads the files of a preset. The installer may be among the paths of -with.
+func (e *Environment) readFiles(req *request.Request, p *preset.Preset) error {
+	var installer string
+	for _, path := range req.Resume.Shared() {
+		info, err := os.Stat(path)
+		if err == nil && !info.IsDir() && filepath.Base(path) == p.Installer {
+			installer = path
+		}
+	}
+	command, err := p.Command(installer, req.On.Local)
+	if err != nil {
+		return err
+	}
+	e.setup = &sheaf.Setup{Command: command}
+	e.Imported, e.sources = p.Imported, p.Sources
+	left := int64(maxSetupBytes)
+	for _, file := range p.Files {
+		if file.From != "" {
+			if file.Content, err = userfile.ReadFile(file.From, left+1); err != nil {
+				return err
+			}
+			e.paths = append(e.paths, file.From)
+		}
+		left -= int64(len(file.Content))
+		if left < 0 {
+			return sheaf.Invalid.Errorf("with %q, the installer's files exceed the limit of %d MiB", file.From, maxSetupBytes>>20).
+				WithHint("serve large packages from an index")
+		}
+		e.setup.Files = append(e.setup.Files, file.Path)
+		e.files = append(e.files, sheaf.JobFile{Path: file.Path, Data: append([]byte{}, file.Content...),
+			Executable: installer != "" && file.From == installer})
+	}
+	return nil
+}
+
+// Code returns what the journal compares of a command that runs in this environment and reads the paths of with.
+func (e *Environment) Code(command, with []string) journal.Command {
+	return journal.Command{Args: command, With: slices.Concat(with, e.paths), Modules: slices.Concat(e.Imported, e.sources),
+		Env: slices.Clone(e.settings)}
+}
+
+// Apply adds the setup of the environment to a job.
+func (e *Environment) Apply(job *sheaf.Job) {
+	if e.setup == nil {
+		return
+	}
+	job.Task.Setup = e.setup
+	job.Task.Files = append(job.Task.Files, e.files...)
+
+	dir, err := os.Getwd()
+	if err != nil || len(e.Imported) == 0 { // Python then starts from its own directory
+		return
+	}
+	dir = sheaf.EscapeTemplate(dir)
+	if job.Task.Workspace != nil {
+		dir = "${" + workdir.Reference + "}"
+	}
+	env := map[string]string{preset.ProjectVariable: dir}
+	maps.Copy(env, job.Task.Env)
+	job.Task.Env = env
+}

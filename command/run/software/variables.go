@@ -1,0 +1,105 @@
+package software
+
+import (
+	"iter"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/sheaf-run/agent/command/run/preset"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/internal/envvar"
+)
+
+// exportVariables gives the installer its variables of -env. It notes those that it inherits, and those that it does not get.
+func (e *Environment) exportVariables(req *request.Request, p *preset.Preset) error {
+	exported := map[string]string{}
+	if req.InheritsVariables() {
+		e.noteInherited(req, p, exported)
+	} else {
+		e.noteUnsent(req, p)
+		for _, name := range req.Tasks.EnvArgs {
+			if value, set := os.LookupEnv(name); set {
+				exported[name] = value
+			}
+		}
+	}
+	maps.Copy(exported, req.Tasks.Env)
+	for _, name := range slices.Sorted(maps.Keys(exported)) {
+		if !envvar.IsForInstallers(name) && !slices.Contains(p.Variables, name) {
+			continue
+		}
+		if err := p.Export(name, exported[name]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteInherited makes the caller's settings of the installer part of the code. It adds those to exported that the setup must spell out.
+func (e *Environment) noteInherited(req *request.Request, p *preset.Preset, exported map[string]string) {
+	for name, digest := range callerSettings(req, p) {
+		if slices.ContainsFunc(envvar.InstallerPaths(name, os.Getenv(name)), existsHere) { // the installer runs in another directory
+			exported[name] = os.Getenv(name)
+		}
+		e.settings = append(e.settings, name+" (inherited)="+digest)
+	}
+	for name, value := range callerVariables(req, p) {
+		if envvar.Compared("$"+name) != nil { // a credential is inherited, and never stored
+			exported[name] = value
+			e.settings = append(e.settings, name+" (inherited)="+value)
+		}
+	}
+}
+
+// noteUnsent notes the caller's settings that an installer on another machine does not get.
+func (e *Environment) noteUnsent(req *request.Request, p *preset.Preset) {
+	for name := range callerSettings(req, p) {
+		if filepath.IsAbs(name) { // a file of settings
+			p.Unsent = append(p.Unsent, name)
+		} else {
+			e.Unsent = append(e.Unsent, name)
+		}
+	}
+	for name := range callerVariables(req, p) {
+		e.Unsent = append(e.Unsent, name)
+	}
+}
+
+// callerSettings returns the variables and files with settings that the installer reads, each with a digest. -env overrides them.
+func callerSettings(req *request.Request, p *preset.Preset) iter.Seq2[string, string] {
+	return func(yield func(name, digest string) bool) {
+		settings := envvar.InstallerSettings(os.Environ())
+		for _, name := range slices.Sorted(maps.Keys(settings)) {
+			if _, overridden := req.Tasks.Env[name]; overridden || !p.Reads(name) {
+				continue
+			}
+			if !yield(name, settings[name]) {
+				return
+			}
+		}
+	}
+}
+
+// callerVariables returns the caller's variables that the preset's files refer to. -env overrides them.
+func callerVariables(req *request.Request, p *preset.Preset) iter.Seq2[string, string] {
+	return func(yield func(name, value string) bool) {
+		for _, name := range p.Variables {
+			_, overridden := req.Tasks.Env[name]
+			value, set := os.LookupEnv(name)
+			if overridden || !set {
+				continue
+			}
+			if !yield(name, value) {
+				return
+			}
+		}
+	}
+}
+
+// existsHere reports whether a path exists, and is below the working directory.
+func existsHere(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil && filepath.IsLocal(path)
+}

@@ -1,0 +1,182 @@
+// Package copies runs tasks on copies of the caller's files, and brings back what they have changed.
+package copies
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/target/scratch"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// piecesDir exists only in the working directory of a remote task.
+	piecesDir = workdir.ReservedPrefix + "pieces"
+	// changesOutput is the output with the new and changed files of a task.
+	changesOutput = "files"
+)
+
+// Transport sends the project and the items of one run to the nodes, and receives the files that tasks have created or changed.
+type Transport struct {
+	ui      *output.UI
+	client  *api.Client
+	in      target.Inputs
+	scratch *scratch.Dir
+
+	// Describe sets these, as far as it gets.
+	history  *project.History
+	keeper   *upload.Keeper
+	receiver *receiver
+}
+
+// New returns the transport of a run.
+func New(ui *output.UI, client *api.Client, in target.Inputs, temp *scratch.Dir) *Transport {
+	return &Transport{ui: ui, client: client, in: in, scratch: temp}
+}
+
+// UseWorkspace makes the tasks of a job start in a workspace instead of the caller's directory.
+func UseWorkspace(job *sheaf.Job, w *sheaf.Workspace) {
+	delete(job.Task.Config, sheaf.WorkDirArgument)
+	job.Task.Workspace = w
+	job.Outputs = []sheaf.Output{{Name: changesOutput, Path: sheaf.WorkingDir, Merge: sheaf.MergeNone, OnConflict: sheaf.ConflictError}}
+}
+
+// Describe sets the command of a job, and uploads its files as inputs. configure gives its tasks the workspace that has them.
+func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error) {
+	w := t.in.Work
+	stdin, err := t.scratch.SpoolStdin(ctx, t.ui, w)
+	if err != nil {
+		return nil, err
+	}
+	t.history = openHistory()
+	tree, err := project.New(t.history)
+	if err != nil {
+		return nil, err
+	}
+	tree.OnReturn, t.in.Out.OnTable = t.in.OnReturn, tree.NoteResult
+	paths := newLayout(t.ui, w, tree)
+	paths.rewrite(w)
+	selected, err := selectFiles(ctx, w, tree)
+	if err != nil {
+		return nil, err
+	}
+	t.ui.Warn(tree.Warnings()...)
+
+	if err := w.DescribeCommand(spec, t.in.Out.Staging); err != nil {
+		return nil, err
+	}
+	workspace := &sheaf.Workspace{Dir: tree.WorkDir(), Dirs: w.OutDirTemplates(spec.Split, sheaf.EscapeTemplate(paths.remoteOut))}
+	for _, column := range work.AddColumns(spec.Split, "file", selected.ownPaths) {
+		workspace.Files = append(workspace.Files, "${"+sheaf.RowReference(column)+"}")
+	}
+	generated, err := t.addGenerated(ctx, tree, spec, workspace, stdin)
+	if err != nil {
+		return nil, err
+	}
+	if needsUmask(w, work.CallerUmask) {
+		tree.Umask = fs.FileMode(work.CallerUmask)
+		spec.Argv = slices.Concat(w.ShellCommand(fmt.Sprintf(`umask %03o && exec "$@"`, work.CallerUmask)), spec.Argv)
+	}
+
+	t.keeper = NewKeeper(ctx, t.ui, t.client)
+	t.receiver = newReceiver(t.in, paths, selected.tasks, t.keeper)
+	if err := t.upload(ctx, tree, generated, spec, workspace); err != nil {
+		return nil, err
+	}
+	return func(job *sheaf.Job) { UseWorkspace(job, workspace) }, nil
+}
+
+// needsUmask reports whether a script has to give tasks the caller's umask. An image may have no shell that could.
+func needsUmask(w *work.Work, umask int) bool {
+	return umask != work.UsualUmask && !w.Request.Image.IsSet()
+}
+
+// upload sends each layer of files, and adds it to the job as an input.
+func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []upload.File, spec *flagjob.InPlace, w *sheaf.Workspace) error {
+	for _, layer := range []struct {
+		name      string
+		input     *string
+		files     []upload.File
+		broadcast bool
+	}{
+		{"project", &w.Project, tree.Files(project.Private), true},
+		{"shared", &w.Shared, tree.Files(project.Shared), true},
+		{"items", &w.Items, slices.Concat(tree.Files(project.Own), generated), false},
+	} {
+		if len(layer.files) == 0 {
+			continue
+		}
+		sent, err := t.keeper.Send(ctx, upload.Tree{Root: tree.Root(), Files: layer.files}, Progress(t.ui)("the "+layer.name+" files"))
+		if err != nil {
+			return err
+		}
+		*layer.input = layer.name
+		input := sheaf.Input{Name: layer.name, Source: sent.URL, Mount: "/sheaf-" + layer.name, Broadcast: layer.broadcast}
+		spec.Inputs = append(slices.Clip(spec.Inputs), input)
+	}
+	return nil
+}
+
+// NewKeeper returns what sends the files of a run, and sends them again if their node is lost.
+func NewKeeper(ctx context.Context, ui *output.UI, client *api.Client) *upload.Keeper {
+	return upload.NewKeeper(ctx, client, func(err error) {
+		ui.Warnf("a node with uploaded files is lost, and they cannot be sent again: %s\n"+
+			"tasks that need them fail unless it returns; then repeat the command", output.Escape(err.Error()))
+	})
+}
+
+// Progress returns what shows the progress of each upload.
+func Progress(ui *output.UI) func(label string) func(upload.Progress) {
+	return func(label string) func(upload.Progress) {
+		if ui.Quiet {
+			return nil
+		}
+		return upload.Printer(ui.Stderr, label)
+	}
+}
+
+// openHistory opens the list of the files that earlier runs have returned. If it returns nil, they travel like any others.
+func openHistory() *project.History {
+	state, err := statedir.Open("returned")
+	if err != nil {
+		return nil
+	}
+	defer state.Close()
+	if index, err := statedir.OpenShared("directories"); err == nil {
+		project.FollowRename(state.Path, index.Path)
+		index.Close()
+	}
+	history, _ := project.OpenHistory(state.Path)
+	return history
+}
+
+// Attach makes a submission download the files of its partitions, and move them into place.
+func (t *Transport) Attach(s *target.Submission) {
+	d := downloader{client: t.client, run: s.ID, layout: t.receiver.layout, out: t.in.Out.Dir, scratch: t.scratch,
+		exactModes: work.CallerUmask == work.UsualUmask || needsUmask(t.in.Work, work.CallerUmask)}
+	s.Prefetch = func(ctx context.Context, batch []api.Ended) { t.receiver.downloads = d.fetchBatch(ctx, batch) }
+	s.Files = t.receiver
+}
+
+// WarnAboutRun names the files that tasks have looked for, and that did not travel.
+func (t *Transport) WarnAboutRun() { t.ui.WarnLines(t.receiver.missed.Warning()) }
+
+// Close releases the uploads, and reports what has not come back as it was.
+func (t *Transport) Close() {
+	t.keeper.Close()
+	t.history.Close()
+	if t.receiver != nil {
+		t.receiver.finish(t.ui)
+	}
+}

@@ -1,0 +1,144 @@
+package local
+
+import (
+	"context"
+	"os"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/run/checkpoint"
+	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// run is one job on this machine.
+type run struct {
+	env         target.Env
+	req         *request.Request
+	work        *work.Work
+	out         *place.Out
+	checkpoints *checkpoint.Store
+	shared      *sharedAgent // nil if the run has its own agent
+}
+
+func (r *run) Describe(_ context.Context, spec *flagjob.InPlace) (target.Settings, error) {
+	command := r.work.Command
+	switch {
+	case r.work.Plan == nil && r.out.Dir != nil:
+		command.SetOutDir(sheaf.EscapeTemplate(r.out.ForCommand(r.out.URLLink(""))) + "${partition.index}")
+	case command.UsesOut() && !command.NeedsRelativeOut():
+		r.out.Dir.UseAbsolutePaths()
+	}
+	configure := func(job *sheaf.Job) {
+		job.Task.Resources = localagent.ShellResources(r.req.Tasks.Cores, r.req.Tasks.Memory)
+	}
+	return target.Settings{Driver: r.req.Image.Driver, Configure: configure}, r.work.DescribeCommand(spec, r.out.Staging)
+}
+
+func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) (target.Result, error) {
+	if r.shared != nil {
+		return target.Result{}, r.shared.execute(ctx, r, job, follow)
+	}
+	return target.Result{}, r.executeOnNewAgent(ctx, job, follow)
+}
+
+func (r *run) Close() {}
+
+func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) error {
+	var late lateOutput
+	defer late.print(r.env.UI, r.req.Feed)
+	opts := localagent.Options{Shell: r.newShell(ctx)}
+	opts.Shell.OnLateOutput = late.add
+	r.checkpoints.UseInPlace(job)
+	state, err := statedir.OpenTemporary()
+	if err == nil { // otherwise only `last` does not work
+		defer state.Close()
+		opts.DataDir = state.AgentDir()
+	}
+	return r.env.WithAgent(ctx, job, opts, func(a *localagent.Agent) error {
+		if err := upload.Resolve(ctx, a.Client, job, nil); err != nil { // a large lock file
+			return err
+		}
+		if err := checkFit(ctx, a.Client, r.req, job); err != nil {
+			return err
+		}
+		untune := launcher.Tune() // before any task starts
+		defer untune()
+		reply, err := r.submit(ctx, a.Client, job)
+		if err != nil {
+			return err
+		}
+		if state != nil {
+			state.SaveLast(reply.Run, a.Address)
+		}
+		defer a.AwaitTasks(ctx)
+		return follow(ctx, target.Submission{Client: a.Client, ID: string(reply.Run.ID), Files: receiver{r.out},
+			BeforeLongLog: untune, BeforeStop: a.Flush})
+	})
+}
+
+func (r *run) submit(ctx context.Context, client *api.Client, job *sheaf.Job) (api.SubmitReply, error) {
+	id := sheaf.NewRunID(job.Name)
+	r.work.URLs.Connect(ctx, client, id)
+	reply, err := client.Submit(ctx, api.SubmitRequest{ID: id, Job: *job})
+	if job.Split.Rows != nil {
+		job.Split.Rows.Packed = nil // the agent has its own copy, which is compressed
+	}
+	return reply, err
+}
+
+// newShell returns what makes the agent's tasks behave like the children of a shell.
+func (r *run) newShell(ctx context.Context) *localagent.Shell {
+	ctx = context.WithoutCancel(ctx) // Ctrl-C stops the tasks, and does not fail them
+	w, ui := r.work, r.env.UI
+	s := &localagent.Shell{
+		Env:           os.Environ(),
+		Cores:         r.req.Tasks.Jobs * r.req.Tasks.Cores,
+		OnSetup:       func() { ui.Progressf("building the environment; later runs reuse it") },
+		BeforeAttempt: func(partition int) error { return r.prepareAttempt(ctx, partition) },
+	}
+	if w.Once() {
+		s.Stdin, _ = ui.Stdin.(*os.File)
+	}
+	if w.Pieces != nil && r.req.Pieces.Pipe {
+		s.OpenStdin = func(partition int) (launcher.FileRange, error) {
+			return w.Pieces.OpenStdin(ctx, w.FirstItem(partition))
+		}
+	}
+	return s
+}
+
+// prepareAttempt creates the files and directories that the command of a partition expects.
+func (r *run) prepareAttempt(ctx context.Context, partition int) error {
+	w := r.work
+	if err := r.checkpoints.Prepare(partition); err != nil {
+		return err
+	}
+	if w.Pieces != nil && !r.req.Pieces.Pipe {
+		if err := w.Pieces.Stage(ctx, w.FirstItem(partition)); err != nil {
+			return err
+		}
+	}
+	if w.Command.UsesOut() {
+		return r.out.Prepare(partition)
+	}
+	return nil
+}
+
+// receiver commits the {out} of tasks. They have written all other files to their places.
+type receiver struct{ out *place.Out }
+
+func (receiver) NoteEnd(api.Ended, *deps.Trace) error { return nil }
+
+func (r receiver) Receive(e api.Ended) (target.Receipt, error) {
+	outputs, err := r.out.Commit(e.Partition)
+	return target.Receipt{Outputs: outputs}, err
+}

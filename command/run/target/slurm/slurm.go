@@ -1,0 +1,85 @@
+// Package slurm runs tasks in place on the nodes of Slurm jobs. They get the caller's variables and umask from Slurm, as any job does.
+package slurm
+
+import (
+	"context"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/target/cluster"
+	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// name is the value of -on, and the name of the pool.
+const name = "slurm"
+
+// Kind adds the flags of this target, and returns its row.
+func Kind(set *pflag.FlagSet) target.Kind {
+	f := new(flags)
+	f.bind(set)
+	return target.Kind{
+		Traits: request.Traits{Name: name, Remote: true, SharedFS: true, Inherits: true},
+		Flags:  []string{"nodes", "walltime", "sbatch", "advertise"},
+		New: func(env target.Env, req *request.Request, _ string) (target.Target, error) {
+			if err := f.check(req.Failure.Timeout); err != nil {
+				return nil, err
+			}
+			if f.allocation != nil {
+				env.UI.WarnIgnored(env.Command, "inside a Slurm job, whose nodes run the tasks\nto submit new jobs, unset SLURM_JOB_ID",
+					"nodes", "walltime", "sbatch")
+			}
+			s := &supplier{ui: env.UI, req: req, flags: f}
+			nodes := cluster.NewTemporary(env, req, temporary.Options{Supply: s.supply, ReportsWaiting: true})
+			return &slurmTarget{env: env, cluster: nodes, supplier: s}, nil
+		},
+	}
+}
+
+// slurmTarget is a temporary cluster that knows its size before it has nodes, and releases them as soon as a command's run has ended.
+type slurmTarget struct {
+	env      target.Env
+	cluster  *cluster.Target
+	supplier *supplier
+}
+
+func (t *slurmTarget) Open(ctx context.Context) error { return t.cluster.Open(ctx) }
+
+func (t *slurmTarget) Close() { t.cluster.Close() }
+
+func (t *slurmTarget) RunJobspec(ctx context.Context) error { return t.cluster.RunJobspec(ctx) }
+
+func (t *slurmTarget) Concurrency() int {
+	req := t.supplier.req
+	p, _, _ := describePool(req, t.supplier.flags, nil) // Open reports the error
+	return max(p.Max*(p.Node.Cores/req.Tasks.Cores), 1)
+}
+
+func (t *slurmTarget) NewRun(in target.Inputs) target.Run {
+	if in.Work.Request.Feed { // its runs share the nodes
+		return t.cluster.NewRun(in)
+	}
+	var shared []string
+	if in.Out.Dir != nil {
+		shared = append(shared, in.Out.Dir.Hidden(""))
+	}
+	if dir := in.Checkpoints.Dir(); dir != "" {
+		shared = append(shared, dir)
+	}
+	t.supplier.sharedDirs.Store(&shared)
+	return lastRun{t.cluster.NewRun(in), t}
+}
+
+// lastRun is a run after which the nodes stop, because its tasks write to directories that are removed next.
+type lastRun struct {
+	target.Run
+	owner *slurmTarget
+}
+
+func (r lastRun) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) (target.Result, error) {
+	defer r.owner.env.Linger(ctx)()
+	defer r.owner.cluster.StopNodes()
+	return r.Run.Execute(ctx, job, follow)
+}

@@ -1,0 +1,107 @@
+package target
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// stopTimeout bounds the request that stops a run, which continues after Ctrl-C.
+	stopTimeout = 10 * time.Second
+	// baseEvictPoll and maxEvictPoll bound the backoff while evicted tasks exit. Each request is a log entry.
+	baseEvictPoll, maxEvictPoll = 20 * time.Millisecond, 500 * time.Millisecond
+)
+
+// FollowFunc returns when a run has ended.
+type FollowFunc func(context.Context, Submission) error
+
+// Submission is a run that a target has accepted. Only Client, ID and Files are always set.
+type Submission struct {
+	Client *api.Client
+	ID     string
+	Files  Receiver
+
+	// Prefetch gets partitions that have ended, before Files gets each of them.
+	Prefetch func(ctx context.Context, batch []api.Ended)
+	// BeforeLongLog is called before a long log is copied.
+	BeforeLongLog func()
+	// BeforeStop is called before the run is stopped.
+	BeforeStop func(context.Context)
+	// Spool is set if nodes can be lost. See [progress.Follower].
+	Spool func() (prefix string, err error)
+	// AnyCheckpoint reports whether an attempt of the run may have saved a checkpoint.
+	AnyCheckpoint func() bool
+}
+
+// Receiver brings the files of partitions into the caller's directory. It gets one call at a time.
+type Receiver interface {
+	// NoteEnd gets each partition that has ended, with its trace or nil. An error fails one that has succeeded, but not the run.
+	NoteEnd(e api.Ended, trace *deps.Trace) error
+	// Receive moves the files of a successful partition into place.
+	Receive(e api.Ended) (Receipt, error)
+}
+
+// Receipt describes the files of a partition that are in place.
+type Receipt struct {
+	Outputs []string // the names of those below -o
+	Stale   bool     // the task has read an older version of one of its items
+}
+
+// StopWhenDone stops the run when ctx is done. The context that it returns lasts beyond that, unless the run cannot be stopped.
+func (s Submission) StopWhenDone(ctx context.Context) (followCtx context.Context, release func()) {
+	followCtx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	unregister := context.AfterFunc(ctx, func() {
+		if s.BeforeStop != nil {
+			s.BeforeStop(followCtx)
+		}
+		_, err := s.Client.Stop(followCtx, s.ID)
+		if err != nil && sheaf.ClassOf(err) != sheaf.Conflict { // it may have ended
+			cancel(fmt.Errorf("stop the run: %w", err))
+		}
+	})
+	return followCtx, func() {
+		unregister()
+		cancel(nil)
+	}
+}
+
+// NewFollower returns a follower of the run. The caller adds the handlers of its partitions.
+func (s Submission) NewFollower() *progress.Follower {
+	return &progress.Follower{Client: s.Client, Run: s.ID, Prefetch: s.Prefetch, BeforeLongLog: s.BeforeLongLog, Spool: s.Spool}
+}
+
+// Stop stops a run, unless it has ended or does not exist.
+func Stop(ctx context.Context, client *api.Client, id string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	_, err := client.Stop(ctx, id)
+	if class := sheaf.ClassOf(err); class == sheaf.Conflict || class == sheaf.NotFound {
+		return nil
+	}
+	return err
+}
+
+// Evict stops the tasks of a run in order, and waits for the results of those that have exited. Stopping the run would discard them.
+func Evict(ctx context.Context, client *api.Client, id string) error {
+	for polls := 0; ; polls++ {
+		run, err := client.Change(ctx, id, api.ChangeRequest{Held: new(true), Evict: true})
+		switch {
+		case sheaf.ClassOf(err) == sheaf.Conflict: // it has ended
+			return nil
+		case err != nil:
+			return err
+		case run.Partitions.Assigned+run.Partitions.Running == 0:
+			return nil
+		}
+		if err := wait.Sleep(ctx, wait.Backoff(baseEvictPoll, maxEvictPoll, polls)); err != nil {
+			return err
+		}
+	}
+}

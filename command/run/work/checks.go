@@ -1,0 +1,117 @@
+package work
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"regexp"
+	"runtime"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Exit codes of a shell for a program that it cannot start.
+const (
+	NotExecutable = 126
+	NotFound      = 127
+)
+
+// substitution matches what a shell makes of <(COMMAND) and >(COMMAND).
+var substitution = regexp.MustCompile(`^(?:\S+=)?((?:/dev|/proc/self)/fd/\d\d+)$`)
+
+// CheckProgram reports a missing program once, instead of once for each item.
+func (w *Work) CheckProgram(ui *output.UI) error {
+	if err := w.checkSubstitutions(ui); err != nil {
+		return err
+	}
+	req, name := w.Request, w.Command.Typed()[0]
+	_, ownPath := w.Command.Env()["PATH"]
+	isSearched := !strings.Contains(name, "/")
+	isInProject := !isSearched && name[0] != '/'
+	switch {
+	case ownPath, isSearched && req.Software.IsSet():
+		return nil // tasks search other directories
+	case w.Command.Argv()[0] != sheaf.EscapeTemplate(name):
+		return nil // a shell or a placeholder decides
+	case req.Image.IsSet() && !isInProject:
+		return nil // it is a program of the image
+	case req.On.Local:
+	case !isInProject, runtime.GOOS == "windows": // only the nodes know whether it runs
+		if isSearched && req.On.Inherits && !isInPath(name) { // better known before a wait in a queue
+			ui.Warnf("%q is not in PATH here: the tasks fail unless the compute nodes have it", name)
+		}
+		return nil
+	}
+	failure := findProgram(name)
+	if failure == nil {
+		return nil
+	}
+	if !w.Once() {
+		failure.Code = exit.Usage
+	}
+	return failure
+}
+
+func isInPath(name string) bool {
+	_, err := exec.LookPath(name)
+	return err == nil || errors.Is(err, exec.ErrDot)
+}
+
+// findProgram returns the error that a shell would report for a program, or nil.
+func findProgram(name string) *exit.Error {
+	_, err := exec.LookPath(name)
+	code, message := NotFound, fmt.Sprintf("cannot run %q: command not found", name)
+	switch {
+	case err == nil, errors.Is(err, exec.ErrDot):
+		return nil
+	case errors.Is(err, fs.ErrPermission):
+		code, message = NotExecutable, fmt.Sprintf("cannot run %q: it is not executable\nchmod +x %s", name, output.ShellQuote(name))
+	case !strings.Contains(name, "/"):
+		if _, err := exec.LookPath("./" + name); err == nil || errors.Is(err, fs.ErrPermission) {
+			message += "\nfor the file in this directory, write " + output.ShellQuote("./"+name)
+		}
+	case !errors.Is(err, fs.ErrNotExist):
+		code, message = NotExecutable, fmt.Sprintf("cannot run %q: %v", name, errors.Unwrap(err))
+	}
+	return &exit.Error{Code: code, Msg: message}
+}
+
+// checkSubstitutions reports pipes of the caller's shell among the arguments. Only one task could read one, and only on this machine.
+func (w *Work) checkSubstitutions(ui *output.UI) error {
+	const remedy = "put the command in single quotes, so that each task has its own <(…), or save the data to a file"
+	for _, word := range w.Command.Typed() {
+		m := substitution.FindStringSubmatch(word)
+		if m == nil {
+			continue
+		}
+		if info, err := os.Stat(m[1]); err != nil || info.Mode()&fs.ModeNamedPipe == 0 {
+			continue
+		}
+		if !w.Request.On.Local {
+			return exit.Usagef("%s is a pipe of your shell, which tasks cannot open there\n%s", m[1], remedy)
+		}
+		link, err := os.Lstat(m[1])
+		isForReading := err == nil && link.Mode()&0o200 == 0
+		if isForReading && w.List.Len() > 1 {
+			ui.Warnf("%s is a pipe of your shell: what one task reads from it, the others do not get\n%s", m[1], remedy)
+		}
+	}
+	return nil
+}
+
+// WarnAboutCommand prints the likely errors of the command line.
+func (w *Work) WarnAboutCommand(ui *output.UI) {
+	ui.Warn(w.Command.Warnings()...)
+	if !w.Request.InheritsVariables() || w.Request.Software.IsSet() { // nodes and environments have variables of their own
+		return
+	}
+	if names := w.Command.UnsetVariables(); len(names) > 0 {
+		ui.Notef("$%s will be empty: tasks get only exported variables; run `export %s` first", strings.Join(names, ", $"),
+			strings.Join(names, " "))
+	}
+}
