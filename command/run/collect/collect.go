@@ -36,7 +36,8 @@ type Collector struct {
 func New(ui *output.UI, in target.Inputs, traced bool) *Collector {
 	w, j := in.Work, in.State.Journal
 	table := report.NewTable(w, j)
-	return &Collector{ui: ui, in: in, traced: traced, table: table, printer: report.NewPrinter(ui, w, j, table), tally: report.NewTally(w, j)}
+	return &Collector{ui: ui, in: in, traced: traced, table: table,
+		printer: report.NewPrinter(ui, w, j, table), tally: report.NewTally(w, j)}
 }
 
 // Follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.

@@ -37,7 +37,8 @@ type feed struct {
 }
 
 // Serve handles the requests on stdin until that ends, and then stops their runs. The target is open. The caller closes it, and then calls.
-func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t target.Target, calls *Journal) error {
+func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t target.Target,
+	calls *Journal) error {
 	output.IgnoreSIGPIPE()
 	ctx, cancel := context.WithCancelCause(parent)
 	f := &feed{ui: ui, req: req, software: tools, target: t, invocation: launcher.FeedPrefix + rand.Text(), calls: calls,

@@ -115,7 +115,8 @@ func memoryShare(nodes []sheaf.Node, cores int) (share sheaf.Size) {
 }
 
 // probe returns how many tasks with these inputs the nodes can run at a time, or an error if they can run none.
-func (c capacity) probe(ctx context.Context, client *api.Client, req *request.Request, namespace string, inputs []sheaf.Input) (int, error) {
+func (c capacity) probe(ctx context.Context, client *api.Client, req *request.Request, namespace string,
+	inputs []sheaf.Input) (int, error) {
 	job, err := flagjob.InPlace{Program: "true", Argv: []string{"true"}, Inputs: inputs}.Build(func(job *sheaf.Job) {
 		job.Namespace, job.Task.Resources = namespace, c.need
 		req.Image.Apply(job, c.driver, nil)

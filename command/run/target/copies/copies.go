@@ -103,7 +103,8 @@ func needsUmask(w *work.Work, umask int) bool {
 }
 
 // upload sends each layer of files, and adds it to the job as an input.
-func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []upload.File, spec *flagjob.InPlace, w *sheaf.Workspace) error {
+func (t *Transport) upload(ctx context.Context, tree *project.Tree, generated []upload.File, spec *flagjob.InPlace,
+	w *sheaf.Workspace) error {
 	for _, layer := range []struct {
 		name      string
 		input     *string

@@ -45,5 +45,6 @@ func (r *receiver) finish(ui *output.UI) {
 	for _, n := range r.deleted {
 		count += n
 	}
-	ui.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q", output.Count(max(count, 1), "file"), r.oneDelete)
+	ui.Warnf("deletions do not come back: tasks deleted %s that you still have, such as %q",
+		output.Count(max(count, 1), "file"), r.oneDelete)
 }

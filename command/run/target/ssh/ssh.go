@@ -42,7 +42,8 @@ const (
 
 // Kind adds the flags of this target, and returns its row.
 func Kind(flags *pflag.FlagSet) target.Kind {
-	binaries := flags.StringArray("agent-binary", nil, "with -on ssh: the agent's `FILE` for hosts of another architecture; may be repeated")
+	binaries := flags.StringArray("agent-binary", nil,
+		"with -on ssh: the agent's `FILE` for hosts of another architecture; may be repeated")
 	return target.Kind{
 		Traits:      request.Traits{Name: "ssh", Remote: true},
 		Argument:    "HOST,HOST",
