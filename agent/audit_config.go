@@ -27,7 +27,8 @@ func (a *AuditConfig) config(dataDir string) (*audit.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("audit.max_size: %w", err)
 		}
-		if conf.MaxSize = int64(size); conf.MaxSize < audit.MinSize {
+		conf.MaxSize = int64(size)
+		if conf.MaxSize < audit.MinSize {
 			return nil, sheaf.Invalid.Errorf("max_size is %q", a.MaxSize).WithField("audit.max_size").WithLimit("at least 1MiB")
 		}
 	}

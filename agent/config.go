@@ -418,7 +418,8 @@ func (c Config) check() error {
 func (c *ClientConfig) checkNamespaces() (err error) {
 	check := func(block, label string, patterns sheaf.NamespacePatterns) {
 		field := fmt.Sprintf("client.%s %q.namespaces", block, label)
-		if err = cmp.Or(err, patterns.Check(field)); err == nil && patterns != nil && len(patterns) == 0 {
+		err = cmp.Or(err, patterns.Check(field))
+		if err == nil && patterns != nil && len(patterns) == 0 {
 			err = sheaf.Invalid.New("the list of namespaces is empty").WithField(field).
 				WithHint("omit it to allow all, or remove the block")
 		}

@@ -35,7 +35,8 @@ func (c HTTPSConfig) host() (https.Host, error) {
 	n := 0
 	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) { // Windows editors add a BOM
 		n++
-		if line = strings.TrimSpace(line); line == "" {
+		line = strings.TrimSpace(line)
+		if line == "" {
 			continue
 		}
 		name, value, ok := strings.Cut(line, ":")

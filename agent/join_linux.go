@@ -162,7 +162,8 @@ func transientConfig(c Config) (Config, error) {
 	cc := *cmp.Or(c.Client, &ClientConfig{})
 	c.Name, c.Client, cc.Enabled = "transient", &cc, true
 	if cc.Drivers == nil {
-		if cc.Drivers = []string{"exec", "wasm", "containerd"}; cc.Exec == nil || cc.Exec.Users == "" {
+		cc.Drivers = []string{"exec", "wasm", "containerd"}
+		if cc.Exec == nil || cc.Exec.Users == "" {
 			cc.Drivers = withApptainer(cc.Drivers...)
 		}
 	}

@@ -125,7 +125,8 @@ func (o OIDCConfig) readFiles(conf *signin.Config) error {
 		if err != nil {
 			return o.invalid(".ca_file", err.Error(), "name a file with certificates in PEM")
 		}
-		if conf.RootCAs = x509.NewCertPool(); !conf.RootCAs.AppendCertsFromPEM(pem) {
+		conf.RootCAs = x509.NewCertPool()
+		if !conf.RootCAs.AppendCertsFromPEM(pem) {
 			return o.invalid(".ca_file", o.CAFile+" has no certificate", "name a file with certificates in PEM")
 		}
 	}

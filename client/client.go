@@ -124,7 +124,8 @@ func (c *Client) open() error {
 		return fmt.Errorf("read the node's identity: %w", err)
 	}
 	if id == "" {
-		if id = randomID(); c.cfg.Transient != nil {
+		id = randomID()
+		if c.cfg.Transient != nil {
 			id = string(c.cfg.Transient.Node)
 		}
 		if err := c.checkpoint.SetValue(nodeKey, id); err != nil {

@@ -67,7 +67,8 @@ func (c *Client) isolation() (i worker.Isolation, err error) {
 	c.cfg.Drivers = slices.Clone(c.cfg.Drivers)
 	d := &c.cfg.Drivers[k]
 	d.Env = append(slices.Clip(d.Env), exec.Isolation{Hidden: hidden, Users: c.cfg.hasUsers()}.Setting())
-	if i.Enabled = true; c.cfg.hasUsers() {
+	i.Enabled = true
+	if c.cfg.hasUsers() {
 		syscall.Umask(syscall.Umask(0o022) & 0o022) // other users must be able to read what is staged for them
 		i.Users, err = users.Open(filepath.Join(c.dir, "users.json"), c.cfg.Users)
 	}

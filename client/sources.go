@@ -100,7 +100,8 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 	for _, r := range o.roots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Except: o.except})
 		root := sheaf.NodeSource{Scheme: "file", Root: r.Path, Shared: r.Shared, Writable: r.Writable, Namespaces: r.Namespaces.Join()}
-		if all = append(all, root); r.Writable {
+		all = append(all, root)
+		if r.Writable {
 			root.Scheme = "car"
 			all = append(all, root)
 		}

@@ -172,7 +172,8 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 			watch.canaryExited, signalled, grace = nil, true, 0
 			w.Evict()
 		case <-interrupted:
-			if interrupted, signalled = nil, true; t.SharedSignal {
+			interrupted, signalled = nil, true
+			if t.SharedSignal {
 				w.Evict()
 				grace = 0
 			} else if t.Supervised { // systemd signals the main process first

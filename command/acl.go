@@ -40,7 +40,8 @@ func (e *env) aclBootstrap() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				if secret = strings.TrimSpace(content); secret == "" {
+				secret = strings.TrimSpace(content)
+				if secret == "" {
 					return exit.Usagef("%s is empty", file)
 				}
 			}

@@ -124,7 +124,8 @@ func plansLocally(ctx context.Context, ui *output.UI, conn *connection.Settings)
 		return false, err
 	}
 	defer probe.Close()
-	if err = probe.Alive(ctx); sheaf.ClassOf(err) != sheaf.Unavailable {
+	err = probe.Alive(ctx)
+	if sheaf.ClassOf(err) != sheaf.Unavailable {
 		return false, nil
 	}
 	if runtime.GOOS != "linux" {

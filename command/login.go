@@ -66,7 +66,8 @@ func (e *env) signIn(ctx context.Context, client *api.Client, provider, jwtFile 
 	if err != nil {
 		return nil, err
 	}
-	if jwt = strings.TrimSpace(jwt); jwt == "" {
+	jwt = strings.TrimSpace(jwt)
+	if jwt == "" {
 		return nil, exit.Usagef("the JWT in %q is empty", jwtFile)
 	}
 	reply, err := client.Login(ctx, api.LoginRequest{Provider: provider, JWT: jwt})

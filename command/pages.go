@@ -67,7 +67,8 @@ func (p pager[T]) each(ui *output.UI, handle func([]T) error) error {
 		if err == nil {
 			err = handle(page)
 		}
-		if token = meta.NextToken; err != nil || token == "" {
+		token = meta.NextToken
+		if err != nil || token == "" {
 			return err
 		}
 		if p.perPage > 0 {

@@ -157,7 +157,8 @@ func quotaList(e *env) *cobra.Command {
 				if strings.Contains(resource, "/") {
 					use += " " + resource
 				}
-				if uses = append(uses, use); row[2] != "" {
+				uses = append(uses, use)
+				if row[2] != "" {
 					guarantees = append(guarantees, resource+"="+row[2])
 				}
 			}

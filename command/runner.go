@@ -224,7 +224,8 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 		if r.local && s.KeepOutput { // they are deleted with the agent
 			dir := filepath.Join(r.dir, result.FailedDir)
 			sum, failedErr := d.WriteFailed(ctx, id, dir, nil)
-			if err = errors.Join(err, failedErr); sum.Files > 0 {
+			err = errors.Join(err, failedErr)
+			if sum.Files > 0 {
 				r.ui.Hintf("%s: %s of failed attempts", dir, output.Count(sum.Files, "file"))
 			}
 		}

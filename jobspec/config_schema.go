@@ -53,7 +53,8 @@ func (c *checker) configValue(path string, a sheaf.ConfigAttribute, v any) {
 	switch a.Kind {
 	case sheaf.ConfigString:
 		var s string
-		if s, valid = v.(string); valid && s == "" && a.Required {
+		s, valid = v.(string)
+		if valid && s == "" && a.Required {
 			c.fail(path, a.Name+" is empty", "", "give it a value")
 			return
 		}

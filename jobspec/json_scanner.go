@@ -92,7 +92,8 @@ func checkJSONSyntax(src []byte) (p *sheaf.Error, offset int) {
 			inString = !inString
 		case inString:
 		case ch == '{' || ch == '[':
-			if depth++; depth > maxNesting {
+			depth++
+			if depth > maxNesting {
 				return sheaf.Invalid.New("brackets are nested too deeply").WithLimit(strconv.Itoa(maxNesting)).
 					WithHint("a job needs six levels"), i
 			}

@@ -14,7 +14,8 @@ func LargeFiles(job *sheaf.Job) (large []*sheaf.JobFile) {
 	excess := -MaxFileBytes
 	for _, t := range job.Tasks() {
 		for i, f := range t.Files {
-			if excess += len(f.Data); !f.Template && len(f.Data) > 0 {
+			excess += len(f.Data)
+			if !f.Template && len(f.Data) > 0 {
 				large = append(large, &t.Files[i])
 			}
 		}

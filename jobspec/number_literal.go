@@ -45,7 +45,8 @@ func (d *decoder) markNumberLiteral(v cty.Value, source string, rng hcl.Range) c
 // newNumberLiteral returns the literal of a number, or nil if its value results in the same text.
 func newNumberLiteral(v cty.Value, source string) *numberLiteral {
 	n := &numberLiteral{source: source, value: v.AsBigFloat()}
-	if n.canonical = n.value.Text('f', -1); source == n.canonical && source == formatNumber(n.value) {
+	n.canonical = n.value.Text('f', -1)
+	if source == n.canonical && source == formatNumber(n.value) {
 		return nil
 	}
 	return n

@@ -19,7 +19,8 @@ func (b *block) setup(t *sheaf.Task, task *block) {
 	b.stringListArg("files", &t.Setup.Files)
 	for i, path := range t.Setup.Files {
 		path = strings.TrimPrefix(path, "./")
-		if t.Setup.Files[i] = path; !hasFile(t, path) {
+		t.Setup.Files[i] = path
+		if !hasFile(t, path) {
 			b.positions[task.field(fmt.Sprintf("files[%d].path", len(t.Files)))] = b.positions[b.field("files")]
 			t.Files = append(t.Files, sheaf.JobFile{Path: path})
 		}

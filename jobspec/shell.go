@@ -85,7 +85,8 @@ func enableItems(s *sheaf.Split) {
 	if s == nil || s.HasItem() || s.Rows != nil || s.Sweep != nil {
 		return
 	}
-	if s.Each = true; s.GroupBy != "" && s.BatchSize == 0 {
+	s.Each = true
+	if s.GroupBy != "" && s.BatchSize == 0 {
 		s.BatchSize = int(intRangeFor("split.batch_size").max)
 	}
 }
@@ -133,7 +134,8 @@ func referencesToVariables(template string) (script string, refs []string, probl
 	}
 	var parts shellscript.Word
 	for i, piece := range strings.Split(text, "\x00") {
-		if parts = append(parts, shellscript.Part{Text: piece}); i < len(uses) {
+		parts = append(parts, shellscript.Part{Text: piece})
+		if i < len(uses) {
 			parts = append(parts, shellscript.Part{Text: "${" + hclReference(uses[i]) + "}", ID: slices.Index(uses, uses[i]) + 1})
 		}
 	}

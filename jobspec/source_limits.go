@@ -97,7 +97,8 @@ func checkComplexity(name string, src []byte) Diagnostics {
 			case (t.Type == hclsyntax.TokenOBrace || t.Type == hclsyntax.TokenOBrack) && word == "for":
 				f.loops = 1
 			}
-			if top.operators++; top.operators > maxOperators {
+			top.operators++
+			if top.operators > maxOperators {
 				return tooLong(t)
 			}
 			stack = append(stack, f)
@@ -128,7 +129,8 @@ func checkComplexity(name string, src []byte) Diagnostics {
 		case hclsyntax.TokenIdent, hclsyntax.TokenEqual, hclsyntax.TokenColon, hclsyntax.TokenQuotedLit, hclsyntax.TokenStringLit,
 			hclsyntax.TokenComment, hclsyntax.TokenFatArrow, hclsyntax.TokenEOF:
 		default:
-			if top.operators++; top.operators > maxOperators {
+			top.operators++
+			if top.operators > maxOperators {
 				return tooLong(t)
 			}
 		}

@@ -78,7 +78,8 @@ func canAwait(t *sheaf.Task) bool { return runsProcesses(t) && t.Worker == nil }
 // traceArg reads the argument trace. Its default is left out, because older servers do not know it.
 func (b *block) traceArg(t *sheaf.Task) {
 	traced := true
-	if b.boolArg("trace", &traced); !traced {
+	b.boolArg("trace", &traced)
+	if !traced {
 		t.Trace = &traced
 	}
 }

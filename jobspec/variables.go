@@ -195,7 +195,8 @@ func (d *decoder) setVariable(v *variable, origin, raw string) {
 	if !diags.HasErrors() {
 		d.preserveNumberLiterals(e, src)
 		value, more := e.Value(nil)
-		if diags = more; !diags.HasErrors() {
+		diags = more
+		if !diags.HasErrors() {
 			d.convertVariable(v, value, rng)
 			return
 		}

@@ -73,7 +73,8 @@ func (c *RegionClaims) add(snap *state.Snapshot, r *state.Run, n *state.Node) {
 		return
 	}
 	assigned := snap.AssignedOn(r, n.Number)
-	if c.Assigned += assigned; assigned > 0 || r.OutputsOn(n.Number) > 0 {
+	c.Assigned += assigned
+	if assigned > 0 || r.OutputsOn(n.Number) > 0 {
 		c.Runs++
 	}
 }

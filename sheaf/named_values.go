@@ -63,7 +63,8 @@ func (v NamedValues) MarshalJSON() ([]byte, error) {
 			if err != nil {
 				return nil, fmt.Errorf("encode a value of a row: %w", err)
 			}
-			if b = append(b, q...); k == 0 {
+			b = append(b, q...)
+			if k == 0 {
 				b = append(b, ':')
 			}
 		}

@@ -93,7 +93,8 @@ func ParsePiece(identity string) (Piece, error) {
 	}
 	var p Piece
 	var err error
-	if p.File, err = url.PathUnescape(name); err != nil || p.File == "" || p.File == "." || p.File == ".." ||
+	p.File, err = url.PathUnescape(name)
+	if err != nil || p.File == "" || p.File == "." || p.File == ".." ||
 		strings.ContainsAny(p.File, "/\x00") {
 		return bad()
 	}
@@ -105,7 +106,8 @@ func ParsePiece(identity string) (Piece, error) {
 		"skip": &p.Skip, "first_row": &p.RowGroups.FirstRow, "rows": &p.RowGroups.Rows, "list_from": &p.RowGroups.ListFrom,
 		"list_to": &p.RowGroups.ListTo} {
 		if text := fields.Get(name); text != "" {
-			if *n, err = strconv.ParseInt(text, 10, 64); err != nil || *n < 0 {
+			*n, err = strconv.ParseInt(text, 10, 64)
+			if err != nil || *n < 0 {
 				return bad()
 			}
 		}

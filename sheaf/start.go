@@ -285,7 +285,8 @@ func (f *substituter) lookup(path, name string) string {
 	if !ok && f.sample {
 		value = sampleValue
 	}
-	if f.size += len(value); f.size > maxSubstitutedBytes {
+	f.size += len(value)
+	if f.size > maxSubstitutedBytes {
 		f.fail(path, "the values of the parameters make the job too large", "name long values once, in a variable of the task")
 		return ""
 	}

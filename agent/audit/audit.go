@@ -90,7 +90,8 @@ func (l *Log) open() error {
 	}
 	if err == nil && size > 0 {
 		last := make([]byte, 1)
-		if _, err = f.ReadAt(last, size-1); err == nil && last[0] != '\n' {
+		_, err = f.ReadAt(last, size-1)
+		if err == nil && last[0] != '\n' {
 			_, err = f.WriteString("\n")
 			size++
 		}

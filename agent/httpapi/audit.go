@@ -73,7 +73,8 @@ func (a *API) auditMiddleware(next http.Handler) http.Handler {
 		rejected := out.status == http.StatusUnauthorized || out.status == http.StatusForbidden
 		if j.endpoint == nil { // a middleware responded
 			_, endpointURL := proxy.SplitRegion(r.URL)
-			if j.endpoint = a.endpointAt(r.Method, endpointURL); j.endpoint == nil {
+			j.endpoint = a.endpointAt(r.Method, endpointURL)
+			if j.endpoint == nil {
 				if !rejected {
 					return
 				}
@@ -100,7 +101,8 @@ func (a *API) auditMiddleware(next http.Handler) http.Handler {
 // newAuditEntry returns the entry of a request that has just arrived.
 func (a *API) newAuditEntry(r *http.Request) *auditEntry {
 	j := &auditEntry{}
-	if j.Request = r.Header.Get(headerRequestID); sheaf.CheckName("request", j.Request) != nil {
+	j.Request = r.Header.Get(headerRequestID)
+	if sheaf.CheckName("request", j.Request) != nil {
 		var b [8]byte
 		_, _ = rand.Read(b[:]) // never fails
 		j.Request = hex.EncodeToString(b[:])
@@ -185,7 +187,8 @@ func (j *auditEntry) setEndpoint(e *endpoint, u *url.URL) {
 		if !strings.HasPrefix(name, "{") || i >= len(parts) || name == "{n}" {
 			continue
 		}
-		if j.Kind = objectKinds[name]; j.Kind == "" {
+		j.Kind = objectKinds[name]
+		if j.Kind == "" {
 			j.Kind = strings.Trim(name, "{}")
 		}
 		j.Object = parts[i]

@@ -41,7 +41,8 @@ func (p ReadParams) parse() (index uint64, wait time.Duration, err error) {
 		}
 	}
 	if p.Wait != "" {
-		if wait, err = time.ParseDuration(p.Wait); err != nil || wait < 0 || wait > maxWait {
+		wait, err = time.ParseDuration(p.Wait)
+		if err != nil || wait < 0 || wait > maxWait {
 			return 0, 0, sheaf.Invalid.Errorf("wait %q is out of range", p.Wait).WithField("wait").WithLimit(maxWait.String()).
 				WithHint(`write a duration, for example "60s"`)
 		}

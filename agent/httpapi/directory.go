@@ -51,7 +51,8 @@ func (a *API) listDirectory(ctx context.Context, in *struct {
 		return &Body[api.Folder]{headers, page.Folder}, nil
 	}
 	result := hex.EncodeToString(run.Result.Digest[:8])
-	if page.counted = cursor.Result == result; page.counted {
+	page.counted = cursor.Result == result
+	if page.counted {
 		page.Names, page.Files, page.Size = cursor.Names, cursor.Files, cursor.Size
 	}
 	ctx, stop := context.WithCancel(ctx)
@@ -102,7 +103,8 @@ func (p *directoryPage) paths() *wire.ResultPaths {
 // prefixEnd returns the least path that is greater than all with this prefix; nil if there is none.
 func prefixEnd(prefix string) []byte {
 	for b := []byte(prefix); len(b) > 0; b = b[:len(b)-1] {
-		if b[len(b)-1]++; b[len(b)-1] != 0 {
+		b[len(b)-1]++
+		if b[len(b)-1] != 0 {
 			return b
 		}
 	}
@@ -119,7 +121,8 @@ func (p *directoryPage) add(f sheaf.File) bool {
 	key, isNewName := rel[:min(len(name)+1, len(rel))], name != p.last
 	p.last = name
 	if !p.counted {
-		if p.Files, p.Size = p.Files+1, p.Size+f.Size; isNewName {
+		p.Files, p.Size = p.Files+1, p.Size+f.Size
+		if isNewName {
 			p.Names++
 		}
 	}
@@ -133,7 +136,8 @@ func (p *directoryPage) add(f sheaf.File) bool {
 		p.Entries = append(p.Entries, api.FolderEntry{Name: name, Escaped: url.QueryEscape(name), Dir: isDir})
 	}
 	e := &p.Entries[len(p.Entries)-1]
-	if e.Files, e.Size = e.Files+1, e.Size+f.Size; !isDir {
+	e.Files, e.Size = e.Files+1, e.Size+f.Size
+	if !isDir {
 		e.Link = f.Link
 	}
 	return true

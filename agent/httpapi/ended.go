@@ -109,7 +109,8 @@ func (s *endedScan) next(run *state.Run, send func(batch []int) error) error {
 	var batch []int
 	k := -1
 	for page := range run.Partitions.Pages() {
-		if k++; k == len(s.pageDone) {
+		k++
+		if k == len(s.pageDone) {
 			s.pageDone = append(s.pageDone, false)
 		}
 		failed := page.States.Has(sheaf.PartitionFailed) // whether those are final also depends on the run
@@ -135,7 +136,8 @@ func (s *endedScan) next(run *state.Run, send func(batch []int) error) error {
 			batch = batch[:0]
 		}
 	}
-	if s.index = run.Modified; len(batch) == 0 {
+	s.index = run.Modified
+	if len(batch) == 0 {
 		return nil
 	}
 	return send(batch)
@@ -180,7 +182,8 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 	written, size := 0, 0
 	complete := func(ref outputs.RecordRef) error {
 		refs = refs[1:]
-		if size += len(list[ref.Tag].Stdout) + len(list[ref.Tag].Stderr) + len(list[ref.Tag].Trace); size < endedLineBytes {
+		size += len(list[ref.Tag].Stdout) + len(list[ref.Tag].Stderr) + len(list[ref.Tag].Trace)
+		if size < endedLineBytes {
 			return nil
 		}
 		line := list[written : ref.Tag+1]

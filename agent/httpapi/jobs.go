@@ -262,7 +262,8 @@ func (a *API) lookup(ctx context.Context, p ReadParams, in RunParams) (*state.Sn
 	if snap, headers, err = a.snapshotForRead(ctx, p, watchRun(r.ID)); err != nil {
 		return nil, nil, headers, err
 	}
-	if r = snap.Run(r.ID); r == nil {
+	r = snap.Run(r.ID)
+	if r == nil {
 		return nil, nil, headers, sheaf.NotFound.Errorf("the run of %q has been deleted", in.Job).WithField("job")
 	}
 	return snap, r, headers, nil
@@ -311,7 +312,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 	if r.Result.Sealed {
 		out.ResultSHA = hex.EncodeToString(r.Result.Digest[:])
 	}
-	if out.Published = r.PublishedURL(); out.Published != "" {
+	out.Published = r.PublishedURL()
+	if out.Published != "" {
 		out.PublishedCID = r.Result.Car.Root
 		if r.Result.Superseded {
 			out.Warnings = append(out.Warnings, "the published copy is the result from before the retry: a run publishes once; "+

@@ -31,7 +31,8 @@ func (a *API) listJoinTokens(ctx context.Context, in *struct {
 	tokens := func(yield func(sheaf.JoinToken) bool) {
 		for x := range snap.JoinTokens() {
 			token := x.Public()
-			if token.Nodes = nodes[x.ID]; !yield(token) {
+			token.Nodes = nodes[x.ID]
+			if !yield(token) {
 				return
 			}
 		}

@@ -132,7 +132,8 @@ func (c *limitedConn) Close() error {
 		c.listener.mu.Lock()
 		defer c.listener.mu.Unlock()
 		c.listener.total--
-		if c.listener.perAddress[c.address]--; c.listener.perAddress[c.address] == 0 {
+		c.listener.perAddress[c.address]--
+		if c.listener.perAddress[c.address] == 0 {
 			delete(c.listener.perAddress, c.address)
 		}
 	})

@@ -78,7 +78,8 @@ func (a *API) sendFinished(w http.ResponseWriter, r *http.Request, in *RunRead, 
 	headers.write(w)
 	w.Header().Set("Content-Type", contentType)
 	body := &startedWriter{to: w}
-	if err = write(body, snap, run); err != nil && body.started {
+	err = write(body, snap, run)
+	if err != nil && body.started {
 		panic(http.ErrAbortHandler) // the data already sent cannot be retracted
 	}
 	return withLossHint(run, err)

@@ -191,12 +191,14 @@ func (a *API) runTotals(ctx context.Context, in *struct {
 		for i := range all {
 			e := &all[i]
 			if k := (runKind{e.Namespace, e.Status}); k != last {
-				if last, c = k, counts[k]; c == nil {
+				last, c = k, counts[k]
+				if c == nil {
 					c = &count{}
 					counts[k] = c
 				}
 			}
-			if c.all++; e.EndedMs >= yesterday {
+			c.all++
+			if e.EndedMs >= yesterday {
 				c.lastDay++
 			}
 		}

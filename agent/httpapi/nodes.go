@@ -90,7 +90,8 @@ func (a *API) drainNode(ctx context.Context, in *struct {
 		case in.Body.Force:
 			deadline = 0
 		case in.Body.Deadline != "":
-			if deadline, err = time.ParseDuration(in.Body.Deadline); err != nil || deadline < 0 || deadline > maxDeadline {
+			deadline, err = time.ParseDuration(in.Body.Deadline)
+			if err != nil || deadline < 0 || deadline > maxDeadline {
 				return nil, sheaf.Invalid.Errorf("invalid deadline %q", in.Body.Deadline).WithField("deadline").WithLimit("0 to 720h").
 					WithHint(`write a duration, for example "1h"`)
 			}

@@ -97,7 +97,8 @@ func (a *API) preview(w http.ResponseWriter, r *http.Request, in *struct {
 			return out.finish(nodeError(node, err))
 		}
 		if chunk := reply.GetChunk(); chunk != nil {
-			if size += len(chunk); size > maxDiff {
+			size += len(chunk)
+			if size > maxDiff {
 				return out.finish(sheaf.TooLarge.New("the manifest is too large to compare").WithField("diff").
 					WithLimitf("%d bytes", maxDiff).
 					WithHint("plan without -diff"))

@@ -115,10 +115,12 @@ func writeProblem(w http.ResponseWriter, log *slog.Logger, err error) {
 // setLocation copies from huma's error where and why it rejected a request: a parameter by its name, or a key of the body.
 func (p *Problem) setLocation(d *huma.ErrorDetail) {
 	_, name, ok := strings.Cut(d.Location, ".")
-	if p.Field = d.Location; ok {
+	p.Field = d.Location
+	if ok {
 		p.Field = name
 	}
-	if p.Detail = d.Message; d.Location != "body" {
+	p.Detail = d.Message
+	if d.Location != "body" {
 		p.Detail = fmt.Sprintf("%s %q: %s", p.Field, fmt.Sprint(d.Value), d.Message)
 		return
 	}

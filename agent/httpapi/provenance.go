@@ -164,7 +164,8 @@ func (o *provenanceBuilder) addPart(p sheaf.Part) error {
 	offset := o.offset
 	o.offset += p.Size
 	if !o.dir {
-		if o.file.Parts++; len(o.parts) < o.maxParts {
+		o.file.Parts++
+		if len(o.parts) < o.maxParts {
 			o.parts = append(o.parts,
 				api.ProvenancePart{Partition: p.Partition, Attempt: p.Attempt, Node: p.Node, Offset: offset, Path: p.Path,
 					Size: p.Size, SHA256: p.SHA256})

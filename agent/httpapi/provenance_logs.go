@@ -43,7 +43,8 @@ func (o *provenanceBuilder) addLogFile(x logFile) error {
 		Config: t.Config, Image: image, Setup: t.SetupDigest()}
 	add := func(i int) {
 		o.producers[i/64] |= 1 << (i % 64)
-		if o.file.Parts++; len(o.parts) < o.maxParts {
+		o.file.Parts++
+		if len(o.parts) < o.maxParts {
 			p := o.snap.Partition(o.run, i)
 			o.parts = append(o.parts, api.ProvenancePart{Partition: i, Attempt: p.Attempt, Node: p.Node})
 		}

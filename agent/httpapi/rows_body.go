@@ -105,7 +105,8 @@ func previewRows(table *rows.Encoded) ([][]byte, error) {
 	size := 0
 	for _, k := range table.Chunks {
 		chunks = append(chunks, k.Data)
-		if size += len(k.Data); size > maxPreviewRows {
+		size += len(k.Data)
+		if size > maxPreviewRows {
 			return nil, sheaf.TooLarge.Errorf("the table has too many rows for a preview: %d", table.Count).WithField("split.rows.values").
 				WithLimitf("%d MiB, compressed", maxPreviewRows>>20).WithHint("preview some of them, or submit the job")
 		}
@@ -248,7 +249,8 @@ func (c *rowExtractor) valueFrom(first byte, path []string) error {
 			return err
 		}
 		key := string(c.rest[keyStart : len(c.rest)-1])
-		if b, err = c.next(); err != nil || b != ':' {
+		b, err = c.next()
+		if err != nil || b != ':' {
 			return errors.Join(err, errStop)
 		}
 		subpath := []string(nil)
@@ -316,7 +318,8 @@ func (c *rowExtractor) rows() error {
 			if err != nil {
 				return err
 			}
-			if length += 1 + len(v); length > sheaf.MaxRowKey {
+			length += 1 + len(v)
+			if length > sheaf.MaxRowKey {
 				return rowTooLongError(n)
 			}
 			c.row = append(c.row, v)
@@ -333,7 +336,8 @@ func (c *rowExtractor) rows() error {
 		if err := c.table.Add(c.row); err != nil {
 			return err
 		}
-		if b, err = c.token(n); err != nil || b == ']' {
+		b, err = c.token(n)
+		if err != nil || b == ']' {
 			return err
 		}
 		if b != ',' {
@@ -427,7 +431,8 @@ func (c *rowExtractor) string(row int) (string, error) {
 			return "", rowTooLongError(row)
 		}
 	}
-	if c.size += len(c.buf); c.size > largeTableBytes && !c.acquired {
+	c.size += len(c.buf)
+	if c.size > largeTableBytes && !c.acquired {
 		if err := c.acquire(); err != nil {
 			return "", err
 		}

@@ -89,7 +89,8 @@ func (a *API) login(ctx context.Context, in *struct{ Body api.LoginRequest }) (*
 		entry.pending = true
 		return &Body[api.LoginReply]{Body: api.LoginReply{SlowDown: errors.Is(err, signin.ErrSlowDown)}}, nil
 	}
-	if entry.TokenName = id.Name; err != nil {
+	entry.TokenName = id.Name
+	if err != nil {
 		return nil, err
 	}
 	if err := a.checkIdentity(id); err != nil {

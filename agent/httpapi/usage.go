@@ -90,10 +90,12 @@ func (p UsageParams) sum(daily []*state.DailyUsage, today int64, readable func(n
 // days returns the first and the last selected day.
 func (p UsageParams) days(today int64) (first, last int64, err error) {
 	since := cmp.Or(p.Since, "30d")
-	if first, err = parseDay("since", since, today); err != nil || p.Until == "" {
+	first, err = parseDay("since", since, today)
+	if err != nil || p.Until == "" {
 		return first, math.MaxInt64, err // cluster time may be ahead of today
 	}
-	if last, err = parseDay("until", p.Until, today); err == nil && last < first {
+	last, err = parseDay("until", p.Until, today)
+	if err == nil && last < first {
 		err = sheaf.Invalid.Errorf("until %q is before since %q", p.Until, since).WithField("until").WithHint("set an earlier since")
 	}
 	return first, last, err

@@ -20,7 +20,8 @@ import (
 type archive struct{ *tar.Writer }
 
 func (a *archive) add(h tar.Header) error {
-	if h.Format = tar.FormatPAX; h.ModTime.IsZero() {
+	h.Format = tar.FormatPAX
+	if h.ModTime.IsZero() {
 		h.ModTime = time.Now()
 	}
 	return a.WriteHeader(&h)
@@ -94,7 +95,8 @@ func (a *archive) addFile(name string, root *os.Root, rel string) error {
 	if err != nil {
 		return err
 	}
-	if _, err = io.CopyN(a, f, info.Size()); errors.Is(err, io.EOF) {
+	_, err = io.CopyN(a, f, info.Size())
+	if errors.Is(err, io.EOF) {
 		return fmt.Errorf("%q shrank while it was read", name)
 	}
 	return err

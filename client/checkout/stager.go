@@ -82,7 +82,8 @@ func (s *stager) refresh(ctx context.Context, atoms []sheaf.Atom) (current []she
 			return nil, err
 		}
 		outcome, isPiece := "it is gone, and missing from the checkout", sheaf.IsPiece(a.Identity)
-		if a.Identity = ""; isPiece { // its offsets mean nothing in the new file
+		a.Identity = ""
+		if isPiece { // its offsets mean nothing in the new file
 			outcome = "it cannot be cut from its file again, and is missing from the checkout"
 		} else if s.probe(ctx, a) == nil {
 			outcome, current = "the checkout has its current content", append(current, a)

@@ -30,7 +30,8 @@ func Columns(list []*Result, node sheaf.NodeID, session uint64) []*wire.Results 
 			open[g] = c
 			all = append(all, c.Results)
 		}
-		if c.add(r); len(c.Partition) >= maxResults || c.text >= MaxText {
+		c.add(r)
+		if len(c.Partition) >= maxResults || c.text >= MaxText {
 			delete(open, g)
 		}
 	}

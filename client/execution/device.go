@@ -81,7 +81,8 @@ func (s *deviceAllocator) reserve(names []string) {
 
 func (s *deviceAllocator) release(names []string) {
 	for _, name := range names {
-		if s.held[name]--; s.held[name] == 0 {
+		s.held[name]--
+		if s.held[name] == 0 {
 			delete(s.held, name)
 		}
 	}

@@ -39,7 +39,8 @@ func (c *Core) Guarantee(g *wire.Guarantees, now time.Time) {
 	running := map[*Run]int{}
 	var borrowed []*Execution
 	for _, e := range staying {
-		if running[e.Run]++; running[e.Run] > covered[e.Run] {
+		running[e.Run]++
+		if running[e.Run] > covered[e.Run] {
 			borrowed = append(borrowed, e)
 		}
 	}
@@ -117,7 +118,8 @@ func (f *capacity) admit(r *Run, need Need, borrowed []*Execution) (victims []*E
 	}
 	ok = fits()
 	for _, e := range slices.Backward(borrowed[:n]) { // some may hold nothing that r needs
-		if f.reserve(e.Need, e.Devices); ok && !fits() {
+		f.reserve(e.Need, e.Devices)
+		if ok && !fits() {
 			f.release(e.Need, e.Devices)
 			victims = append(victims, e)
 		}

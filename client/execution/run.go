@@ -100,7 +100,8 @@ func (r *Run) add(e *Execution) {
 // remove removes e from live.
 func (r *Run) remove(e *Execution) {
 	delete(r.live, key(e.Partition, e.Attempt))
-	if r.liveByPartition[e.Partition]--; r.liveByPartition[e.Partition] <= 0 {
+	r.liveByPartition[e.Partition]--
+	if r.liveByPartition[e.Partition] <= 0 {
 		delete(r.liveByPartition, e.Partition)
 	}
 }

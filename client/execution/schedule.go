@@ -193,7 +193,8 @@ func (c *Core) release(e *Execution, disk bool) {
 		}
 		r := e.Run
 		r.holding--
-		if r.used -= e.share; r.used < 1e-9 {
+		r.used -= e.share
+		if r.used < 1e-9 {
 			r.used = 0
 		}
 	}

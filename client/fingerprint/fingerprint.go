@@ -181,7 +181,8 @@ func attributes() map[string]string {
 	}
 	for line := range strings.Lines(string(readFile("/etc/os-release"))) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
-		switch value = strings.Trim(value, `"'`); name {
+		value = strings.Trim(value, `"'`)
+		switch name {
 		case "ID":
 			a["os.distribution"] = value
 		case "VERSION_ID":

@@ -135,7 +135,8 @@ func (r *Reader) fetch(ctx context.Context, key cacheKey, total, first, count ui
 			return nil, err
 		}
 		p.chunks = append(p.chunks, chunk{first: m.GetFirst(), count: m.GetCount(), data: m.GetData()})
-		if bytes += len(m.GetData()); bytes >= readAheadBytes && p.contains(first, count) {
+		bytes += len(m.GetData())
+		if bytes >= readAheadBytes && p.contains(first, count) {
 			break
 		}
 	}

@@ -52,7 +52,8 @@ func (m *Merge) withHeaders(ctx context.Context, headers map[string]int,
 				return
 			}
 			waiting = append(waiting, p)
-			if files += 1 + len(p.Files); files >= headerBatch && !flush() {
+			files += 1 + len(p.Files)
+			if files >= headerBatch && !flush() {
 				return
 			}
 		}

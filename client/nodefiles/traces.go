@@ -29,7 +29,8 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 	}
 	trace, err := deps.Decode(encoded)
 	traced = err == nil && trace.Gap == ""
-	if t.seen[key] = traced; traced {
+	t.seen[key] = traced
+	if traced {
 		maps.Copy(t.sets, trace.Sets)
 		t.writers.Add(len(t.list), trace, nil)
 		t.list = append(t.list, trace)

@@ -169,7 +169,8 @@ func (x *result) readFromPeer(ctx context.Context, loc location, output, name st
 	}
 	r.recv = stream.Recv
 	// The first piece shows whether the file is there.
-	if r.err = r.fill(); r.err != nil && !errors.Is(r.err, io.EOF) {
+	r.err = r.fill()
+	if r.err != nil && !errors.Is(r.err, io.EOF) {
 		r.release()
 		return nil, r.err
 	}
@@ -203,7 +204,8 @@ func (r *remoteFile) fill() error {
 func (r *remoteFile) Read(b []byte) (int, error) {
 	for r.next == nil && len(r.rest) == 0 {
 		if isUnreachable(r.err) {
-			if r.next, r.err = r.resume(r.offset); r.err == nil {
+			r.next, r.err = r.resume(r.offset)
+			if r.err == nil {
 				break
 			}
 		}

@@ -48,7 +48,8 @@ func withRetry[T any](ctx context.Context, read func(refresh bool) (T, error)) (
 func retryFor[T any](ctx context.Context, timeout time.Duration, read func(refresh bool) (T, error)) (T, error) {
 	got, err := read(false)
 	for deadline := time.Now().Add(timeout); err != nil && ctx.Err() == nil; {
-		if got, err = read(true); !isUnreachable(err) || time.Now().After(deadline) {
+		got, err = read(true)
+		if !isUnreachable(err) || time.Now().After(deadline) {
 			break
 		}
 		_ = wait.Sleep(ctx, retryDelay) // the loop checks ctx

@@ -29,7 +29,8 @@ func WithTaskFiles(ctx context.Context, job *sheaf.Job, from source.Config) (*sh
 			return job, fmt.Errorf("fetch file %q of the job: %w", f.Path, err)
 		}
 		digest := f.SHA256
-		if f.Data, f.Source, f.SHA256 = data, "", ""; f.Digest() != digest {
+		f.Data, f.Source, f.SHA256 = data, "", ""
+		if f.Digest() != digest {
 			return job, sheaf.Invalid.Errorf("file %q of the job has the sha256 %s, not %s", f.Path, f.Digest(), digest).
 				WithField("task.files")
 		}

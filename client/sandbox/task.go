@@ -241,7 +241,8 @@ func (t *Task) Raw() []byte { return t.raw }
 // executions: do not change it.
 func (t *Task) Expand(partition, attempt uint32, id string, item Item) (config []byte, env []string) {
 	v := t.values(partition, attempt, id, item)
-	if config = t.constantConfig; config == nil {
+	config = t.constantConfig
+	if config == nil {
 		config = t.config.appendTo(make([]byte, 0, t.config.size+64), &v)
 	}
 	env = make([]string, len(t.env))

@@ -21,7 +21,8 @@ import (
 
 // compileWorkspace compiles the templates of a workspace, which may be nil.
 func (t *Task) compileWorkspace(w *sheaf.Workspace, refs *resolver) (err error) {
-	if t.workspace = w; w == nil {
+	t.workspace = w
+	if w == nil {
 		return nil
 	}
 	compile := func(texts ...string) (list []template) {
@@ -121,7 +122,8 @@ func filterShard(s sheaf.Shard, keep func(input string) bool) sheaf.Shard {
 	data := s.Data
 	s.Data = nil
 	for _, d := range data {
-		if d.Atoms = slices.DeleteFunc(slices.Clone(d.Atoms), func(a sheaf.Atom) bool { return !keep(a.Input) }); len(d.Atoms) > 0 {
+		d.Atoms = slices.DeleteFunc(slices.Clone(d.Atoms), func(a sheaf.Atom) bool { return !keep(a.Input) })
+		if len(d.Atoms) > 0 {
 			s.Data = append(s.Data, d)
 		}
 	}
@@ -219,7 +221,8 @@ func (r *Root) addWorkspace(ctx context.Context, s *Space, q Request) (err error
 		}
 		s.Stdin = &driverpb.Stdin{Path: []byte(s.stdin.Stdin.Host), Length: s.stdin.Stdin.Length}
 	}
-	if s.owner = q.Owner; s.owner != "" {
+	s.owner = q.Owner
+	if s.owner != "" {
 		r.owners.Store(s.owner, &s.shared.workspaces)
 	}
 	if s.workspace, err = s.shared.workspaces.take(ctx, s.owner); err != nil {

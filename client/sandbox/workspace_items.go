@@ -58,7 +58,8 @@ func findItems(ctx context.Context, w *sheaf.Workspace, inputs []stage.Input, pa
 				return nil, fmt.Errorf("find item %q: %w", p, err)
 			}
 		}
-		switch atoms[i] = (sheaf.Atom{Path: path.Join(in.Mount, p), Input: in.Name, Dir: true}); {
+		atoms[i] = (sheaf.Atom{Path: path.Join(in.Mount, p), Input: in.Name, Dir: true})
+		switch {
 		case e.Kind == sheaf.EntryFile:
 			atoms[i].Dir, atoms[i].Size, atoms[i].Identity = false, e.Size, e.Identity()
 		case e.Kind == sheaf.EntryDirLink && e.Link != "":

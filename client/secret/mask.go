@@ -186,7 +186,8 @@ func maskable(values [][]byte) [][]byte {
 			all = append(all, v)
 		}
 		for line := range bytes.Lines(v) {
-			if line = bytes.TrimSpace(line); len(line) >= minMasked && len(line) < len(v) {
+			line = bytes.TrimSpace(line)
+			if len(line) >= minMasked && len(line) < len(v) {
 				all = append(all, line)
 			}
 		}

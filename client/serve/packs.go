@@ -104,7 +104,8 @@ func receivePack(stream packStream, first *wire.PackPiece, name string) error {
 func copyPack(w io.Writer, stream packStream, first *wire.PackPiece) error {
 	sum, size := sha256.New(), uint64(0)
 	for piece := first; ; {
-		if size += uint64(len(piece.GetData())); size > min(first.GetSize(), sheaf.MaxPackBytes) {
+		size += uint64(len(piece.GetData()))
+		if size > min(first.GetSize(), sheaf.MaxPackBytes) {
 			break
 		}
 		sum.Write(piece.GetData())
@@ -112,7 +113,8 @@ func copyPack(w io.Writer, stream packStream, first *wire.PackPiece) error {
 		if err != nil {
 			return err
 		}
-		if piece, err = stream.Recv(); errors.Is(err, io.EOF) {
+		piece, err = stream.Recv()
+		if errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
 			return err

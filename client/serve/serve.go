@@ -150,7 +150,8 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	err = copyPieces(f, func(b []byte) error {
 		sum.Write(b)
 		p := head
-		if head = nil; p == nil {
+		head = nil
+		if p == nil {
 			p = &wire.FilePiece{}
 		}
 		p.Data = b

@@ -75,7 +75,8 @@ func readVariables(dir string) (variables []string, err error) {
 		return nil, fmt.Errorf("%s is larger than the limit of %d KiB", variablesFile, maxVariableBytes>>10)
 	}
 	for i, line := range strings.Split(string(data), "\n") {
-		if line = strings.TrimSuffix(line, "\r"); line == "" || line[0] == '#' {
+		line = strings.TrimSuffix(line, "\r")
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, value, ok := strings.Cut(line, "=")

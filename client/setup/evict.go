@@ -50,7 +50,8 @@ func (s *Store) evict(more func(total, freed int64) bool) (freed int64, err erro
 			continue
 		}
 		removed, removeErr := s.removeUnused(e)
-		if err = errors.Join(err, removeErr); removed {
+		err = errors.Join(err, removeErr)
+		if removed {
 			freed += e.bytes
 		}
 	}

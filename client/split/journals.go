@@ -56,7 +56,8 @@ func (s *journalSearch) add(ctx context.Context, v *shard.View) {
 		if a.Dir || root == "" && !uploaded || s.warnings != nil {
 			continue
 		}
-		if s.probes++; s.probes <= maxJournalProbes || databaseName.MatchString(a.Path[max(len(a.Path)-len(".mbtiles"), 0):]) {
+		s.probes++
+		if s.probes <= maxJournalProbes || databaseName.MatchString(a.Path[max(len(a.Path)-len(".mbtiles"), 0):]) {
 			in := s.inputs[slices.IndexFunc(s.inputs, func(in sheaf.Input) bool { return in.Name == a.Input })]
 			has := func(suffix string) bool {
 				return slices.ContainsFunc(v.Atoms, func(other shard.Atom) bool { return other.Path == a.Path+suffix })

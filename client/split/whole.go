@@ -53,7 +53,8 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 			return sheaf.TooLarge.Errorf("row %d is %d bytes long", n+1, len(key)).WithField("split.rows").
 				WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and their names into the row")
 		}
-		if n++; n > sheaf.MaxPartitions {
+		n++
+		if n > sheaf.MaxPartitions {
 			return tooManyPartitions("divide the rows among several runs")
 		}
 		return batches.add(row, key)

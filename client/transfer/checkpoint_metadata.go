@@ -117,7 +117,8 @@ func (w *metadataWriter) add(ctx context.Context, name string, depth int) error 
 	if err != nil {
 		return err
 	}
-	if w.size += len(line); w.size > maxMetadata {
+	w.size += len(line)
+	if w.size > maxMetadata {
 		return sheaf.TooLarge.New("the checkpoint has too many files").WithHint("pack small files into one")
 	}
 	_, err = w.out.Write(line)

@@ -178,7 +178,8 @@ func (r *Receiver) manifest() ([]byte, output.Manifest, error) {
 		left = r.Limit + output.MaxHoles
 	}
 	for _, f := range m.Files {
-		if left -= f.Size; f.Size < 0 || left < 0 {
+		left -= f.Size
+		if f.Size < 0 || left < 0 {
 			return nil, m, sheaf.TooLarge.New("its files are larger than the task's disk").WithLimit(sheaf.Size(r.Limit).String())
 		}
 	}

@@ -165,7 +165,8 @@ func (w *Worker) heldAnswered(a *wire.Answers) {
 		if !wanted && p.written[x.index] {
 			p.unwanted = append(p.unwanted, storeKey(key.partition, key.attempt))
 		}
-		if p.open--; p.open == 0 {
+		p.open--
+		if p.open == 0 {
 			close(p.done)
 			w.jobs.Go(func() {
 				defer p.unlock()

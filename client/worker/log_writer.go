@@ -163,7 +163,8 @@ func (p *logWriter) run(ctx context.Context) {
 					p.fail(err)
 				}
 			}
-			if unacked += len(x.data); unacked >= flowAckBytes {
+			unacked += len(x.data)
+			if unacked >= flowAckBytes {
 				p.acknowledge(unacked)
 				unacked = 0
 			}
@@ -206,7 +207,8 @@ func (p *logWriter) write(ctx context.Context, stderr bool, data []byte) {
 	p.size += len(data)
 	for len(data) > 0 {
 		n, err := p.logs.Write(stderr, data)
-		if data = data[n:]; err == nil {
+		data = data[n:]
+		if err == nil {
 			return
 		}
 		if stderr || p.stdoutErr != nil {

@@ -11,7 +11,8 @@ func (w *Worker) goDisk(job func()) {
 	w.jobs.Go(func() {
 		for {
 			withSemaphore(w.pool, job)
-			if job = w.nextJob(); job == nil {
+			job = w.nextJob()
+			if job == nil {
 				return
 			}
 		}

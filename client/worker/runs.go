@@ -275,7 +275,8 @@ func (w *Worker) prepared(r *execution.Run, resp *driverpb.PrepareResponse, err 
 		return
 	}
 	if err != nil && driver.Crashed(err) {
-		if d.crashes++; d.crashes < maxPrepareCrashes {
+		d.crashes++
+		if d.crashes < maxPrepareCrashes {
 			w.unprepare(d.driverState)
 			w.notifyDigestWaiters(d, err)
 			return

@@ -138,7 +138,8 @@ func (w *Worker) hold(x *execution.Execution, t *task, p logPiece) bool {
 		return false
 	}
 	t.unmasked = append(t.unmasked, p)
-	if t.unmaskedBytes += len(p.data); t.unmaskedBytes > maxHeld || d.secrets.lost {
+	t.unmaskedBytes += len(p.data)
+	if t.unmaskedBytes > maxHeld || d.secrets.lost {
 		t.withheld = true
 		w.withhold(x, t)
 	}

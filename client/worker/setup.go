@@ -47,7 +47,8 @@ func (w *Worker) acquireEnvironment(ctx context.Context, r *execution.Run, job *
 		if err != nil {
 			return err
 		}
-		if start.User = user; w.cfg.Isolation.Enabled {
+		start.User = user
+		if w.cfg.Isolation.Enabled {
 			expose(start, filepath.Dir(dir), scratch)
 		}
 		if err := sandbox.Chown(user, filepath.Dir(dir), scratch); err != nil {

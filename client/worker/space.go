@@ -31,7 +31,8 @@ func (w *Worker) spaceRequest(r *execution.Run, partition, attempt uint32, shard
 	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(d.job)
 	var own sheaf.Shard
 	if shard != nil {
-		if own, req.Broadcasts = shard.CutBroadcasts(d.job); !d.readsWhole() {
+		own, req.Broadcasts = shard.CutBroadcasts(d.job)
+		if !d.readsWhole() {
 			req.Shard, req.Whole = own, false
 			if s := d.job.Split; s.Batched() && s.Columns() != nil {
 				req.Shard.Data = own.Data[:1] // the other rows have no files
@@ -151,7 +152,8 @@ func (w *Worker) collect(x *execution.Execution) {
 		var onlyLinks bool
 		if t.space != nil && h.err == nil && exited && d.job.Task.IsShell() {
 			var err error
-			if onlyLinks, err = t.space.DropLinks(d.job.Inputs, files); err != nil && wanted {
+			onlyLinks, err = t.space.DropLinks(d.job.Inputs, files)
+			if err != nil && wanted {
 				h = collectResult{kind: sheaf.FailOutput, err: errors.New(withHint(err))}
 			}
 		}

@@ -59,7 +59,8 @@ func (w *Worker) restoreCheckpoint(ctx context.Context, req sandbox.Request, spa
 			return checkpointOrigin{lost: fmt.Sprintf("the checkpoint of attempt %d cannot be read: %s",
 				found.Attempt, status.Convert(err).Message())}, nil
 		default:
-			if err = w.copyCheckpoint(ctx, req, found, space.CheckpointDir()); err == nil || isNoSpace(err) {
+			err = w.copyCheckpoint(ctx, req, found, space.CheckpointDir())
+			if err == nil || isNoSpace(err) {
 				return checkpointOrigin{attempt: found.Attempt}, err
 			}
 			if class, code := sheaf.ClassOf(err), status.Code(err); class == sheaf.Invalid || class == sheaf.NotFound ||

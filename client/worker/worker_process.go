@@ -161,7 +161,8 @@ func (w *Worker) runProcess(p *workerProcess, startTimeout time.Duration) {
 	hasStdout := false
 	err := p.conn.AwaitReady(func(stderr bool, data []byte) {
 		hasStdout = hasStdout || !stderr
-		if output = append(output, data...); len(output) > 2*maxStartLog {
+		output = append(output, data...)
+		if len(output) > 2*maxStartLog {
 			output = append(output[:0], output[len(output)-maxStartLog:]...)
 		}
 	})
@@ -170,7 +171,8 @@ func (w *Worker) runProcess(p *workerProcess, startTimeout time.Duration) {
 	}
 	if err == nil {
 		startLog, load := output, time.Since(begin)
-		if output = nil; hasStdout {
+		output = nil
+		if hasStdout {
 			startLog = append([]byte("what a worker prints before it is ready belongs to no item, so its stdout is here:\n"), startLog...)
 		}
 		w.openGroup(p)
@@ -179,7 +181,8 @@ func (w *Worker) runProcess(p *workerProcess, startTimeout time.Duration) {
 	}
 	failure := ""
 	if err != nil && w.awaitKill(p) {
-		if failure = err.Error(); errors.Is(err, workerproc.ErrExited) {
+		failure = err.Error()
+		if errors.Is(err, workerproc.ErrExited) {
 			failure = describeExit(p.exited)
 		}
 	}

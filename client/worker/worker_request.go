@@ -54,7 +54,8 @@ func (w *Worker) sendRequest(p *workerProcess, x *execution.Execution, s *driver
 		space: t.space, window: &t.window, first: p.handled == 0}
 	q.AddEnv(s.Env, d.task.Varies)
 	if dir, inPlace := d.job.Task.Config[sheaf.WorkDirArgument].(string); inPlace && d.job.Task.Worker.Out != "" {
-		if q.hostOut = q.Out; !filepath.IsAbs(q.Out) {
+		q.hostOut = q.Out
+		if !filepath.IsAbs(q.Out) {
 			q.hostOut = dir + "/" + q.Out // not cleaned: it may end with a link and a dot
 		}
 	}
@@ -101,7 +102,8 @@ func (w *Worker) serveRequest(p *workerProcess, q *workerRequest) error {
 	case errors.Is(err, workerproc.ErrUnread) && moveErr == nil:
 		exited = nil
 	case errors.Is(err, workerproc.ErrExited):
-		if copyExit(exited, p.exited); exited.ExitCode == 0 { // an earlier line of stderr would appear as the cause
+		copyExit(exited, p.exited)
+		if exited.ExitCode == 0 { // an earlier line of stderr would appear as the cause
 			log(true, []byte("the worker's exit code was 0\n"))
 		}
 	case err != nil && !errors.Is(err, errOutOfMemory):
@@ -138,12 +140,14 @@ func (p *workerProcess) exchange(q *workerRequest, log workerproc.LogFunc, x *dr
 	if err != nil {
 		return err
 	}
-	if x.ExitCode = reply.ExitCode; reply.Error != "" { // failures are shown and grouped by their last line of stderr
+	x.ExitCode = reply.ExitCode
+	if reply.Error != "" { // failures are shown and grouped by their last line of stderr
 		log(true, []byte(strings.TrimSuffix(reply.Error, "\n")+"\n"))
 	}
 	if p.group != nil {
 		x.PeakMemoryBytes = p.group.Peak()
-		if x.OutOfMemory = p.group.Events().OOMKills > p.oomKills; x.OutOfMemory {
+		x.OutOfMemory = p.group.Events().OOMKills > p.oomKills
+		if x.OutOfMemory {
 			return errOutOfMemory
 		}
 	}
@@ -209,7 +213,8 @@ func checkWorkspaceClosed(s *sandbox.Space) (err error) {
 func copyExit(x, process *driverpb.Exited) {
 	x.ExitCode, x.Signal, x.OutOfMemory, x.OutOfPids = process.ExitCode, process.Signal, process.OutOfMemory, process.OutOfPids
 	x.Trace, x.TraceAbort = process.Trace, process.TraceAbort
-	if x.PeakMemoryBytes, x.Error = process.PeakMemoryBytes, process.Error; x.ExitCode == 0 {
+	x.PeakMemoryBytes, x.Error = process.PeakMemoryBytes, process.Error
+	if x.ExitCode == 0 {
 		x.Error = "its worker exited before its reply"
 	}
 }

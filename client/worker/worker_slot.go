@@ -169,7 +169,8 @@ func (w *Worker) startFailed(r *execution.Run, reason string) {
 	d := runState(r)
 	reason = d.secrets.set.Mask(reason)
 	w.log.Warn("worker failed to start", "run", r.ID, "error", reason)
-	if d.failedStarts.count++; d.failedStarts.count >= maxFailedStarts && d.failedStarts.err == nil {
+	d.failedStarts.count++
+	if d.failedStarts.count >= maxFailedStarts && d.failedStarts.err == nil {
 		d.failedStarts.err = fmt.Errorf("its worker failed to start %d times on node %s: %s", maxFailedStarts, w.cfg.Node.NodeName, reason)
 	}
 }
@@ -184,7 +185,8 @@ func (w *Worker) processEnded(p *workerProcess, output []byte, failure string) {
 	}
 	if failure != "" && !p.closing && p.handled == 0 {
 		tail := []byte(runState(p.run).secrets.set.Mask(string(p.lastOutput)))
-		if tail = bytes.TrimSpace(tail); len(tail) > maxStartMessage {
+		tail = bytes.TrimSpace(tail)
+		if len(tail) > maxStartMessage {
 			_, tail, _ = bytes.Cut(tail[len(tail)-maxStartMessage:], []byte("\n"))
 		}
 		w.startFailed(p.run, strings.TrimSpace(failure+"\n"+string(tail)))
@@ -199,7 +201,8 @@ func (w *Worker) processEnded(p *workerProcess, output []byte, failure string) {
 func (w *Worker) requestEnded(p *workerProcess, x *execution.Execution, exited *driverpb.Exited, reusable bool) {
 	d := runState(x.Run)
 	if exited != nil {
-		if p.handled++; p.handled == 1 {
+		p.handled++
+		if p.handled == 1 {
 			d.failedStarts.count = 0
 		}
 	}

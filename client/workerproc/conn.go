@@ -143,7 +143,8 @@ func (c *Conn) CheckIdle(log LogFunc) error {
 // Exchange sends a request and waits for its reply. log gets all that the worker has printed before the reply.
 func (c *Conn) Exchange(r *Request, log LogFunc) (Reply, error) {
 	c.request = r.AppendLine(c.request[:0])
-	if c.unsent = c.request; !c.send() {
+	c.unsent = c.request
+	if !c.send() {
 		c.watchRequests(unix.EPOLLOUT)
 	}
 	line, err := c.readLine(log)
@@ -164,7 +165,8 @@ func (c *Conn) Exchange(r *Request, log LogFunc) (Reply, error) {
 func (c *Conn) Finish(log LogFunc) (closed bool) {
 	c.closeFIFO(requests)
 	for c.fds[stdout] >= 0 || c.fds[stderr] >= 0 {
-		if c.lines.data = nil; !c.wait(log) {
+		c.lines.data = nil
+		if !c.wait(log) {
 			c.drain(log, stdout, stderr)
 			break
 		}
@@ -193,7 +195,8 @@ func (c *Conn) readLine(log LogFunc) ([]byte, error) {
 			c.drain(log, stdout, stderr)
 			return line, err
 		}
-		if running = c.wait(log); !running {
+		running = c.wait(log)
+		if !running {
 			c.drain(log, replies)
 		}
 	}

@@ -147,7 +147,8 @@ func (l *lineBuffer) next() ([]byte, error) {
 		case !found:
 			return nil, nil
 		}
-		if l.data = rest; len(bytes.TrimSpace(line)) > 0 {
+		l.data = rest
+		if len(bytes.TrimSpace(line)) > 0 {
 			return line, nil
 		}
 	}

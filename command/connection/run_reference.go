@@ -78,7 +78,8 @@ func ParsePartition(ref string) (run string, index int, err error) {
 	name, number, found := strings.Cut(ref, "/")
 	index = -1
 	if found {
-		if index, err = strconv.Atoi(number); err != nil || index < 0 {
+		index, err = strconv.Atoi(number)
+		if err != nil || index < 0 {
 			return "", 0, exit.Usagef("invalid partition %q: write it as %s/17", number, name)
 		}
 	}

@@ -60,7 +60,8 @@ func followLog(ctx context.Context, client *api.Client, duration time.Duration) 
 			if err == nil && lines < maxLogLines {
 				err = out.Encode(line)
 			}
-			if lines++; err != nil && ctx.Err() == nil {
+			lines++
+			if err != nil && ctx.Err() == nil {
 				done <- err
 				return
 			}

@@ -72,7 +72,8 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 	if slices.ContainsFunc(r.ancestors, func(dir fs.FileInfo) bool { return os.SameFile(dir, info) }) {
 		return fmt.Errorf("%s is a link to a folder around it", hostPath)
 	}
-	if r.dirCount++; r.dirCount > jobspec.MaxFiles { // symbolic links can repeat them endlessly
+	r.dirCount++
+	if r.dirCount > jobspec.MaxFiles { // symbolic links can repeat them endlessly
 		return errTooManyFiles
 	}
 	r.ancestors = append(r.ancestors, info)

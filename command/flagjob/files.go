@@ -104,7 +104,8 @@ func (b *Builder) dated(t *sheaf.Task, f sheaf.JobFile) sheaf.JobFile {
 // attachPath adds a file, or all files of a directory. A path under dir stays relative to it; of others the task sees only the last
 // element. An earlier result in resultDir is skipped.
 func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
-	if p = hostpath.Resolve(p); !filepath.IsAbs(p) {
+	p = hostpath.Resolve(p)
+	if !filepath.IsAbs(p) {
 		p = hostpath.Join(dir, p)
 	}
 	taskPath, err := filepath.Rel(dir, p)

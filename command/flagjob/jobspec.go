@@ -89,7 +89,8 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 		return nil, FormatDiagnostics(err)
 	}
 	b.flags.jobspec = &src
-	if b.dir = nil; local || slices.ContainsFunc(jobs, hasShell) {
+	b.dir = nil
+	if local || slices.ContainsFunc(jobs, hasShell) {
 		if b.dir, err = b.newSpecDir(src, jobs, local); err != nil {
 			return nil, exit.Usagef("%v", err)
 		}

@@ -80,7 +80,8 @@ func shellOperands(t *sheaf.Task) (words []string) {
 			operands = []*syntax.Word{r.Word}
 		} else if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 0 {
 			name := call.Args[0].Lit()
-			if moved = moved || name == "cd" || name == "pushd" || name == "mkdir"; name != "echo" && name != "printf" {
+			moved = moved || name == "cd" || name == "pushd" || name == "mkdir"
+			if name != "echo" && name != "printf" {
 				operands = call.Args
 			}
 		}

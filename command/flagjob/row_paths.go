@@ -28,7 +28,8 @@ func findRelativePath(j *sheaf.Job) string {
 				return value
 			}
 		}
-		if checked++; checked == maxCheckedRows {
+		checked++
+		if checked == maxCheckedRows {
 			break
 		}
 	}

@@ -95,7 +95,8 @@ func matchingGlob(root, value string) []string {
 	if top, rest, ok := strings.Cut(path.Clean(value), "/"); ok {
 		value = top + "/" + scriptscan.FieldsToGlob(rest)
 	}
-	if value = path.Clean(value); !filepath.IsLocal(value) || value == "." {
+	value = path.Clean(value)
+	if !filepath.IsLocal(value) || value == "." {
 		return nil
 	}
 	if matches, _ := doublestar.Glob(os.DirFS(root), escapeValue(value), doublestar.WithNoHidden()); len(matches) == 0 {

@@ -201,7 +201,8 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 	if x.State == Queued && x.Message != "" && x.Message != e.Message {
 		l.emit(Event{Kind: EventWaiting, Launch: x.Name, Message: x.Message})
 	}
-	if e.Launch, e.listed = x, true; x.State == Rejected && e.pending {
+	e.Launch, e.listed = x, true
+	if x.State == Rejected && e.pending {
 		e.pending = false
 		l.fail(now, e.round, x.Name, fmt.Errorf("it can never run: %s", x.Message))
 	}

@@ -114,7 +114,8 @@ func (l *Loop) reconcile(ctx context.Context) (starts int, err error) {
 		if err != nil && (first || ctx.Err() != nil) {
 			return 0, err
 		}
-		if l.ledger.observeList(time.Now(), list, err); err == nil {
+		l.ledger.observeList(time.Now(), list, err)
+		if err == nil {
 			l.cancel(call, l.ledger.toCancel(time.Now()))
 		}
 		return 0, nil // the demand may be old by now

@@ -151,7 +151,8 @@ func (s *Slurm) describe(j job) Launch {
 		message := fmt.Sprintf("Slurm reports %s (%s)", state, reason)
 		if f, err := os.Open(log); err == nil {
 			defer f.Close()
-			if message += ": " + fileTail(f, ""); !s.Temporary {
+			message += ": " + fileTail(f, "")
+			if !s.Temporary {
 				message += fmt.Sprintf(" (in %s)", log)
 			}
 		} else if dir := s.Dir; state == "FAILED" {

@@ -123,7 +123,8 @@ func (s *Srun) Start(ctx context.Context) (string, error) {
 		err := cmd.Wait()
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if x.State = Done; err != nil {
+		x.State = Done
+		if err != nil {
 			x.State, x.Message = Failed, fmt.Sprintf("srun: %v: %s", err, fileTail(log, ""))
 		}
 	}()

@@ -48,7 +48,8 @@ func (l *sshLaunch) describe() Launch {
 func (s *SSH) Configure(node Node, hosts []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.node, s.hosts = node, hosts; s.launches == nil {
+	s.node, s.hosts = node, hosts
+	if s.launches == nil {
 		s.launches = map[string]*sshLaunch{}
 	}
 }
@@ -83,7 +84,8 @@ func (s *SSH) Start(ctx context.Context) (string, error) {
 	conn, err := s.Connect(ctx, host, l.name, node, false)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if l.conn, l.failed = conn, err != nil; err != nil {
+	l.conn, l.failed = conn, err != nil
+	if err != nil {
 		return "", fmt.Errorf("host %s: %w", host, err)
 	}
 	return l.name, nil

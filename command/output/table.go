@@ -100,7 +100,8 @@ func (l *List) Add(item any, id string, row ...string) error {
 		_, err := l.out.WriteString(id + "\n")
 		return err
 	}
-	if l.rows = append(l.rows, row); l.count%listBatch == 0 {
+	l.rows = append(l.rows, row)
+	if l.count%listBatch == 0 {
 		return l.flush()
 	}
 	return nil

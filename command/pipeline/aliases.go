@@ -66,7 +66,8 @@ func (s *aliasSearch) find() string {
 			return false
 		}
 		target, err := filepath.Rel(s.root, host)
-		if target = filepath.ToSlash(target); err != nil || !filepath.IsLocal(target) || target == "." ||
+		target = filepath.ToSlash(target)
+		if err != nil || !filepath.IsLocal(target) || target == "." ||
 			sheaf.PathWithin("/"+link, "/"+target) { // cycles are not followed
 			return false
 		}

@@ -281,7 +281,8 @@ func (p *Pipeline) allRuns(ctx context.Context) ([]sheaf.RunStub, error) {
 	var runs []sheaf.RunStub
 	for params := (url.Values{}); ; {
 		page, meta, err := p.Client.Runs(ctx, api.Read{Params: params})
-		if runs = append(runs, page...); err != nil || meta.NextToken == "" {
+		runs = append(runs, page...)
+		if err != nil || meta.NextToken == "" {
 			slices.SortStableFunc(runs, func(a, b sheaf.RunStub) int { return a.Submitted.Compare(b.Submitted) })
 			return runs, err
 		}

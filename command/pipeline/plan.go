@@ -74,7 +74,8 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 	}
 	p.UI.WarnEscaped(placement.Warnings...)
 	if !job.Splits() {
-		if r.Partitions = job.Count; job.Type == sheaf.JobOps {
+		r.Partitions = job.Count
+		if job.Type == sheaf.JobOps {
 			r.Partitions = placement.Eligible
 		}
 		r.Run = r.Partitions
@@ -90,7 +91,8 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 		return nil
 	})
 	p.UI.WarnEscaped(total.Warnings...)
-	if r.Partitions = total.Partitions; err != nil || r.Run > 0 {
+	r.Partitions = total.Partitions
+	if err != nil || r.Run > 0 {
 		return err
 	}
 	// Without anything to run, the result still changes if an input was deleted.

@@ -61,7 +61,8 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
 	for i, s := range runs {
 		job := p.Jobs[i]
-		if ids = append(ids, string(s.ID)); outcome == nil {
+		ids = append(ids, string(s.ID))
+		if outcome == nil {
 			outcome = exit.ForRun(s.RunStub)
 		}
 		if names := outputNames(job); dir != "" && names != nil && s.Status == sheaf.RunSucceeded {
@@ -108,7 +109,8 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		} else {
 			progress.PrintOutcome(p.UI, p.UI.Stderr, s, runArgs)
 		}
-		if p.explainFailure(job, s, dir); s.Status != sheaf.RunSucceeded {
+		p.explainFailure(job, s, dir)
+		if s.Status != sheaf.RunSucceeded {
 			unfinished = append(unfinished, job.Name)
 		}
 	}
@@ -170,7 +172,8 @@ func (p *Pipeline) printLogs(ctx context.Context, job *sheaf.Job, s sheaf.RunSum
 			return err
 		}}
 	err := f.Follow(ctx)
-	if traces.print(p.UI); !succeeded {
+	traces.print(p.UI)
+	if !succeeded {
 		return nil // the summary has the failure
 	}
 	if err != nil {

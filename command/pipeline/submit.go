@@ -118,7 +118,8 @@ func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRe
 		if err == nil {
 			var reply api.SubmitReply
 			reply, err = send(req)
-			if p.Runs = append(p.Runs, reply.Run); err == nil || mayHaveSucceeded(err) {
+			p.Runs = append(p.Runs, reply.Run)
+			if err == nil || mayHaveSucceeded(err) {
 				sent = append(sent, req.ID)
 			}
 			p.UI.WarnEscaped(reply.Warning)

@@ -46,7 +46,8 @@ func (p *Pipeline) watchVariables(dir string) (report func([]sheaf.RunSummary)) 
 				names = append(names, snapshots[job.Name].Changed(env, job.Task.Env)...)
 			}
 		}
-		if slices.Sort(names); len(names) > 0 {
+		slices.Sort(names)
+		if len(names) > 0 {
 			p.UI.Notef("variables have changed since the reused partitions ran: %s; if that changes their results, add -rerun",
 				output.Escape(strings.Join(slices.Compact(names), ", ")))
 		}

@@ -189,7 +189,8 @@ func firstRows(job *sheaf.Job, n int) (*sheaf.Job, int) {
 	sample, split, table := *job, *job.Split, *job.Split.Rows
 	table.Values, table.Packed, table.Count = nil, nil, 0
 	for row := range job.Split.Rows.All() {
-		if table.Values = append(table.Values, row); len(table.Values) >= n {
+		table.Values = append(table.Values, row)
+		if len(table.Values) >= n {
 			break
 		}
 	}

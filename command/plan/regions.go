@@ -112,7 +112,8 @@ func (p *Planner) previewAll(ctx context.Context, req api.PreviewRequest, each f
 	for _, region := range regions {
 		index := total.Partitions
 		part, err := p.previewRegion(ctx, req, region, cmp.Or(region, p.Conn.Config().Region), func(raw json.RawMessage) error {
-			if index++; req.Limit > 0 && index > req.Limit {
+			index++
+			if req.Limit > 0 && index > req.Limit {
 				return nil
 			}
 			_, rest, _ := bytes.Cut(raw, []byte(",")) // the index comes first

@@ -63,7 +63,8 @@ func diffLines(a, b []string) (changes []string) {
 		}
 		for i := len(a) - 1; i >= 0; i-- {
 			for j := len(b) - 1; j >= 0; j-- {
-				if common[i][j] = max(common[i+1][j], common[i][j+1]); a[i] == b[j] {
+				common[i][j] = max(common[i+1][j], common[i][j+1])
+				if a[i] == b[j] {
 					common[i][j] = common[i+1][j+1] + 1
 				}
 			}
@@ -94,7 +95,8 @@ func nextStarts(p *sheaf.Periodic, now time.Time, n int) (list []string) {
 		return nil // the jobspec was checked
 	}
 	for range n {
-		if now = s.Next(now); now.IsZero() {
+		now = s.Next(now)
+		if now.IsZero() {
 			break
 		}
 		list = append(list, now.Local().Format(output.StartFormat))

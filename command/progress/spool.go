@@ -51,7 +51,8 @@ func (f *Follower) spoolLog(ctx context.Context, e api.Ended, stderr bool, head 
 		_, err := file.Write(data)
 		return err
 	}
-	if err = write(head); err == nil && e.More {
+	err = write(head)
+	if err == nil && e.More {
 		o := api.LogOptions{Attempt: e.Attempt, Stderr: stderr, Offset: int64(len(head))}
 		var body io.ReadCloser
 		if body, err = f.Client.Log(ctx, f.Run, e.Partition, o); err == nil {

@@ -78,7 +78,8 @@ func create(name string) (*Dir, error) {
 		err := createRoot(root)
 		if err == nil {
 			var d *Dir
-			if d, err = open(filepath.Join(root, runsDir, name), lockTimeout); err == nil || errors.Is(err, ErrLocked) {
+			d, err = open(filepath.Join(root, runsDir, name), lockTimeout)
+			if err == nil || errors.Is(err, ErrLocked) {
 				return d, err
 			}
 		}

@@ -102,11 +102,13 @@ func (m *model) refresh() tea.Cmd {
 }
 
 func (m *model) receive(s snapshot) {
-	if m.fetchErr = s.err; s.err != nil {
+	m.fetchErr = s.err
+	if s.err != nil {
 		return
 	}
 	header, body := m.content()
-	if m.data = s; s.query.screen == logScreen && m.scroll+m.bodyHeight(header) >= len(body) {
+	m.data = s
+	if s.query.screen == logScreen && m.scroll+m.bodyHeight(header) >= len(body) {
 		m.scroll = math.MaxInt32 // follow the end
 	}
 	m.move(0)
@@ -183,7 +185,8 @@ func (m *model) open() {
 		return
 	}
 	q, s := m.query, m.data.summary
-	if q.screen = logScreen; len(s.Failures) > 0 && len(s.Failures[0].Partitions) > 0 {
+	q.screen = logScreen
+	if len(s.Failures) > 0 && len(s.Failures[0].Partitions) > 0 {
 		q.partition, q.stderr = s.Failures[0].Partitions[0].First, true
 	} else if len(s.Slowest) > 0 {
 		q.partition = s.Slowest[0].Index

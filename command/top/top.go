@@ -34,7 +34,8 @@ func Run(ctx context.Context, ui *output.UI, client *api.Client, filter string) 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m := &model{ui: ui, query: q, fetch: func(q query) snapshot { return q.fetch(ctx, client) }}
-	if m.data = m.fetch(q); m.data.err != nil {
+	m.data = m.fetch(q)
+	if m.data.err != nil {
 		return m.data.err
 	}
 	if !output.IsTerminal(ui.Stdin) || !output.IsTerminal(ui.Stdout) {
@@ -158,7 +159,8 @@ func (s *snapshot) fetchLog(ctx context.Context, c *api.Client) error {
 	}
 	defer log.Close()
 	data, err := io.ReadAll(io.LimitReader(log, maxLogBytes))
-	if s.log = string(data); len(data) == maxLogBytes {
+	s.log = string(data)
+	if len(data) == maxLogBytes {
 		s.log += "\n[the rest is too long for this screen: use agent job logs]"
 	}
 	return err

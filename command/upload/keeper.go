@@ -165,8 +165,10 @@ func (k *Keeper) watchLoop(ctx context.Context) {
 				ready = append(ready, n.ID)
 			}
 		}
-		if read.Index = 0; err == nil && meta.NextToken == "" {
-			if read.Index = meta.Index; slices.Equal(ready, checked) {
+		read.Index = 0
+		if err == nil && meta.NextToken == "" {
+			read.Index = meta.Index
+			if slices.Equal(ready, checked) {
 				continue
 			}
 		}

@@ -91,7 +91,8 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 	if err == nil && (len(members) > 0 || len(groups) == 0) {
 		flush()
 	}
-	if err = cmp.Or(g.Wait(), err); err == nil && sc.rejected > 0 {
+	err = cmp.Or(g.Wait(), err)
+	if err == nil && sc.rejected > 0 {
 		slices.Sort(sc.problems)
 		if more := sc.rejected - len(sc.problems); more > 0 {
 			sc.problems = append(sc.problems, fmt.Sprintf("and %d more", more))
@@ -151,7 +152,8 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 func (sc *scanner) reject(problem string) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
-	if sc.rejected++; len(sc.problems) < maxNamed {
+	sc.rejected++
+	if len(sc.problems) < maxNamed {
 		sc.problems = append(sc.problems, problem)
 	}
 }
@@ -162,7 +164,8 @@ func (sc *scanner) describe(m *member, local string) (problem string, err error)
 	case len(m.Path) > maxPath:
 		return fmt.Sprintf("has a path of more than %d bytes", maxPath), nil
 	case o.Open != nil:
-		if m.stat.size = o.Size; o.Exec {
+		m.stat.size = o.Size
+		if o.Exec {
 			m.Kind = pack.Executable
 		}
 		return "", nil
@@ -172,7 +175,8 @@ func (sc *scanner) describe(m *member, local string) (problem string, err error)
 	}
 	info, err := os.Lstat(local)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
-		if m.Link, problem, err = sc.origins.linkTarget(m.origin, m.Path); m.Link != "" || problem != "" || err != nil {
+		m.Link, problem, err = sc.origins.linkTarget(m.origin, m.Path)
+		if m.Link != "" || problem != "" || err != nil {
 			m.Kind = pack.Link
 			return problem, err
 		}
@@ -193,7 +197,8 @@ func (sc *scanner) describe(m *member, local string) (problem string, err error)
 	case mode&0o100 != 0:
 		m.Kind = pack.Executable
 	}
-	if m.stat = statOf(info); !sc.noTimes {
+	m.stat = statOf(info)
+	if !sc.noTimes {
 		m.MTime = cmp.Or(m.stat.mtime, 1) // 0 means none
 	}
 	return "", nil
@@ -277,7 +282,8 @@ func (sc *scanner) hashPack(ctx context.Context, n int, sections []section) (ref
 				s.member.Kind = pack.Executable
 			}
 			first = false
-			if sum.Write(b); len(sections) > 1 {
+			sum.Write(b)
+			if len(sections) > 1 {
 				whole.Write(b)
 			}
 			return nil

@@ -213,7 +213,8 @@ func readNames(dir string) (names []string, err error) {
 	for {
 		entries, err := f.ReadDir(source.BatchEntries)
 		for _, e := range entries {
-			if names = append(names, e.Name()); e.IsDir() {
+			names = append(names, e.Name())
+			if e.IsDir() {
 				names[len(names)-1] += "/"
 			}
 		}

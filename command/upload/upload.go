@@ -107,7 +107,8 @@ func (s *sender) attempt(ctx context.Context, tree Tree) (url string, err error)
 func (s *sender) report(change func(*Progress)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if change(&s.progress); s.onProgress != nil {
+	change(&s.progress)
+	if s.onProgress != nil {
 		s.onProgress(s.progress)
 	}
 }

@@ -30,7 +30,8 @@ func OpenRoot(host string) (*Root, error) {
 
 // Close releases the descriptors. It may be called again.
 func (r *Root) Close() {
-	if r.Forget(); r.fd >= 0 {
+	r.Forget()
+	if r.fd >= 0 {
 		_ = unix.Close(r.fd)
 	}
 	r.fd = -1
@@ -56,7 +57,8 @@ func (r *Root) At(p string) Entry {
 		e.dir = r.parentFD
 	default:
 		r.Forget()
-		if e.dir, e.err = openDir(r.fd, parent); e.err == nil {
+		e.dir, e.err = openDir(r.fd, parent)
+		if e.err == nil {
 			r.parent, r.parentFD = parent, e.dir
 		}
 	}

@@ -215,7 +215,8 @@ func (c *Cache) fetch(ctx context.Context, f *file, key Key, fetch Fetch) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer close(f.ready)
-	if f.err = err; err != nil {
+	f.err = err
+	if err != nil {
 		delete(c.files, f.digest)
 		return
 	}
@@ -231,7 +232,8 @@ func (c *Cache) account(f *file, bytes int64) {
 	if f.origin == "" {
 		return
 	}
-	if c.byOrigin[f.origin] += bytes; c.byOrigin[f.origin] <= 0 {
+	c.byOrigin[f.origin] += bytes
+	if c.byOrigin[f.origin] <= 0 {
 		delete(c.byOrigin, f.origin)
 	}
 }
@@ -261,7 +263,8 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	if key.Modified == 0 && out.file == nil {
 		out.path = final // it is written in one call, so it needs no other name until it is complete
 	}
-	if err = out.finish(mode); err == nil && key.Modified != 0 {
+	err = out.finish(mode)
+	if err == nil && key.Modified != 0 {
 		err = os.Chtimes(out.path, time.Time{}, time.Unix(0, key.Modified))
 	}
 	if err == nil && out.path != final {
@@ -295,7 +298,8 @@ func (c *limitWriter) Write(p []byte) (int, error) {
 func (c *Cache) release(f *file) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if f.refs--; f.refs > 0 || c.files[f.digest] != f {
+	f.refs--
+	if f.refs > 0 || c.files[f.digest] != f {
 		return
 	}
 	f.idle = c.idle.PushFront(f)

@@ -93,7 +93,8 @@ type countingReader struct{ *input }
 
 func (c countingReader) Read(p []byte) (int, error) {
 	n, err := c.src.Read(p)
-	if c.offset += int64(n); err != nil && !errors.Is(err, io.EOF) {
+	c.offset += int64(n)
+	if err != nil && !errors.Is(err, io.EOF) {
 		c.err = err
 	}
 	return n, err
@@ -199,7 +200,8 @@ func (g *gzipMember) next() error {
 		return g.padding()
 	}
 	var err error
-	if g.unfinished = false; g.Reader == nil {
+	g.unfinished = false
+	if g.Reader == nil {
 		g.Reader, err = gzip.NewReader(g.in.Reader)
 	} else {
 		err = g.Reset(g.in.Reader)

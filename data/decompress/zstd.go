@@ -49,7 +49,8 @@ const (
 
 func (z *zstdFrame) Read(p []byte) (int, error) {
 	n, err := z.d.Read(p)
-	if z.decoded += int64(n); z.large && z.decoded > 2*defaultWindow+maxRatio*(z.in.pos()-z.start) {
+	z.decoded += int64(n)
+	if z.large && z.decoded > 2*defaultWindow+maxRatio*(z.in.pos()-z.start) {
 		return 0, sheaf.TooLarge.New("it has a large window and expands too much").WithLimitf("%d times its size", maxRatio).
 			WithHint("compress it again without --long")
 	}
@@ -78,7 +79,8 @@ func (z *zstdFrame) close() {
 	if z.d == nil {
 		return
 	}
-	if z.d.Close(); z.large {
+	z.d.Close()
+	if z.large {
 		z.large, z.d = false, nil
 		debug.FreeOSMemory() // before the next reader allocates its window
 		<-largeWindow

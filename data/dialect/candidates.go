@@ -60,7 +60,8 @@ func (r *candidates) Write(b []byte) (int, error) {
 
 func (r *candidates) forkBackslashes(s *Scanner) {
 	for _, quotes := range []string{sheaf.QuotesBackslash, sheaf.QuotesEscape} {
-		if r.fork(s, quotes, s.Padded); s.doubled { // which it would not have accepted
+		r.fork(s, quotes, s.Padded)
+		if s.doubled { // which it would not have accepted
 			r.all[len(r.all)-1].Malformed.add(s.Line)
 		}
 	}

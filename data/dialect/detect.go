@@ -61,7 +61,8 @@ func sniff(name string, sample []byte, complete bool, settings Settings) (*candi
 		if bytes.Contains(sample[:result.Preamble], []byte("=")) {
 			r.all[0].Line++
 		}
-		if _, _ = r.Write(text); complete { // never fails
+		_, _ = r.Write(text)
+		if complete { // never fails
 			r.close()
 		}
 		return r

@@ -66,7 +66,8 @@ func PlainLines(text []byte, n int) int {
 	for range n {
 		line, _, ended := bytes.Cut(text[end:], []byte("\n"))
 		end += len(line) + 1
-		if line = bytes.TrimRight(line, "\r"); !ended || bytes.ContainsAny(line, "\r\\\x00") {
+		line = bytes.TrimRight(line, "\r")
+		if !ended || bytes.ContainsAny(line, "\r\\\x00") {
 			return -1
 		}
 		quoted := false

@@ -25,7 +25,8 @@ type Finding struct {
 }
 
 func (f *Finding) add(line int64) {
-	if f.Count++; f.Count == 1 {
+	f.Count++
+	if f.Count == 1 {
 		f.Line = line
 	}
 }
@@ -124,7 +125,8 @@ func (s *Scanner) step(c byte) bool {
 		s.Line++
 	}
 	if s.state == inQuoteEscape || s.state == inTextEscape {
-		if s.state--; c == '"' || c == '\\' || s.Quotes == sheaf.QuotesEscape && (c == s.Separator || c == '\n' || c == '\r') {
+		s.state--
+		if c == '"' || c == '\\' || s.Quotes == sheaf.QuotesEscape && (c == s.Separator || c == '\n' || c == '\r') {
 			s.escapes.add(line)
 			s.keep(c)
 			return false
@@ -176,7 +178,8 @@ func (s *Scanner) unquoted(c byte, line int64) bool {
 		s.state, s.quoteLine = inQuotes, line
 		s.quoted.add(line)
 	case c == ' ' && s.state <= inPadding:
-		if s.state = inPadding; !s.Padded {
+		s.state = inPadding
+		if !s.Padded {
 			s.keep(c)
 		}
 	case c == ' ' && s.state >= atClose && s.Padded:
@@ -185,7 +188,8 @@ func (s *Scanner) unquoted(c byte, line int64) bool {
 		s.beginText()
 		s.state = inTextEscape
 	default:
-		if s.beginText(); quote {
+		s.beginText()
+		if quote {
 			s.bare.add(line)
 		} else if c == '"' {
 			s.textQuotes++
@@ -204,7 +208,8 @@ func (s *Scanner) beginText() {
 }
 
 func (s *Scanner) keep(b ...byte) {
-	if s.overflow = s.overflow || len(s.text)+len(s.ends)+len(b) > s.Keep; !s.overflow {
+	s.overflow = s.overflow || len(s.text)+len(s.ends)+len(b) > s.Keep
+	if !s.overflow {
 		s.text = append(s.text, b...)
 	}
 }
@@ -212,7 +217,8 @@ func (s *Scanner) keep(b ...byte) {
 func (s *Scanner) endValue() {
 	s.values++
 	s.state = atValue
-	if s.keep(); s.Keep > 0 && !s.overflow {
+	s.keep()
+	if s.Keep > 0 && !s.overflow {
 		s.ends = append(s.ends, len(s.text))
 	}
 }
@@ -223,7 +229,8 @@ func (s *Scanner) endRecord() {
 	if !s.filled {
 		return
 	}
-	if s.records++; s.records == 1 {
+	s.records++
+	if s.records == 1 {
 		s.columns, s.minColumns, s.last = s.values, s.values, s.values
 	}
 	if s.values != s.last {

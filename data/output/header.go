@@ -112,7 +112,8 @@ func endOfRecords(data []byte, complete bool, records int, name string) int {
 		if s.InQuotes() { // an unterminated quote is literal
 			return endOfLines(data, records)
 		}
-		if end += n; !ended {
+		end += n
+		if !ended {
 			return -1
 		}
 	}

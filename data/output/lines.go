@@ -39,7 +39,8 @@ func Lines(manifest io.ReaderAt, size int64, fn func(*Line) error) error {
 			data, err = buf.ReadSlice('\n')
 		}
 		if errors.Is(err, io.EOF) {
-			if err = nil; offset == begin {
+			err = nil
+			if offset == begin {
 				return nil
 			}
 		}

@@ -17,7 +17,8 @@ func Section(manifest io.ReaderAt, size int64, output, from, before string) (*io
 	s := &searcher{manifest: manifest, buf: bufio.NewReader(nil)}
 	begin, end := int64(0), int64(0)
 	for name := ""; name != output && s.err == nil; {
-		if begin = end; begin == size {
+		begin = end
+		if begin == size {
 			break
 		}
 		name = s.keyAt(begin).Output

@@ -76,7 +76,8 @@ func (t *transcoder) columnChunk(shift int64) (pages extent) {
 		switch f.id {
 		case chunkPath:
 			from := t.offset()
-			if t.drop(f); t.offset() > from+1 { // not the empty string
+			t.drop(f)
+			if t.offset() > from+1 { // not the empty string
 				t.ok(errExternal)
 			}
 		case chunkOffset: // deprecated, but required
@@ -142,10 +143,12 @@ func newLayout(ctx context.Context, skeleton, groups []byte, firstRow int64) (la
 	scan, rewrite := newTranscoder(ctx, groups), newTranscoder(ctx, groups)
 	for start := int64(len(magic)); scan.src.Len() > 0; {
 		g, before := scan.rowGroup(0, 0), rewrite.dst.Len()
-		if scan.dst.Reset(); scan.err != nil {
+		scan.dst.Reset()
+		if scan.err != nil {
 			return layout{}, scan.err
 		}
-		if rewrite.rowGroup(start, start-g.pages.from); g.rows == 0 {
+		rewrite.rowGroup(start, start-g.pages.from)
+		if g.rows == 0 {
 			rewrite.dst.Truncate(before)
 			continue
 		}

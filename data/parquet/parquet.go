@@ -106,10 +106,12 @@ func parseFooter(ctx context.Context, footer []byte, pagesEnd int64) (groups []g
 			t.eachStruct(f, func() {
 				from := t.offset()
 				g := t.rowGroup(0, 0)
-				if t.dst.Reset(); g.rows == 0 || t.err != nil {
+				t.dst.Reset()
+				if g.rows == 0 || t.err != nil {
 					return
 				}
-				if rows, pageBytes = rows+g.rows, pageBytes+g.pages.size(); g.pages.to > pagesEnd || pageBytes > pagesEnd {
+				rows, pageBytes = rows+g.rows, pageBytes+g.pages.size()
+				if g.pages.to > pagesEnd || pageBytes > pagesEnd {
 					t.ok(errors.New("its row groups do not fit into the file"))
 				}
 				groups = append(groups, groupEntry{g, extent{from, t.offset()}})
@@ -156,7 +158,8 @@ func Cut(ctx context.Context, f File, maxBytes int64, digests bool, yield func(*
 		size := int64(len(magic)+len(emptyFooter)+tailSize) + binary.MaxVarintLen32 // the list's length grows
 		for ; len(groups) > 0; groups = groups[1:] {
 			g := groups[0]
-			if size += g.pages.size() + g.metadata.size(); p.RowGroups.Rows == 0 {
+			size += g.pages.size() + g.metadata.size()
+			if p.RowGroups.Rows == 0 {
 				p.Offset, metadata.from = g.pages.from, g.metadata.from
 			} else if size > maxBytes {
 				break

@@ -89,7 +89,8 @@ func (b *bucketDestination) putParts(ctx context.Context, o Object, body io.Read
 			err = &readError{err}
 			break
 		}
-		if remaining -= int64(len(data)); remaining == 0 {
+		remaining -= int64(len(data))
+		if remaining == 0 {
 			if err = expectEOF(body); err != nil {
 				break
 			}

@@ -32,7 +32,8 @@ type File struct {
 func Cut(ctx context.Context, f File, rule Rule) (pieces Pieces, warnings []string, err error) {
 	cut := func(yield func(*sheaf.Piece) error) error { return f.cut(ctx, rule, yield) }
 	if rule.Settings == (dialect.Settings{}) {
-		if pieces, err = Collect(rule, cut); !errors.Is(err, ErrIrregular) {
+		pieces, err = Collect(rule, cut)
+		if !errors.Is(err, ErrIrregular) {
 			return pieces, nil, err
 		}
 	}
@@ -148,7 +149,8 @@ func (w *irregularityCheck) check(b []byte, final bool) error {
 	csv, irregular := rule.Kind == sheaf.RecordsCSV, false
 	if !w.checked {
 		w.prefix = append(w.prefix, b[:min(len(b), nearCut-len(w.prefix))]...)
-		if w.checked = final || len(w.prefix) == nearCut; w.checked {
+		w.checked = final || len(w.prefix) == nearCut
+		if w.checked {
 			if err := checkPrefix(w.prefix); err != nil {
 				return err
 			}

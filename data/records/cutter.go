@@ -56,7 +56,8 @@ type boundary struct {
 func NewCutter(rule Rule, yield func(*sheaf.Piece) error) *Cutter {
 	c := &Cutter{rule: rule, yield: yield, headers: rule.Header, line: 1, newline: '\n', quotes: quotes{prev: '\n'}}
 	if d := rule.detected; d != nil {
-		if c.newline = d.LineEnd; rule.Kind == sheaf.RecordsCSV {
+		c.newline = d.LineEnd
+		if rule.Kind == sheaf.RecordsCSV {
 			c.scanner = dialect.NewScanner(*d)
 		}
 	}
@@ -104,7 +105,8 @@ func (c *Cutter) Add(b []byte) error {
 		if err := c.add(b[:1]); err != nil {
 			return err
 		}
-		if b = b[1:]; c.bomLen == int64(len(byteOrderMark)) {
+		b = b[1:]
+		if c.bomLen == int64(len(byteOrderMark)) {
 			c.quotes.prev = '\n'
 		}
 	}
@@ -169,7 +171,8 @@ func (c *Cutter) scan(b []byte) error {
 func (c *Cutter) scanDialect(b []byte) error {
 	for i := int(max(c.bomLen-c.pos, 0)); i < len(b); {
 		n, ended := c.scanner.Scan(b[i:])
-		if i += n; ended {
+		i += n
+		if ended {
 			if err := c.scanUnquoted(b, i-1, i); err != nil {
 				return err
 			}
@@ -202,7 +205,8 @@ func (c *Cutter) scanUnquoted(b []byte, from, to int) error {
 		}
 		from += n + 1
 		c.recordEnd = c.pos + int64(from)
-		if c.headers--; c.headers == 0 {
+		c.headers--
+		if c.headers == 0 {
 			if err := c.begin(c.recordEnd); err != nil {
 				return err
 			}

@@ -35,7 +35,8 @@ func clone(h hash.Hash) hash.Hash {
 // block sets the current block. All bytes before it were hashed or are held.
 func (d *digests) block(b []byte, offset int64) {
 	if d != nil {
-		if d.data, d.blockStart = b, offset-int64(len(d.held)); len(d.held) > 0 {
+		d.data, d.blockStart = b, offset-int64(len(d.held))
+		if len(d.held) > 0 {
 			d.data = slices.Concat(d.held, b)
 		}
 	}

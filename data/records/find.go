@@ -64,7 +64,8 @@ func Find(ctx context.Context, s Source, rule Rule) (pieces Pieces, warnings []s
 	lines := rule.Kind == sheaf.RecordsLines || rule.Kind == sheaf.RecordsJSONL
 	dense := rule.MaxBytes < smallPiece && s.Size/rule.MaxBytes > maxSmallCuts
 	if lines && !dense && !rule.Digests && decompress.TrimSuffix(s.Name) == s.Name {
-		if pieces, err = findBySeeking(ctx, s, rule); !errors.Is(err, ErrIrregular) {
+		pieces, err = findBySeeking(ctx, s, rule)
+		if !errors.Is(err, ErrIrregular) {
 			return pieces, nil, err
 		}
 	}
@@ -89,7 +90,8 @@ func findBySeeking(ctx context.Context, s Source, rule Rule) (Pieces, error) {
 func PieceName(file string) (stem, ext string) {
 	file = decompress.TrimSuffix(file)
 	ext = path.Ext(file)
-	if stem = file[:len(file)-len(ext)]; stem == "" || strings.HasSuffix(stem, "/") { // ".profile" has no extension
+	stem = file[:len(file)-len(ext)]
+	if stem == "" || strings.HasSuffix(stem, "/") { // ".profile" has no extension
 		return file, ""
 	}
 	return stem, ext

@@ -116,7 +116,8 @@ func (n *nearCutter) header() (int64, error) {
 	for offset := int64(0); offset < n.size; {
 		b, err := n.read(offset, min(offset+nearCut, n.size))
 		if err == nil && offset == 0 {
-			if err = checkPrefix(b); err == nil && (dialect.LineEnd(b) != '\n' || remaining == 1 && dialect.HasSeparatorLine(b)) {
+			err = checkPrefix(b)
+			if err == nil && (dialect.LineEnd(b) != '\n' || remaining == 1 && dialect.HasSeparatorLine(b)) {
 				err = ErrIrregular
 			}
 		}
@@ -133,7 +134,8 @@ func (n *nearCutter) header() (int64, error) {
 		if remaining == 0 {
 			return offset, nil
 		}
-		if offset += int64(len(b)); offset > MaxHeader {
+		offset += int64(len(b))
+		if offset > MaxHeader {
 			return 0, n.rule.longHeader()
 		}
 	}
@@ -172,7 +174,8 @@ func (n *nearCutter) end(begin, limit int64) (int64, error) {
 		if i := bytes.IndexByte(b, '\n'); i >= 0 {
 			return from + int64(i) + 1, nil
 		}
-		if from = to; from-begin > MaxRecord {
+		from = to
+		if from-begin > MaxRecord {
 			return 0, n.rule.longRecord(n.describePosition(begin))
 		}
 	}

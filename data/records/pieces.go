@@ -17,7 +17,8 @@ type Pieces struct {
 func Collect(rule Rule, cut func(yield func(*sheaf.Piece) error) error) (Pieces, error) {
 	p := Pieces{cut: cut}
 	err := cut(func(piece *sheaf.Piece) error {
-		if p.Count++; p.Count <= maxBuffered {
+		p.Count++
+		if p.Count <= maxBuffered {
 			p.Buffered = append(p.Buffered, *piece)
 		}
 		if rule.MaxPieces > 0 && p.Count > rule.MaxPieces {

@@ -55,7 +55,8 @@ func (r *Report) NoteDialect(name string, warnings []string) {
 	if len(warnings) == 0 {
 		return
 	}
-	if r.ambiguousFiles++; r.ambiguousFiles == 1 {
+	r.ambiguousFiles++
+	if r.ambiguousFiles == 1 {
 		for _, w := range warnings {
 			r.dialectWarnings = append(r.dialectWarnings, fmt.Sprintf("%q: %s", name, strings.ReplaceAll(w, "\n", "; ")))
 		}
@@ -78,7 +79,8 @@ func (r *Report) NoteBinary(name, format string) {
 	if format == "" {
 		return
 	}
-	if r.binaryFiles++; r.binaryFiles == 1 {
+	r.binaryFiles++
+	if r.binaryFiles == 1 {
 		r.binaryExample = fmt.Sprintf("%q is %s", name, format)
 	}
 }
@@ -89,7 +91,8 @@ func (r *Report) NotePiece(name string, p *sheaf.Piece, maxBytes int64) {
 		return
 	}
 	if name != r.lastCoarse {
-		if r.coarseFiles++; r.coarseFiles == 1 {
+		r.coarseFiles++
+		if r.coarseFiles == 1 {
 			r.firstCoarse = name
 		}
 	}

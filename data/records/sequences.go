@@ -52,8 +52,10 @@ func (s *sequenceScanner) scan(b []byte, begin func(int), accept func() error) e
 			}
 		}
 		text, _, ended := bytes.Cut(b[i:], []byte{s.newline})
-		if s.addText(text); s.undecided && (!s.fastq || ended || len(s.name) == maxReadName) {
-			if s.undecided = false; !s.fastq || !bytes.Equal(readName(s.name), readName(s.previous)) {
+		s.addText(text)
+		if s.undecided && (!s.fastq || ended || len(s.name) == maxReadName) {
+			s.undecided = false
+			if !s.fastq || !bytes.Equal(readName(s.name), readName(s.previous)) {
 				if err := accept(); err != nil {
 					return err
 				}
@@ -155,7 +157,8 @@ func (s *sequenceScanner) invalid(format string, line int64) error {
 func (c *Cutter) scanSequences(b []byte) error {
 	skip := min(max(c.bomLen-c.pos, 0), int64(len(b)))
 	return c.sequences.scan(b[skip:], func(i int) {
-		if c.record = (boundary{offset: c.pos + skip + int64(i)}); c.compressed {
+		c.record = (boundary{offset: c.pos + skip + int64(i)})
+		if c.compressed {
 			c.record = c.boundaryAt(c.record.offset, nil)
 		}
 		c.recordCounts = !c.compressed || c.seeking

@@ -37,7 +37,8 @@ func remove(parent int, name string, parallel bool) error {
 		if !maybeDir {
 			return unix.Unlinkat(fd, name, 0)
 		}
-		if dirs++; !parallel || dirs < manyDirs {
+		dirs++
+		if !parallel || dirs < manyDirs {
 			return remove(fd, name, parallel)
 		}
 		group.Go(func() error { return remove(fd, name, false) })

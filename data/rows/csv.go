@@ -55,7 +55,8 @@ func (r *reader) readCSV(name string, o Options) error {
 	for i, b := range blocks {
 		for blocks[i] = nil; len(b) > 0; {
 			n, ended := t.scanner.Scan(b)
-			if b = b[n:]; ended {
+			b = b[n:]
+			if ended {
 				if err := t.record(); err != nil {
 					return err
 				}
@@ -127,7 +128,8 @@ func (t *csvReader) readAll() (blocks [][]byte, err error) {
 		default:
 			blocks = append(blocks, bytes.ReplaceAll(b, t.wideSeparator, placeholder))
 		}
-		if _, _ = t.in.Discard(len(b)); err != nil { // they are buffered
+		_, _ = t.in.Discard(len(b))
+		if err != nil { // they are buffered
 			return blocks, nil
 		}
 	}
@@ -141,7 +143,8 @@ func (t *csvReader) record() error {
 			`write a quote in it as in "5"" disk"; or if quotes are text in this file, set quotes = "none" (-quotes none)`)
 	}
 	row, ok := s.Values(t.row[:0])
-	if t.row = row; !ok {
+	t.row = row
+	if !ok {
 		return t.longRow(line)
 	}
 	if len(row) == 0 || len(row) == 1 && len(t.out.Columns) > 1 && len(bytes.TrimSpace(row[0])) == 0 { // a blank line
@@ -156,7 +159,8 @@ func (t *csvReader) record() error {
 		}
 		var names []string
 		for i, name := range row {
-			if t.unnamed++; len(bytes.TrimSpace(name)) > 0 {
+			t.unnamed++
+			if len(bytes.TrimSpace(name)) > 0 {
 				if i >= maxColumns {
 					return t.longRow(line)
 				}
@@ -233,7 +237,8 @@ func (r *reader) header(line int64, names []string) error {
 	}
 	first := make(map[string]int, len(names))
 	for i := range names {
-		if names[i] = strings.TrimSpace(names[i]); !utf8.ValidString(names[i]) {
+		names[i] = strings.TrimSpace(names[i])
+		if !utf8.ValidString(names[i]) {
 			return r.invalid(line, fmt.Sprintf("the name of column %d is not UTF-8 text", i+1), notUTF8)
 		}
 		if strings.IndexByte(names[i], 0) >= 0 {

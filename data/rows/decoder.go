@@ -40,7 +40,8 @@ func (d decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err 
 				r, size = pair, 4
 			}
 		}
-		if read += size; utf8.ValidRune(r) {
+		read += size
+		if utf8.ValidRune(r) {
 			written += utf8.EncodeRune(dst[written:], r)
 		} else {
 			dst[written] = 0xff

@@ -309,7 +309,8 @@ func (r *reader) eachLine(end byte, yield func(line int64, text []byte) error) e
 	for line := int64(1); ; line++ {
 		text, err := r.in.ReadSlice(end)
 		for long = long[:0]; errors.Is(err, bufio.ErrBufferFull); text, err = r.in.ReadSlice(end) {
-			if long = append(long, text...); len(long) > maxLine {
+			long = append(long, text...)
+			if len(long) > maxLine {
 				return r.longRow(line)
 			}
 		}

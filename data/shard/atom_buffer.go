@@ -30,7 +30,8 @@ func (t *inputNames) id(name string) uint64 {
 	if t.last < len(t.names) && t.names[t.last] == name {
 		return uint64(t.last)
 	}
-	if t.last = slices.Index(t.names, name); t.last < 0 {
+	t.last = slices.Index(t.names, name)
+	if t.last < 0 {
 		t.last, t.names = len(t.names), append(t.names, name)
 	}
 	return uint64(t.last)
@@ -76,7 +77,8 @@ func (h *atomBuffer) put(a *Atom, inputs *inputNames) {
 	h.blocks[len(h.blocks)-1] = b
 	if h.n > 0 {
 		h.path = append(h.path[:shared], a.Path[shared:]...)
-		if h.mtime = a.MTime; a.Tag != "" {
+		h.mtime = a.MTime
+		if a.Tag != "" {
 			h.mtime = 0
 		}
 	}

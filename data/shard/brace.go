@@ -69,7 +69,8 @@ func expandBraces(pattern, piece string) ([]string, error) {
 		case '{':
 			depth++
 		case '}':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				inner, end = append(inner, piece[from:i]), i
 			}
 		case ',':

@@ -286,7 +286,8 @@ func (t *combiner) productSize(parts []*expr, key string) uint64 {
 	n := uint64(1)
 	for _, part := range parts {
 		high, low := bits.Mul64(n, t.count(part, key))
-		if n = low; high > 0 {
+		n = low
+		if high > 0 {
 			n = math.MaxUint64
 		}
 	}

@@ -18,7 +18,8 @@ type sample struct {
 }
 
 func (s *sample) add(path string) {
-	if s.n++; s.n <= maxExamples {
+	s.n++
+	if s.n <= maxExamples {
 		s.first = append(s.first, strings.Clone(path))
 	}
 }
@@ -113,7 +114,8 @@ func (r *Rule) isHidden(e *sheaf.Entry) bool {
 }
 
 func (s *diagnostics) recordNested(path, dir string) {
-	if s.nestedMatches.add(path); s.nestingDir == "" {
+	s.nestedMatches.add(path)
+	if s.nestingDir == "" {
 		s.nestingDir = strings.Clone(dir)
 	}
 }

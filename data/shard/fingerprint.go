@@ -148,7 +148,8 @@ func (f *Fingerprinter) Fingerprint(v *View) Fingerprint {
 			f.repeats = map[uint64]uint32{}
 		}
 		key := binary.BigEndian.Uint64(sum[:])
-		if f.repeats[key]++; f.repeats[key] > 1 {
+		f.repeats[key]++
+		if f.repeats[key] > 1 {
 			sum = sha256.Sum256(binary.BigEndian.AppendUint32(sum[:], f.repeats[key]))
 		}
 	}

@@ -101,7 +101,8 @@ func cutSegments(pattern string) (parts []string, err error) {
 	for i := 0; i < len(pattern); i++ {
 		switch pattern[i] {
 		case '\\':
-			if i++; i == len(pattern) {
+			i++
+			if i == len(pattern) {
 				return nil, globError(pattern, "ends in a backslash", `write "\\\\" for a backslash itself`)
 			}
 			if pattern[i] == '/' {
@@ -116,7 +117,8 @@ func cutSegments(pattern string) (parts []string, err error) {
 		case '{':
 			depth++
 		case '}':
-			if depth--; depth < 0 {
+			depth--
+			if depth < 0 {
 				return nil, globError(pattern, "closes a } that no { opened", `write "\\}" for the character itself`)
 			}
 		case '*':

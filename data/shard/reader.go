@@ -78,7 +78,8 @@ func Scan(chunks [][]byte, first, count int, yield func(*View) error) error {
 			if !wanted {
 				continue
 			}
-			if v.Index = index; c.open && n == max(c.started, 1)-1 {
+			v.Index = index
+			if c.open && n == max(c.started, 1)-1 {
 				open = true
 				continue
 			}
@@ -194,7 +195,8 @@ func (c *chunk) readShard(v *partialShard, wanted, more bool) error {
 			return errCorrupt
 		}
 		c.key = append(c.key[:shared], keys.bytes(keys.uint())...)
-		if c.expanded += len(c.key); c.expanded > maxExpanded {
+		c.expanded += len(c.key)
+		if c.expanded > maxExpanded {
 			return errCorrupt
 		}
 		if wanted {
@@ -242,7 +244,8 @@ func (c *chunk) readDatumKey(wanted bool) (string, error) {
 		return "", errCorrupt
 	}
 	c.name = append(c.name[:shared], names.bytes(names.uint())...)
-	if c.expanded += len(c.name); len(c.name) > maxPath || c.expanded > maxExpanded {
+	c.expanded += len(c.name)
+	if len(c.name) > maxPath || c.expanded > maxExpanded {
 		return "", errCorrupt
 	}
 	if !wanted {
@@ -281,7 +284,8 @@ func (c *chunk) readAtom(wanted bool) (a Atom, kind byte, err error) {
 	middle := c.col[colMiddle].bytes(middleLen)
 	tail := c.path[len(c.path)-int(suffix):]
 	size := int(prefix) + len(middle) + len(tail)
-	if c.expanded += size; size > maxPath || c.expanded > maxExpanded || a.Size < 0 {
+	c.expanded += size
+	if size > maxPath || c.expanded > maxExpanded || a.Size < 0 {
 		return a, 0, errCorrupt
 	}
 	c.path, c.spare = append(append(append(c.spare[:0], c.path[:prefix]...), middle...), tail...), c.path

@@ -104,13 +104,15 @@ func IDs(chunk []byte) (first int, ids []ID, err error) {
 	var stamps []byte
 	if hasStamps(chunk) {
 		n := stampBytes * len(prints)
-		if stamps = chunk[stampHeaderSize:]; binary.LittleEndian.Uint32(chunk[5:]) != uint32(8+n) || len(stamps) < n {
+		stamps = chunk[stampHeaderSize:]
+		if binary.LittleEndian.Uint32(chunk[5:]) != uint32(8+n) || len(stamps) < n {
 			return 0, nil, errCorrupt
 		}
 	}
 	ids = make([]ID, len(prints))
 	for i := range ids {
-		if ids[i].Print = prints[i]; stamps != nil {
+		ids[i].Print = prints[i]
+		if stamps != nil {
 			ids[i].Stamp = binary.BigEndian.Uint64(stamps[i*stampBytes:])
 		}
 	}

@@ -105,7 +105,8 @@ func (w *Writer) Add(v *View) error {
 		ends := v.Ends == nil || end < len(v.Ends) && int(v.Ends[end]) == i+1
 		name := ""
 		if ends && len(v.Keys) > 0 {
-			if name = v.Keys[end]; len(name) > maxPath {
+			name = v.Keys[end]
+			if len(name) > maxPath {
 				return checkLength("key", name, maxPath)
 			}
 		}
@@ -285,7 +286,8 @@ func (w *Writer) flush(open bool) error {
 		c.Data = pack(head)
 	}
 	w.seq++
-	if w.priorAtoms += w.atoms; !open {
+	w.priorAtoms += w.atoms
+	if !open {
 		w.priorAtoms = 0
 	}
 	w.started, w.atoms, w.expanded = 0, 0, 0

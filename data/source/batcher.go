@@ -14,7 +14,8 @@ type Batcher struct {
 
 // Add adds the next entry.
 func (b *Batcher) Add(ctx context.Context, e sheaf.Entry) error {
-	if b.batch = append(b.batch, e); len(b.batch) < BatchEntries {
+	b.batch = append(b.batch, e)
+	if len(b.batch) < BatchEntries {
 		return nil
 	}
 	return b.Flush(ctx)

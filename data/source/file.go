@@ -80,7 +80,8 @@ func (s *fileSource) Stat(_ context.Context, path string) (sheaf.Entry, error) {
 
 // fillEntry sets an entry's fields from st; it follows links.
 func (s *fileSource) fillEntry(e *sheaf.Entry, name string, st fileStat) {
-	if e.Kind = st.kind; e.Kind == 0 {
+	e.Kind = st.kind
+	if e.Kind == 0 {
 		st = s.followLink(name)
 		e.Kind = st.kind
 	}

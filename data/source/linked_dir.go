@@ -22,7 +22,8 @@ func (s *fileSource) outsideFile(name string) (host string, info fs.FileInfo) {
 	if err != nil || !s.config.allows(host) || s.config.checkExceptions(host) != nil {
 		return "", nil
 	}
-	if info, err = os.Lstat(host); err != nil || !info.Mode().IsRegular() && (!info.IsDir() || !s.config.FollowDirLinks) {
+	info, err = os.Lstat(host)
+	if err != nil || !info.Mode().IsRegular() && (!info.IsDir() || !s.config.FollowDirLinks) {
 		return "", nil
 	}
 	return host, info

@@ -30,7 +30,8 @@ func parseLocation(location string) (store, clean string) {
 		if unescaped, err := url.PathUnescape(rest); err == nil {
 			rest = unescaped
 		}
-		if location = path.Join("/", rest); scheme != "file" {
+		location = path.Join("/", rest)
+		if scheme != "file" {
 			return scheme + "://" + host, location
 		}
 	}

@@ -115,7 +115,8 @@ func openFile(path string, cfg Config) (Source, error) {
 			WithHint("name a directory, or one file")
 	}
 	for _, own := range cfg.Unfollowed {
-		if own = resolveLinks(own); !sheaf.PathWithin(realPath, own) {
+		own = resolveLinks(own)
+		if !sheaf.PathWithin(realPath, own) {
 			s.unfollowed = append(s.unfollowed, own)
 		}
 	}

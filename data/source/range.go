@@ -36,7 +36,8 @@ func (r *localRange) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	n, err := r.file.Read(p)
-	if r.remaining -= int64(n); errors.Is(err, io.EOF) && r.remaining > 0 {
+	r.remaining -= int64(n)
+	if errors.Is(err, io.EOF) && r.remaining > 0 {
 		err = truncatedError(r.remaining)
 	}
 	return n, err

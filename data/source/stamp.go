@@ -172,7 +172,8 @@ func (c Config) stampFile(ctx context.Context, f *os.File, buf []byte, now time.
 	sum.Write(head)
 	for offset := int64(0); offset < size; offset += step {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-offset)], offset)
-		if err = cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, io.EOF) {
+		err = cmp.Or(ctx.Err(), err)
+		if err != nil && !errors.Is(err, io.EOF) {
 			return 0, err
 		}
 		sum.Write(buf[:n])

@@ -77,7 +77,8 @@ func (s *fileSource) resolve(name string) (string, error) {
 		} else if err != nil {
 			return "", err
 		}
-		if links++; links > maxLinks {
+		links++
+		if links > maxLinks {
 			return "", errLoop
 		}
 		resolved = resolved[:len(resolved)-1]
@@ -113,7 +114,8 @@ func (s *fileSource) trimRoot(path string) (rest []string, ok bool) {
 			prefix = prefix[:max(0, strings.LastIndexByte(prefix, '/'))]
 			continue
 		}
-		if prefix += "/" + part; prefix == s.realPath || prefix == s.requestedPath {
+		prefix += "/" + part
+		if prefix == s.realPath || prefix == s.requestedPath {
 			return parts[i+1:], true
 		}
 	}

@@ -167,7 +167,8 @@ func (w *walker) emit(ctx context.Context, n *dirNode) error {
 		return wrapFSError(fmt.Sprintf("list %s", strconv.Quote(location)), "", n.err)
 	}
 	w.mu.Lock()
-	if w.readAhead -= len(n.items); w.readAhead <= maxReadAhead {
+	w.readAhead -= len(n.items)
+	if w.readAhead <= maxReadAhead {
 		w.wake.Broadcast()
 	}
 	w.mu.Unlock()

@@ -196,7 +196,8 @@ func (h *hasher) addParents(mount string) {
 	for len(mount) > len(h.atom.Path) {
 		h.addDir(mount)
 		i := strings.LastIndexByte(mount, '/')
-		if mount = mount[:i]; i == 0 {
+		mount = mount[:i]
+		if i == 0 {
 			return
 		}
 	}
@@ -213,7 +214,8 @@ func (h *hasher) addTree(ctx context.Context, input *inputDir, rel string) error
 	}
 	n := 0
 	return input.walk(fd, rel, 0, func(dirFD int, dir string, e os.DirEntry) error {
-		if n++; n%contextCheckInterval == 0 && ctx.Err() != nil {
+		n++
+		if n%contextCheckInterval == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
 		path := input.treePath(joinPath(dir, e.Name()))

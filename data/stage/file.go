@@ -228,7 +228,8 @@ func (l *layout) copyBytes(dst, src *os.File, size int64, holes bool) error {
 			return err
 		}
 		n, err := io.CopyN(to, src, min(size, copyBlockSize))
-		if size -= n; err != nil {
+		size -= n
+		if err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,8 @@ func newInputDir(in Input, host string) (*inputDir, error) {
 		}
 	}
 	const flags = unix.O_PATH | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
-	if input.hostFD, err = unix.Open(host, flags, 0); errors.Is(err, unix.ENOENT) {
+	input.hostFD, err = unix.Open(host, flags, 0)
+	if errors.Is(err, unix.ENOENT) {
 		if err = os.Mkdir(host, 0o755); err == nil {
 			input.hostFD, err = unix.Open(host, flags, 0)
 		}

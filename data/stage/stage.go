@@ -341,7 +341,8 @@ func (l *layout) stageAtom(inputs []sheaf.Input, a *sheaf.Atom) error {
 
 // checkContext checks the context from time to time.
 func (l *layout) checkContext() error {
-	if l.files++; l.files%contextCheckInterval == 0 {
+	l.files++
+	if l.files%contextCheckInterval == 0 {
 		return l.ctx.Err()
 	}
 	return nil

@@ -49,7 +49,8 @@ func NewWatch(mounts []Mount) (*Watch, error) {
 	w := &Watch{mounts: mounts, entries: map[string]entryState{}, events: noDir}
 	var dirs []string
 	err := w.scan(func(host, treePath string, state entryState) error {
-		if w.entries[treePath] = state; state.mode.IsDir() {
+		w.entries[treePath] = state
+		if state.mode.IsDir() {
 			dirs = append(dirs, host)
 		}
 		return nil

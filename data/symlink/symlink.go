@@ -45,7 +45,8 @@ func Resolve(path string, read func(path string) (target string, err error)) (st
 		if target[0] == '/' {
 			return "", ErrOutside
 		}
-		if links++; links > maxLinks {
+		links++
+		if links > maxLinks {
 			return "", ErrLoop
 		}
 		resolved = resolved[:len(resolved)-1]

@@ -133,7 +133,8 @@ func (c *comparison) compare() error {
 			c.changes.Journals = append(c.changes.Journals, []byte(p))
 		} else if (!e.isDir() || !parents[p] && !c.keptDirs[p]) && !strings.Contains("/"+p, "/"+workdir.ReservedPrefix) {
 			// A directory counts only if it was empty.
-			if c.changes.Deleted++; c.changes.Deleted == 1 || p < string(c.changes.FirstDeleted) {
+			c.changes.Deleted++
+			if c.changes.Deleted == 1 || p < string(c.changes.FirstDeleted) {
 				c.changes.FirstDeleted = []byte(p)
 			}
 		}
@@ -188,7 +189,8 @@ func (c *comparison) visit(p string) (bool, error) {
 		if now.mode&0o400 == 0 {
 			c.changes.Unreadable = append(c.changes.Unreadable, sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777})
 		}
-		if now.mode |= 0o400; now.mode != st.Mode && (st.Nlink == 1 || st.Mode&0o400 == 0) { // others are copied
+		now.mode |= 0o400
+		if now.mode != st.Mode && (st.Nlink == 1 || st.Mode&0o400 == 0) { // others are copied
 			if err := c.at(p).Chmod(now.mode & 0o777); err != nil {
 				return false, err
 			}

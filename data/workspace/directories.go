@@ -21,7 +21,8 @@ func (t *Tree) openDir(p string) error {
 	if !known || t.unsettled[p] {
 		return nil
 	}
-	if t.unsettled[p] = true; e.mode&0o200 != 0 || !e.isDir() {
+	t.unsettled[p] = true
+	if e.mode&0o200 != 0 || !e.isDir() {
 		return nil
 	}
 	if err := t.at(p).Chmod(e.mode&0o777 | 0o700); !errors.Is(err, fs.ErrNotExist) {
@@ -101,7 +102,8 @@ func (c *comparison) compareDir(p string, now state, known, open bool) error {
 	before, _ := c.lookup(p)
 	entry := sheaf.WorkspaceMode{Path: []byte(p), Mode: now.mode & 0o777}
 	if usual := 0o777 &^ c.template.umask; !known {
-		if entry.Mode &^= c.template.excessMode(); entry.Mode != usual {
+		entry.Mode &^= c.template.excessMode()
+		if entry.Mode != usual {
 			c.changes.DirModes = append(c.changes.DirModes, entry)
 		}
 	} else if entry.Mode != before.mode&0o777 {

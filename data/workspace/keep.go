@@ -73,7 +73,8 @@ func (t *Tree) Keep(ctx context.Context) error {
 		if now.isDir() && t.isDir(p) {
 			t.watcher.add(p, e, now.kind()) // for FindOpen
 		}
-		switch found[p] = true; {
+		found[p] = true
+		switch {
 		case now.isDir() && (t.kept[p] || !known && sheaf.IsCache(path.Base(p))):
 			t.kept[p] = true
 			return fs.SkipDir
@@ -120,10 +121,12 @@ func (t *Tree) keepDeletions(found map[string]bool) {
 			t.ignoreRead(p)
 			continue
 		}
-		if t.kept[p] = true; parents[p] || t.template.entries[p] == nil {
+		t.kept[p] = true
+		if parents[p] || t.template.entries[p] == nil {
 			continue
 		}
-		if t.keptDeleted++; t.firstKeptDeleted == nil || p < string(t.firstKeptDeleted) {
+		t.keptDeleted++
+		if t.firstKeptDeleted == nil || p < string(t.firstKeptDeleted) {
 			t.firstKeptDeleted = []byte(p)
 		}
 	}

@@ -34,7 +34,8 @@ func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 			return t.template.display(p)
 		}
 	}
-	if w.read(); w.opens { // without the events of this check
+	w.read()
+	if w.opens { // without the events of this check
 		w.opened = map[string]bool{}
 	}
 	return ""

@@ -182,7 +182,8 @@ type walIndex struct {
 // readWAL reads a -wal up to its first invalid frame, as SQLite's recovery does.
 func readWAL(r io.Reader) (log walIndex, err error) {
 	read := func(b []byte) bool {
-		if _, err = io.ReadFull(r, b); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		_, err = io.ReadFull(r, b)
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			err = nil
 			return false
 		}
@@ -208,7 +209,8 @@ func readWAL(r io.Reader) (log walIndex, err error) {
 		if page == 0 || salt != be.Uint64(header[16:]) || sum != be.Uint64(frame[16:]) {
 			break
 		}
-		if uncommitted[page] = offset + walFrameHeader; pages > 0 {
+		uncommitted[page] = offset + walFrameHeader
+		if pages > 0 {
 			maps.Copy(log.offsets, uncommitted)
 			log.pages, uncommitted = pages, map[int64]int64{}
 		}

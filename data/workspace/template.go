@@ -166,7 +166,8 @@ func (t *Template) readModes(host string) error {
 	}
 	t.umask, t.hasTimes = list.Umask&0o777, true
 	for _, m := range list.Paths {
-		if t.listed[string(m.Path)] = m; m.Item {
+		t.listed[string(m.Path)] = m
+		if m.Item {
 			t.itemLinks[string(m.Path)] = string(m.Link)
 		} else if len(m.Link) > 0 {
 			t.links = append(t.links, m)
@@ -181,7 +182,8 @@ func (t *Template) add(p string, o *original) error {
 	} else if earlier.state.isDir() != o.state.isDir() {
 		return kindConflict(p)
 	}
-	if t.entries[p] = o; o.shared {
+	t.entries[p] = o
+	if o.shared {
 		o.name = t.display(p)
 	}
 	return nil

@@ -155,7 +155,8 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if img := d.prepared[handle]; img != nil {
-		if img.users--; img.users == 0 {
+		img.users--
+		if img.users == 0 {
 			img.close()
 			delete(d.prepared, handle)
 		}

@@ -65,7 +65,8 @@ func execute(control *os.File) error {
 	if err != nil && !errors.Is(err, osexec.ErrDot) {
 		return fmt.Errorf("start command %q in the image: %w", t.Argv[0], errors.Unwrap(err))
 	}
-	switch err = syscall.Exec(program, t.Argv, t.Env); {
+	err = syscall.Exec(program, t.Argv, t.Env)
+	switch {
 	case errors.Is(err, syscall.ENOENT):
 		return fmt.Errorf("command %q needs an interpreter or a loader that the image does not have", t.Argv[0])
 	case errors.Is(err, syscall.ENOEXEC):

@@ -121,10 +121,12 @@ func containerMounts(l exec.Launch, conf *config, img *image) (mounts []*driverp
 	add := func(source, target string) { byTarget[target] = &driverpb.Mount{Source: source, Target: target} }
 	add(l.Tmp, "/tmp")
 	add(l.Tmp, "/var/tmp")
-	switch dir = in.InWorkspace(others); {
+	dir = in.InWorkspace(others)
+	switch {
 	case dir != "":
 	case conf.WorkDir != "":
-		if dir = path.Clean(l.Dir); dir == "/" {
+		dir = path.Clean(l.Dir)
+		if dir == "/" {
 			return nil, "", errors.New("a container cannot run in place in the host's root directory")
 		}
 		add(dir, dir)

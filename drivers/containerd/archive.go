@@ -161,7 +161,8 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 			return v1.Descriptor{}, "", unreadableArchive(err)
 		}
 		all = append(all, found...)
-		if found = slices.DeleteFunc(found, func(c candidate) bool { return !matcher.Match(c.platform) }); len(found) > 0 {
+		found = slices.DeleteFunc(found, func(c candidate) bool { return !matcher.Match(c.platform) })
+		if len(found) > 0 {
 			runnable = append(runnable, slices.MinFunc(found, byPlatform))
 		}
 	}

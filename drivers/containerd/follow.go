@@ -105,7 +105,8 @@ func newExited(e *execution, x exitStatus, sent signalState) *driverpb.Exited {
 	out.CpuMs, out.PeakMemoryBytes = (used.cpu + time.Millisecond - 1).Milliseconds(), used.peak
 	out.OutOfMemory = used.oomKills > 0
 	out.OutOfPids = x.code != 0 && used.pidsHits > 0 // a program may have retried a rejected fork
-	if out.Signal = sent.signalName(x.code); out.Signal == "" {
+	out.Signal = sent.signalName(x.code)
+	if out.Signal == "" {
 		out.ExitCode = int32(x.code)
 	}
 	return out

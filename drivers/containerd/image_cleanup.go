@@ -118,7 +118,8 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if p := d.prepared[handle]; p != nil {
-		if p.refs--; p.refs == 0 {
+		p.refs--
+		if p.refs == 0 {
 			delete(d.prepared, handle)
 		}
 	}

@@ -95,7 +95,8 @@ func runHelper(ctx context.Context, name, host string) (credentials, error) {
 	if strings.Contains(name, "/") {
 		return credentials{}, errors.New("a helper is named without its directory, and found in PATH")
 	}
-	if host = registryDomain(host); host == "docker.io" {
+	host = registryDomain(host)
+	if host == "docker.io" {
 		host = dockerHubKey
 	}
 	ctx, stop := context.WithTimeout(ctx, helperTimeout)
@@ -112,7 +113,8 @@ func runHelper(ctx context.Context, name, host string) (credentials, error) {
 		if strings.Contains(message, "{") { // it may be credentials
 			message = ""
 		}
-		if message = cmp.Or(strings.TrimSpace(stderr.String()), message); message != "" {
+		message = cmp.Or(strings.TrimSpace(stderr.String()), message)
+		if message != "" {
 			err = fmt.Errorf("%w: %.*s", err, maxHelperMessage, message)
 		}
 		return credentials{}, err

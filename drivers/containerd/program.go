@@ -170,7 +170,8 @@ func (f *runningProgram) follow() error {
 		if left > 0 {
 			continue
 		}
-		if lateBytes += n; n < 0 || lateBytes > maxLateBytes {
+		lateBytes += n
+		if n < 0 || lateBytes > maxLateBytes {
 			f.pipesOpen = true
 			break
 		}

@@ -102,7 +102,8 @@ func (d *Driver) fromRegistry(
 		if outageErr.permanent {
 			return resolvedImage{}, failure
 		}
-		if waited += delay; waited > d.registries.retryBudget {
+		waited += delay
+		if waited > d.registries.retryBudget {
 			return resolvedImage{}, &drivers.RetryError{Err: failure, After: max(delay, outageDelay)}
 		}
 		slog.Warn("waiting for a registry", "image", name, "delay", delay, "error", outageErr)

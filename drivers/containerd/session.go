@@ -76,7 +76,8 @@ func (s *session) handleCommand(c *driverpb.Command) {
 	switch body := c.GetBody().(type) {
 	case *driverpb.Command_Start:
 		e := &execution{id: body.Start.GetExecution(), start: body.Start, stop: newStopRequest()}
-		if e.single = body.Start.GetShare() == "" && body.Start.GetAwaitBackground(); e.single { // only a supervisor waits
+		e.single = body.Start.GetShare() == "" && body.Start.GetAwaitBackground()
+		if e.single { // only a supervisor waits
 			body.Start.Share = e.id
 		}
 		if body.Start.GetShare() != "" {

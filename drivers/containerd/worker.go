@@ -125,7 +125,8 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 	if err != nil {
 		return nil, err
 	}
-	if w.conn, err = l.Accept(pid, supervisorStartTimeout); errors.Is(err, supervisor.ErrNoSupervisor) {
+	w.conn, err = l.Accept(pid, supervisorStartTimeout)
+	if errors.Is(err, supervisor.ErrNoSupervisor) {
 		return nil, fmt.Errorf("%w: %s", err, supervisorOutput(dir, w.container))
 	} else if err != nil {
 		return nil, err

@@ -29,7 +29,8 @@ func (t *slot) awaitBackground(e *execution, c *child) syscall.Signal {
 		t.poll(e, c, 0)
 		pids := t.background(e, c)
 		if len(pids) == 0 {
-			if c.session = 0; c.pipes == [2]int{-1, -1} {
+			c.session = 0
+			if c.pipes == [2]int{-1, -1} {
 				return 0
 			}
 		}

@@ -28,7 +28,8 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	watched := !ended && t.waiter != nil && t.waiter.watch(c)
 	for !ended {
 		ms := -1
-		if watched = watched && t.waiter.wait(); watched {
+		watched = watched && t.waiter.wait()
+		if watched {
 			ms = 0
 		}
 		_, ended = t.poll(e, c, ms)

@@ -72,7 +72,8 @@ func (d *Driver) describeIsolation(r *driverpb.FingerprintResponse) {
 	default:
 		method, exposed = "none", "tasks can read the data directory and all keys (hiding them needs root, or Landlock of Linux 5.19)"
 	}
-	if r.Attributes["driver.exec.isolation"] = method; exposed != "" {
+	r.Attributes["driver.exec.isolation"] = method
+	if exposed != "" {
 		r.Attributes[ExposedAttribute] = exposed
 	}
 }

@@ -147,7 +147,8 @@ func (s *orphanReaper) find(processes func(orphan int) []int) []int {
 			if seen[pid] {
 				continue
 			}
-			if seen[pid] = true; proctree.HasExited(pid) || proctree.IsHelper(pid) {
+			seen[pid] = true
+			if proctree.HasExited(pid) || proctree.IsHelper(pid) {
 				continue
 			}
 			if found := processes(pid); len(found) > 0 {

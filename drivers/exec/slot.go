@@ -85,7 +85,8 @@ func (t *slot) serve(e *execution) {
 		if t.mayBlock {
 			launcher.TuneThread()
 		}
-		if runtime.UnlockOSThread(); !reusable {
+		runtime.UnlockOSThread()
+		if !reusable {
 			return
 		}
 	}
@@ -157,7 +158,8 @@ func (t *slot) killLeftovers(e *execution, c *child) bool {
 	if t.group != nil {
 		return t.group.Kill()
 	}
-	if unprotect(e); c.session != 0 {
+	unprotect(e)
+	if c.session != 0 {
 		_ = syscall.Kill(-c.session, syscall.SIGKILL) // usually none are left
 	}
 	if t.orphans != nil {

@@ -58,7 +58,8 @@ func startFeeder(shell *launcher.Shell, start *driverpb.Start) (*feeder, error) 
 		done: make(chan struct{})}
 	go func() {
 		defer close(f.done)
-		if f.err = f.feed(in.File, 0, in.Header); f.err == nil {
+		f.err = f.feed(in.File, 0, in.Header)
+		if f.err == nil {
 			f.err = f.feed(in.File, in.Offset, in.Length)
 		}
 		_ = f.writer.Close() // nothing is buffered
@@ -89,7 +90,8 @@ func (f *feeder) feed(file *os.File, offset, length int64) error {
 		}
 	}
 	if errors.Is(err, unix.EINVAL) { // the file system cannot splice
-		if _, err = io.CopyN(f.writer, io.NewSectionReader(file, offset, end-offset), end-offset); errors.Is(err, os.ErrClosed) {
+		_, err = io.CopyN(f.writer, io.NewSectionReader(file, offset, end-offset), end-offset)
+		if errors.Is(err, os.ErrClosed) {
 			return nil
 		}
 	}

@@ -129,7 +129,8 @@ func (s *session) cut(cut *driverpb.Cut) {
 		traced := &driverpb.Traced{Execution: cut.GetExecution(), Trace: gapTrace(e.tracing.err)}
 		if thread := e.tracing.thread; thread != nil {
 			result, err := thread.Finish(trace.Ending{Succeeded: cut.GetSucceeded(), Items: toStrings(cut.GetItems()), Continues: true})
-			if traced.Trace = result.Trace; err != nil {
+			traced.Trace = result.Trace
+			if err != nil {
 				traced.Trace = gapTrace(err)
 			}
 		}

@@ -156,7 +156,8 @@ func (v *viewCache) put(k *cachedView) bool {
 	if k.generation != v.generation {
 		return false
 	}
-	if v.idle = append(v.idle, k); len(v.idle) > maxIdleSlots {
+	v.idle = append(v.idle, k)
+	if len(v.idle) > maxIdleSlots {
 		v.idle[0].close()
 		v.idle = slices.Delete(v.idle, 0, 1)
 	}

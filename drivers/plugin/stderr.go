@@ -39,7 +39,8 @@ func (t *tailBuffer) quoted() string {
 	defer t.mu.Unlock()
 	var lines []string
 	for line := range bytes.Lines(t.buf) {
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '{' {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 && line[0] != '{' {
 			lines = append(lines, string(line))
 		}
 	}

@@ -18,7 +18,8 @@ func ChildPeak(maxRSS int64) int64 {
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &own) != nil {
 		return 0
 	}
-	if ownMaxRSS.Store(own.Maxrss); maxRSS <= own.Maxrss {
+	ownMaxRSS.Store(own.Maxrss)
+	if maxRSS <= own.Maxrss {
 		return 0
 	}
 	return maxRSS << 10

@@ -34,7 +34,8 @@ func (s *initProcess) awaitBackground(f *processTree) error {
 		if len(pids) == 0 && f.alone() || !busy && len(pids) > 0 && slices.Equal(pids, last) {
 			return nil
 		}
-		if last = pids; busy {
+		last = pids
+		if busy {
 			last = nil
 		}
 		if busy && f.signal != 0 {

@@ -74,7 +74,8 @@ func (c call) path(dirIndex, textIndex int) name {
 		fd = int(int32(c.args[dirIndex]))
 	}
 	dir, err := c.descriptorPath(fd)
-	if c.noteError(err); dir == "" {
+	c.noteError(err)
+	if dir == "" {
 		return name{}
 	}
 	return name{strings.TrimSuffix(dir, "/") + "/" + text, true}
@@ -91,7 +92,8 @@ func (c call) probeAt(flags uint64) { c.task.probe(c.path(0, 1), flags&unix.AT_S
 
 func (c call) list() {
 	dir, err := c.descriptorPath(int(int32(c.args[0])))
-	if c.noteError(err); dir != "" {
+	c.noteError(err)
+	if dir != "" {
 		c.task.list(dir, c.isPython)
 	}
 }

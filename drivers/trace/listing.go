@@ -82,7 +82,8 @@ func (r *run) snapshot(dir, hostDir string) snapshot {
 			list = append(list, deps.Access{Path: name})
 		}
 	}
-	if s = r.snapshots[dir]; s.names == nil || !slices.Equal(s.names.files, list) {
+	s = r.snapshots[dir]
+	if s.names == nil || !slices.Equal(s.names.files, list) {
 		s.names, s.hasModules = newSet(list), slices.ContainsFunc(names, deps.IsModule)
 		s.count++
 	}

@@ -119,7 +119,8 @@ func (r *recorder) find(n name, use deps.Use, stamp func(path string) deps.Stamp
 		e.use, e.untouched = e.use|use, false
 		return e
 	}
-	if e = (&entry{use: use}); r.isScratch(n.path) {
+	e = (&entry{use: use})
+	if r.isScratch(n.path) {
 		r.noteMissing(n.path, e)
 		return e
 	}
@@ -190,7 +191,8 @@ func (r *recorder) open(n name, flags uint64) {
 // update notes a file that the task may change, or only read. Its stamp at the end decides.
 func (r *recorder) update(n name, use deps.Use, creates bool) *entry {
 	e := r.find(n, use, r.stamp)
-	if e.mayWrite = true; creates {
+	e.mayWrite = true
+	if creates {
 		r.noteCreation(n, e)
 	}
 	return e
@@ -220,7 +222,8 @@ func (r *recorder) replace(n name, how deps.Use) {
 }
 
 func (r *recorder) noteCreation(n name, e *entry) {
-	if e.created, e.removed = true, false; e.first.Kind == deps.Absent && r.entries[n.path] == e && !r.isScratch(n.path) {
+	e.created, e.removed = true, false
+	if e.first.Kind == deps.Absent && r.entries[n.path] == e && !r.isScratch(n.path) {
 		r.run.noteCreated(n.path)
 	}
 }

@@ -53,7 +53,8 @@ func (r *recorder) followOwnLink(path string, follow bool, budget *int) string {
 	}
 	for dir, rest := r.dir, path[len(r.dir):]; rest != ""; {
 		element, _, _ := strings.Cut(rest[1:], "/")
-		if rest = rest[1+len(element):]; rest == "" && !follow {
+		rest = rest[1+len(element):]
+		if rest == "" && !follow {
 			break
 		}
 		if target := r.readLink(dir+"/"+element, 0, budget); target != "" {
@@ -66,7 +67,8 @@ func (r *recorder) followOwnLink(path string, follow bool, budget *int) string {
 
 // resolveDir resolves all elements of a path. What follows one that does not exist is only cleaned.
 func (r *recorder) resolveDir(dir string, budget *int) string {
-	if dir = strings.TrimRight(dir, "/"); dir == "" {
+	dir = strings.TrimRight(dir, "/")
+	if dir == "" {
 		return "/"
 	}
 	if resolved, known := r.dirs[dir]; known {

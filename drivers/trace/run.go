@@ -69,7 +69,8 @@ func (r *run) program(path string, stat *unix.Stat_t) program {
 	if known {
 		return p
 	}
-	if p = inspectProgram(path, stat); !deps.IsRecent(stat.Ctim.Nano()) {
+	p = inspectProgram(path, stat)
+	if !deps.IsRecent(stat.Ctim.Nano()) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		store(r.programs, key, p)

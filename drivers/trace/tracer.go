@@ -123,7 +123,8 @@ func (t *Tracer) start() (*process, error) {
 	var wait func() error
 	var started sync.WaitGroup
 	started.Go(func() { wait, err = proctree.StartHelper(cmd) })
-	if started.Wait(); err != nil {
+	started.Wait()
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("start the tracer: %w", err), ours.Close())
 	}
 	_ = unix.Prctl(unix.PR_SET_PTRACER, uintptr(cmd.Process.Pid), 0, 0, 0) // fails without Yama

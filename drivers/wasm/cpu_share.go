@@ -49,7 +49,8 @@ func (s *cgroupManager) remove(g *cgroup.Group) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	err := g.Remove()
-	if s.used--; s.used == 0 {
+	s.used--
+	if s.used == 0 {
 		err = errors.Join(err, s.area.Remove())
 		s.area = nil
 	}
@@ -105,7 +106,8 @@ func (s *spawner) startCPUShare(pid int, mhz int64) *cpuShare {
 			return
 		}
 		line := s.commandLine("")
-		if h.group = h.groups.create(line[len(line)-1]); h.group == nil {
+		h.group = h.groups.create(line[len(line)-1])
+		if h.group == nil {
 			return
 		}
 		if err := errors.Join(h.group.Limit(cgroup.Limits{CPUMHz: mhz}), h.group.Add(pid)); err != nil {

@@ -148,7 +148,8 @@ func (m *moduleCache) release(handle string) {
 	if p == nil || p.refs == 0 {
 		return
 	}
-	if p.refs--; p.refs > 0 {
+	p.refs--
+	if p.refs > 0 {
 		return
 	}
 	m.unused = append(m.unused, handle)

@@ -35,7 +35,8 @@ func (p *pool) fillPipeline(c *workerProcess) {
 		e := p.queue[i]
 		e.run.number = c.claims.offer()
 		before := len(c.buf)
-		if c.buf = appendFrame(c.buf, kindRun, e.run.append); len(c.buf)-before > maxPipelinedFrame {
+		c.buf = appendFrame(c.buf, kindRun, e.run.append)
+		if len(c.buf)-before > maxPipelinedFrame {
 			c.buf, e.run.number = c.buf[:before], 0
 			break
 		}

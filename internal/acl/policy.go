@@ -87,7 +87,8 @@ func checkLiterals(name string, src []byte) error {
 	for _, t := range tokens {
 		switch {
 		case t.Type == hclsyntax.TokenOBrace || t.Type == hclsyntax.TokenOBrack:
-			if depth++; depth > maxNesting {
+			depth++
+			if depth > maxNesting {
 				return errorAt(&t.Range, name, "brackets are nested too deeply", "a policy has blocks, and lists in them").
 					WithLimit(fmt.Sprint(maxNesting))
 			}
@@ -151,7 +152,8 @@ func decodePolicy(name string, body *hclsyntax.Body) (*Policy, error) {
 		if err != nil {
 			return nil, err
 		}
-		if r.pattern = pattern; b.Type == "namespace" {
+		r.pattern = pattern
+		if b.Type == "namespace" {
 			p.namespaces = append(p.namespaces, r)
 			continue
 		}
@@ -221,7 +223,8 @@ func decodeBlock(name string, b *hclsyntax.Block, known map[string][]Capability)
 				return r, errorAt(&a.NameRange, name, fmt.Sprintf(`block %s has no argument "exec"`, b.Type),
 					"move it to a namespace block")
 			}
-			if r.denyExec = v.RawEquals(cty.StringVal("deny")); !r.denyExec {
+			r.denyExec = v.RawEquals(cty.StringVal("deny"))
+			if !r.denyExec {
 				return r, errorAt(&pos, name, `exec must be "deny"`, "omit it to allow the drivers exec and apptainer")
 			}
 		default:

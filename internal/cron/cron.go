@@ -142,7 +142,8 @@ func (f field) parse(text string, s *Schedule) (set uint64, err error) {
 		span, step, stepped := strings.Cut(item, "/")
 		stride := 1
 		if stepped {
-			if stride, err = strconv.Atoi(step); err != nil || stride < 1 || stride > f.maxStep {
+			stride, err = strconv.Atoi(step)
+			if err != nil || stride < 1 || stride > f.maxStep {
 				return 0, fmt.Errorf("step %q is not a number from 1 to %d", step, f.maxStep)
 			}
 			s.extended = s.extended || stride > f.max

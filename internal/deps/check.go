@@ -91,7 +91,8 @@ func Check(run Run, files Files) Verdict {
 			continue
 		}
 		if d := c.compare(task); d.Cause != 0 {
-			if differences[task.Number] = d; !task.Pinned {
+			differences[task.Number] = d
+			if !task.Pinned {
 				repeated = append(repeated, task.Number)
 			}
 			continue
@@ -260,7 +261,8 @@ func (c *checker) propagate(repeated []int, differences map[int]Difference) {
 			if differences[r.task].Cause != 0 {
 				continue
 			}
-			if differences[r.task] = (Difference{r.path, Rewritten}); !r.pinned {
+			differences[r.task] = (Difference{r.path, Rewritten})
+			if !r.pinned {
 				repeated = append(repeated, r.task)
 			}
 		}

@@ -90,7 +90,8 @@ func Decode(data []byte) (*Trace, error) {
 	if len(d.rest) > 0 {
 		for count := d.length(); count > 0 && !d.invalid; count-- {
 			call := decoder{rest: d.take(d.length())}
-			if t.Calls = append(t.Calls, call.trace()); call.end() != nil {
+			t.Calls = append(t.Calls, call.trace())
+			if call.end() != nil {
 				d.fail()
 			}
 		}

@@ -43,7 +43,8 @@ func (r *Resolver) ResolveDir(dir string) string {
 		absolute = r.dir + "/" + dir // Join would resolve .. before the links
 	}
 	resolved, err := filepath.EvalSymlinks(absolute)
-	switch absolute = filepath.Clean(absolute); {
+	absolute = filepath.Clean(absolute)
+	switch {
 	case err == nil:
 		result = Relative(r.dir, resolved)
 	case absolute == filepath.Dir(absolute):

@@ -100,7 +100,8 @@ func InstallerSettings(environ []string) map[string]string {
 		}
 		facts := []byte(urlCredentials().ReplaceAllString(value, "://"))
 		for _, path := range InstallerPaths(name, value) {
-			if path = strings.TrimPrefix(path, "file://"); filepath.IsAbs(path) {
+			path = strings.TrimPrefix(path, "file://")
+			if filepath.IsAbs(path) {
 				facts = appendFile(append(facts, 0), path)
 			}
 		}

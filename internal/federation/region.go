@@ -210,7 +210,8 @@ func (f *Federation) refresh() {
 		}
 		reachable := r.best() != nil
 		if reachable != r.reachable && !r.self {
-			if r.reachable = reachable; reachable {
+			r.reachable = reachable
+			if reachable {
 				f.log.Info("found a region", "region", r.name, "cluster", r.cluster)
 			} else {
 				f.log.Warn("lost a region: none of its servers responds", "region", r.name, "cluster", r.cluster, "heard", r.lastContact,

@@ -59,7 +59,8 @@ func (f *Federation) discoveryLoop(ctx context.Context) error {
 				continue
 			}
 			err := connectError(address, failures[i])
-			if now[address] = err.Error(); sheaf.ClassOf(err) == sheaf.Conflict { // it is logged already
+			now[address] = err.Error()
+			if sheaf.ClassOf(err) == sheaf.Conflict { // it is logged already
 				continue
 			}
 			joinErr = err
@@ -76,7 +77,8 @@ func (f *Federation) discoveryLoop(ctx context.Context) error {
 		f.mu.Unlock()
 		delay := wait.Backoff(minDiscoveryBackoff, maxDiscoveryBackoff, retry)
 		delay += rand.N(delay / 4)
-		if retry++; len(logged) == 0 {
+		retry++
+		if len(logged) == 0 {
 			retry, delay = 0, maxDiscoveryBackoff
 		}
 		select {

@@ -23,7 +23,8 @@ func switched(user uint32, use func() error) error {
 	err = use()
 	// These calls report no errors, only the previous ID.
 	actual, _ := unix.SetfsuidRetUid(uid)
-	if _ = unix.Setfsgid(gid); actual != int(user) {
+	_ = unix.Setfsgid(gid)
+	if actual != int(user) {
 		err = errors.New("the agent cannot act as another user")
 	}
 	return errors.Join(err, unix.Setgroups(groups))

@@ -88,7 +88,8 @@ func (d delegate) NodeMeta(limit int) []byte {
 		// which is only a hint.
 		short := d.p.self
 		short.Version = ""
-		if b = short.encode(); len(b) > limit && short.Server == "" {
+		b = short.encode()
+		if len(b) > limit && short.Server == "" {
 			short.Cluster = ""
 			b = short.encode()
 		}

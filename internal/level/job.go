@@ -27,19 +27,24 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 			return Pools, "containers with a workspace or unlimited resources"
 		}
 	}
-	if feature = travelFeature(j); feature != "" {
+	feature = travelFeature(j)
+	if feature != "" {
 		return Travel, feature
 	}
-	if feature = commandsFeature(j); feature != "" {
+	feature = commandsFeature(j)
+	if feature != "" {
 		return Commands, feature
 	}
-	if feature = recoveryFeature(j); feature != "" {
+	feature = recoveryFeature(j)
+	if feature != "" {
 		return Recovery, feature
 	}
-	if feature = startsFeature(j); feature != "" {
+	feature = startsFeature(j)
+	if feature != "" {
 		return Starts, feature
 	}
-	if feature = itemsFeature(j); feature != "" {
+	feature = itemsFeature(j)
+	if feature != "" {
 		return Items, feature
 	}
 	if j.Multiregion != nil {

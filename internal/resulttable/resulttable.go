@@ -86,7 +86,8 @@ func escapeCell(s string) string {
 
 // isFormula reports whether a cell begins with one of marks, after any quotes and spaces. Numbers with a sign do not.
 func isFormula(s, marks string) bool {
-	if s = strings.TrimLeft(s, `" `); s == "" || !strings.ContainsRune(marks, rune(s[0])) {
+	s = strings.TrimLeft(s, `" `)
+	if s == "" || !strings.ContainsRune(marks, rune(s[0])) {
 		return false
 	}
 	_, err := strconv.ParseFloat(strings.Replace(s, ",", ".", 1), 64)

@@ -32,7 +32,8 @@ type Import struct {
 // MentionedImports returns what Python code may import. It also finds statements within a line, as in a comment.
 func MentionedImports(text string) (imports []Import) {
 	add := func(level int, module string) {
-		if module = strings.Trim(module, "."); module != "" {
+		module = strings.Trim(module, ".")
+		if module != "" {
 			imports = append(imports, Import{level, module})
 		}
 	}

@@ -37,7 +37,8 @@ func PipefailWarning(script string, getenv func(name string) string) string {
 			}
 			if call, ok := n.(*syntax.CallExpr); ok && len(call.Args) > 0 && !seen[call.Args[0].Lit()] {
 				name := call.Args[0].Lit()
-				if seen[name] = true; getenv("BASH_FUNC_"+name+"%%") != "" {
+				seen[name] = true
+				if getenv("BASH_FUNC_"+name+"%%") != "" {
 					scripts = append(scripts, name+getenv("BASH_FUNC_"+name+"%%"))
 				}
 			}

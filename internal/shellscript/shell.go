@@ -53,7 +53,8 @@ func FindShell(args []string) (Call, bool) {
 func ExecStart(args []string) int {
 	found := false
 	for i, arg := range args {
-		if found = found || path.Base(arg) == "find"; found && slices.Contains([]string{"-exec", "-execdir", "-ok", "-okdir"}, arg) {
+		found = found || path.Base(arg) == "find"
+		if found && slices.Contains([]string{"-exec", "-execdir", "-ok", "-okdir"}, arg) {
 			return i + 1
 		}
 	}

@@ -36,7 +36,8 @@ func (s *Script) Show(values func(Word) []string, quote func(string) string) (te
 					list[k] = "''"
 				}
 			}
-			if edits[i].text = strings.Join(list, " "); e.style == asNextArgument {
+			edits[i].text = strings.Join(list, " ")
+			if e.style == asNextArgument {
 				edits[i].text = " " + edits[i].text
 			}
 		case alwaysQuoted:

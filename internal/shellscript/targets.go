@@ -29,7 +29,8 @@ func Targets(script string) string {
 			var args []string
 			for i, w := range n.Args {
 				arg, _ := constant(w)
-				if args = append(args, arg); i > 0 && args[0] == "tee" {
+				args = append(args, arg)
+				if i > 0 && args[0] == "tee" {
 					targets.WriteString(source(w) + "\n")
 				}
 			}

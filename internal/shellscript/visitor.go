@@ -200,7 +200,8 @@ func (v *visitor) replace(start, end int, w Word, in scope) {
 		if rangeBefore.MatchString(v.text[:start]) || rangeAfter.MatchString(v.text[end:]) {
 			v.reject(v.text[start:end], "in a range in braces", "write $(seq 1 {})")
 		}
-		if e.text, e.style = `"`+e.text+`"`, alwaysQuoted; in.simple {
+		e.text, e.style = `"`+e.text+`"`, alwaysQuoted
+		if in.simple {
 			e.style = asArgument
 		}
 	case doubleQuoted:
@@ -231,7 +232,8 @@ func (v *visitor) singleQuoted(q *syntax.SglQuoted, in scope) {
 	v.eachMarker(q.Value, func(start, end int, w Word) {
 		e := edit{start: start, end: end, text: `'"` + v.value(w, in) + `"'`, value: w, style: inSingleQuotes}
 		if q.Dollar {
-			if e.text = strings.TrimSuffix(e.text, "'") + "$'"; v.escaped(start) {
+			e.text = strings.TrimSuffix(e.text, "'") + "$'"
+			if v.escaped(start) {
 				e.text = `\` + e.text
 			}
 		}
@@ -490,7 +492,8 @@ func (v *visitor) redirect(r *syntax.Redirect, in scope) {
 	if r.Hdoc == nil {
 		return
 	}
-	if in.quoting = hereDocument; !strings.ContainsAny(v.source(r.Word), `'"\`) {
+	in.quoting = hereDocument
+	if !strings.ContainsAny(v.source(r.Word), `'"\`) {
 		v.parts(r.Hdoc.Parts, in)
 		return
 	}

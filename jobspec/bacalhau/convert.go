@@ -151,7 +151,8 @@ func sanitizeName(s string) string {
 
 func (c *converter) name(v, root *yamlValue, fallback string) {
 	name := v.scalar("")
-	if c.job.Name = sanitizeName(name); c.job.Name == "" {
+	c.job.Name = sanitizeName(name)
+	if c.job.Name == "" {
 		c.job.Name = sanitizeName(fallback)
 	}
 	switch {
@@ -177,7 +178,8 @@ func (c *converter) priority(v *yamlValue) {
 		return
 	}
 	p := c.integer(v, 0)
-	if c.job.Priority = min(max(p+50, 1), 100); p != 0 {
+	c.job.Priority = min(max(p+50, 1), 100)
+	if p != 0 {
 		c.note(v, "priorities are 1 to 100 here, 50 the usual one: %d became %d", p, c.job.Priority)
 	}
 }

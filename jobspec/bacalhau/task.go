@@ -19,7 +19,8 @@ const mhzPerCore = 1000
 func (c *converter) task(v *yamlValue) {
 	t := &c.job.Task
 	name := v.get("Name")
-	if t.Name = c.validName(name); t.Name == "" {
+	t.Name = c.validName(name)
+	if t.Name == "" {
 		t.Name = "main"
 	}
 	c.meta(v.get("Meta"))

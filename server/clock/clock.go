@@ -103,7 +103,8 @@ func (a *Anchor) Start(logMs int64, now Instant) (c *Clock, jump time.Duration) 
 	c = &Clock{baseMs: max(logMs, now.WallMs), start: time.Now(), anchor: a}
 	if a.set {
 		expectedMs := a.logMs + (now.Mono - a.mono).Milliseconds()
-		if jump = time.Duration(now.WallMs-expectedMs) * time.Millisecond; jump.Abs() <= maxSkew {
+		jump = time.Duration(now.WallMs-expectedMs) * time.Millisecond
+		if jump.Abs() <= maxSkew {
 			return c, 0
 		}
 		c.baseMs = max(logMs, expectedMs)

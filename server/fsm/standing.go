@@ -260,7 +260,8 @@ func (s *step) startRun(x *state.Standing, c *StartStanding) (skip string, err e
 	data := inputDigests(c)
 	started := &sheaf.StartedBy{Version: c.Version, DueMs: max(c.DueMs, c.LateMs)}
 	if c.Changed {
-		if started.Changed = x.Changed(data); len(started.Changed) == 0 {
+		started.Changed = x.Changed(data)
+		if len(started.Changed) == 0 {
 			return "", errSameData
 		}
 	}

@@ -122,7 +122,8 @@ func (s *step) sameWork(a, b *state.Run) bool {
 	budget := maxCompared
 	var same func(a, b *state.Run) bool
 	same = func(a, b *state.Run) bool {
-		if budget--; budget < 0 || a == nil || b == nil || !reflect.DeepEqual(jobWork(a.Job), jobWork(b.Job)) {
+		budget--
+		if budget < 0 || a == nil || b == nil || !reflect.DeepEqual(jobWork(a.Job), jobWork(b.Job)) {
 			return false
 		}
 		return slices.EqualFunc(a.Reads, b.Reads, func(x, y sheaf.RunID) bool { return x == y || same(s.Peek(x), s.Peek(y)) })

@@ -49,7 +49,8 @@ func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 		// Raft always responds, at the latest when this server stops leading.
 		result, _, err := t.config.Log.Apply(context.WithoutCancel(ctx), entry)
 		if err == nil {
-			if reply = result.(fsm.Reply); reply.Err == nil {
+			reply = result.(fsm.Reply)
+			if reply.Err == nil {
 				t.retention.JobSubmitted(c.JobJSON())
 				t.followUp(&effects, &reply, mayEnd)
 			}

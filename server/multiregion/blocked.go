@@ -31,7 +31,8 @@ func (m *Monitor) SetBlocked(region string, runs []*wire.RunRate) (changed bool)
 		}
 	}
 	m.blocked[region] = current
-	if changed = !maps.Equal(old, current); changed {
+	changed = !maps.Equal(old, current)
+	if changed {
 		m.Wake()
 	}
 	return changed

@@ -132,7 +132,8 @@ func (l *Lister) runListing(ctx context.Context, x *listing) {
 			outcome = sheaf.OutcomeLost
 		}
 		if outcome != 0 {
-			if err = l.commitFailure(ctx, x, outcome, status.Convert(err).Message()); err == nil || ctx.Err() != nil {
+			err = l.commitFailure(ctx, x, outcome, status.Convert(err).Message())
+			if err == nil || ctx.Err() != nil {
 				return
 			}
 		}

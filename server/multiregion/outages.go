@@ -56,7 +56,8 @@ func (m *Monitor) reportedOutages(r *state.Run) []Outage {
 func (m *Monitor) Outages(snap *state.Snapshot, r *state.Run) (list []Outage) {
 	for _, x := range m.reportedOutages(r) {
 		if n := snap.Node(sheaf.RegionNode(x.Region)); n != nil {
-			if x.Outputs = dispatch.CommittedOn(r, n, x.Outputs); len(x.Outputs.First) > 0 {
+			x.Outputs = dispatch.CommittedOn(r, n, x.Outputs)
+			if len(x.Outputs.First) > 0 {
 				list = append(list, x)
 			}
 		}

@@ -98,7 +98,8 @@ func (q *Queue) Update(notifications iter.Seq[*state.Notification]) {
 		}
 		r := receiverKey(n)
 		if receivers[r] == nil {
-			if receivers[r] = q.receivers[r]; receivers[r] == nil {
+			receivers[r] = q.receivers[r]
+			if receivers[r] == nil {
 				receivers[r] = &retryState{}
 			}
 		}

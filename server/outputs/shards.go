@@ -50,7 +50,8 @@ func ScanShards(ctx context.Context, chunks Chunks, r *state.Run, first, count, 
 			if a.Input == "" && (hasRows || r.Job.Split == nil) { // a placeholder
 				continue
 			}
-			if read.Total++; read.Total <= maxAtoms {
+			read.Total++
+			if read.Total <= maxAtoms {
 				read.Atoms = append(read.Atoms, sheaf.Atom{Path: a.Path, Input: a.Input, Size: a.Size, Dir: a.Dir, Identity: a.Identity()})
 			}
 		}

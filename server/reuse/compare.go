@@ -123,7 +123,8 @@ func (b *block) search(ctx context.Context, m manifests, r *state.Run, stamped b
 	var withStamps, without []*state.Run
 	for _, source := range sources {
 		b.addSource(source)
-		if b.matchEqualChunks(r, source); b.remaining == 0 {
+		b.matchEqualChunks(r, source)
+		if b.remaining == 0 {
 			return nil
 		}
 		id, err := m.id(ctx, source, 0)

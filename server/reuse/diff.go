@@ -113,7 +113,8 @@ func (d *differ) index(ctx context.Context, m manifests, origins outputs, earlie
 		err := m.all(ctx, r, func(p int, id shard.ID) bool {
 			switch {
 			case !stamped || id.Stamp == 0:
-				if id.Stamp = 0; !trusted {
+				id.Stamp = 0
+				if !trusted {
 					return false
 				}
 			case d.stamped[id.Print] == nil:

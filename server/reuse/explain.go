@@ -83,7 +83,8 @@ func previousOutcome(ctx context.Context, m manifests, origins outputs, r *state
 				reasons = stampChanged(x)
 				return false
 			}
-			if reasons = origins.unavailableReason(x, q); origins.available(x, q) {
+			reasons = origins.unavailableReason(x, q)
+			if origins.available(x, q) {
 				reasons = fmt.Sprintf("partition %d of run %s produced the same output later, or was unreachable then", q, x.ID)
 				if keep := r.Job.Keep; keep > 0 && len(r.Reuse.Producers) >= keep {
 					reasons = fmt.Sprintf(

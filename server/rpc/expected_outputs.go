@@ -66,7 +66,8 @@ func expectedOutputs(r *state.Run, n *state.Node) (list []*wire.Expected) {
 	e := newMessage()
 	add := func(partition int, attempt uint32, digest table.Digest) {
 		state.AppendExecution(e.Outputs, partition, attempt)
-		if e.Digests = append(e.Digests, digest[:]...); len(e.Digests) == expectedPerMessage*len(digest) {
+		e.Digests = append(e.Digests, digest[:]...)
+		if len(e.Digests) == expectedPerMessage*len(digest) {
 			list = append(list, e)
 			e = newMessage()
 		}

@@ -209,7 +209,8 @@ func (o *outputStream) sendOutputs() error {
 				return sheaf.Unavailable.Errorf("the output of partition %d of run %s was reused from a run that no longer has it", i, r.ID)
 			}
 			o.add(i, &origin)
-			if count++; count == o.req.Most {
+			count++
+			if count == o.req.Most {
 				return o.flush()
 			}
 			if count%outputsPerMessage != 0 {

@@ -418,7 +418,8 @@ func (s *session) send(ctx context.Context, st stream) error {
 			delete(s.knownRuns, run)
 			end := &wire.RunEnd{Run: string(run)}
 			if r := s.hub.Snapshot().Run(run); s.region != "" && r != nil {
-				if end.Status = string(r.Status); !r.Status.Terminal() {
+				end.Status = string(r.Status)
+				if !r.Status.Terminal() {
 					continue // it was retried
 				}
 			}

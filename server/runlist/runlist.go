@@ -105,7 +105,8 @@ func (c *Lists) evict() {
 		var oldest Query
 		entries, used := 0, time.Time{}
 		for q, l := range c.lists {
-			if entries += l.size; used.IsZero() || l.lastUsed.Before(used) {
+			entries += l.size
+			if used.IsZero() || l.lastUsed.Before(used) {
 				oldest, used = q, l.lastUsed
 			}
 		}
@@ -150,7 +151,8 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 			active = append(active, state.RunChange{ID: r.ID, Created: r.Created})
 		}
 	}
-	if l.mark, l.active = snap.Mark(), active; known {
+	l.mark, l.active = snap.Mark(), active
+	if known {
 		l.replace(changed, updated)
 		return nil
 	}

@@ -173,7 +173,8 @@ func (u *user) submit() {
 		if w.chance(10) {
 			n = 0
 		}
-		if job.Reuse = sameJob || w.chance(2); job.Reuse {
+		job.Reuse = sameJob || w.chance(2)
+		if job.Reuse {
 			job.Name, job.Namespace = "reused", sheaf.DefaultNamespace
 			if w.chance(6) {
 				job.Task.Env = map[string]string{"V": "other"}

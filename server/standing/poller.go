@@ -114,7 +114,8 @@ func (p *Poller) remove(key jobKey) {
 	delete(p.jobs, key)
 	for _, name := range j.follows {
 		upstream := jobKey{key.namespace, name}
-		if delete(p.followers[upstream], key); len(p.followers[upstream]) == 0 {
+		delete(p.followers[upstream], key)
+		if len(p.followers[upstream]) == 0 {
 			delete(p.followers, upstream)
 		}
 	}
@@ -196,7 +197,8 @@ func (p *Poller) release(j *polledJob) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.polling--
-	if j.polling = false; j.repoll {
+	j.polling = false
+	if j.repoll {
 		j.Wake(time.Now())
 	}
 	p.Wake()
@@ -328,7 +330,8 @@ func (p *Poller) pollFailed(x *state.Standing, j *polledJob, err error, c *fsm.S
 	p.Logger.Debug("cannot poll the inputs of a standing job", "namespace", x.Namespace, "job", x.Name, "error", err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if j.node = ""; !j.Failed(err.Error(), time.Now()) {
+	j.node = ""
+	if !j.Failed(err.Error(), time.Now()) {
 		return nil
 	}
 	c.Skip, c.Failed = err.Error(), p.Snapshot().Level() >= level.Recovery

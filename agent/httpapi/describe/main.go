@@ -121,7 +121,8 @@ func (s source) describe(all map[string]description, name string, spec *ast.Type
 			if key == "" || key == "-" {
 				continue
 			}
-			if keys[f.Names[0].Name] = key; f.Comment != nil {
+			keys[f.Names[0].Name] = key
+			if f.Comment != nil {
 				comments[f.Names[0].Name] = f.Comment.Text()
 			} else if f.Doc != nil {
 				comments[f.Names[0].Name] = f.Doc.Text()

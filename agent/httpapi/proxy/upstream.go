@@ -174,7 +174,8 @@ func (p *Proxy) awaitLeader(ctx context.Context, timeout <-chan time.Time, faile
 func (u *upstream) send(r *http.Request, m gossip.Member) (resp *http.Response, sent bool, err error) {
 	scheme := "http"
 	if m.HTTPS || u.conf.HTTPS { // gossip is only a hint: an agent that serves HTTPS never sends tokens in plain text
-		if scheme = "https"; u.conf.ServerTLS == nil {
+		scheme = "https"
+		if u.conf.ServerTLS == nil {
 			return nil, false, sheaf.Unavailable.Errorf("agent %s requires HTTPS, but this agent has no certificate", m.Name).
 				WithHint("add a tls block to this agent's configuration")
 		}

@@ -146,7 +146,8 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 		for at.member = range plan.Members(partition) {
 			size := 0
 			for i, p := range c.columns {
-				if row[i] = ""; first || p.perMember() {
+				row[i] = ""
+				if first || p.perMember() {
 					row[i] = c.value(p, at)
 				}
 				size += len(row[i])

@@ -113,7 +113,8 @@ func (c *Command) WorkDirWords() (words []string) {
 	}
 	addGlobs := func(list []*syntax.Word) (literals []string) {
 		for _, w := range list {
-			if literals = append(literals, w.Lit()); strings.Contains(w.Lit(), "*") && strings.Trim(w.Lit(), "*?./") == "" {
+			literals = append(literals, w.Lit())
+			if strings.Contains(w.Lit(), "*") && strings.Trim(w.Lit(), "*?./") == "" {
 				words = append(words, w.Lit())
 			}
 		}
@@ -154,7 +155,8 @@ func (c *Command) split(w word, keyed bool) (paths []word) {
 		if len(path) == 0 && strings.HasPrefix(s, "~/") {
 			s = "$HOME" + s[1:]
 		}
-		if text = text[:0]; s == "" {
+		text = text[:0]
+		if s == "" {
 			return
 		}
 		unknown := "*" // the script's own variables, and alternatives in braces, may be anything
@@ -168,7 +170,8 @@ func (c *Command) split(w word, keyed bool) (paths []word) {
 		path = append(path, part{text: s})
 	}
 	endPath := func() {
-		if endText(); len(path) > 0 {
+		endText()
+		if len(path) > 0 {
 			paths, path = append(paths, path), nil
 		}
 	}

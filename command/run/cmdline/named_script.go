@@ -66,7 +66,8 @@ func (c *Command) commandColumn() (column int, ok bool) {
 // scriptPaths returns the paths that a script without placeholders names, as globs.
 func (c *Command) scriptPaths(script string) (globs []string) {
 	add := func(path string) {
-		if globs = append(globs, pattern.QuoteMeta(path, 0)); pattern.HasMeta(path, 0) {
+		globs = append(globs, pattern.QuoteMeta(path, 0))
+		if pattern.HasMeta(path, 0) {
 			globs = append(globs, path)
 		}
 	}
@@ -77,7 +78,8 @@ func (c *Command) scriptPaths(script string) (globs []string) {
 			moved = filepath.Join(dir, moved)
 		}
 		if scriptscan.HasName(field.Text) {
-			if add(field.Text); dir != "" && moved != field.Text { // a subshell may have ended the cd
+			add(field.Text)
+			if dir != "" && moved != field.Text { // a subshell may have ended the cd
 				add(moved)
 			}
 		}

@@ -46,12 +46,14 @@ func findOuts(w word, inScript bool) (uses []outUse) {
 			end := -1
 			if next.source == literal && inScript {
 				next.text = strings.NewReplacer(`"`, "", "'", "").Replace(next.text)
-				if end = strings.IndexAny(next.text, " \t\n|&;<>()$`\\*?[{"); end >= 0 {
+				end = strings.IndexAny(next.text, " \t\n|&;<>()$`\\*?[{")
+				if end >= 0 {
 					use.complete, next.text = strings.ContainsAny(next.text[end:end+1], "\n|&;<>)") ||
 						next.text[end] == ' ' && !strings.ContainsAny(w.String(), `"'`), next.text[:end]
 				}
 			}
-			if use.suffix = append(use.suffix, next); end >= 0 {
+			use.suffix = append(use.suffix, next)
+			if end >= 0 {
 				break
 			}
 		}

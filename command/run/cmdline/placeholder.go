@@ -143,7 +143,8 @@ func (s *scanner) resolve(content string) (part, bool) {
 	case name != "" && p.column >= 0:
 		return p, true
 	case name == "out":
-		if p.source = fromOut; s.wholeOut {
+		p.source = fromOut
+		if s.wholeOut {
 			p.modifier = modifier.Modifier(strings.TrimSuffix(string(mod), string(modifier.Stem)))
 		}
 	case s.columns == nil:

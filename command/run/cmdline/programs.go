@@ -38,7 +38,8 @@ func (c *Command) checkPrograms() {
 		c.hint, code = cmp.Or(c.hint, bracesHint(args)), append(code, programText(args)...)
 	}
 	isFixed := func(p part) bool { return p.source == literal || p.source == fromOut || p.source == fromNumber }
-	if code = slices.DeleteFunc(code, isFixed); len(code) == len(slices.DeleteFunc(all, isFixed)) {
+	code = slices.DeleteFunc(code, isFixed)
+	if len(code) == len(slices.DeleteFunc(all, isFixed)) {
 		return // the program gets its item in no other way
 	}
 	for _, p := range code {

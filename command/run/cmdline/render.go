@@ -22,7 +22,8 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 	values := func(w word) (list []string) {
 		at := position{item: int(plan.Items(partition)[0]), outDir: c.list.OutDir(), shown: true}
 		for at.member = range plan.Members(partition) {
-			if list = append(list, c.expand(w, at)); !c.repeats(w) {
+			list = append(list, c.expand(w, at))
+			if !c.repeats(w) {
 				break
 			}
 		}

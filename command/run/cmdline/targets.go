@@ -21,7 +21,8 @@ func (c *Command) AppendedOuts(plan *items.Plan) (files []string) {
 	seen := map[string]bool{}
 	for i, path := range paths {
 		first := !seen[path.String()]
-		if seen[path.String()] = true; !first || !appends[i] || len(path) == 0 || path[0].source != fromOut {
+		seen[path.String()] = true
+		if !first || !appends[i] || len(path) == 0 || path[0].source != fromOut {
 			continue
 		}
 		for partition := range plan.Len() {

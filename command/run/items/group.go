@@ -32,7 +32,8 @@ func (l *List) group(ctx context.Context) error {
 	order := groupedOrder(keys)
 	values, position := make([]string, len(order)), make([]int32, len(order))
 	for i, m := range order {
-		if values[i], position[m] = l.values[m], int32(i); i == 0 || keys[m] != keys[order[i-1]] {
+		values[i], position[m] = l.values[m], int32(i)
+		if i == 0 || keys[m] != keys[order[i-1]] {
 			l.keys, l.starts = append(l.keys, keys[m]), append(l.starts, int32(i))
 		}
 	}
@@ -121,7 +122,8 @@ func (l *List) checkEven() error {
 	for i := range l.keys {
 		first, end := l.Members(i)
 		size := end - first
-		if counts[size]++; counts[size] > counts[usual] || counts[size] == counts[usual] && size > usual {
+		counts[size]++
+		if counts[size] > counts[usual] || counts[size] == counts[usual] && size > usual {
 			usual = size
 		}
 	}

@@ -92,7 +92,8 @@ func realPath(dir string) string {
 func (w *walker) warnLinks(glob string) {
 	warn := func(links []string, format string) {
 		slices.Sort(links)
-		if links = slices.Compact(links); len(links) == 0 {
+		links = slices.Compact(links)
+		if len(links) == 0 {
 			return
 		}
 		names := strings.Trim(fmt.Sprintf("%q", links[:min(len(links), maxWarnings)]), "[]")

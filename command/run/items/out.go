@@ -81,7 +81,8 @@ func (l *List) Out(item int) string {
 	}
 	path := l.values[item]
 	if l.skips[item] == listedPath {
-		if path, _ = below(l.base, l.absolute(path)); path == "" {
+		path, _ = below(l.base, l.absolute(path))
+		if path == "" {
 			return escapeName("/")
 		}
 		return filepath.ToSlash(path)

@@ -29,7 +29,8 @@ func (l *List) SetPieces(pieces []Piece) {
 	l.pieces = make([]pieceItem, len(pieces))
 	for i, p := range pieces {
 		item := pieceItem{Piece: p, out: p.Name}
-		if values[i] = GuardDash(p.Name); p.File >= 0 {
+		values[i] = GuardDash(p.Name)
+		if p.File >= 0 {
 			item.files, item.out = l.Files(p.File), path.Join(path.Dir(l.Out(p.File)), p.Name)
 			if dir, _ := filepath.Split(item.files[0]); dir != "" {
 				values[i] = dir + p.Name

@@ -23,7 +23,8 @@ func (l *List) amend() (amended []string, gone map[string]bool, err error) {
 	for i, m := range groupedOrder(keys) { // as in the earlier list, which gives deleted files their places
 		found[i] = l.values[m]
 	}
-	if amended, gone, err = l.options.Amend(found); len(gone) == 0 || l.options.Spent == nil {
+	amended, gone, err = l.options.Amend(found)
+	if len(gone) == 0 || l.options.Spent == nil {
 		return amended, gone, err
 	}
 	renewed := map[string]bool{}

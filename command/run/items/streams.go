@@ -32,7 +32,8 @@ func (l *List) dropStreams() error {
 		l.values[n], l.skips[n] = path, l.skips[m]
 		n++
 	}
-	if l.values, l.skips = l.values[:n], l.skips[:n]; n == 0 && dropped != "" && l.options.Amend == nil {
+	l.values, l.skips = l.values[:n], l.skips[:n]
+	if n == 0 && dropped != "" && l.options.Amend == nil {
 		return sheaf.Invalid.Errorf("%q is the only item, but the output of this run goes to it", dropped).
 			WithHint("redirect the output to another file")
 	}

@@ -91,7 +91,8 @@ func (r *revision) visitEarlierList(visit func(name string, item int, label int3
 	r.earlier.visit(func(name string) {
 		item, label := r.find(name, 0), int32(0)
 		if first := item; first >= 0 {
-			if repeats[first]++; repeats[first] > 1 {
+			repeats[first]++
+			if repeats[first] > 1 {
 				item = r.find(name, int64(repeats[first]-1))
 			}
 		}
@@ -106,7 +107,8 @@ func (r *revision) visitEarlierList(visit func(name string, item int, label int3
 func (r *revision) labelUnfinished() {
 	b, known, shrunk := &r.oldBatches, slices.Clone(r.seen), false
 	r.visitEarlierList(func(_ string, item int, label int32) {
-		if shrunk = shrunk || item < 0; item >= 0 && !known[item] {
+		shrunk = shrunk || item < 0
+		if item >= 0 && !known[item] {
 			known[item], b.labels[item] = true, label
 		}
 	})
@@ -143,7 +145,8 @@ func (r *revision) formBatches() {
 	quiet := r.oldBatches.last < 0 && r.earlier.stdoutBytes == 0 // tasks have succeeded without stdout
 	for i, label := range r.oldBatches.labels {
 		if k.label != label || k.state != r.states[i] {
-			if k = (key{label: label, state: r.states[i]}); k.state == Pending && !quiet {
+			k = (key{label: label, state: r.states[i]})
+			if k.state == Pending && !quiet {
 				k.start = i
 			}
 		}

@@ -121,7 +121,8 @@ func (j *Journal) compareFiles(change *commandChange) {
 		default:
 			change.add(now.Role, "%q is new", path)
 		}
-		if j.parts = append(j.parts, now); now.Role == roleData && !now.Generated {
+		j.parts = append(j.parts, now)
+		if now.Role == roleData && !now.Generated {
 			j.watched = append(j.watched, now)
 		}
 	}
@@ -200,7 +201,8 @@ func (j *Journal) watchFiles(ended bool) {
 		if isUnchanged || j.plan.OnCopies && !j.isReturned(f.Key) {
 			continue
 		}
-		if f.Written, f.Stamp = true, (stamp{}); ended {
+		f.Written, f.Stamp = true, (stamp{})
+		if ended {
 			f.Stamp = files.read(stamp{}, false)
 		}
 		j.append(f)

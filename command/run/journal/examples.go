@@ -20,13 +20,16 @@ type examples struct {
 }
 
 func (e *examples) add(name string) {
-	if e.count++; e.more {
+	e.count++
+	if e.more {
 		return
 	}
-	if name = strconv.Quote(strings.ReplaceAll(name, "\x00", " ")); slices.Contains(e.names, name) {
+	name = strconv.Quote(strings.ReplaceAll(name, "\x00", " "))
+	if slices.Contains(e.names, name) {
 		return
 	}
-	if e.more = len(e.names) == maxExamples; !e.more {
+	e.more = len(e.names) == maxExamples
+	if !e.more {
 		e.names = append(e.names, name)
 	}
 }
@@ -38,7 +41,8 @@ func (e *examples) appendTo(messages []string, format, noun string) []string {
 		return messages
 	}
 	message, remedy, hasRemedy := strings.Cut(fmt.Sprintf(format, output.Count(e.count, noun)), "\n")
-	if message += ": " + strings.Join(e.names, ", "); e.more {
+	message += ": " + strings.Join(e.names, ", ")
+	if e.more {
 		message += ", …"
 	}
 	if hasRemedy {

@@ -161,7 +161,8 @@ func (c *codec) bools(flags ...*bool) {
 
 func (c *codec) string(v *string) {
 	n := int64(len(*v))
-	if c.int(&n); c.decoding {
+	c.int(&n)
+	if c.decoding {
 		*v = string(c.take(n))
 	} else {
 		c.buf = append(c.buf, *v...)
@@ -171,7 +172,8 @@ func (c *codec) string(v *string) {
 // bytes leaves a decoded value in the buffer, which the next entry overwrites.
 func (c *codec) bytes(v *[]byte) {
 	n := int64(len(*v))
-	if c.int(&n); c.decoding {
+	c.int(&n)
+	if c.decoding {
 		*v = c.take(n)
 	} else {
 		c.buf = append(c.buf, *v...)
@@ -183,7 +185,8 @@ func (c *codec) atEnd() bool { return c.decoding && len(c.buf) == 0 }
 
 func list[T any](c *codec, v *[]T, element func(*T)) {
 	n := int64(len(*v))
-	if c.int(&n); c.decoding {
+	c.int(&n)
+	if c.decoding {
 		if n < 0 || n > int64(len(c.buf)) {
 			c.invalid, n = true, 0
 		}
@@ -365,7 +368,8 @@ func decodeEntry(body []byte) entry {
 		e = new(obsolete)
 	}
 	c := codec{buf: body[1:], decoding: true}
-	if e.fields(&c); c.invalid {
+	e.fields(&c)
+	if c.invalid {
 		return nil
 	}
 	return e

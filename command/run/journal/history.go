@@ -39,7 +39,8 @@ func (h *history) load(path string) error {
 			case *header:
 				h.header = *e
 			case *part:
-				if complete = complete || e.Key == ""; e.Key != "" {
+				complete = complete || e.Key == ""
+				if e.Key != "" {
 					h.parts[e.Key] = e
 				}
 			case *success:

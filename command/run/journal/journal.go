@@ -167,7 +167,8 @@ func (j *Journal) Close() {
 	j.warnOverwritten()
 	j.watchFiles(true)
 	end := endTime(now.UnixNano())
-	if j.append(&end); j.file != nil {
+	j.append(&end)
+	if j.file != nil {
 		if err := j.file.Close(); err != nil {
 			j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
 		}

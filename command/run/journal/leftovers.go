@@ -79,7 +79,8 @@ func (r *revision) noteForeign(s *success) {
 	item := s.Members[0].Name
 	omitted := !slices.ContainsFunc(s.Members, func(m member) bool { return r.find(m.Name, 0) >= 0 }) && r.isOmitted(item)
 	for _, name := range s.Outputs {
-		if delete(r.foreign, name); omitted && !r.isOutputGone(name) {
+		delete(r.foreign, name)
+		if omitted && !r.isOutputGone(name) {
 			r.foreign[name] = item
 		}
 	}

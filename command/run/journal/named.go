@@ -99,7 +99,8 @@ func (n *namedFinder) expand(glob string, s *namedSet) (matches []string) {
 	for _, dir := range n.expand(dirs, s) {
 		names := n.list(filepath.Clean(dir), s)
 		for i, _ := slices.BinarySearch(names, prefix); i < len(names) && strings.HasPrefix(names[i], prefix); i++ {
-			if s.entries++; s.entries > maxListed {
+			s.entries++
+			if s.entries > maxListed {
 				return nil
 			}
 			if ok, _ := path.Match(base, names[i]); ok && (names[i][0] != '.' || prefix != "") { // an invalid glob matches nothing
@@ -120,7 +121,8 @@ func (n *namedFinder) addTree(files []string, dir string, s *namedSet) []string 
 		if name[0] == '.' || slices.Contains(packageDirs, name) || n.paths.isItem(file) || n.paths.isOut(file) || n.paths.isIgnored(file) {
 			continue
 		}
-		if s.entries++; s.entries > maxListed { // this also ends cycles of links
+		s.entries++
+		if s.entries > maxListed { // this also ends cycles of links
 			break
 		}
 		if isDir(file) {

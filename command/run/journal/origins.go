@@ -46,7 +46,8 @@ func (o *origins) load() {
 	o.finished, o.untraced, o.consumed = map[string]bool{}, map[string]bool{}, map[string]bool{}
 	traced := map[string]bool{}
 	add := func(item string) {
-		if item = filepath.Clean(item); !o.items[item] {
+		item = filepath.Clean(item)
+		if !o.items[item] {
 			stem := stemOf(item)
 			o.items[item], o.stems[stem] = true, append(o.stems[stem], filepath.Dir(item))
 		}

@@ -262,7 +262,8 @@ func (j *Journal) ExtendEarlier(end time.Time) error {
 		h.close()
 		return h.load(path)
 	}
-	if _ = reload(); h.file != nil { // reopen removes a corrupt end
+	_ = reload()
+	if h.file != nil { // reopen removes a corrupt end
 		f, err := h.reopen(j.dir)
 		if err == nil {
 			err = errors.Join(f.Close(), os.Chtimes(path, end, end))

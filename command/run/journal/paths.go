@@ -83,7 +83,8 @@ func newPaths(c Command, stateDir string) *paths {
 
 // absolute returns a path without links.
 func (p *paths) absolute(path string) string {
-	if path = p.ResolveDir(path); filepath.IsAbs(path) {
+	path = p.ResolveDir(path)
+	if filepath.IsAbs(path) {
 		return path
 	}
 	return filepath.Join(p.scope.Dir, path)
@@ -113,7 +114,8 @@ func (p *paths) setItems(plan Plan) {
 
 // clean returns the shortest form of a path, relative if it is below the working directory.
 func (p *paths) clean(path string) string {
-	if path = hostpath.Clean(path); path == p.cwd {
+	path = hostpath.Clean(path)
+	if path == p.cwd {
 		return "."
 	}
 	if rest, ok := strings.CutPrefix(path, p.cwd); ok && p.cwd != "" && os.IsPathSeparator(rest[0]) {

@@ -74,7 +74,8 @@ func (j *Journal) recordProducts() {
 			var items []string
 			isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
 			for stem := name; stem != "" && items == nil; stem = stem[:max(strings.LastIndexFunc(stem, isSeparator), 0)] {
-				if items = owners[key{dir, stem}]; items == nil && general {
+				items = owners[key{dir, stem}]
+				if items == nil && general {
 					items = owners[key{"", stem}]
 				}
 			}

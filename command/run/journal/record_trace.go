@@ -107,7 +107,8 @@ func (j *Journal) localTrace(t *deps.Trace, outputs []string) *deps.Trace {
 		if !j.isVisible(l.Dir) {
 			continue
 		}
-		if l.Names = j.listingID(l); j.plan.OnCopies {
+		l.Names = j.listingID(l)
+		if j.plan.OnCopies {
 			l.Dir = j.paths.ResolveDir(l.Dir)
 		}
 		local.Listings = append(local.Listings, l)

@@ -24,7 +24,8 @@ type findings struct {
 
 // noteReason notes why an item runs again. The first reason stays.
 func (r *revision) noteReason(item int, reason string) {
-	if r.firstReason = cmp.Or(r.firstReason, reason); r.opts.DryRun && item >= 0 {
+	r.firstReason = cmp.Or(r.firstReason, reason)
+	if r.opts.DryRun && item >= 0 {
 		setEntry(&r.reasons, int32(item), cmp.Or(r.reasons[int32(item)], reason))
 	}
 }

@@ -26,7 +26,8 @@ func (r *revision) reviseAll() {
 	}, func(s *success) {
 		number++
 		r.noteForeign(s)
-		if hasVoid = hasVoid || s.Void; !s.Void {
+		hasVoid = hasVoid || s.Void
+		if !s.Void {
 			r.revise(s, r.verdict.Differences[number])
 		}
 	})
@@ -49,7 +50,8 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 	s.Resized = s.Resized || r.otherSize
 	items, listed := make([]int, len(s.Members)), false // -1 for those that the list does not have
 	for i, m := range s.Members {
-		if items[i] = r.find(m.Name, m.Repeat); items[i] >= 0 && r.states[items[i]] != Pending {
+		items[i] = r.find(m.Name, m.Repeat)
+		if items[i] >= 0 && r.states[items[i]] != Pending {
 			items[i] = -1 // another success counts for it
 		} else if items[i] >= 0 {
 			r.seen[items[i]], listed = true, true
@@ -99,7 +101,8 @@ func (r *revision) revise(s *success, difference deps.Difference) {
 	}
 	s.Shrunk = s.Shrunk || len(dropped) > 0 && !s.modifiedItems()
 	if s.Stdout.Size > 0 {
-		if s.Partial = s.Partial || len(dropped) > 0; s.Partial {
+		s.Partial = s.Partial || len(dropped) > 0
+		if s.Partial {
 			r.staleStdout.add(kept[0].Name)
 		}
 		r.stdout.replays = append(r.stdout.replays, replay{int32(first), int32(len(kept)), s.Stdout.Offset, s.Stdout.Size})
@@ -263,7 +266,8 @@ func (r *revision) compareMember(s *success, t *deps.Trace, m *member, item int)
 	if files.stamp.Visible != m.Stamp.Visible || now.Content != m.Stamp.Content || m.otherModes && !m.Modified {
 		return fmt.Sprintf("%q changed", strings.ReplaceAll(r.label(m.Name), "\x00", " "))
 	}
-	if m.Stamp = now; m.isConsumed() || !s.needsFallback(t) {
+	m.Stamp = now
+	if m.isConsumed() || !s.needsFallback(t) {
 		return ""
 	}
 	return cmp.Or(r.compareNamed(s, m, item), r.compareProducts(m))
@@ -357,7 +361,8 @@ func (r *revision) void(s *success) {
 		}
 	}
 	if hasUnlisted {
-		if r.unlisted++; r.unlisted > maxUnlisted {
+		r.unlisted++
+		if r.unlisted > maxUnlisted {
 			return
 		}
 	}

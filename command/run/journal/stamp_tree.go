@@ -15,7 +15,8 @@ import (
 // statTarget is like os.Stat. If the last element of the path is a link, it also returns the path without links.
 func statTarget(path string) (info fs.FileInfo, target string, err error) {
 	name := strings.TrimRight(path, "/") // Lstat would follow the link
-	if info, err = os.Lstat(name); err == nil && info.Mode().Type() == fs.ModeSymlink {
+	info, err = os.Lstat(name)
+	if err == nil && info.Mode().Type() == fs.ModeSymlink {
 		target, _ = filepath.EvalSymlinks(name) // Stat reports a link that leads nowhere
 	} else if name == path {
 		return info, "", err
@@ -54,7 +55,8 @@ func (s *fileSet) addTree(root string) {
 		case info.IsDir():
 			s.addLink(name, target)
 			links.found = nil
-			if links.follow(name, nil); links.budget < 0 {
+			links.follow(name, nil)
+			if links.budget < 0 {
 				links.found = []string{name}
 			}
 			for _, path := range links.found {
@@ -125,7 +127,8 @@ func (w *linkWalk) follow(link string, from []string) {
 		return
 	}
 	_ = filepath.WalkDir(link+string(filepath.Separator), func(name string, e fs.DirEntry, err error) error {
-		if w.budget--; w.budget < 0 {
+		w.budget--
+		if w.budget < 0 {
 			return fs.SkipAll
 		}
 		switch {

@@ -112,10 +112,12 @@ func (j *Journal) label(name string) string {
 
 // setPlan sets the plan. The first call also looks up the words of the command.
 func (j *Journal) setPlan(plan Plan) {
-	if j.plan = plan; j.words != nil {
+	j.plan = plan
+	if j.words != nil {
 		return
 	}
-	if j.paths.setItems(plan); plan.TempDir != "" {
+	j.paths.setItems(plan)
+	if plan.TempDir != "" {
 		j.paths.addOwn(plan.TempDir)
 	}
 	j.named = newNamedFinder(j.paths)
@@ -157,7 +159,8 @@ func (j *Journal) Start(plan Plan) error {
 		j.killed, j.seeksProducts = h.lastRun(), true
 	}
 	j.earlier.close()
-	if j.writers, j.origins = nil, nil; !r.hasLeftovers {
+	j.writers, j.origins = nil, nil
+	if !r.hasLeftovers {
 		j.outputs = nil
 	}
 	if j.file != nil {
@@ -223,7 +226,8 @@ func (r *revision) skipUnknown() error {
 	}, func(s *success) {
 		for _, m := range s.Members {
 			if hash := xxh3.HashString(m.Name); !s.Void {
-				if lost[hash]--; lost[hash] <= 0 {
+				lost[hash]--
+				if lost[hash] <= 0 {
 					delete(lost, hash)
 				}
 			}
@@ -330,7 +334,8 @@ func (r *revision) write() (err error) {
 	}
 	r.started = time.Now().UnixNano()
 	next.Runs = append(next.Runs, period{Start: r.started, OnCopies: r.plan.OnCopies})
-	if r.since = h.Since; r.startsOver {
+	r.since = h.Since
+	if r.startsOver {
 		r.since = r.started
 	}
 	next.Since = r.since

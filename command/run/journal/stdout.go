@@ -52,7 +52,8 @@ func (s *stdoutStore) open(dir string, h *history, discard, readOnly bool) (gene
 			return h.Generation, nil
 		}
 	}
-	if s.current.Offset = 0; !readOnly {
+	s.current.Offset = 0
+	if !readOnly {
 		s.file, err = os.OpenFile(stdoutPath(dir, h.Generation+1), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	return h.Generation + 1, err
@@ -135,7 +136,8 @@ func (s *stdoutStore) close() {
 
 // Continued returns how many finished tasks of earlier runs had continued from a checkpoint, and an item of one.
 func (j *Journal) Continued() (tasks, item int) {
-	if tasks = len(j.stdout.continued); tasks > 0 {
+	tasks = len(j.stdout.continued)
+	if tasks > 0 {
 		item = j.stdout.continued[0]
 	}
 	return tasks, item

@@ -150,7 +150,8 @@ func (r *revision) describeTask(number int, s *success) deps.Task {
 	if !listed {
 		return task
 	}
-	if task.Trace = s.trace(); task.Trace != nil && len(task.Trace.Listings) > 0 {
+	task.Trace = s.trace()
+	if task.Trace != nil && len(task.Trace.Listings) > 0 {
 		for _, m := range s.Members {
 			task.Items = append(task.Items, r.itemPaths(m.Name)...)
 		}

@@ -51,7 +51,8 @@ func findWords(c Command, workDir []string, p *paths, isOwn func(string) bool) *
 		w.roles[p.clean(path)] = roleWith
 	}
 	for _, path := range c.Matched {
-		if path = p.clean(path); !p.isItem(path) && !isOwn(path) {
+		path = p.clean(path)
+		if !p.isItem(path) && !isOwn(path) {
 			w.roles[path] = roleWith
 		}
 	}
@@ -195,7 +196,8 @@ func (w *words) addTrees(glob string, readsItems bool) {
 	}
 	var files, items []string
 	visit := func(root, path string, e fs.DirEntry) (enter bool) {
-		switch path = filepath.Clean(path); {
+		path = filepath.Clean(path)
+		switch {
 		case path != root && (e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name())), w.isOwn(path):
 			return false
 		case w.paths.isItem(path):
@@ -206,7 +208,8 @@ func (w *words) addTrees(glob string, readsItems bool) {
 		return true
 	}
 	for _, root := range roots {
-		if root = w.paths.clean(root); glob != "." && (!w.paths.isListable(root) || glob[0] == '*' && root[0] == '.') {
+		root = w.paths.clean(root)
+		if glob != "." && (!w.paths.isListable(root) || glob[0] == '*' && root[0] == '.') {
 			continue
 		}
 		start := root

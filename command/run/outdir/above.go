@@ -90,7 +90,8 @@ func (d *Dir) OpenForTasks(confined bool) error {
 		return err
 	}
 	m := &d.rescuer.mirror
-	if d.tasks = join(d.staging, filepath.ToSlash(m.tasks[len(d.absStaging)+1:])); confined {
+	d.tasks = join(d.staging, filepath.ToSlash(m.tasks[len(d.absStaging)+1:]))
+	if confined {
 		m.within = userfile.RealPath(".")
 	}
 	if err := os.MkdirAll(m.tasks, 0o777); err != nil {

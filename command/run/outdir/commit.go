@@ -82,7 +82,8 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			keep, err = c.scan(name, target != nil)
 			keep = keep || !strings.HasPrefix(c.name, name+"/")
 		default:
-			if err = c.addFile(name, e.Type(), target != nil); target != nil && target.Mode().IsRegular() {
+			err = c.addFile(name, e.Type(), target != nil)
+			if target != nil && target.Mode().IsRegular() {
 				c.replaced = append(c.replaced, name)
 			}
 		}

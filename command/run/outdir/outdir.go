@@ -67,11 +67,13 @@ func (d *Dir) Open() error {
 			return err
 		}
 		d.staging = join(d.path, filepath.Base(created))
-		if d.absStaging = userfile.RealPath(d.staging); d.absStaging == "" {
+		d.absStaging = userfile.RealPath(d.staging)
+		if d.absStaging == "" {
 			continue
 		}
 		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
-		if d.lock, err = lock(join(d.staging, lockName)); !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
+		d.lock, err = lock(join(d.staging, lockName))
+		if !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}

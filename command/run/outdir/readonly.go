@@ -26,7 +26,8 @@ func (c *commit) unlock() (restore func()) {
 		staged, stagedErr := os.Lstat(join(c.root, dir))
 		old, oldErr := os.Lstat(c.dir.Path(move))
 		if stagedErr == nil && staged.Mode()&ownerWrite == 0 || oldErr == nil && old.Mode().IsRegular() && old.Mode()&ownerWrite != 0 {
-			if settled[dir] = true; os.Chmod(c.dir.Path(dir), info.Mode()|ownerWrite) == nil { // otherwise the move fails
+			settled[dir] = true
+			if os.Chmod(c.dir.Path(dir), info.Mode()|ownerWrite) == nil { // otherwise the move fails
 				modes[dir] = info.Mode()
 			}
 		}

@@ -143,7 +143,8 @@ func (r *rescuer) rescue(root string, partition int) error {
 			if item, ok := items[identify(info)]; ok && rename(path, item) == nil {
 				delete(gone, item)
 				delete(items, identify(info))
-				if r.restored = append(r.restored, item); e.IsDir() {
+				r.restored = append(r.restored, item)
+				if e.IsDir() {
 					return fs.SkipDir
 				}
 				return nil

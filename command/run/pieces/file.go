@@ -129,7 +129,8 @@ func (f *file) stat(ctx context.Context) (err error) {
 	if f.info, err = os.Stat(f.name); err != nil {
 		return err
 	}
-	if f.path = f.name; !filepath.IsAbs(f.name) {
+	f.path = f.name
+	if !filepath.IsAbs(f.name) {
 		dir, err := os.Getwd()
 		if err != nil {
 			return err
@@ -140,7 +141,8 @@ func (f *file) stat(ctx context.Context) (err error) {
 		return sheaf.Invalid.New("it is a directory").WithHint("match only files; 'DIR/**' matches those in a directory")
 	}
 	f.digest = sheaf.StatIdentity(f.info.Size(), f.info.ModTime().UnixNano())
-	if f.size = f.info.Size(); f.info.Mode().IsRegular() && f.size > 0 { // files in /proc have content, but no size
+	f.size = f.info.Size()
+	if f.info.Mode().IsRegular() && f.size > 0 { // files in /proc have content, but no size
 		return nil
 	}
 	in, err := os.Open(f.path)
@@ -174,7 +176,8 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 			_ = in.Close() // only read
 		}
 	}()
-	if f.kind = o.Kind; f.kind == "" {
+	f.kind = o.Kind
+	if f.kind == "" {
 		if f.kind, err = records.DetectKind(ctx, src); err != nil {
 			return err
 		}
@@ -197,7 +200,8 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 	}
 	compression, inBlocks := src.Compression()
 	// An ordinary compressed file is one piece. That is fine only if other files keep the other tasks busy.
-	if f.compressed = compression != ""; !f.compressed || inBlocks || files >= o.Tasks && files > 1 {
+	f.compressed = compression != ""
+	if !f.compressed || inBlocks || files >= o.Tasks && files > 1 {
 		return nil
 	}
 	content, err := createTemp()

@@ -54,7 +54,8 @@ type headWriter []byte
 
 func (w *headWriter) Write(b []byte) (int, error) {
 	n := min(len(b), headBytes-len(*w))
-	if *w = append(*w, b[:n]...); n < len(b) {
+	*w = append(*w, b[:n]...)
+	if n < len(b) {
 		return n, io.ErrShortWrite
 	}
 	return n, nil

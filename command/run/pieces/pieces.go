@@ -148,7 +148,8 @@ func (s *Set) eachFile(ctx context.Context, do func(context.Context, *file) erro
 func (s *Set) defaultSize() int64 {
 	total, smallest := int64(0), int64(minDefaultBytes)
 	for _, f := range s.files {
-		if total += f.size; f.compressed {
+		total += f.size
+		if f.compressed {
 			total += (compressionRatio - 1) * f.size
 		}
 		if f.header.Lines > 0 {

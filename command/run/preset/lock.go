@@ -90,7 +90,8 @@ func (p *Preset) checkProjectLock(text string) error {
 		if pkg.Metadata != nil {
 			dist, groups = pkg.Metadata.Dist, pkg.Metadata.Groups
 		}
-		if file, changed = name, d.changedDependency(dist); changed == "" && dir == "." {
+		file, changed = name, d.changedDependency(dist)
+		if changed == "" && dir == "." {
 			changed = d.changedGroup(groups)
 		}
 	}
@@ -101,7 +102,8 @@ func (p *Preset) checkProjectLock(text string) error {
 func (p *Preset) checkScriptLock(script, header string) error {
 	var lock lockFile
 	var d declaration
-	if script = relativeTo(p.dir, script); !p.decodeFile(script+".lock", &lock) || !decode(headerPrefix.ReplaceAllString(header, ""), &d) {
+	script = relativeTo(p.dir, script)
+	if !p.decodeFile(script+".lock", &lock) || !decode(headerPrefix.ReplaceAllString(header, ""), &d) {
 		return nil
 	}
 	changed := cmp.Or(d.changed(d.Dependencies, lock.Manifest.Requirements), d.changedSetting(&lock))
@@ -246,7 +248,8 @@ func (d *declaration) pins(r requirement) (pins []string) {
 	for _, v := range values {
 		s, _ := v.(string)
 		for pin := range strings.SplitSeq(path.Base(filepath.ToSlash(s)), "@") {
-			if pin = strings.TrimSuffix(pin, ".git"); strings.Trim(pin, ".") != "" && !strings.Contains(pin, "$") {
+			pin = strings.TrimSuffix(pin, ".git")
+			if strings.Trim(pin, ".") != "" && !strings.Contains(pin, "$") {
 				pins = append(pins, pin)
 			}
 		}
@@ -301,7 +304,8 @@ func normalClause(clause string) string {
 	}
 	normal = strings.TrimRight(normal, ".")
 	for _, part := range versionPart.FindAllString(m[3], -1) {
-		if part = strings.TrimLeft(cmp.Or(versionWords[part], part), "0-"); part != "" {
+		part = strings.TrimLeft(cmp.Or(versionWords[part], part), "0-")
+		if part != "" {
 			normal += " " + part
 		}
 	}

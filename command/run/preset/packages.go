@@ -32,7 +32,8 @@ func localPath(location string) string {
 			location = decoded
 		}
 	}
-	if location = workingDirectory.ReplaceAllString(location, ""); strings.ContainsAny(location, ":$") {
+	location = workingDirectory.ReplaceAllString(location, "")
+	if strings.ContainsAny(location, ":$") {
 		return ""
 	}
 	return location
@@ -62,7 +63,8 @@ func (p *Preset) addPackage(dir, requirement string) (string, error) {
 		return requirement, nil
 	case filepath.IsLocal(name):
 		_, err := (&Preset{dir: dir}).add(name)
-		if name = path.Clean(name); err == nil && !p.has(name) {
+		name = path.Clean(name)
+		if err == nil && !p.has(name) {
 			p.Files = append(p.Files, File{Path: name, From: from})
 		}
 		return requirement, err

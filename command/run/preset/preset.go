@@ -120,7 +120,8 @@ func (p *Preset) add(name string) (added bool, err error) {
 	if !filepath.IsLocal(filepath.FromSlash(name)) {
 		return false, sheaf.Invalid.Errorf("%q is outside of the directory %q", name, p.dir).WithHint("copy it there")
 	}
-	if name = path.Clean(name); p.has(name) {
+	name = path.Clean(name)
+	if p.has(name) {
 		return false, nil
 	}
 	info, err := os.Stat(from)
@@ -245,14 +246,16 @@ func (p *Preset) addRequirement(dir, line string) (err error) {
 		value = location
 	}
 	value, _, _ = strings.Cut(value, " ;") // a marker
-	switch value = localPath(strings.TrimSpace(strings.TrimSuffix(value, `\`))); {
+	value = localPath(strings.TrimSpace(strings.TrimSuffix(value, `\`)))
+	switch {
 	case value == "":
 	case path.IsAbs(value):
 		p.watch(value)
 	case option == "-r" || option == "-c":
 		err = p.addList(path.Join(dir, value), false)
 	case option == "-f":
-		if _, err = p.add(path.Join(dir, value)); errors.Is(err, fs.ErrNotExist) {
+		_, err = p.add(path.Join(dir, value))
+		if errors.Is(err, fs.ErrNotExist) {
 			_, err = p.add(value)
 		}
 	case option == "-e" || localDirectory.MatchString(value):

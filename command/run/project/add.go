@@ -56,7 +56,8 @@ func (t *Tree) addForAll(p string, layer Layer) error { return t.addUpTo(maxPriv
 
 // addUpTo adds a path for all tasks. If it has more than limit bytes, its files are Shared.
 func (t *Tree) addUpTo(limit int64, p string, layer Layer) error {
-	if p = t.follow(p, true); isAncestor(p) {
+	p = t.follow(p, true)
+	if isAncestor(p) {
 		return nil
 	}
 	for _, journal := range t.journalsOf(p) {
@@ -131,12 +132,14 @@ func (t *Tree) isInHome(name string) bool {
 
 // find returns the paths that a word names, as a name or as a glob, and that may travel.
 func (t *Tree) find(word, glob string) (paths []string, err error) {
-	if t.addParent(word); word == "" || filepath.IsAbs(word) {
+	t.addParent(word)
+	if word == "" || filepath.IsAbs(word) {
 		return nil, nil
 	}
 	names := []string{word}
 	if _, err := os.Stat(word); err != nil {
-		if names = nil; strings.Trim(glob, "*?./") != "" { // a lone * is arithmetic, or the project
+		names = nil
+		if strings.Trim(glob, "*?./") != "" { // a lone * is arithmetic, or the project
 			names, _ = filepath.Glob(glob) // a malformed one names nothing
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return filepath.Base(name)[0] == '.' && path.Base(glob)[0] != '.' })

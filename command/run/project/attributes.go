@@ -51,7 +51,8 @@ func (t *Tree) modesFile() upload.File {
 		}
 		addDirs(path.Dir(p))
 		m := sheaf.WorkspaceMode{Link: []byte(t.linkText(p, e))}
-		if m.Item = len(m.Link) > 0 && e.layer == Own; m.Item || e.isLink() {
+		m.Item = len(m.Link) > 0 && e.layer == Own
+		if m.Item || e.isLink() {
 			if info, err := os.Lstat(t.local(p)); err == nil {
 				m.Modified = info.ModTime().UnixNano()
 			}

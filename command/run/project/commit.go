@@ -174,7 +174,8 @@ func (r *Receiver) checkParents(p string, links map[string]bool) (bool, error) {
 	t := r.tree
 	allowed := levelsUp(p) == 0
 	for dir := path.Dir(p); ; dir = path.Dir(dir) {
-		if allowed = allowed || t.outside[dir]; isAncestor(dir) {
+		allowed = allowed || t.outside[dir]
+		if isAncestor(dir) {
 			break
 		}
 		if links[dir] || r.origins[xxh3.HashString128(dir)].isLink {
@@ -209,7 +210,8 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 		return false, nil
 	}
 	info, err := os.Lstat(t.local(f.Path))
-	if f.isNew = errors.Is(err, fs.ErrNotExist); f.isNew {
+	f.isNew = errors.Is(err, fs.ErrNotExist)
+	if f.isNew {
 		if seen && !f.isDir() {
 			r.restored.add(f.Path)
 		}
@@ -248,7 +250,8 @@ func (r *Receiver) check(f *Returned, author Author, seen bool) (move bool, err 
 	if reason != "" && !f.equals(t.local(f.Path)) {
 		return false, &KeptError{f.Path, reason}
 	}
-	if reason = r.whyOpen(f.destination); reason == "" {
+	reason = r.whyOpen(f.destination)
+	if reason == "" {
 		return true, nil
 	}
 	if err == nil && f.Mode == t.startMode(f.Path, target) && f.equals(t.local(f.Path)) {
@@ -319,7 +322,8 @@ func (r *Receiver) Move(task Task, files []Returned) error {
 		if err := t.replace(f); err != nil {
 			return fmt.Errorf("move %q into place: %w", f.Path, err)
 		}
-		if t.OnReturn(written); f.isDir() {
+		t.OnReturn(written)
+		if f.isDir() {
 			continue
 		}
 		o := origin{content: f.content(), partition: int32(task.Partition), isLink: f.Link != ""}

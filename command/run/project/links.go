@@ -47,7 +47,8 @@ func (t *Tree) target(p string) (to string, isDir bool) {
 		return "", false
 	}
 	info, err := os.Stat(resolved)
-	if to = t.literalPath(resolved); err != nil || filepath.IsAbs(filepath.FromSlash(to)) {
+	to = t.literalPath(resolved)
+	if err != nil || filepath.IsAbs(filepath.FromSlash(to)) {
 		return "", false
 	}
 	return to, info.IsDir()

@@ -38,7 +38,8 @@ func (r *Receiver) SetDirMode(name string, mode fs.FileMode) error {
 	if locked := 0o700 &^ mode; locked != 0 {
 		r.lockedDirs[name] = locked
 	}
-	if mode |= info.Mode()&^fs.ModePerm | 0o700; mode == info.Mode() {
+	mode |= info.Mode()&^fs.ModePerm | 0o700
+	if mode == info.Mode() {
 		return nil
 	}
 	return os.Chmod(name, mode)
@@ -66,7 +67,8 @@ func openParent(name string) (restore func()) {
 	}
 	opened := info.Mode()&0o200 == 0 && os.Chmod(dir, info.Mode()|0o200) == nil
 	return func() {
-		if _ = os.Chtimes(dir, time.Time{}, info.ModTime()); opened {
+		_ = os.Chtimes(dir, time.Time{}, info.ModTime())
+		if opened {
 			_ = os.Chmod(dir, info.Mode())
 		}
 	}

@@ -50,7 +50,8 @@ func (t *Tree) AddProject(dir string, limited bool) error {
 	if err != nil {
 		return err
 	}
-	if p = t.follow(p, false); levelsUp(p) > 0 {
+	p = t.follow(p, false)
+	if levelsUp(p) > 0 {
 		t.outside[p] = true
 	}
 	w := walker{Tree: t, root: p, layer: Private}
@@ -228,7 +229,8 @@ func (e *examples) add(name string) {
 	if slices.Contains(e.names, strconv.Quote(name)) {
 		return
 	}
-	if e.count++; e.count <= maxExamples {
+	e.count++
+	if e.count <= maxExamples {
 		e.names = append(e.names, strconv.Quote(name))
 	}
 }

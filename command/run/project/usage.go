@@ -33,7 +33,8 @@ func (t *Tree) measure(p string, room usage, rejected func(p string) bool) (need
 		if err != nil {
 			return err
 		}
-		if need.files++; !info.IsDir() {
+		need.files++
+		if !info.IsDir() {
 			need.bytes += info.Size()
 		}
 		if !need.fits(room) || info.IsDir() != e.IsDir() || info.Mode().IsRegular() && !canOpen(name, os.O_RDONLY) ||

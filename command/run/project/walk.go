@@ -64,7 +64,8 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer != Own && w.rules == nil) {
 		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), mode: info.Mode(),
 			layer: w.layer, followed: followed}
-		if w.added = append(w.added, p); info.Mode().IsRegular() {
+		w.added = append(w.added, p)
+		if info.Mode().IsRegular() {
 			w.bytes += info.Size()
 		}
 	}
@@ -131,7 +132,8 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 		if known := w.entries[p]; known.isLink() && known.layer != Own && w.rules != nil {
 			return nil
 		}
-		if info = w.resolve(p, info); info == nil {
+		info = w.resolve(p, info)
+		if info == nil {
 			return nil
 		}
 		if info.IsDir() && (w.layer != Own || w.entries[p].isLink() || w.reserveLinked(p)) {

@@ -113,7 +113,8 @@ func (w *writer) addWithHeader(f, current *sheaf.File, p sheaf.Part) error {
 	unterminated := current.NoNewline
 	if j.started && p.Size > 0 {
 		p.Offset = int64(len(current.Header))
-		if p.Size -= p.Offset; p.Size == 0 { // only a header
+		p.Size -= p.Offset
+		if p.Size == 0 { // only a header
 			p.SHA256, unterminated = emptyDigest, false
 		} else {
 			f.Header = current.Header

@@ -167,14 +167,16 @@ func (r *relinker) link(l *item) error {
 		return r.keep(l)
 	}
 	for _, it := range inside {
-		if r.expanded++; r.expanded > maxExpanded {
+		r.expanded++
+		if r.expanded > maxExpanded {
 			return r.conflict(l,
 				fmt.Sprintf("leads to a directory with renamed or replaced files, and such links lead to more than %d files in total",
 					maxExpanded))
 		}
 		to, dest := it, l.file.Path+"/"+strings.TrimPrefix(it.originalPath(), strings.TrimPrefix(l.target+"/", "./"))
 		if it.replaced && it.target != "" {
-			if to = r.find(it.target); to == nil {
+			to = r.find(it.target)
+			if to == nil {
 				return r.conflict(l, fmt.Sprintf("leads to a directory in which %q, a link to another one, was replaced",
 					output.Clip(it.originalPath())))
 			}

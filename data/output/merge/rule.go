@@ -61,7 +61,8 @@ func (m *merger) resolve(from *sorter, keep func(*item) error) error {
 	var open []group
 	n := 0
 	err := from.each(func(it *item) error {
-		if n++; n%4096 == 0 && m.ctx.Err() != nil {
+		n++
+		if n%4096 == 0 && m.ctx.Err() != nil {
 			return m.ctx.Err()
 		}
 		for len(open) > 0 && !open[len(open)-1].contains(it) {

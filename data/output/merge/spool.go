@@ -22,10 +22,12 @@ type spool struct {
 }
 
 func (s *spool) add(p sheaf.Part) error {
-	if s.n++; s.n > 1 {
+	s.n++
+	if s.n > 1 {
 		s.buf = append(s.buf, ',')
 	}
-	if s.buf = p.AppendJSON(s.buf); len(s.buf) < maxBufferedParts {
+	s.buf = p.AppendJSON(s.buf)
+	if len(s.buf) < maxBufferedParts {
 		return nil
 	}
 	if s.f == nil {

@@ -188,7 +188,8 @@ func (d *destination) setAside(name string) error {
 	if err := d.rename(name, to); err != nil {
 		return err
 	}
-	if d.sum.Moved++; d.sum.Moved == 1 {
+	d.sum.Moved++
+	if d.sum.Moved == 1 {
 		d.sum.FirstMoved = name
 	}
 	return nil

@@ -127,7 +127,8 @@ func (c *fileCopy) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash
 		case n > 0:
 			stalls = 0
 		}
-		if stalls++; stalls >= maxStalledAttempts || !isResumable(err) {
+		stalls++
+		if stalls >= maxStalledAttempts || !isResumable(err) {
 			return err
 		}
 	}

@@ -104,7 +104,8 @@ func (l *list) add(name string, e entry, parts func(func(sheaf.Part) error) erro
 		e.Link, e.LinkB64 = "", []byte(e.Link)
 	}
 	l.line.Reset()
-	if l.n++; l.n > 1 {
+	l.n++
+	if l.n > 1 {
 		l.line.WriteByte(',')
 	}
 	l.line.WriteByte('\n')

@@ -16,7 +16,8 @@ var errBusy = errors.New("another command is writing to the directory")
 // lock waits until no other writer uses a directory.
 func lock(ctx context.Context, dir string) (unlock func(), err error) {
 	for {
-		if unlock, err = tryLock(dir); !errors.Is(err, errBusy) {
+		unlock, err = tryLock(dir)
+		if !errors.Is(err, errBusy) {
 			return unlock, err
 		}
 		if err := wait.Sleep(ctx, lockPollInterval); err != nil {

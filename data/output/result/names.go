@@ -58,7 +58,8 @@ func (n *nameMapper) file(p string) string {
 		return p
 	}
 	dir, base := path.Split(p)
-	if dir = strings.TrimSuffix(dir, "/"); dir != n.dir {
+	dir = strings.TrimSuffix(dir, "/")
+	if dir != n.dir {
 		n.dir, n.dirName = dir, n.directory(dir)
 	}
 	return n.allocate(p, n.dirName, base, false)

@@ -105,7 +105,8 @@ func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn f
 		if dir != nil {
 			_ = dir.Close()
 		}
-		if dir = nil; current != "" {
+		dir = nil
+		if current != "" {
 			leaveDir(current)
 		}
 	}
@@ -113,7 +114,8 @@ func (d *destination) eachFile(old *priorResult, leaveDir func(dir string), fn f
 	return old.each(false, func(name string, e entry) (err error) {
 		if parent := path.Join(old.dir(), path.Dir(name)); parent != current {
 			leave()
-			if current = parent; isRealDir(d.root, parent) {
+			current = parent
+			if isRealDir(d.root, parent) {
 				dir, err = d.root.OpenRoot(parent)
 			}
 		}

@@ -192,7 +192,8 @@ func (r *LogReader) SeekLines(n int) error {
 			if data[i] != '\n' || from+int64(i) == end-1 {
 				continue
 			}
-			if n--; n == 0 {
+			n--
+			if n == 0 {
 				r.pos = from + int64(i) + 1
 				return nil
 			}

@@ -47,7 +47,8 @@ func (r *Run) Missing(spans []Span, digests []byte, fn func(k Key, reason string
 func (r *Run) missing(rd *reader, e entry, k Key, digest [sha256.Size]byte) (reason string, err error) {
 	same, files := false, false
 	err = r.find(rd, e, k, func(d *decodedRecord) { same, files = d.rec.Digest == digest, len(d.rec.Manifest) > 0 })
-	if reason = MissingReason(err); reason != "" {
+	reason = MissingReason(err)
+	if reason != "" {
 		return reason, nil
 	}
 	if err != nil {

@@ -34,7 +34,8 @@ func (r *Run) OutputDirs(k Key, outputs []string) ([]output.Dir, error) {
 	base := r.attemptDir("out", k)
 	err = os.Mkdir(base, 0o755)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = os.Mkdir(filepath.Dir(base), 0o755); err == nil || errors.Is(err, fs.ErrExist) {
+		err = os.Mkdir(filepath.Dir(base), 0o755)
+		if err == nil || errors.Is(err, fs.ErrExist) {
 			err = os.Mkdir(base, 0o755)
 		}
 	}

@@ -201,7 +201,8 @@ type limitedDecoder struct {
 
 func (d *limitedDecoder) Read(p []byte) (int, error) {
 	n, err := d.ReadCloser.Read(p)
-	switch d.n += int64(n); {
+	d.n += int64(n)
+	switch {
 	case d.in.err != nil:
 		err = d.in.err // the cause; the decoder's error is less specific
 	case d.n > d.limits.allowance(d.in.n):

@@ -75,7 +75,8 @@ func (p *packer) readCompressed(c *compression, head io.Reader) error {
 	case isZero(prefix) && isTarName:
 		return p.readEmptyTar(inner)
 	}
-	if name, err = p.cleanName(name); err != nil || name == "" || strings.Contains(name, "/") {
+	name, err = p.cleanName(name)
+	if err != nil || name == "" || strings.Contains(name, "/") {
 		return invalid("add a name: …#unpack&name=data.csv", "it contains one file without a name")
 	}
 	return p.addFile(name, inner, false)

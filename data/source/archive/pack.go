@@ -146,7 +146,8 @@ func (p *packer) addHardLink(name, target string) error {
 func (p *packer) finish() error {
 	resolved := make([]member, len(p.members))
 	for i, m := range p.members {
-		if resolved[i] = m; m.Kind == 0 {
+		resolved[i] = m
+		if m.Kind == 0 {
 			resolved[i] = p.resolveLink(m)
 		}
 	}
@@ -213,7 +214,8 @@ func (p *packer) resolveLink(m member) member {
 			return member{Path: m.Path, Kind: sheaf.EntryDangling}
 		case p.members[i].Kind == 0:
 			next := p.members[i].link
-			if links++; links > maxLinks {
+			links++
+			if links > maxLinks {
 				return member{Path: m.Path, Kind: sheaf.EntryDangling}
 			}
 			if strings.HasPrefix(next, "/") {

@@ -44,7 +44,8 @@ func zipName(h *zip.FileHeader) string {
 func pathInExtra(extra []byte, name string) (string, bool) {
 	for len(extra) >= 4 {
 		id, size := binary.LittleEndian.Uint16(extra), int(binary.LittleEndian.Uint16(extra[2:]))
-		if extra = extra[4:]; size > len(extra) {
+		extra = extra[4:]
+		if size > len(extra) {
 			return "", false
 		}
 		field := extra[:size]

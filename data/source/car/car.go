@@ -53,7 +53,8 @@ func opener(files source.Config) source.Opener {
 				return nil, err
 			}
 		}
-		if subPath = strings.Trim(subPath, "/"); subPath != "" && source.CheckPath(subPath) != nil {
+		subPath = strings.Trim(subPath, "/")
+		if subPath != "" && source.CheckPath(subPath) != nil {
 			return nil, source.InvalidURL(rawURL, "has a path after # that is not clean", "write it without .. and double slashes")
 		}
 		c.subPath = subPath

@@ -106,7 +106,8 @@ func (w *Writer) sortBySlot(dir dirFrame, dst io.WriterAt) (ends [fanout]int64, 
 	if err := w.names.each(dir.start, func(e entry) error {
 		p := hashedEntry{murmur3.Sum64([]byte(e.name)), e}
 		slot := p.slot(0)
-		if buffers[slot] = p.append(buffers[slot]); len(buffers[slot]) < slotBufferSize {
+		buffers[slot] = p.append(buffers[slot])
+		if len(buffers[slot]) < slotBufferSize {
 			return nil
 		}
 		return flush(slot)
@@ -151,7 +152,8 @@ func (w *Writer) slotEntry(slot int, group []hashedEntry, level int) (entry, err
 		e.name = name + e.name
 		return e, nil
 	}
-	if level++; level == 8 {
+	level++
+	if level == 8 {
 		if group[0].name == group[1].name {
 			return entry{}, duplicateError(group[0].name)
 		}

@@ -86,7 +86,8 @@ func newStack(dir string) (*stack, error) {
 func (s *stack) end() int64 { return s.spilled + int64(len(s.mem)) }
 
 func (s *stack) push(e entry) error {
-	if s.mem = e.append(s.mem); len(s.mem) < maxStackMemory {
+	s.mem = e.append(s.mem)
+	if len(s.mem) < maxStackMemory {
 		return nil
 	}
 	if _, err := s.file.WriteAt(s.mem, s.spilled); err != nil {

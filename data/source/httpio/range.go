@@ -39,7 +39,8 @@ func ExtractRange(body io.ReadCloser, header http.Header, length, from, to, size
 func (s *rangeBody) Read(p []byte) (int, error) {
 	if s.skip > 0 {
 		n, err := io.CopyN(io.Discard, s.ReadCloser, s.skip)
-		if s.skip -= n; err != nil {
+		s.skip -= n
+		if err != nil {
 			return 0, err
 		}
 	}

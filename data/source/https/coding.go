@@ -39,7 +39,8 @@ const sniffBytes = 4096
 func contentEncoding(h http.Header) string {
 	var all []string
 	for _, name := range strings.Split(strings.ToLower(strings.Join(h.Values("Content-Encoding"), ",")), ",") {
-		if name = strings.TrimPrefix(strings.TrimSpace(name), "x-"); name != "" && name != "identity" {
+		name = strings.TrimPrefix(strings.TrimSpace(name), "x-")
+		if name != "" && name != "identity" {
 			all = append(all, name)
 		}
 	}

@@ -67,7 +67,8 @@ func (f *file) Read(b []byte) (int, error) {
 		p := f.meta.Parts[f.next-1]
 		n, err := f.body.Read(b)
 		f.sum.Write(b[:n])
-		if f.remaining -= int64(n); f.remaining < 0 {
+		f.remaining -= int64(n)
+		if f.remaining < 0 {
 			return 0, f.corruptError(p)
 		}
 		switch {

@@ -128,7 +128,8 @@ func (l *listing) listSequentially(after string, pages int) (more bool, err erro
 			if err := l.addObjects(p.objects); err != nil {
 				return false, err
 			}
-			if pages--; !p.truncated || pages <= 0 && !l.noStartAfter {
+			pages--
+			if !p.truncated || pages <= 0 && !l.noStartAfter {
 				return p.truncated, nil
 			}
 			if dir, excluded := l.excludedPrefix(l.lastKey); excluded && !l.noStartAfter {

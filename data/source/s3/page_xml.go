@@ -147,7 +147,8 @@ func scanPage(body []byte) (doc *pageXML, ok bool) {
 			depth, leaf, begin = depth+1, true, i
 			continue
 		}
-		if depth--; depth < 0 || depth < len(names) && string(tag[1:]) != string(names[depth]) {
+		depth--
+		if depth < 0 || depth < len(names) && string(tag[1:]) != string(names[depth]) {
 			return nil, false
 		}
 		if leaf && (depth == 1 || depth == 2) {

@@ -96,7 +96,8 @@ func (p *rangePlanner) popReady() (first *rangeTask, done bool) {
 	if len(p.tasks) == 0 {
 		return nil, true
 	}
-	if first = p.tasks[0]; first.state != stateReady {
+	first = p.tasks[0]
+	if first.state != stateReady {
 		return nil, false
 	}
 	p.tasks = p.tasks[1:]
@@ -209,7 +210,8 @@ func averageKeys(page []objectInfo, prefix string) float64 {
 	for _, o := range page {
 		rest, ok := strings.CutPrefix(o.key, prefix)
 		if dir, _, below := strings.Cut(rest, "/"); ok && below {
-			if keys++; dir != last || dirs == 0 {
+			keys++
+			if dir != last || dirs == 0 {
 				dirs, last = dirs+1, dir
 			}
 		}

@@ -139,7 +139,8 @@ func (o *object) Check() error {
 	if err == nil && now.Tag == o.entry.Tag || err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
 		return err
 	}
-	if _, version, err = o.s.findVersion(o.ctx, o.entry.Path, o.key, o.entry.Tag); err != nil || version != "" {
+	_, version, err = o.s.findVersion(o.ctx, o.entry.Path, o.key, o.entry.Tag)
+	if err != nil || version != "" {
 		return err
 	}
 	return replacedError(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))

@@ -165,7 +165,8 @@ func open(b Bucket, s *bucketSource, key string) (source.Source, error) {
 	if s.client.express { // it neither sorts nor supports start-after
 		s.unsorted.Store(true)
 	}
-	if s.prefix = key; key == "" || strings.HasSuffix(key, "/") {
+	s.prefix = key
+	if key == "" || strings.HasSuffix(key, "/") {
 		return s, nil
 	}
 	// Without a slash, the key may be an object, a deleted object in a bucket with versions, or a prefix.

@@ -144,7 +144,8 @@ func (n *node) setSizes(c cid.Cid, fs data.UnixFSData) error {
 	for it := fs.BlockSizes.Iterator(); !it.Done(); {
 		_, s := it.Next()
 		size := s.Int()
-		if n.size += size; size < 0 || n.size < 0 {
+		n.size += size
+		if size < 0 || n.size < 0 {
 			return malformedError(c, "has parts of no size")
 		}
 		n.sizes = append(n.sizes, size)

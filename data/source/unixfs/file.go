@@ -80,7 +80,8 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 			return n, io.EOF
 		}
 		m, err := f.read(p[n:], off+int64(n), 1)
-		if n += m; err != nil {
+		n += m
+		if err != nil {
 			return n, err
 		}
 	}

@@ -91,7 +91,8 @@ func (s *Source) rootInode(ctx context.Context) (*inode, error) {
 	start, singleName := parent.start, s.root.String()
 	if s.subPath != "" {
 		singleName = path.Base(s.subPath)
-		if start, err = parent.lookup(ctx, s.subPath); err == nil && start != nil && start.kind == 0 {
+		start, err = parent.lookup(ctx, s.subPath)
+		if err == nil && start != nil && start.kind == 0 {
 			start, err = parent.followSymlink(ctx, s.subPath)
 			if err == nil && start.kind == sheaf.EntryDirLink {
 				start, err = parent.lookup(ctx, strings.TrimPrefix(start.target, "."))
@@ -105,7 +106,8 @@ func (s *Source) rootInode(ctx context.Context) (*inode, error) {
 		return nil, sheaf.NotFound.Errorf("below %s there is no file or directory %q", s.root, s.subPath).WithField("source").
 			WithHint("check the path")
 	}
-	if s.start = start; !start.isDir() {
+	s.start = start
+	if !start.isDir() {
 		s.singleName = singleName
 	}
 	return start, nil
@@ -121,7 +123,8 @@ func (s *Source) entry(ctx context.Context, rel string, f *inode) (sheaf.Entry, 
 		}
 	}
 	e.Link = f.target
-	if e.Kind = f.kind; e.Kind == sheaf.EntryFile {
+	e.Kind = f.kind
+	if e.Kind == sheaf.EntryFile {
 		e.Size, e.Tag = f.size, "cid:"+f.cid.String()
 	}
 	return e, f, nil

@@ -143,7 +143,8 @@ func (d *Daemon) removeDir() error {
 				_ = syscall.Unmount(f[4], syscall.MNT_DETACH)
 			}
 		}
-		if err = os.RemoveAll(d.dir); err == nil || time.Now().After(deadline) {
+		err = os.RemoveAll(d.dir)
+		if err == nil || time.Now().After(deadline) {
 			return err
 		}
 	}

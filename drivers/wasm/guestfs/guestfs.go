@@ -119,7 +119,8 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 	case info.Mode().IsRegular():
 		n.isFile, n.base = true, filepath.Base(m.Source)
 		dir := filepath.Dir(m.Source)
-		if n.root = parents[dir]; n.root == nil {
+		n.root = parents[dir]
+		if n.root == nil {
 			n.root, err = os.OpenRoot(dir)
 			parents[dir] = n.root
 		}

@@ -80,10 +80,12 @@ func (f *FS) Link(from, to string) experimentalsys.Errno {
 }
 
 func (f *FS) resolveWritablePair(from, to string) (a, b location, errno experimentalsys.Errno) {
-	if a, errno = f.resolveWritable(from); errno != 0 {
+	a, errno = f.resolveWritable(from)
+	if errno != 0 {
 		return a, b, errno
 	}
-	if b, errno = f.resolveWritable(to); errno != 0 {
+	b, errno = f.resolveWritable(to)
+	if errno != 0 {
 		return a, b, errno
 	}
 	if a.mount != b.mount {

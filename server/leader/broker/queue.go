@@ -154,7 +154,8 @@ func (q *Queue) Forget(run sheaf.RunID) {
 	}
 	delete(q.evaluations, run)
 	ns := q.namespaces[eval.weight.Namespace]
-	if ns.evaluations--; ns.evaluations == 0 {
+	ns.evaluations--
+	if ns.evaluations == 0 {
 		delete(q.namespaces, ns.name)
 	}
 }

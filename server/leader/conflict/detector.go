@@ -172,7 +172,8 @@ func (x *runIndex) nextBatch(r *state.Run) (partitions []int) {
 				if word>>(p%64)&1 == 1 {
 					continue
 				}
-				if partitions = append(partitions, p); len(partitions) == batchSize {
+				partitions = append(partitions, p)
+				if len(partitions) == batchSize {
 					return partitions
 				}
 			}

@@ -189,12 +189,14 @@ func (c *calculator) addWaiting(w Work, running int) {
 		return c.Nodes[id] == nil || c.poolOf(c.Nodes[id]) != nil
 	})
 	if limit := w.Limit(len(others) + p.spec.Max); limit > 0 {
-		if waiting = min(waiting, limit-running); waiting <= 0 {
+		waiting = min(waiting, limit-running)
+		if waiting <= 0 {
 			c.exclude(w, fmt.Sprintf("its parallelism of %d is reached", limit))
 			return
 		}
 	}
-	if waiting = c.reserve(w, waiting); waiting == 0 {
+	waiting = c.reserve(w, waiting)
+	if waiting == 0 {
 		c.exclude(w, fmt.Sprintf("the quota of namespace %q allows no more", w.Job.Namespace))
 		return
 	}

@@ -129,7 +129,8 @@ func (d *Drainer) drainNode(ctx context.Context, snap *state.Snapshot, n *state.
 	}
 	running, outputs := snap.Remaining(n)
 	if running > 0 && n.Drain.Deadline != nil {
-		if next = d.Clock.Until(n.Drain.Deadline.UnixMilli()); next == 0 {
+		next = d.Clock.Until(n.Drain.Deadline.UnixMilli())
+		if next == 0 {
 			overdue := time.Duration(d.Clock.NowMs()-n.Drain.Deadline.UnixMilli()) * time.Millisecond
 			if err := d.hub.Evict(ctx, n.ID, overdue); err != nil {
 				return 0, err

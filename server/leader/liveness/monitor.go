@@ -115,7 +115,8 @@ func (m *Monitor) declareLost(ctx context.Context, id sheaf.NodeID) error {
 		m.Logger.Warn("cannot declare a node lost", "node", id, "error", err)
 		return err
 	}
-	if n = m.Snapshot().Node(id); n != nil && n.Status == sheaf.NodeDown {
+	n = m.Snapshot().Node(id)
+	if n != nil && n.Status == sheaf.NodeDown {
 		m.config.OnLost(id)
 		m.ClearSuspicion(id)
 	}

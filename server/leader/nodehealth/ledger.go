@@ -107,7 +107,8 @@ func (l *Ledger) node(node sheaf.NodeID, now time.Time) *nodeStats {
 // prune forgets nodes whose records have decayed.
 func (l *Ledger) prune(now time.Time) {
 	for id, a := range l.nodes {
-		if a.decay(now); a.ended < minWeight {
+		a.decay(now)
+		if a.ended < minWeight {
 			delete(l.nodes, id)
 		}
 	}
@@ -277,7 +278,8 @@ func (l *Ledger) Avoided(now time.Time) map[sheaf.NodeID]Record {
 	l.avoided = map[sheaf.NodeID]Record{}
 	for id, a := range l.nodes {
 		r, outlier := a.record(typical)
-		if a.avoided = outlier; outlier {
+		a.avoided = outlier
+		if outlier {
 			l.avoided[id] = r
 		}
 	}

@@ -129,7 +129,8 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	plan := multiregion.Schedule(snap, r, req)
 	if r.Spread != nil && kind == wire.Kind_KIND_PARTITION && limited(snap, r) {
 		var trimmed bool
-		if plan.Placements, trimmed = trimLocal(plan.Placements, spare); trimmed && spare > 0 {
+		plan.Placements, trimmed = trimLocal(plan.Placements, spare)
+		if trimmed && spare > 0 {
 			e.Broker.Enqueue(id, weight(r)) // other regions may take the rest
 		}
 	}
@@ -192,7 +193,8 @@ func (e *Evaluator) request(
 		if r.Nodes != nil {
 			return e.opsRequest(snap, r, limit, nowMs), kind, true
 		}
-		if req.Ready = largestUnplaced(r, limit); req.Ready == nil {
+		req.Ready = largestUnplaced(r, limit)
+		if req.Ready == nil {
 			req.Ready = r.Ready(nowMs, 0, min(limit, maxReady))
 		}
 		req.Retries = retries(snap, r, req.Ready)

@@ -99,7 +99,8 @@ func Bottlenecks(snap *state.Snapshot) map[uint32]string {
 			}
 			slots, resource := match.Slots(&n.Node, r.Job.Task.Resources)
 			key := use{c.Node, resource}
-			if loads[key] += float64(c.Assigned) / float64(slots); loads[key] > loads[use{c.Node, bottlenecks[c.Node]}] {
+			loads[key] += float64(c.Assigned) / float64(slots)
+			if loads[key] > loads[use{c.Node, bottlenecks[c.Node]}] {
 				bottlenecks[c.Node] = resource
 			}
 		}

@@ -87,7 +87,8 @@ func (e *Evaluator) describeWork(snap *state.Snapshot, r *state.Run, nowMs int64
 	w := demand.Work{Run: r.ID, Job: r.LocalJob(), Pin: pinnedNode(snap, r), Assigned: map[sheaf.NodeID]int{}, Ready: need.Ready,
 		Limit: r.MaxInFlight}
 	single := func(kind scheduler.Kind, x state.Exec, ready bool) {
-		if w.Kind = kind; ready {
+		w.Kind = kind
+		if ready {
 			w.Ready = 1
 		} else if x.Active {
 			w.Assigned[nodeID(snap, x.Node)] = 1
@@ -156,7 +157,8 @@ func (e *Evaluator) poolStatus(snap *state.Snapshot, p *state.Pool, d *demand.Po
 		s.Report = &r.LauncherReport
 	}
 	e.pools.mu.Unlock()
-	if s.Summary = summarizePool(s); len(e.Holders(snap)) == 0 {
+	s.Summary = summarizePool(s)
+	if len(e.Holders(snap)) == 0 {
 		s.Summary = demand.NoHolder + ": start one, or check `agent node list`"
 	}
 	return s

@@ -125,7 +125,8 @@ func (p *Preemptor) claim(ctx context.Context, snap *state.Snapshot) (active boo
 // describe describes a run with assigned executions for package quota.
 func (p *Preemptor) describe(snap *state.Snapshot, r *state.Run) *quota.Run {
 	x := &quota.Run{ID: r.ID, Namespace: r.Job.Namespace, Resources: r.Job.Task.Resources, Queued: map[sheaf.NodeID]int{}}
-	if x.Reduce = r.Reduce.Active; x.Reduce {
+	x.Reduce = r.Reduce.Active
+	if x.Reduce {
 		x.Resources, x.Queued[nodeID(snap, r.Reduce.Node)] = r.Job.Reduce.Task.Resources, 1
 	} else {
 		for _, c := range r.NodeCounts() {

@@ -165,7 +165,8 @@ func (s *submission) record(placed fsm.PlacementResult) {
 
 // fragmentDone counts a fragment of the plan as done.
 func (s *submission) fragmentDone() {
-	if s.remaining--; s.remaining <= 0 {
+	s.remaining--
+	if s.remaining <= 0 {
 		close(s.done)
 	}
 }
@@ -200,7 +201,8 @@ func (p *Planner) split(fragments []fragment, s *submission) []fragment {
 			fragments = append(fragments, s.newFragment(x, ranges))
 		}
 	}
-	if s.remaining = len(fragments) - before; s.remaining == 0 {
+	s.remaining = len(fragments) - before
+	if s.remaining == 0 {
 		close(s.done)
 	}
 	return fragments

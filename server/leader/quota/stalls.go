@@ -65,7 +65,8 @@ type Divider struct {
 
 // Divide is like [Turn.Divide]. stalled is set if one of the runs has queued executions that make no progress.
 func (d *Divider) Divide(limit state.Amounts, runs []Demand, stalled bool, now time.Time) (allowed []int, next time.Duration) {
-	if d.active = d.active || stalled; !d.active {
+	d.active = d.active || stalled
+	if !d.active {
 		return d.turn.Divide(limit, runs, now)
 	}
 	runs = slices.Clone(runs)

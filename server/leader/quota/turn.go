@@ -68,7 +68,8 @@ func reservation(waited time.Duration) (reserved bool, next time.Duration) {
 func (t *Turn) choose(limit state.Amounts, runs []Demand, allowed []int) int {
 	fits, smallest := make([]int, len(runs)), map[int]int{} // how often an execution fits into the limit; the maximum by weight
 	for i, r := range runs {
-		if fits[i], _ = limit.Spare(nil, r.Need); allowed[i] > 0 {
+		fits[i], _ = limit.Spare(nil, r.Need)
+		if allowed[i] > 0 {
 			smallest[r.Weight] = max(smallest[r.Weight], fits[i])
 		}
 	}

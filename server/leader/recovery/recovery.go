@@ -179,7 +179,8 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 		if err := c.recordLostManifest(ctx, id); err != nil {
 			return fsm.Reply{}, err
 		}
-		if snap = c.Snapshot(); remote && !r.Status.Terminal() && snap.CountUnreachable(r) == 0 {
+		snap = c.Snapshot()
+		if remote && !r.Status.Terminal() && snap.CountUnreachable(r) == 0 {
 			return fsm.Reply{Index: snap.Index()}, nil // they are pending already
 		}
 		r = snap.Run(id)

@@ -132,7 +132,8 @@ func (r *Reaper) Run(ctx context.Context) error {
 func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 	for more := true; more; {
 		var runs []sheaf.RunID
-		if runs, next = r.takeExpired(); len(runs) > 0 {
+		runs, next = r.takeExpired()
+		if len(runs) > 0 {
 			err = r.deleteRuns(ctx, r.pinAwaited(runs), "retention")
 		} else {
 			more, err = r.releaseExpired(ctx)

@@ -279,7 +279,8 @@ func planBackups(r *Request, list []candidate, nodes []Node, free []sheaf.NodeID
 			return
 		}
 		var target sheaf.NodeID
-		if target, free = pickNode(x, nodes, free); target == "" {
+		target, free = pickNode(x, nodes, free)
+		if target == "" {
 			p.Recheck = earlierRecheck(p.Recheck, x.ageMs/4) // unless a slot becomes free first
 			continue
 		}

@@ -81,7 +81,8 @@ func (s *Sketch) quantileAbove(ms float64, count int, q float64) float64 {
 		if midpoints[i] < ms || n == 0 {
 			continue
 		}
-		if left -= float64(n); left <= 0 {
+		left -= float64(n)
+		if left <= 0 {
 			return midpoints[i]
 		}
 	}

@@ -74,7 +74,8 @@ func (l *Links) serve(ctx context.Context, region string) error {
 		return fmt.Errorf("register with region %s: %w", region, err)
 	}
 	current := state.Home{Region: region, Cluster: resp.ClusterId, Epoch: resp.Epoch}
-	if snap = l.Store.Snapshot(); !share.Accepted(snap, current) {
+	snap = l.Store.Snapshot()
+	if !share.Accepted(snap, current) {
 		return fmt.Errorf(
 			"region %s continues from a restored snapshot, or is another cluster than before: %w; "+
 				"if that is intended, run `agent region accept %s` here",

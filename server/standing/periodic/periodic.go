@@ -86,7 +86,8 @@ func catchUp(rule string, s *cron.Schedule, due, now time.Time, c *fsm.StartStan
 	missed, latest := 0, []time.Time{} // the latest keep starts
 	for t := due; !t.After(now) && !t.IsZero(); t = s.Next(t) {
 		missed++
-		if latest = append(latest, t); len(latest) > keep {
+		latest = append(latest, t)
+		if len(latest) > keep {
 			latest = latest[1:]
 		}
 	}

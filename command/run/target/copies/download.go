@@ -170,7 +170,8 @@ func (l downloader) start(ctx context.Context, group *errgroup.Group, d *downloa
 // locate finds the destination of a file. Unless it is a link, it gets a temporary name on the same file system.
 func (l downloader) locate(f sheaf.File, tempName string) (file project.Returned, err error) {
 	file = project.Returned{SHA256: f.SHA256, Mode: fs.FileMode(f.Mode).Perm(), Link: f.Link}
-	if file.Path, err = l.layout.returnedPath(f.Path); err != nil || f.Link != "" {
+	file.Path, err = l.layout.returnedPath(f.Path)
+	if err != nil || f.Link != "" {
 		return file, err
 	}
 	if _, isOut := l.layout.cutOut(file.Path); isOut && l.out != nil {

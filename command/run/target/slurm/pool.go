@@ -67,7 +67,8 @@ func describePool(req *request.Request, f *flags, jobs []*sheaf.Job) (p sheaf.Po
 				"request more with salloc -c %[1]d or sbatch -c %[1]d", cores, node.Cores)
 		}
 	} else if value, ok := f.sbatchOption("-c", "--cpus-per-task"); ok {
-		if node.Cores, err = strconv.Atoi(value); err != nil || node.Cores < cores {
+		node.Cores, err = strconv.Atoi(value)
+		if err != nil || node.Cores < cores {
 			return p, node, exit.Usagef("-sbatch: --cpus-per-task %q: must be at least %d, the cores of a task", value, cores)
 		}
 	}

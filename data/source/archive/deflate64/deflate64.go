@@ -257,7 +257,8 @@ func (r *reader) readCodes() error {
 		if err := r.needBits(bits); err != nil {
 			return err
 		}
-		if repeat += int(r.takeBits(bits)); repeat > len(all)-i {
+		repeat += int(r.takeBits(bits))
+		if repeat > len(all)-i {
 			return ErrFormat
 		}
 		for ; repeat > 0; repeat-- {
