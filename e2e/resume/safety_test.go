@@ -15,7 +15,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 	const writing = ` -- './task {} >{out} && cp {} {.}.copy'`
 	const countWarnings = ` 2>&1 | grep -c 'warning\|no-header'`
 	const pipeline = `printf 'job "a" {\n split { glob = "*.txt" }\n input "in" { source = "in" }\n ` +
-		`shell = "cat %s/ref; [ -z \\"$(printenv EDIT)\\" ] || { echo >$(printenv EDIT)/ask; read x <$(printenv EDIT)/done; }"\n}\n' "$PWD" >p.hcl; `
+		`shell = "cat %s/ref; [ -z \\"$(printenv EDIT)\\" ] || ` +
+		`{ echo >$(printenv EDIT)/ask; read x <$(printenv EDIT)/done; }"\n}\n' "$PWD" >p.hcl; `
 	const retried = ` -- 'echo {} >>all; [ -e ok ]'`
 	const importing = `agent run '*.txt' -j 1 -resume -- dd if={} of=db oflag=append conv=notrunc status=none`
 	const chain = `printf 'sort -o s a.txt\ncat s >t\ncat t >>u\n./task b.txt\n' | agent run -j 1 -resume -- {}`
