@@ -251,7 +251,8 @@ func TestTransparency(t *testing.T) {
 		"a timer in Python": `python3 -c 'import os, signal as s; s.signal(s.SIGALRM, lambda *a: 0); s.setitimer(s.ITIMER_REAL, .001, .001)
 print(sum(os.path.exists("a") for _ in range(3000))); s.setitimer(s.ITIMER_REAL, 0)'`,
 		"threads and a pool": `python3 -c 'import concurrent.futures as c, os
-for pool in c.ThreadPoolExecutor, c.ProcessPoolExecutor: print(sum(pool(4).map(os.path.getsize, ["a"] * 200)))'`,
+for kind in c.ThreadPoolExecutor, c.ProcessPoolExecutor:
+  with kind(4) as pool: print(sum(pool.map(os.path.getsize, ["a"] * 200)))'`,
 		"exec in a thread": `python3 -c 'import os, threading, time
 threading.Thread(target=os.execv, args=("/bin/cat", ["cat", "a"])).start(); time.sleep(60)'`,
 		"Go": resolveLinks("/proc/self/exe") + " -test.list TestTransparency",
