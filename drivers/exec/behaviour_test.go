@@ -132,9 +132,9 @@ func TestKilledBeforeTheAgent(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := open(t)
-	// The driver raises the scores after the start.
+	// The driver raises the score after the start. A child that is forked meanwhile may keep the old one.
 	s.Start(shell(t, "r.0.1", fmt.Sprintf(
-		`sleep 1000 & while grep -qx -e %d /proc/$$/oom_score_adj /proc/$!/oom_score_adj; do :; done; echo $$ $! ready; wait`, agentScore)))
+		`while grep -qx -e %d /proc/$$/oom_score_adj; do :; done; sleep 1000 & echo $$ $! ready; wait`, agentScore)))
 	s.Printed("r.0.1", "ready")
 	for _, pid := range strings.Fields(s.Stdout("r.0.1"))[:2] {
 		if got := score(pid); got != strconv.Itoa(agentScore+500) {
