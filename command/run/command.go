@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // runCommand finds the work of a command, and executes it.
@@ -42,7 +42,7 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 		return err
 	}
 	defer listing.Close(ui, selection)
-	w, err := work.New(req, tools, selection)
+	w, err := workload.New(req, tools, selection)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 }
 
 // execute plans the work that is pending, runs it on the target, and returns the outcome.
-func execute(ctx context.Context, ui *output.UI, w *work.Work, state *resume.State, t target.Target) error {
+func execute(ctx context.Context, ui *output.UI, w *workload.Work, state *resume.State, t target.Target) error {
 	dir, err := place.OpenDir(ui, w)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func execute(ctx context.Context, ui *output.UI, w *work.Work, state *resume.Sta
 }
 
 // printPlan is execute for -dry-run.
-func printPlan(ui *output.UI, w *work.Work, state *resume.State) error {
+func printPlan(ui *output.UI, w *workload.Work, state *resume.State) error {
 	pending, err := state.Plan(w, nil)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/statedir"
 )
 
@@ -32,7 +32,7 @@ import (
 // If the run keeps no checkpoints on this machine, Dir is "" and the methods do nothing.
 type Store struct {
 	ui   *output.UI
-	work *work.Work
+	work *workload.Work
 	dir  string
 
 	keys     []string             // by partition
@@ -41,7 +41,7 @@ type Store struct {
 }
 
 // Open removes the checkpoints that a run must not use, and finds those that it continues. It precedes the start of any task.
-func Open(ui *output.UI, w *work.Work, state *resume.State) (*Store, error) {
+func Open(ui *output.UI, w *workload.Work, state *resume.State) (*Store, error) {
 	s, req := &Store{ui: ui, work: w}, w.Request
 	if state.Journal == nil {
 		if req.Failure.Checkpoint && req.On.Local && !req.MayRetry() {

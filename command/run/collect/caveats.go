@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -63,7 +63,7 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {
 		ui.Warnf("%s ran without a trace, such as that of %q: %s\nname the files that tasks read with -with PATH, and add -no-trace",
-			output.Count(c.untraced.count, "task"), work.Shorten(w.Label(c.untraced.first)), output.Escape(c.gap))
+			output.Count(c.untraced.count, "task"), workload.Shorten(w.Label(c.untraced.first)), output.Escape(c.gap))
 	}
 }
 
@@ -96,7 +96,7 @@ func (c *caveats) warnContinued(ui *output.UI, in target.Inputs) {
 		if example == "" {
 			example = w.Label(c.continued.first)
 		}
-		tasks += ", such as " + output.Escape(work.Shorten(example)) + ","
+		tasks += ", such as " + output.Escape(workload.Shorten(example)) + ","
 	}
 	if !in.Checkpoints.IsObserved() {
 		tasks += " may have"

@@ -21,7 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 
@@ -133,12 +133,12 @@ func (f *feed) run(ctx context.Context, m message, done *event) error {
 }
 
 // plan divides all items of a request among partitions.
-func (f *feed) plan(list *items.List, m message) (*work.Work, error) {
+func (f *feed) plan(list *items.List, m message) (*workload.Work, error) {
 	req := f.req
 	if m.Jobs != 0 && !req.On.Local { // the size of the local agent is that of the first run
 		req = req.WithJobs(m.Jobs)
 	}
-	w, err := work.New(req, f.software, work.Selection{List: list})
+	w, err := workload.New(req, f.software, workload.Selection{List: list})
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -20,7 +20,7 @@ import (
 // relay reports the partitions of one request to the program.
 type relay struct {
 	ui          *output.UI
-	work        *work.Work
+	work        *workload.Work
 	traced      bool
 	calls       *Journal
 	callsByItem [][]int32

@@ -6,12 +6,12 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // containerEnv adds the variables that a container gets from the caller, as tasks on other machines do.
-func containerEnv(w *work.Work, env map[string]string) (map[string]string, error) {
+func containerEnv(w *workload.Work, env map[string]string) (map[string]string, error) {
 	merged, err := w.Request.ForwardedEnv()
 	if err != nil {
 		return nil, err
@@ -25,7 +25,7 @@ func containerEnv(w *work.Work, env map[string]string) (map[string]string, error
 }
 
 // listHostPaths returns the directories outside the working directory that containers in place need.
-func listHostPaths(w *work.Work, checkpointDir string) ([]string, error) {
+func listHostPaths(w *workload.Work, checkpointDir string) ([]string, error) {
 	req := w.Request
 	if req.OnCopies() {
 		return nil, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/checkout"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/launcher"
@@ -33,7 +33,7 @@ type Options struct {
 }
 
 // Build returns the job that runs planned work on a target.
-func Build(ctx context.Context, ui *output.UI, w *work.Work, run target.Run, o Options) (*sheaf.Job, error) {
+func Build(ctx context.Context, ui *output.UI, w *workload.Work, run target.Run, o Options) (*sheaf.Job, error) {
 	if err := w.CheckStdinForRetries(ui); err != nil {
 		return nil, err
 	}
@@ -66,32 +66,32 @@ func Build(ctx context.Context, ui *output.UI, w *work.Work, run target.Run, o O
 }
 
 // applyRequest sets what is the same on every target.
-func applyRequest(job *sheaf.Job, w *work.Work, o Options) {
+func applyRequest(job *sheaf.Job, w *workload.Work, o Options) {
 	req := w.Request
 	setIndexAndCount(job, w)
 	job.Task.Resources.Devices = req.Tasks.Devices()
 	req.Failure.Apply(job)
 	job.Retry.MaxMemory = req.Tasks.MaxMemory
 	if w.Pieces != nil && !req.OnCopies() {
-		work.SetMeta(job, checkout.TemporaryPiecesMeta, "true")
+		workload.SetMeta(job, checkout.TemporaryPiecesMeta, "true")
 	}
 	job.Task.Worker = w.Command.Worker()
 	if job.Task.Worker != nil {
-		work.SetMeta(job, launcher.InvocationMeta, cmp.Or(o.Invocation, rand.Text()))
+		workload.SetMeta(job, launcher.InvocationMeta, cmp.Or(o.Invocation, rand.Text()))
 		job.Isolation = sheaf.IsolationRun
 		jobspec.Defaults(job)
 	}
 	if o.Trace != nil {
-		work.SetMeta(job, deps.RequestMeta, o.Trace.Encode())
+		workload.SetMeta(job, deps.RequestMeta, o.Trace.Encode())
 	}
 	if req.Output.Page && !req.Remote.Detach { // after -detach, nothing is written to -o
-		work.SetMeta(job, pageMeta, describeForPage(w))
+		workload.SetMeta(job, pageMeta, describeForPage(w))
 	}
 }
 
 // setIndexAndCount gives the tasks of a job that skips items the index and the count that they have in a run of everything. Nodes put
 // the values of these variables into SHEAF_PARTITION_INDEX and SHEAF_PARTITION_COUNT.
-func setIndexAndCount(job *sheaf.Job, w *work.Work) {
+func setIndexAndCount(job *sheaf.Job, w *workload.Work) {
 	if w.Plan == nil || w.Plan.Total() == w.Plan.Len() {
 		return
 	}
@@ -105,7 +105,7 @@ func setIndexAndCount(job *sheaf.Job, w *work.Work) {
 }
 
 // warnUnsentVariables warns about the caller's variables that the command or its installer reads, and that the job does not have.
-func warnUnsentVariables(ui *output.UI, w *work.Work, job *sheaf.Job) {
+func warnUnsentVariables(ui *output.UI, w *workload.Work, job *sheaf.Job) {
 	if w.Request.Feed { // its program knows what it needs
 		return
 	}

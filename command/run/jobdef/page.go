@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 const (
@@ -15,7 +15,7 @@ const (
 )
 
 // describeForPage returns what the user has typed, which the page shows in place of the job's internals.
-func describeForPage(w *work.Work) string {
+func describeForPage(w *workload.Work) string {
 	req := w.Request
 	text, _ := json.Marshal(map[string]any{ // strings and booleans
 		"columns":   w.Command.ColumnTitles(),

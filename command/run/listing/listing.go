@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // Source is where the items of a request come from. Tables are read first, and files are listed only after the state of earlier runs has
@@ -71,7 +71,7 @@ func (s *Source) HasItems() bool {
 }
 
 // List lists the items. j may be nil. concurrency is the number of tasks that the target runs at a time.
-func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) (work.Selection, error) {
+func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) (workload.Selection, error) {
 	o := s.options
 	o.Streams = []io.Writer{s.ui.Stdout, s.ui.Stderr}
 	if s.req.Resume.SkipsItems() && !s.req.Pieces.IsSet() {
@@ -79,7 +79,7 @@ func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) 
 	}
 	list, err := items.Read(ctx, o)
 	if err != nil {
-		return work.Selection{}, err
+		return workload.Selection{}, err
 	}
 	s.ui.Warn(list.Warnings...)
 	for _, note := range list.Notes {
@@ -88,7 +88,7 @@ func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) 
 	if o.Stdin != nil && list.Len() == 0 {
 		s.ui.Warn("standard input has no items, so nothing runs")
 	}
-	selection := work.Selection{List: list, FromStdin: s.fromStdin}
+	selection := workload.Selection{List: list, FromStdin: s.fromStdin}
 	if s.req.Pieces.IsSet() {
 		selection.Pieces, err = s.cut(ctx, list, j.PieceBytes(), concurrency)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/run/place"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -45,7 +45,7 @@ func (s *Source) cut(ctx context.Context, list *items.List, earlierBytes int64, 
 	s.ui.Warn(set.Warnings...)
 	if name, line, number := set.DoubtfulHeader(); name != "" {
 		s.ui.Warnf("line %d of %q is repeated in each piece: %q\nif it is no header, add -header %d, or else -header %[1]d", number, name,
-			work.Shorten(line), number-1)
+			workload.Shorten(line), number-1)
 	}
 	if name := set.TableCutAsLines(); name != "" {
 		s.ui.Warnf("%s looks like a table, but is cut as lines without a header; add -records csv to repeat its first line in each "+
@@ -77,7 +77,7 @@ func cutURLs(list *items.List, url string, o pieces.Options) error {
 }
 
 // Close removes the temporary files of pieces, if the selection has any.
-func Close(ui *output.UI, s work.Selection) {
+func Close(ui *output.UI, s workload.Selection) {
 	if err := s.Pieces.Close(); err != nil {
 		ui.Warn(err.Error() + "\nadd -o DIR, and name the output with {out}")
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -24,7 +24,7 @@ func (s *Source) readRows(ctx context.Context, builder *flagjob.Builder, names [
 	hasColumns := dialect.IsTable(file) || o.Separator != "" || o.Quotes != ""
 	if hasColumns && !o.NoHeader && !s.req.Worker && !isEvidentHeader(table, names) {
 		s.ui.Notef("the first line of %q names the columns and gets no task: %q; if it has values, add -no-header", file,
-			work.Shorten(strings.Join(table.Columns, ",")))
+			workload.Shorten(strings.Join(table.Columns, ",")))
 	}
 	return nil
 }

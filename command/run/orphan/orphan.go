@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -34,7 +34,7 @@ type record struct {
 }
 
 // Record prepares for the death of this command, before a run in place is submitted. run is "" on a temporary cluster.
-func Record(state *resume.State, w *work.Work, out *outdir.Dir, run sheaf.RunID, region string) error {
+func Record(state *resume.State, w *workload.Work, out *outdir.Dir, run sheaf.RunID, region string) error {
 	if state.Journal == nil {
 		return nil
 	}

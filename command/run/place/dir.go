@@ -10,19 +10,19 @@ import (
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // TableName is the name of the table of results below -o.
 const TableName = "results.csv"
 
 // HasTable reports whether a run writes results.csv.
-func HasTable(w *work.Work) bool {
+func HasTable(w *workload.Work) bool {
 	return w.Request.Output.Dir != "" && (w.List.Kind == items.Rows || w.List.Kind == items.Sweep)
 }
 
 // OpenDir opens the directory of -o, and protects the user's inputs in it. It returns nil without -o.
-func OpenDir(ui *output.UI, w *work.Work) (*outdir.Dir, error) {
+func OpenDir(ui *output.UI, w *workload.Work) (*outdir.Dir, error) {
 	req := w.Request
 	if req.Output.Dir == "" {
 		return nil, nil
@@ -58,7 +58,7 @@ func OpenDir(ui *output.UI, w *work.Work) (*outdir.Dir, error) {
 	return dir, nil
 }
 
-func protectInputs(dir *outdir.Dir, w *work.Work) error {
+func protectInputs(dir *outdir.Dir, w *workload.Work) error {
 	for item := range w.List.Len() {
 		for _, file := range w.List.Files(item) {
 			dir.Protect(file)
@@ -79,7 +79,7 @@ func protectInputs(dir *outdir.Dir, w *work.Work) error {
 }
 
 // CloseDir removes the unfinished outputs from the directory of OpenDir, and reports what has happened beside {out}.
-func CloseDir(ui *output.UI, w *work.Work, dir *outdir.Dir) {
+func CloseDir(ui *output.UI, w *workload.Work, dir *outdir.Dir) {
 	if dir == nil {
 		return
 	}

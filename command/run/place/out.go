@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // ErrSameOut begins the error about a path in the {out} of two tasks.
@@ -30,13 +30,13 @@ type Out struct {
 	OnTable func(path string)
 
 	ui   *output.UI
-	work *work.Work
+	work *workload.Work
 
 	committed, empty atomic.Int64 // tasks; the second counts those that left no file in {out}
 }
 
 // NewOut returns the destination for planned work. dir is that of OpenDir.
-func NewOut(ui *output.UI, w *work.Work, dir *outdir.Dir) (*Out, error) {
+func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir) (*Out, error) {
 	o := &Out{Dir: dir, ui: ui, work: w, Search: hiddenpath.New(w.Command.WritesOut(), w.Request.OnCopies(), dir)}
 	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
 		return o, nil

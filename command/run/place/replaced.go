@@ -8,7 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // noClobber matches a command with {out} and a flag that protects an existing target.
@@ -44,7 +44,7 @@ func warnReplaced(ui *output.UI, outDir string) {
 }
 
 // WarnAppended warns about files that >> {out} seems to extend, but replaces.
-func WarnAppended(ui *output.UI, w *work.Work) {
+func WarnAppended(ui *output.UI, w *workload.Work) {
 	if w.Plan == nil || !w.Command.UsesOut() {
 		return
 	}

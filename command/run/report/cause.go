@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,7 +20,7 @@ import (
 const brokenPipe = 141
 
 // DescribeFailure returns how a task ended and what to do about it, in terms of flags.
-func DescribeFailure(w *work.Work, e api.Ended) (cause, hint string) {
+func DescribeFailure(w *workload.Work, e api.Ended) (cause, hint string) {
 	switch e.Failure {
 	case sheaf.FailTimeout.String():
 		return fmt.Sprintf("killed after -timeout %s", w.Request.Failure.Timeout), ""
@@ -30,7 +30,7 @@ func DescribeFailure(w *work.Work, e api.Ended) (cause, hint string) {
 	if e.ExitCode == brokenPipe && slices.Contains(w.Command.Typed(), "pipefail") {
 		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
 	}
-	isNotFound := e.ExitCode == work.NotFound || strings.Contains(e.Reason, "is not in PATH")
+	isNotFound := e.ExitCode == workload.NotFound || strings.Contains(e.Reason, "is not in PATH")
 	if isNotFound && hasFixedPath(w) {
 		hint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
 	}
@@ -49,7 +49,7 @@ func describeMemoryKill(f *request.Tasks) (cause, hint string) {
 }
 
 // hasFixedPath reports whether tasks search only the system's directories of a node for programs.
-func hasFixedPath(w *work.Work) bool {
+func hasFixedPath(w *workload.Work) bool {
 	req := w.Request
 	if req.InheritsVariables() || req.Image.IsSet() || req.Tasks.Forwards("PATH") {
 		return false

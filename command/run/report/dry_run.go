@@ -6,11 +6,11 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.
-func PrintCommands(ui *output.UI, w *work.Work, j *journal.Journal) error {
+func PrintCommands(ui *output.UI, w *workload.Work, j *journal.Journal) error {
 	if w.Request.Resume.Mode == journal.Resume {
 		for partition := range w.Plan.Len() {
 			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(j.Reason(w.Plan.Items(partition))))

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 const (
@@ -70,7 +70,7 @@ func (s *failures) add(f failure) {
 	}
 	g := s.groups[i]
 	if len(g.labels) < maxNamedItems {
-		g.labels = append(g.labels, output.Escape(work.Shorten(f.label)))
+		g.labels = append(g.labels, output.Escape(workload.Shorten(f.label)))
 	}
 	g.count++
 }
@@ -81,7 +81,7 @@ func (s *failures) print(w io.Writer, command func(partition int) string) {
 	for _, g := range s.groups {
 		cause := g.first.cause
 		if g.first.message != "" {
-			cause += ": " + work.Shorten(strings.TrimSpace(g.first.message))
+			cause += ": " + workload.Shorten(strings.TrimSpace(g.first.message))
 		}
 		labels := strings.Join(g.labels, ", ")
 		if more := g.count - len(g.labels); more > 0 {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -21,7 +21,7 @@ const replayBufferSize = 64 << 10
 // Printer writes the output of tasks one after the other, and between them the stdout of the items that earlier runs have finished. Only
 // Err and SetCounts may be called concurrently with its other methods.
 type Printer struct {
-	work    *work.Work
+	work    *workload.Work
 	console *console
 	journal *journal.Journal // nil unless it has items to replay
 	table   *Table           // nil without results.csv
@@ -37,7 +37,7 @@ type Printer struct {
 }
 
 // NewPrinter returns the printer of planned work. j and table may be nil.
-func NewPrinter(ui *output.UI, w *work.Work, j *journal.Journal, table *Table) *Printer {
+func NewPrinter(ui *output.UI, w *workload.Work, j *journal.Journal, table *Table) *Printer {
 	p := &Printer{work: w, console: newConsole(ui), table: table}
 	if !w.Request.Resume.SkipsItems() {
 		return p

@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -32,14 +32,14 @@ type result struct {
 
 // Table collects the outcomes of a run over rows or a sweep. Its methods may be called concurrently.
 type Table struct {
-	work *work.Work
+	work *workload.Work
 
 	mu      sync.Mutex
 	results []result // by item
 }
 
 // NewTable returns the table of planned work, with the items that earlier runs have finished. It returns nil if the run has none.
-func NewTable(w *work.Work, j *journal.Journal) *Table {
+func NewTable(w *workload.Work, j *journal.Journal) *Table {
 	if !place.HasTable(w) {
 		return nil
 	}

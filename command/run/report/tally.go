@@ -7,7 +7,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,7 +20,7 @@ type Tally struct {
 	// Summary is the agent's, once the run has ended.
 	Summary sheaf.RunSummary
 
-	work     *work.Work
+	work     *workload.Work
 	failures failures
 	rejected map[int]rejection
 	conflict string    // how to avoid that two tasks write one path, if they have
@@ -34,7 +34,7 @@ type rejection struct {
 }
 
 // NewTally returns the tally of planned work. j may be nil.
-func NewTally(w *work.Work, j *journal.Journal) *Tally {
+func NewTally(w *workload.Work, j *journal.Journal) *Tally {
 	t := &Tally{work: w, rejected: map[int]rejection{}}
 	if w.Request.Resume.SkipsItems() {
 		t.Counts.Reused = j.FinishedTasks()

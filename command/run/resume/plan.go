@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -22,7 +22,7 @@ type Pending struct {
 }
 
 // Plan divides the items that have to run among partitions. It reserves the outputs of finished items in out, which may be nil.
-func (s *State) Plan(w *work.Work, out *outdir.Dir) (Pending, error) {
+func (s *State) Plan(w *workload.Work, out *outdir.Dir) (Pending, error) {
 	if s.req.Remote.Detach { // nobody would record its results
 		s.Close()
 	}
@@ -69,7 +69,7 @@ func NewTraceRequest(req *request.Request, j *journal.Journal) *deps.Request {
 }
 
 // start compares the items with the journal, if there is one.
-func (s *State) start(w *work.Work, traced bool, out *outdir.Dir) error {
+func (s *State) start(w *workload.Work, traced bool, out *outdir.Dir) error {
 	if s.Journal == nil {
 		return nil
 	}
@@ -96,7 +96,7 @@ func (s *State) start(w *work.Work, traced bool, out *outdir.Dir) error {
 	return nil
 }
 
-func (s *State) planPending(w *work.Work) *items.Plan {
+func (s *State) planPending(w *workload.Work) *items.Plan {
 	if !s.req.Resume.SkipsItems() {
 		return w.Command.Plan(nil)
 	}
@@ -113,7 +113,7 @@ func (s *State) planPending(w *work.Work) *items.Plan {
 
 // describeList describes the list to the journal, whose items are the list's members and whose units are the list's items. readsIndex
 // says that tasks read their number from a variable.
-func describeList(w *work.Work, readsIndex bool) journal.Plan {
+func describeList(w *workload.Work, readsIndex bool) journal.Plan {
 	l, req := w.List, w.Request
 	usesNumber, usesOut := w.Command.UsesNumber() || readsIndex, w.Command.UsesOut()
 	p := journal.Plan{

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -48,7 +48,7 @@ type Target interface {
 
 // Inputs are what the earlier steps give to a run.
 type Inputs struct {
-	Work        *work.Work
+	Work        *workload.Work
 	State       *resume.State
 	Out         *place.Out
 	Checkpoints *checkpoint.Store

@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // The traits of the usual targets.
@@ -41,7 +41,7 @@ func Parse(on request.Traits, line string) (*request.Request, error) {
 }
 
 // Work returns the planned work of a command line whose items are these values. Without any, the command runs once.
-func Work(t *testing.T, on request.Traits, line string, values ...string) *work.Work {
+func Work(t *testing.T, on request.Traits, line string, values ...string) *workload.Work {
 	t.Helper()
 	req, err := Parse(on, line)
 	if err != nil {
@@ -55,7 +55,7 @@ func Work(t *testing.T, on request.Traits, line string, values ...string) *work.
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := work.New(req, new(software.Environment), work.Selection{List: list})
+	w, err := workload.New(req, new(software.Environment), workload.Selection{List: list})
 	if err != nil {
 		t.Fatal(err)
 	}

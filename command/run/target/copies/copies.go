@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -77,16 +77,16 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 		return nil, err
 	}
 	workspace := &sheaf.Workspace{Dir: tree.WorkDir(), Dirs: w.OutDirTemplates(spec.Split, sheaf.EscapeTemplate(paths.remoteOut))}
-	for _, column := range work.AddColumns(spec.Split, "file", selected.ownPaths) {
+	for _, column := range workload.AddColumns(spec.Split, "file", selected.ownPaths) {
 		workspace.Files = append(workspace.Files, "${"+sheaf.RowReference(column)+"}")
 	}
 	generated, err := t.addGenerated(ctx, tree, spec, workspace, stdin)
 	if err != nil {
 		return nil, err
 	}
-	if needsUmask(w, work.CallerUmask) {
-		tree.Umask = fs.FileMode(work.CallerUmask)
-		spec.Argv = slices.Concat(w.ShellCommand(fmt.Sprintf(`umask %03o && exec "$@"`, work.CallerUmask)), spec.Argv)
+	if needsUmask(w, workload.CallerUmask) {
+		tree.Umask = fs.FileMode(workload.CallerUmask)
+		spec.Argv = slices.Concat(w.ShellCommand(fmt.Sprintf(`umask %03o && exec "$@"`, workload.CallerUmask)), spec.Argv)
 	}
 
 	t.keeper = NewKeeper(ctx, t.ui, t.client)
@@ -98,8 +98,8 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 }
 
 // needsUmask reports whether a script has to give tasks the caller's umask. An image may have no shell that could.
-func needsUmask(w *work.Work, umask int) bool {
-	return umask != work.UsualUmask && !w.Request.Image.IsSet()
+func needsUmask(w *workload.Work, umask int) bool {
+	return umask != workload.UsualUmask && !w.Request.Image.IsSet()
 }
 
 // upload sends each layer of files, and adds it to the job as an input.
@@ -165,7 +165,7 @@ func openHistory() *project.History {
 // Attach makes a submission download the files of its partitions, and move them into place.
 func (t *Transport) Attach(s *target.Submission) {
 	d := downloader{client: t.client, run: s.ID, layout: t.receiver.layout, out: t.in.Out.Dir, scratch: t.scratch,
-		exactModes: work.CallerUmask == work.UsualUmask || needsUmask(t.in.Work, work.CallerUmask)}
+		exactModes: workload.CallerUmask == workload.UsualUmask || needsUmask(t.in.Work, workload.CallerUmask)}
 	s.Prefetch = func(ctx context.Context, batch []api.Ended) { t.receiver.downloads = d.fetchBatch(ctx, batch) }
 	s.Files = t.receiver
 }

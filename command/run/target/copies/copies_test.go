@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestUmaskNeedsNoShellInImage(t *testing.T) {
 	plain := requesttest.Work(t, requesttest.Cluster, "-- tool x")
 	image := requesttest.Work(t, requesttest.Cluster, "--image debian -- tool x")
-	got := []bool{needsUmask(plain, work.UsualUmask), needsUmask(plain, 0o077), needsUmask(image, 0o077)}
+	got := []bool{needsUmask(plain, workload.UsualUmask), needsUmask(plain, 0o077), needsUmask(image, 0o077)}
 	if want := []bool{false, true, false}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -23,7 +23,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -194,13 +194,13 @@ func readChanges(changes *sheaf.WorkspaceChanges, f sheaf.File, open openFunc) e
 func saveFile(name string, f sheaf.File, exact bool, open openFunc) error {
 	mode := fs.FileMode(f.Mode).Perm()
 	if !exact && (mode == 0o644 || mode == 0o755) {
-		mode = (mode | work.UsualUmask) &^ fs.FileMode(work.CallerUmask)
+		mode = (mode | workload.UsualUmask) &^ fs.FileMode(workload.CallerUmask)
 	}
 	out, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	if err != nil {
 		return err
 	}
-	if mode&fs.FileMode(work.CallerUmask) != 0 {
+	if mode&fs.FileMode(workload.CallerUmask) != 0 {
 		_ = out.Chmod(mode) // not every file system has permissions
 	}
 	if err := errors.Join(copyFile(out, f, f.Size, open), out.Close()); err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/run/project"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -40,7 +40,7 @@ func (t *Transport) addGenerated(ctx context.Context, tree *project.Tree, spec *
 }
 
 // addPieces gives each task its piece, and returns the pieces with their paths in the working directory.
-func addPieces(ctx context.Context, w *work.Work, split *sheaf.Split, workspace *sheaf.Workspace) (files []upload.File, err error) {
+func addPieces(ctx context.Context, w *workload.Work, split *sheaf.Split, workspace *sheaf.Workspace) (files []upload.File, err error) {
 	for partition := range w.Plan.Len() {
 		item := w.FirstItem(partition)
 		size, err := w.Pieces.Size(ctx, item)

@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
 	"github.com/sheaf-run/agent/command/run/project"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -22,7 +22,7 @@ type layout struct {
 
 // newLayout puts the directory of a task's {out} beside -o, so that a path which leads above it means what it does here. That needs an -o
 // within the working directory, and no link on the way to it.
-func newLayout(ui *output.UI, w *work.Work, tree *project.Tree) layout {
+func newLayout(ui *output.UI, w *workload.Work, tree *project.Tree) layout {
 	l := layout{tree: tree, remoteOut: hiddenpath.RemoteOutDir}
 	if !w.Command.UsesOut() {
 		return l
@@ -44,7 +44,7 @@ func hasNoLinks(dir string) bool {
 }
 
 // rewrite makes the command name its files and its {out} as a task finds them.
-func (l layout) rewrite(w *work.Work) {
+func (l layout) rewrite(w *workload.Work) {
 	w.Command.SetRewrite(func(name string) string {
 		if w.Pieces != nil && w.Pieces.Dir() != "" {
 			if below, isPiece := strings.CutPrefix(name, w.Pieces.Dir()); isPiece {

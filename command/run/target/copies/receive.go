@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
@@ -24,7 +24,7 @@ import (
 
 // receiver moves the downloaded files of partitions into place.
 type receiver struct {
-	work   *work.Work
+	work   *workload.Work
 	out    *place.Out
 	layout layout
 	tasks  []project.Task // see selection

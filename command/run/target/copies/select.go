@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/project"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // maxOwnPaths limits the columns that a member's paths add to every row. Further paths, as of a glob, go to all tasks.
@@ -24,12 +24,12 @@ type selection struct {
 
 // selector fills a tree with the files that the tasks need.
 type selector struct {
-	work     *work.Work
+	work     *workload.Work
 	tree     *project.Tree
 	ofMember func(member int) []cmdline.Name // what the command derives from an item
 }
 
-func selectFiles(ctx context.Context, w *work.Work, tree *project.Tree) (selected selection, err error) {
+func selectFiles(ctx context.Context, w *workload.Work, tree *project.Tree) (selected selection, err error) {
 	fixed, ofMember := w.Command.Names()
 	s := selector{work: w, tree: tree, ofMember: ofMember}
 	tree.Single = w.Once()

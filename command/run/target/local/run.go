@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -23,7 +23,7 @@ import (
 type run struct {
 	env         target.Env
 	req         *request.Request
-	work        *work.Work
+	work        *workload.Work
 	out         *place.Out
 	checkpoints *checkpoint.Store
 	shared      *sharedAgent // nil if the run has its own agent

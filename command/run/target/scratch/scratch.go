@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // stdinDelay is how long stdin may stay open before the user learns that the command waits for its end.
@@ -71,7 +71,7 @@ func (d *Dir) Close() {
 }
 
 // SpoolStdin copies the stdin of a command without items to a file, and returns its name, or "" if there is no data.
-func (d *Dir) SpoolStdin(ctx context.Context, ui *output.UI, w *work.Work) (string, error) {
+func (d *Dir) SpoolStdin(ctx context.Context, ui *output.UI, w *workload.Work) (string, error) {
 	in := w.StdinData(ui)
 	if in == nil || d.req.Remote.Detach {
 		return "", nil

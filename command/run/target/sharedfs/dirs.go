@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/shareddir"
 )
@@ -64,7 +64,7 @@ func (d *sharedDirs) append(dir shareddir.Dir, realPath string) {
 }
 
 // addInputs adds the directories of -with, of the items, and of the links among the relative paths of the command.
-func (d *sharedDirs) addInputs(w *work.Work) {
+func (d *sharedDirs) addInputs(w *workload.Work) {
 	for _, path := range w.Request.Resume.Shared() {
 		d.add(path, false)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/checkpoint"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // prelude is what has to happen on a node before a task's command. Its strings are templates.
@@ -18,12 +18,12 @@ type prelude struct {
 }
 
 // wrap returns a command that carries out a prelude and then becomes argv.
-func wrap(w *work.Work, argv []string, p prelude) []string {
+func wrap(w *workload.Work, argv []string, p prelude) []string {
 	req := w.Request
 	if req.Worker { // the client creates the directory for a worker
 		p.dirs, p.stdin = nil, ""
 	}
-	setsUmask := p.umask != work.UsualUmask && req.On.Standing // the clients of a temporary cluster inherit it
+	setsUmask := p.umask != workload.UsualUmask && req.On.Standing // the clients of a temporary cluster inherit it
 	needsShell := len(p.dirs) > 0 || p.stdin != "" || p.locks
 	if !needsShell && (!setsUmask || req.Image.IsSet()) { // an image may have no shell
 		return argv

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 func TestPrelude(t *testing.T) {
@@ -26,7 +26,7 @@ func TestPrelude(t *testing.T) {
 // TestNoNeedlessShell: an image may have no shell, so its tasks do without the caller's umask.
 func TestNoNeedlessShell(t *testing.T) {
 	argv := []string{"tool"}
-	for flags, umask := range map[string]int{"": work.UsualUmask, "--image debian": 0o077} {
+	for flags, umask := range map[string]int{"": workload.UsualUmask, "--image debian": 0o077} {
 		w := requesttest.Work(t, requesttest.Cluster, flags+" --shared-fs -- tool x")
 		if got := wrap(w, argv, prelude{umask: umask}); !slices.Equal(got, argv) {
 			t.Errorf("%q: got %q, want %q", flags, got, argv)

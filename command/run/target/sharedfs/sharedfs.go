@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/shareddir"
@@ -34,7 +34,7 @@ var (
 // still be writing.
 type Transport struct {
 	ui          *output.UI
-	work        *work.Work
+	work        *workload.Work
 	out         *place.Out
 	checkpoints *checkpoint.Store
 	scratch     *scratch.Dir
@@ -71,7 +71,7 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 		stdin = w.AddPartitionColumn(spec.Split, "stdin", func(partition int) string { return w.List.Piece(w.FirstItem(partition)).Path })
 	}
 	spec.Argv = wrap(w, spec.Argv, prelude{dirs: w.OutDirTemplates(spec.Split, outDir), stdin: stdin, locks: t.checkpoints.IsLocked(),
-		umask: work.CallerUmask})
+		umask: workload.CallerUmask})
 	dirs, err := t.listSharedDirs()
 	if err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 	if err := t.checkpoints.PrepareAll(); err != nil {
 		return nil, err
 	}
-	return func(job *sheaf.Job) { work.SetMeta(job, shareddir.Meta, shareddir.Encode(dirs...)) }, nil
+	return func(job *sheaf.Job) { workload.SetMeta(job, shareddir.Meta, shareddir.Encode(dirs...)) }, nil
 }
 
 // writePieces writes the piece of each partition to a file that the nodes see.
@@ -106,7 +106,7 @@ func (t *Transport) WarnAboutRun() {}
 func (t *Transport) Close() {}
 
 type receiver struct {
-	work *work.Work
+	work *workload.Work
 	out  *place.Out
 }
 

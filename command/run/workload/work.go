@@ -1,5 +1,5 @@
-// Package work has the value that the steps of `agent run` pass on: a command, its items, and the partitions that have to run.
-package work
+// Package workload has the value that the steps of `agent run` pass on: a command, its items, and the partitions that have to run.
+package workload
 
 import (
 	"fmt"

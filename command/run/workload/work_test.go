@@ -1,4 +1,4 @@
-package work_test
+package workload_test
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
-	"github.com/sheaf-run/agent/command/run/work"
+	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 func TestAddPartitionColumn(t *testing.T) {
@@ -35,11 +35,11 @@ func TestCheckProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	ui, _, _ := requesttest.NewUI()
-	for want, w := range map[int]*work.Work{
-		work.NotFound:      requesttest.Work(t, requesttest.Local, "-- no-such-program x"),
-		work.NotExecutable: requesttest.Work(t, requesttest.SSH, "-- ./plain x"),
-		exit.Usage:         requesttest.Work(t, requesttest.Local, "-- no-such-program {}", "a"),
-		0:                  requesttest.Work(t, requesttest.SSH, "-- no-such-program {}", "a"), // the nodes may have it
+	for want, w := range map[int]*workload.Work{
+		workload.NotFound:      requesttest.Work(t, requesttest.Local, "-- no-such-program x"),
+		workload.NotExecutable: requesttest.Work(t, requesttest.SSH, "-- ./plain x"),
+		exit.Usage:             requesttest.Work(t, requesttest.Local, "-- no-such-program {}", "a"),
+		0:                      requesttest.Work(t, requesttest.SSH, "-- no-such-program {}", "a"), // the nodes may have it
 	} {
 		if err := w.CheckProgram(ui); exit.Code(err) != want {
 			t.Errorf("%q: got %v, want exit code %d", w.Request.Command, err, want)

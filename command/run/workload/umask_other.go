@@ -1,6 +1,6 @@
 //go:build !unix
 
-package work
+package workload
 
 // CallerUmask is the usual one on a system that has none.
 const CallerUmask = UsualUmask
