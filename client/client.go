@@ -2,11 +2,7 @@
 // starts assigned executions as capacity allows, stores outputs and logs durably, and reports each result until the servers
 // acknowledge it with a raft index. It decides nothing about a partition: the servers' log does.
 //
-// The packages below it do the work: session (the stream and its lease), execution (the pure state machine and the queue), worker
-// (the loop that carries out the decisions of execution), driver, sandbox (directories and variables), split, merge, results (of
-// other runs, as inputs), manifest (shards read ahead), checkpoint (state for a restart), fingerprint (the node's resources and
-// attributes), devices (GPUs and other devices), diskgc (free disk space) and serve (data for other nodes). This package wires
-// them.
+// This package only wires those below it. DESIGN.md describes them.
 package client
 
 import (
@@ -25,8 +21,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/client/checkpoint"
 	"github.com/sheaf-run/agent/client/devices"
+	"github.com/sheaf-run/agent/client/executor"
+	"github.com/sheaf-run/agent/client/executor/driverpool"
+	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/fingerprint"
 	"github.com/sheaf-run/agent/client/results"
 	"github.com/sheaf-run/agent/client/sandbox"
@@ -34,7 +32,7 @@ import (
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/serve"
 	"github.com/sheaf-run/agent/client/session"
-	"github.com/sheaf-run/agent/client/worker"
+	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/data/source/httpio"
@@ -52,12 +50,12 @@ import (
 
 // Client is one node of a region.
 type Client struct {
-	cfg        Config
-	id         sheaf.NodeID
-	dir        string        // the data directory
-	tempDir    *scratch.Dir  // dir, if it is temporary
-	disk       *durable.Disk // syncs the data directory, unless that is temporary
-	checkpoint *checkpoint.File
+	cfg     Config
+	id      sheaf.NodeID
+	dir     string        // the data directory
+	tempDir *scratch.Dir  // dir, if it is temporary
+	disk    *durable.Disk // syncs the data directory, unless that is temporary
+	state   *statedb.DB
 
 	nodeSources []sheaf.NodeSource // advertised to the servers; set before the first session
 	lastSession uint64             // as recorded in the data directory; 0 if it is not
@@ -105,7 +103,7 @@ func (c *Client) open() error {
 			return fmt.Errorf("create the data directory: %w", err)
 		}
 	}
-	if err := c.openCheckpoint(); err != nil {
+	if err := c.openState(); err != nil {
 		return err
 	}
 	if err := c.loadLastSession(); err != nil {
@@ -119,7 +117,7 @@ func (c *Client) open() error {
 			return err
 		}
 	}
-	id, err := c.checkpoint.Value(nodeKey)
+	id, err := c.state.Value(nodeKey)
 	if err != nil {
 		return fmt.Errorf("read the node's identity: %w", err)
 	}
@@ -128,7 +126,7 @@ func (c *Client) open() error {
 		if c.cfg.Transient != nil {
 			id = string(c.cfg.Transient.Node)
 		}
-		if err := c.checkpoint.SetValue(nodeKey, id); err != nil {
+		if err := c.state.SetValue(nodeKey, id); err != nil {
 			return fmt.Errorf("store the node's identity: %w", err)
 		}
 	}
@@ -136,30 +134,30 @@ func (c *Client) open() error {
 	return nil
 }
 
-func (c *Client) openCheckpoint() (err error) {
+func (c *Client) openState() (err error) {
 	if c.tempDir != nil {
-		c.checkpoint, err = checkpoint.OpenTemporary()
+		c.state, err = statedb.OpenTemporary()
 		return err
 	}
-	open := checkpoint.Open
+	open := statedb.Open
 	if c.cfg.Unsynced {
-		open = checkpoint.OpenUnsynced
+		open = statedb.OpenUnsynced
 	}
-	corruption, file, err := open(filepath.Join(c.dir, checkpointName))
+	corruption, file, err := open(filepath.Join(c.dir, stateName))
 	if corruption != nil {
-		c.cfg.Logger.Warn("moved a corrupt checkpoint aside; killing the executions of the previous process", "error", corruption)
+		c.cfg.Logger.Warn("moved a corrupt state database aside; killing the executions of the previous process", "error", corruption)
 	}
 	if err != nil {
 		return err
 	}
-	c.checkpoint = file
+	c.state = file
 	return nil
 }
 
 // scratchDir is the directory for spools and the drivers' sockets.
 func (c *Client) scratchDir() string { return filepath.Join(c.dir, "tmp") }
 
-// clearScratch removes the files of a killed agent. The checkpoint is open by now, so nobody else uses the
+// clearScratch removes the files of a killed agent. The state database is open by now, so nobody else uses the
 // directory.
 func (c *Client) clearScratch() error {
 	if err := rmtree.Tree(c.scratchDir()); err != nil {
@@ -188,9 +186,9 @@ func (c *Client) Close() error {
 
 func (c *Client) release() error {
 	var errs []error
-	if c.checkpoint != nil {
-		errs = append(errs, c.checkpoint.Close())
-		c.checkpoint = nil
+	if c.state != nil {
+		errs = append(errs, c.state.Close())
+		c.state = nil
 	}
 	if c.tempDir != nil {
 		errs = append(errs, c.tempDir.Remove())
@@ -214,7 +212,7 @@ func (c *Client) ID() sheaf.NodeID { return c.id }
 // Cluster is the ID of the node's cluster, empty until the node has joined one. It is known until Run has
 // ended.
 func (c *Client) Cluster() string {
-	id, err := c.checkpoint.Value(clusterKey)
+	id, err := c.state.Value(clusterKey)
 	if err != nil {
 		c.cfg.Logger.Warn("cannot read the cluster ID", "error", err)
 	}
@@ -282,35 +280,38 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	}
 	keys, environments := &datatoken.Keys{}, c.environments(fp.Attributes)
 	shell := cmp.Or(c.cfg.Shell, &launcher.Shell{})
-	w := worker.New(worker.Config{
-		BeforeAttempt: shell.BeforeAttempt, OnLateOutput: shell.OnLateOutput,
+	e := executor.New(executor.Config{
 		Node: sandbox.Node{NodeID: c.id, NodeName: c.cfg.Name, Region: c.cfg.Region, Datacenter: c.cfg.Datacenter,
 			Attributes: fp.Attributes},
-		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory, Drivers: c.plugins(),
-		KeepDrivers: c.cfg.KeepDrivers, InProcess: c.inProcessDrivers(), Sockets: c.sockets(),
-		Dir: c.dir, DriverDir: filepath.Join(c.dir, "drivers"),
-		Store: st, Checkpoint: c.checkpoint, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)), Sources: sources,
-		Destinations: c.publishConfig(throttle), TempDir: c.scratchDir(), PrefetchBytes: c.cfg.CacheBytes / 4,
+		Resources: fp.Resources, Slots: c.cfg.Slots, MaxConcurrent: c.cfg.MaxConcurrent, Devices: inventory,
+		Drivers: driverpool.Config{
+			Plugins: c.plugins(), InProcess: c.inProcessDrivers(), Sockets: c.sockets(),
+			Dir: filepath.Join(c.dir, "drivers"), KeepIdle: c.cfg.KeepDrivers,
+		},
+		Link: uplink.Config{
+			Node: c.id, CachedBytes: fileCache.BytesByOrigin, Paused: throttle.Paused,
+			StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.Unattended,
+			FreeDisk:        func() { _, _ = fileCache.Shrink(math.MaxInt64) }, // the link notices if that was not enough
+		},
+		Dir: c.dir, TempDir: c.scratchDir(), Store: st, State: c.state, Spaces: spaces, Secrets: secret.NewFiles(string(c.id)),
 		Environments: environments, SetupHost: c.setupHost(), Isolation: isolation,
-		CachedBytes: fileCache.BytesByOrigin,
-		Paused:      throttle.Paused, SharedSignal: c.cfg.Transient.mayShareSignal(),
-		Peer: peers.node, PeerAt: peers.atAddress, Transient: c.cfg.Transient != nil, Keys: keys, Logger: c.cfg.Logger,
-		StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.Unattended,
-		FreeDisk:        func() { _, _ = fileCache.Shrink(math.MaxInt64) }, // the worker notices if that was not enough
+		Sources: sources, Destinations: c.publishConfig(throttle), PrefetchBytes: c.cfg.CacheBytes / 4,
+		Peer: peers.node, PeerAt: peers.atAddress, BeforeAttempt: shell.BeforeAttempt, OnLateOutput: shell.OnLateOutput,
+		Transient: c.cfg.Transient != nil, SharedSignal: c.cfg.Transient.mayShareSignal(), Keys: keys, Logger: c.cfg.Logger,
 	})
-	h := &handler{Worker: w, client: c, fingerprint: fp, devices: inventory}
+	h := &handler{Executor: e, client: c, fingerprint: fp, devices: inventory}
 	s := session.New(session.Config{Servers: c.cfg.Discovery.Servers, Dial: c.cfg.dialServer, BootID: randomID(), Handler: h,
 		Logger: c.cfg.Logger})
-	w.Attach(s)
+	e.Link.Attach(s)
 	resultReader.Leader = s.Leader
-	c.running.Store(&components{w, fileCache, st})
+	c.running.Store(&components{e, fileCache, st})
 	defer c.running.Store(nil)
 
-	c.nodes.Open(serve.Source{Store: st, Sources: sources, Dir: c.dir, TempDir: c.scratchDir(), Follow: w.Follow, Hold: w.Hold,
-		Keys: keys, ReportMissing: w.ReportMissing,
-		FreeSpace: c.freeSpace, ReportMissingResult: w.ReportMissingResult})
+	c.nodes.Open(serve.Source{Store: st, Sources: sources, Dir: c.dir, TempDir: c.scratchDir(), Follow: e.Follow, Hold: e.Holder.Hold,
+		Keys: keys, ReportMissing: e.Auditor.ReportMissing,
+		FreeSpace: c.freeSpace, ReportMissingResult: e.Auditor.ReportMissingResult})
 	defer c.nodes.Close()
-	// The worker and the session outlive ctx until the queue is returned.
+	// The executor and the session outlive ctx until the queue is returned.
 	interrupted := ctx.Done()
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -323,7 +324,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 	g.Go(func() error {
 		defer stop()
 		if c.cfg.Transient != nil {
-			return c.runTransient(ctx, interrupted, w)
+			return c.runTransient(ctx, interrupted, e)
 		}
 		drain := selfDrain{c, s}
 		drain.resume(running)
@@ -335,13 +336,13 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		select {
 		case <-c.ready:
 			drain.run(ctx)
-			w.ReturnQueue(ctx)
+			e.Link.ReturnQueue(ctx)
 		default:
 		}
 		return nil
 	})
 	g.Go(func() error {
-		return w.Run(ctx, func(drivers []sheaf.NodeDriver) {
+		return e.Run(ctx, func(drivers []sheaf.NodeDriver) {
 			h.setDrivers(drivers)
 			s.Renew() // before the first session may start, which has these drivers already
 			once.Do(func() {
@@ -363,13 +364,13 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		reader.Watch(ctx, func(v *devices.Inventory) {
 			c.cfg.Logger.Info("the node's devices have changed", "devices", v.Attributes()[sheaf.DevicesAttribute],
 				"unhealthy", v.Attributes()[sheaf.UnhealthyDevicesAttribute])
-			w.SetDevices(v)
+			e.SetDevices(v)
 			h.setDevices(v)
 			s.Renew()
 		})
 		return nil
 	})
-	gc := c.newDiskGC(st, fileCache, environments, w)
+	gc := c.newDiskGC(st, fileCache, environments, e)
 	g.Go(func() error {
 		_ = gc.Run(ctx) // ends only with ctx
 		return nil

@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/diskgc"
+	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/client/setup"
-	"github.com/sheaf-run/agent/client/worker"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
 // newDiskGC returns the garbage collector for the data directory's disk. fileCache may be nil.
-func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, environments *setup.Store, w *worker.Worker) *diskgc.Collector {
+func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, environments *setup.Store, e *executor.Executor) *diskgc.Collector {
 	k := &diskgc.Collector{
 		Limits: c.cfg.DiskLimits, Interval: c.cfg.GCInterval, Logger: c.cfg.Logger,
 		Measure: func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
@@ -36,7 +36,7 @@ func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, environments
 			for _, r := range runs {
 				m.Runs = append(m.Runs, &wire.Kept{Run: string(r.Run), Bytes: uint64(r.Bytes), Files: uint64(r.Files)})
 			}
-			w.ReportDiskPressure(m)
+			e.Deleter.ReportDiskPressure(m)
 		},
 	}
 	return k

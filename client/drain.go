@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// drainedKey is set in the checkpoint while the node is ineligible only because it has drained itself.
+	// drainedKey is set in the state database while the node is ineligible only because it has drained itself.
 	drainedKey = "drained"
 	// drainPoll is the interval between requests for the progress of the drain.
 	drainPoll = 200 * time.Millisecond
@@ -53,13 +53,13 @@ func (d selfDrain) call(ctx context.Context, step wire.DrainSelfRequest_Step) (*
 
 // resume makes the node eligible again if its last process has drained it. It returns when that is done, or ctx is.
 func (d selfDrain) resume(ctx context.Context) {
-	if drained, err := d.checkpoint.Value(drainedKey); err != nil || drained == "" {
+	if drained, err := d.state.Value(drainedKey); err != nil || drained == "" {
 		return
 	}
 	for {
 		_, err := d.call(ctx, wire.DrainSelfRequest_STEP_END)
 		if err == nil {
-			err = d.checkpoint.SetValue(drainedKey, "")
+			err = d.state.SetValue(drainedKey, "")
 		}
 		if err == nil || ctx.Err() != nil {
 			return
@@ -85,7 +85,7 @@ func (d selfDrain) run(ctx context.Context) {
 func (d selfDrain) drain(ctx context.Context) error {
 	last, err := d.call(ctx, wire.DrainSelfRequest_STEP_POLL)
 	if err == nil && last.Eligible { // otherwise an operator decides when it returns
-		err = d.checkpoint.SetValue(drainedKey, "true")
+		err = d.state.SetValue(drainedKey, "true")
 	}
 	if err == nil {
 		_, err = d.call(ctx, wire.DrainSelfRequest_STEP_BEGIN)

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/users"
-	"github.com/sheaf-run/agent/client/worker"
 	"github.com/sheaf-run/agent/drivers/apptainer"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -53,7 +53,7 @@ func (c *Client) hidden() []string {
 }
 
 // isolation prepares the isolation of exec tasks, and adds it to the variables of their driver. No driver may have started yet.
-func (c *Client) isolation() (i worker.Isolation, err error) {
+func (c *Client) isolation() (i executor.Isolation, err error) {
 	k := slices.IndexFunc(c.cfg.Drivers, func(d Driver) bool { return d.Name == "exec" && !d.InProcess })
 	hidden := c.hidden()
 	if k < 0 || hidden == nil {

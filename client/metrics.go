@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/sheaf-run/agent/client/execution"
-	"github.com/sheaf-run/agent/client/worker"
+	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 )
@@ -35,9 +35,9 @@ const usageTimeout = time.Second
 
 // components are the parts of a running client that other goroutines may use.
 type components struct {
-	worker *worker.Worker
-	cache  *cache.Cache
-	store  *store.Store
+	executor *executor.Executor
+	cache    *cache.Cache
+	store    *store.Store
 }
 
 // Metrics collects the metrics of this client. There are none unless it runs.
@@ -59,7 +59,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), usageTimeout)
 	defer cancel()
-	if u, err := w.worker.Usage(ctx); err == nil {
+	if u, err := w.executor.Usage(ctx); err == nil {
 		const mega = 1e6
 		for _, x := range []struct {
 			offered, reserved *prometheus.Desc
@@ -88,13 +88,13 @@ func (c *Client) Busy(ctx context.Context) bool {
 	if running == nil {
 		return false
 	}
-	usage, err := running.worker.Usage(ctx)
+	usage, err := running.executor.Usage(ctx)
 	return err == nil && usage.Running > 0
 }
 
 // Flush makes the client start no more tasks, and waits until the servers have the results of those that have exited, or ctx is done.
 func (c *Client) Flush(ctx context.Context) {
 	if running := c.running.Load(); running != nil {
-		running.worker.Flush(ctx)
+		running.executor.Flush(ctx)
 	}
 }

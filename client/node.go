@@ -8,15 +8,15 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/client/devices"
+	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/client/fingerprint"
-	"github.com/sheaf-run/agent/client/worker"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// handler implements session.Handler: the worker handles executions, and handler itself the registration.
+// handler implements session.Handler: the executor handles executions, and handler itself the registration.
 type handler struct {
-	*worker.Worker
+	*executor.Executor
 	client      *Client
 	fingerprint fingerprint.Fingerprint
 
@@ -46,7 +46,7 @@ func (h *handler) Receive(ctx context.Context, m *wire.FromServer) error {
 		now := time.Now()
 		t.assigned.Store(&now)
 	}
-	return h.Worker.Receive(ctx, m)
+	return h.Executor.Receive(ctx, m)
 }
 
 // peers keeps one connection to each other node.

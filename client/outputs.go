@@ -33,7 +33,7 @@ func (c *Client) RestoreCheckpoint(ctx context.Context, run sheaf.RunID, partiti
 // GotCheckpoints reports whether a transient client may have pushed a checkpoint to this client, while Run is running.
 func (c *Client) GotCheckpoints() bool {
 	w := c.running.Load()
-	return w != nil && w.worker.GotCheckpoints()
+	return w != nil && w.executor.Holder.GotCheckpoints()
 }
 
 func (c *Client) storedRun(run sheaf.RunID) (*store.Run, error) {

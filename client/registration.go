@@ -9,15 +9,15 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/sheaf-run/agent/client/checkpoint"
+	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// checkpointName is the checkpoint file in the data directory.
-const checkpointName = "client.db"
+// stateName is the state database in the data directory.
+const stateName = "client.db"
 
-// Settings of the checkpoint file.
+// Settings of the state database.
 const (
 	nodeKey    = "node_id"
 	clusterKey = "cluster_id"
@@ -31,7 +31,7 @@ func (h *handler) Registration() (*wire.RegisterRequest, error) {
 	if err != nil {
 		return nil, err
 	}
-	adopted, err := h.client.checkpoint.Value(adoptedKey)
+	adopted, err := h.client.state.Value(adoptedKey)
 	if err != nil {
 		return nil, fmt.Errorf("read whether the data directory was adopted: %w", err)
 	}
@@ -68,7 +68,7 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 		return sheaf.Conflict.Errorf("the data directory %s belongs to cluster %s, and the servers are of cluster %s", c.dir, old, id).
 			WithHint("use the servers of its cluster, or an empty data directory")
 	}
-	if err := c.checkpoint.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10),
+	if err := c.state.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10),
 		adoptedKey: ""}); err != nil {
 		return fmt.Errorf("record the number of the session: %w", err)
 	}
@@ -95,7 +95,7 @@ func (c *Client) writeMarker() error {
 
 // loadLastSession reads the number of the last session. It stays 0 if the data directory has no current one.
 func (c *Client) loadLastSession() error {
-	number, err := c.checkpoint.Value(sessionKey)
+	number, err := c.state.Value(sessionKey)
 	if err != nil {
 		return fmt.Errorf("read the number of the last session: %w", err)
 	}
@@ -112,12 +112,12 @@ func (c *Client) loadLastSession() error {
 // Adopt lets an older copy of a data directory replace the node that it was copied from, at the next start of
 // its agent. The directory must not be in use. Adopt returns the node's ID.
 func Adopt(dataDir string) (sheaf.NodeID, error) {
-	path := filepath.Join(dataDir, checkpointName)
+	path := filepath.Join(dataDir, stateName)
 	if _, err := os.Stat(path); err != nil {
 		return "", sheaf.NotFound.Errorf("there is no client in data directory %q", filepath.Dir(dataDir)).WithCause(err).
 			WithField("data-dir").WithHint("name the data_dir of the configuration")
 	}
-	corruption, file, err := checkpoint.Open(path)
+	corruption, file, err := statedb.Open(path)
 	if err != nil {
 		return "", errors.Join(corruption, err)
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/execution"
-	"github.com/sheaf-run/agent/client/worker"
+	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -115,14 +115,14 @@ func (c relayedConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, metho
 }
 
 // runTransient serves the leader's calls, and returns when the client must stop.
-func (c *Client) runTransient(ctx context.Context, interrupted <-chan struct{}, w *worker.Worker) error {
+func (c *Client) runTransient(ctx context.Context, interrupted <-chan struct{}, e *executor.Executor) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return c.serveLeader(ctx) })
 	g.Go(func() error {
 		defer stop()
-		return c.awaitLeave(ctx, interrupted, w)
+		return c.awaitLeave(ctx, interrupted, e)
 	})
 	return g.Wait()
 }
@@ -155,7 +155,7 @@ func (c *Client) serveLeader(ctx context.Context) error {
 }
 
 // awaitLeave waits for a reason to leave, and then for the node's work to end.
-func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w *worker.Worker) error {
+func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, e *executor.Executor) error {
 	t, log, started := c.cfg.Transient, c.cfg.Logger, time.Now()
 	tick := time.NewTicker(activityInterval)
 	defer tick.Stop()
@@ -167,27 +167,27 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 		select {
 		case <-tick.C:
 		case <-watch.continued:
-			w.ExpectSignal()
+			e.ExpectSignal()
 		case <-watch.canaryExited:
 			watch.canaryExited, signalled, grace = nil, true, 0
-			w.Evict()
+			e.Evict()
 		case <-interrupted:
 			interrupted, signalled = nil, true
 			if t.SharedSignal {
-				w.Evict()
+				e.Evict()
 				grace = 0
 			} else if t.Supervised { // systemd signals the main process first
-				w.ExpectSignal()
+				e.ExpectSignal()
 			}
 		case <-t.Abort:
-			stopTasks(ctx, w, t.AbortGrace)
+			stopTasks(ctx, e, t.AbortGrace)
 			return nil
 		case <-ctx.Done():
 			return nil
 		}
-		a, err := w.Activity(ctx)
+		a, err := e.Activity(ctx)
 		if err != nil {
-			return nil //nolint:nilerr // the worker has stopped, and reports why
+			return nil //nolint:nilerr // the executor has stopped, and reports why
 		}
 		now := time.Now()
 		if a.Unfinished || a.Waiting || a.Lease.IsZero() { // without a first lease it could not get work
@@ -204,7 +204,7 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 			if reason := t.leaveReason(signalled, busy, now); reason != "" {
 				log.Info("leaving", "reason", reason, "grace", grace)
 				graceEnd = now.Add(grace)
-				w.ReturnQueue(ctx)
+				e.Link.ReturnQueue(ctx)
 			}
 		case !a.Unfinished || evicted && evictionFailed(a, graceEnd, now):
 			t.leaving.Store(true)
@@ -212,22 +212,22 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, w 
 		case !evicted && (grace == 0 || now.After(graceEnd)):
 			log.Info("stopping the tasks that have not finished within the grace period")
 			evicted = true
-			w.Evict()
+			e.Evict()
 		}
 	}
 }
 
 // stopTasks stops the running tasks in order, and waits for at most grace until they have exited.
-func stopTasks(ctx context.Context, w *worker.Worker, grace time.Duration) {
+func stopTasks(ctx context.Context, e *executor.Executor, grace time.Duration) {
 	if grace == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()
-	w.ReturnQueue(ctx)
-	w.Evict()
+	e.Link.ReturnQueue(ctx)
+	e.Evict()
 	for {
-		if a, err := w.Activity(ctx); err != nil || !a.Running || wait.Sleep(ctx, activityInterval) != nil {
+		if a, err := e.Activity(ctx); err != nil || !a.Running || wait.Sleep(ctx, activityInterval) != nil {
 			return
 		}
 	}

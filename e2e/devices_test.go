@@ -99,7 +99,7 @@ job %q {
 
 // savedDevices returns the devices of the only execution in the agent's checkpoint.
 func savedDevices(a *harness.Agent) string {
-	if list := a.Checkpoint(); len(list) == 1 {
+	if list := a.SavedExecutions(); len(list) == 1 {
 		return strings.Join(list[0].Devices, " ")
 	}
 	return ""

@@ -77,7 +77,7 @@ job "gated" {
 func (g *gatedRun) waitCheckpoint() {
 	g.t.Helper()
 	harness.WaitFor(g.t, "the checkpoint has all running executions", func() bool {
-		list := g.agent.Checkpoint()
+		list := g.agent.SavedExecutions()
 		runs, found := g.running(), 0
 		for _, x := range list {
 			if _, ok := runs[strconv.Itoa(int(x.Partition))]; ok {

@@ -69,7 +69,7 @@ func TestReattach(t *testing.T) {
 	})
 	victim, running := c.Clients[0], 0
 	// A restarted agent does not know containers that started after its last checkpoint.
-	harness.WaitFor(t, "the checkpoint has them", func() bool { return len(victim.Checkpoint()) == perClient })
+	harness.WaitFor(t, "the checkpoint has them", func() bool { return len(victim.SavedExecutions()) == perClient })
 	for _, x := range before {
 		if x.node == victim.Name {
 			running++

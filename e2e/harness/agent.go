@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/client/checkpoint"
+	"github.com/sheaf-run/agent/client/statedb"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -266,7 +266,7 @@ func ReadRun(c *api.Client, run string) (sheaf.RunSummary, error) {
 }
 
 // Checkpoint returns the executions that the agent's client has saved for its successor, or nil while it writes them.
-func (a *Agent) Checkpoint() []checkpoint.Execution {
+func (a *Agent) Checkpoint() []statedb.Execution {
 	a.T.Helper()
 	path, copied := filepath.Join(a.DataDir, "client", "client.db"), filepath.Join(a.dir, "client.db")
 	content := ReadFile(a.T, path)
@@ -274,7 +274,7 @@ func (a *Agent) Checkpoint() []checkpoint.Execution {
 		return nil
 	}
 	WriteFile(a.T, copied, content) // the agent locks the original
-	corruption, f, err := checkpoint.Open(copied)
+	corruption, f, err := statedb.Open(copied)
 	if err := errors.Join(corruption, err); err != nil {
 		a.T.Fatalf("open the checkpoint: %v", err)
 	}

@@ -1,0 +1,236 @@
+package executor
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/executor/loop"
+	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// collector turns the directories of an ended execution into its result.
+type collector struct {
+	loop    *loop.Loop
+	spaces  *sandbox.Root
+	logs    *taskLogs
+	workers *workerPool
+}
+
+// collection is the work on one execution. It is built on the loop, runs off the loop, and then returns to it.
+type collection struct {
+	id    string
+	key   store.Key
+	job   *sheaf.Job
+	store *store.Run
+	space *sandbox.Space // nil if the staging has failed
+	files []sheaf.JobFile
+	limit int64 // bytes
+
+	wanted          bool       // its outputs are kept
+	exited          bool       // its task cannot be writing any more
+	keepsFailed     bool       // the job wants the outputs of a failure
+	inWorker        bool       // its task's process is still alive
+	savesCheckpoint bool       // see [savesCheckpoint]
+	hadCheckpoint   bool       // it started with one
+	logWriter       *logWriter // one that has written everything, or nil
+
+	manifest    []byte
+	digest      [sha256.Size]byte
+	onlyLinks   bool   // all that the task has left are links to its inputs
+	wroteInputs bool   // it wrote files to its inputs, which are not kept
+	note        []byte // for its stderr
+	killWorker  bool   // its worker still has a file open
+	unsaved     error  // why the checkpoint was not saved
+}
+
+// collectError is a failure of a collection.
+type collectError struct {
+	kind    sheaf.FailureKind
+	message string
+}
+
+// collect digests the outputs of x if they are wanted, and removes the rest.
+func (c *collector) collect(x *execution.Execution) {
+	d, t := runState(x.Run), ensureTask(x)
+	killed, lost := x.Stop == execution.StopKilled, x.Result.Outcome == sheaf.OutcomeLost
+	work := &collection{
+		id: x.ID, key: storeKey(x.Partition, x.Attempt), job: d.job, store: d.store, space: t.space,
+		files: d.job.Task.WorkingFiles(), limit: d.diskLimit(),
+		wanted:          x.Result.KeepsOutput() && !killed,
+		exited:          !lost,
+		keepsFailed:     d.job.Failure.KeepOutput && !killed && !lost,
+		inWorker:        x.Worker != nil,
+		savesCheckpoint: t.space != nil && savesCheckpoint(x),
+		hadCheckpoint:   t.restored.attempt > 0,
+	}
+	if x.Exited {
+		work.logWriter = t.log.writer
+	}
+	c.loop.GoDisk(func() {
+		failure := c.run(c.loop.Context(), work)
+		c.loop.Post(func() { c.finish(x, work, failure) })
+	})
+}
+
+// run runs off the loop.
+func (c *collector) run(ctx context.Context, work *collection) (failure *collectError) {
+	if work.space != nil {
+		failure = work.gather(ctx)
+	}
+	if (failure != nil || !work.wanted) && len(work.job.Outputs) > 0 {
+		c.discardOutputs(ctx, work)
+	}
+	if work.logWriter != nil {
+		_, _ = work.logWriter.logs.Write(true, work.note) // only a note
+		work.logWriter.finalize()
+	}
+	if work.savesCheckpoint {
+		work.manifest, work.digest, work.unsaved = saveCheckpoint(ctx, work)
+	}
+	if work.space != nil {
+		if err := c.spaces.Release(work.space, work.wanted); err != nil {
+			c.loop.Log.Warn("cannot remove directories", "execution", work.id, "error", err)
+		}
+	}
+	return failure
+}
+
+// finish reports a collection to the core.
+func (c *collector) finish(x *execution.Execution, work *collection, failure *collectError) {
+	if c.loop.Stopping() {
+		return // its state is unknown; the next process finds it without a record
+	}
+	if work.killWorker {
+		c.workers.slot(x).process.kill()
+	}
+	if failure != nil {
+		c.loop.Core.CollectFailed(x, failure.kind, failure.message)
+		return
+	}
+	if work.unsaved != nil {
+		text := x.Result.Text
+		text.Message = execution.Clip(text.Message+"; its checkpoint cannot be saved: "+work.unsaved.Error(), execution.MaxMessage)
+	}
+	t := ensureTask(x)
+	if work.note != nil && work.logWriter == nil && c.logs.open(x) {
+		_, _ = t.log.store.Write(true, work.note) // the log is in memory
+	}
+	t.manifest = work.manifest
+	t.leftovers = (t.leftovers && !work.onlyLinks) || work.wroteInputs
+	c.loop.Core.Collected(x, work.digest)
+}
+
+// gather moves the task's files into its outputs, and digests them if they are wanted.
+func (c *collection) gather(ctx context.Context) *collectError {
+	if c.exited { // also after a failure, so that the next execution can use the workspace
+		if failure := c.gatherWorkspace(ctx); failure != nil {
+			return failure
+		}
+	}
+	if c.exited && c.job.Task.IsShell() {
+		var err error
+		c.onlyLinks, err = c.space.DropLinks(c.job.Inputs, c.files)
+		if err != nil && c.wanted {
+			return &collectError{sheaf.FailOutput, withHint(err)}
+		}
+	}
+	if !c.wanted {
+		return nil
+	}
+	failure := c.digestOutputs(ctx)
+	c.wroteInputs = c.space.WroteToInputs()
+	return failure
+}
+
+// gatherWorkspace collects the files that the task has written in its workspace. A worker must have closed them.
+func (c *collection) gatherWorkspace(ctx context.Context) *collectError {
+	checksClosed := c.wanted && c.inWorker && c.job.Task.Workspace != nil
+	var open error
+	if checksClosed {
+		open = checkProjectClosed(c.space)
+	}
+	err := c.space.CollectWorkspace(ctx)
+	if err != nil && c.wanted {
+		return &collectError{sheaf.FailOutput, withHint(err)}
+	}
+	if checksClosed && open == nil {
+		open = checkOutputsClosed(c.space.Outputs)
+	}
+	if open != nil {
+		c.killWorker = true
+		return &collectError{sheaf.FailOutput, open.Error()}
+	}
+	return nil
+}
+
+func (c *collection) digestOutputs(ctx context.Context) *collectError {
+	if err := c.space.Verify(); err != nil {
+		return &collectError{sheaf.FailStage, err.Error()}
+	}
+	if len(c.space.Outputs) == 0 {
+		c.digest = output.Digest(nil)
+		return nil
+	}
+	if err := c.space.DropFiles(c.files); err != nil {
+		return &collectError{sheaf.FailOutput, err.Error()}
+	}
+	m, err := output.Collect(ctx, c.space.Outputs, output.Limits{Bytes: c.limit})
+	switch {
+	case err == nil:
+	case sheaf.ClassOf(err) == sheaf.TooLarge:
+		return &collectError{sheaf.FailDisk, err.Error()}
+	default:
+		return &collectError{sheaf.FailOutput, err.Error()}
+	}
+	c.manifest = m.Encode()
+	c.digest, c.note = output.Digest(c.manifest), emptyDirNote(m.EmptyDirs, c.files)
+	return nil
+}
+
+// emptyDirNote returns a line about the first empty directory of the outputs, or nil. Those that had the job's files do not count.
+func emptyDirNote(dirs []sheaf.File, files []sheaf.JobFile) []byte {
+	for _, dir := range dirs {
+		if !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path, dir.Path) }) {
+			return fmt.Appendf(nil, "[… output %q does not keep empty directories such as %q: write a file into them …]\n",
+				dir.Output, output.Clip(dir.Path))
+		}
+	}
+	return nil
+}
+
+// discardOutputs deletes the outputs of an attempt that does not count, unless the job keeps those of failures.
+func (c *collector) discardOutputs(ctx context.Context, work *collection) {
+	if work.keepsFailed {
+		kept, err := work.keepFailed(ctx)
+		if kept {
+			return
+		}
+		if err != nil && ctx.Err() == nil {
+			c.loop.Log.Warn("cannot store the output of a failed attempt", "execution", work.id, "error", err)
+		}
+	}
+	if err := work.store.DeleteOutput(work.key); err != nil {
+		c.loop.Log.Warn("cannot delete output", "execution", work.id, "error", err)
+	}
+}
+
+// keepFailed stores the outputs of a failed attempt, and reports whether there were any.
+func (c *collection) keepFailed(ctx context.Context) (kept bool, err error) {
+	if c.space == nil || len(c.space.Outputs) == 0 {
+		return false, nil
+	}
+	_ = c.space.DropFiles(c.files) // any files that remain are kept too
+	m, err := output.Collect(ctx, c.space.Outputs, output.Limits{Bytes: c.limit, Lenient: true})
+	if err != nil || len(m.Files) == 0 {
+		return false, err
+	}
+	err = c.store.KeepFailed(c.key, m)
+	return err == nil, err
+}

@@ -1,0 +1,67 @@
+package executor
+
+import (
+	"log/slog"
+
+	"github.com/sheaf-run/agent/client/devices"
+	"github.com/sheaf-run/agent/client/executor/driverpool"
+	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/client/secret"
+	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/client/statedb"
+	"github.com/sheaf-run/agent/client/users"
+	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/publish"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Config configures an Executor. The caller keeps ownership of everything in it, and nothing changes it.
+type Config struct {
+	Node          sandbox.Node
+	Resources     sheaf.Resources
+	Slots         int
+	MaxConcurrent int                // concurrent executions, whatever resources are free; 0: no limit
+	Devices       *devices.Inventory // until SetDevices
+	Drivers       driverpool.Config
+	Link          uplink.Config
+	Dir           string // the client's
+	TempDir       string // for spools
+	Store         *store.Store
+	State         *statedb.DB
+	Spaces        *sandbox.Root
+	Secrets       *secret.Files
+	Environments  *setup.Store
+	SetupHost     setup.Host
+	Isolation     Isolation
+	Sources       source.Config
+	Destinations  publish.Config
+	// PrefetchBytes limits the bytes that are fetched or staged for partitions before they begin.
+	PrefetchBytes int64
+	// Peer connects to the service of another node.
+	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
+	// PeerAt connects to the service of the node at an address.
+	PeerAt func(address string) (wire.NodesClient, error)
+	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
+	BeforeAttempt func(partition int) error
+	// OnLateOutput is that of launcher.Shell. It may be nil.
+	OnLateOutput func(launcher.LateOutput)
+	// Transient makes the executor push its results to other nodes, instead of keeping them.
+	Transient bool
+	// SharedSignal means that a SIGTERM for the client may reach its tasks too.
+	SharedSignal bool
+	// Keys are updated from the leader's messages.
+	Keys   *datatoken.Keys
+	Logger *slog.Logger
+}
+
+// Isolation describes how the driver exec isolates its programs.
+type Isolation struct {
+	// Enabled means that of the client's directory, programs see only their mounts and their working directory.
+	Enabled bool
+	Users   *users.Table // nil if programs run as the client's user
+}

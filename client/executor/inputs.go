@@ -1,0 +1,127 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/sheaf-run/agent/client/executor/loop"
+	"github.com/sheaf-run/agent/client/merge"
+	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/stage"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// inputs holds the opened inputs of a run, for staging its executions.
+type inputs struct {
+	stager *stage.Stager
+	whole  sheaf.Shard // the shard of a partition without a split: all inputs
+	// fetches is a semaphore for the run's stagings that fetch remote files; nil if none does. So a
+	// slow host delays only this run, and other runs can use the disk.
+	fetches    chan struct{}
+	prefetches chan struct{} // the same for partitions that wait; they do not delay those that have begun
+
+	mu      sync.Mutex // locked while the sources are being opened
+	closed  bool
+	list    []stage.Input
+	sources []source.Source
+}
+
+// ensureInputs returns the inputs of a run, and creates them at the first staging. It does not open their
+// sources.
+func (d *runData) ensureInputs() *inputs {
+	if d.inputs != nil {
+		return d.inputs
+	}
+	in := &inputs{
+		stager: &stage.Stager{Links: !d.driver.HostPaths, ShardMount: sandbox.ShardMount, Unprivileged: d.user != 0},
+		whole:  shard.Whole(d.job.Inputs),
+	}
+	if d.job.Split != nil && d.job.Split.Columns() == nil {
+		in.stager.Stdin = d.job.Split.Stdin && !d.reduce
+		in.stager.ShardFile = func(to io.Writer, s sheaf.Shard) error {
+			_, err := to.Write(shard.AppendShardFile(nil, &s))
+			return err
+		}
+	}
+	if !d.reduce && hasRemoteInputs(d.job) {
+		in.fetches = make(chan struct{}, loop.DiskJobs())
+		in.prefetches = make(chan struct{}, maxPrefetches)
+	}
+	d.inputs = in
+	return in
+}
+
+// hasRemoteInputs reports whether a job has inputs that must be fetched.
+func hasRemoteInputs(job *sheaf.Job) bool {
+	return slices.ContainsFunc(job.Inputs, func(i sheaf.Input) bool { return sheaf.Origin(i.Source) != "" })
+}
+
+// open opens the sources, once. Some call their service first, so this never runs in the loop.
+func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.list != nil {
+		return in.list, nil
+	}
+	if in.closed { // a partition was cancelled while it waited for its inputs
+		return nil, context.Canceled
+	}
+	var list []stage.Input
+	var sources []source.Source
+	for _, i := range job.Inputs {
+		src, err := source.Open(i.Source, from.For(job.Namespace))
+		if err != nil {
+			for _, s := range sources {
+				err = errors.Join(err, s.Close())
+			}
+			return nil, fmt.Errorf("its inputs cannot be read: input %q: %w", i.Name, err)
+		}
+		sources = append(sources, src)
+		list = append(list, stage.Input{Name: i.Name, Mount: i.Mount, Source: src})
+	}
+	in.list, in.sources = list, sources
+	return list, nil
+}
+
+// close closes the sources. No file of them is open any more.
+func (in *inputs) close() {
+	if in == nil {
+		return
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for _, s := range in.sources {
+		_ = s.Close() // read-only
+	}
+	in.list, in.sources, in.closed = nil, nil, true
+}
+
+// mergedDir is a directory with the merged content of one output.
+type mergedDir string
+
+// Local implements stage.Source.
+func (m mergedDir) Local(rel string) (string, bool) { return filepath.Join(string(m), rel), true }
+
+// gatherOutputs writes the merged outputs of all partitions to dir, and returns them as the inputs of a reduce.
+func gatherOutputs(ctx context.Context, m *merge.Merge, wanted []sheaf.Input, dir string) ([]stage.Input, error) {
+	if err := m.Gather(ctx, dir); err != nil {
+		return nil, fmt.Errorf("gather the outputs of the partitions: %w", err)
+	}
+	var list []stage.Input
+	for _, in := range wanted {
+		host := filepath.Join(dir, "outputs", in.Name)
+		if err := os.MkdirAll(host, 0o755); err != nil { // an output without files
+			return nil, err
+		}
+		list = append(list, stage.Input{Name: in.Name, Mount: in.Mount, Source: mergedDir(host)})
+	}
+	return list, nil
+}

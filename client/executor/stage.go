@@ -1,0 +1,150 @@
+package executor
+
+import (
+	"context"
+	"errors"
+
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/executor/loop"
+	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/data/stage"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// stager creates the directories of executions, with their inputs.
+type stager struct {
+	cfg      *Config
+	loop     *loop.Loop
+	link     *uplink.Link
+	workers  *workerPool
+	builtins *builtins
+}
+
+// request describes the directories of a partition. full is its shard, or nil without a split.
+func (s *stager) request(r *execution.Run, partition, attempt uint32, full *sheaf.Shard) sandbox.Request {
+	d := runState(r)
+	in, job := d.ensureInputs(), d.job
+	req := sandbox.Request{
+		Run: r.BaseID(), Partition: partition, Attempt: attempt, Store: d.store,
+		Outputs: job.Outputs, Whole: true, Stager: in.stager, Reusable: !d.reduce, User: d.user,
+	}
+	req.Shard, req.Broadcasts = in.whole.CutBroadcasts(job)
+	var own sheaf.Shard
+	if full != nil {
+		own, req.Broadcasts = full.CutBroadcasts(job)
+		isRows := job.Split.Columns() != nil
+		if !isRows || job.Reuse { // other rows read all inputs as they are
+			req.Shard, req.Whole = own, false
+			if isRows && job.Split.Batched() {
+				req.Shard.Data = own.Data[:1] // the other rows have no files
+			}
+		}
+	}
+	if job.Task.Workspace != nil {
+		id := sheaf.NewExecutionID(req.Run, int(partition), attempt)
+		req.Workspace = d.task.Workspace(partition, attempt, string(id), &own)
+	}
+	if len(job.Inputs) > 0 {
+		req.Gather = func(context.Context, string) ([]stage.Input, error) { return in.open(job, s.cfg.Sources) }
+	}
+	return req
+}
+
+// stage creates the directories of x off the loop.
+func (s *stager) stage(x *execution.Execution) {
+	if x.Prefetch != nil {
+		if early, ok := x.Prefetch.Data.(*earlyStaging); ok {
+			s.useEarlyStaging(x, early)
+			return
+		}
+	}
+	job := runState(x.Run).job
+	req := s.request(x.Run, x.Partition, x.Attempt, x.Shard)
+	if x.Worker != nil {
+		req.Owner = s.workers.slot(x).space.Dir
+	}
+	if x.Kind == wire.Kind_KIND_REDUCE {
+		m := s.builtins.newMerge(x)
+		req.Gather = func(ctx context.Context, dir string) ([]stage.Input, error) {
+			return gatherOutputs(ctx, m, job.Inputs, dir)
+		}
+	}
+	ctx, cancel := context.WithCancel(s.loop.Context())
+	ensureTask(x).unstage = cancel
+	if x.Prefetch != nil { // the staging now waits for it, and nobody does afterwards
+		context.AfterFunc(ctx, x.Prefetch.Stop)
+	}
+	s.spawn(x, func() {
+		space, restored, err := s.create(ctx, req, job.Task.Checkpoint)
+		s.loop.Post(func() {
+			cancel()
+			switch {
+			case err == nil:
+				t := ensureTask(x)
+				t.space, t.restored = space, restored
+				s.loop.Core.Staged(x, s.loop.Now)
+			case errors.Is(err, sandbox.ErrOutputs):
+				s.loop.Core.StageFailed(x, sheaf.FailOutput, withHint(err))
+			default:
+				s.loop.Core.StageFailed(x, sheaf.FailStage, withHint(err))
+			}
+		})
+	})
+}
+
+// spawn runs the staging of x in the background. One that may wait for other machines does not take a slot of the local disk.
+func (s *stager) spawn(x *execution.Execution, job func()) {
+	d := runState(x.Run)
+	restoresCheckpoint := d.job.Task.Checkpoint && x.Attempt > 1
+	switch {
+	case restoresCheckpoint, x.Kind == wire.Kind_KIND_REDUCE:
+		s.loop.Go(job)
+	case d.inputs.fetches != nil:
+		s.loop.GoLimited(d.inputs.fetches, job)
+	default:
+		s.loop.GoDisk(job)
+	}
+}
+
+// create runs off the loop.
+func (s *stager) create(ctx context.Context, req sandbox.Request, withCheckpoint bool) (*sandbox.Space, checkpointOrigin, error) {
+	space, err := s.cfg.Spaces.Create(ctx, req)
+	if err != nil || !withCheckpoint {
+		return space, checkpointOrigin{}, err
+	}
+	restorer := checkpointRestorer{link: s.link, peer: s.cfg.Peer, req: req}
+	restored, err := restorer.restore(ctx, space)
+	if err == nil {
+		err = sandbox.Chown(req.User, space.CheckpointDir())
+	}
+	if err != nil {
+		return nil, restored, errors.Join(err, s.cfg.Spaces.Release(space, false))
+	}
+	return space, restored, nil
+}
+
+// forget closes the inputs of a run, and removes its directories.
+func (s *stager) forget(r *execution.Run) {
+	d := runState(r)
+	d.inputs.close()
+	d.inputs = nil
+	s.removeSpaces(r.BaseID())
+}
+
+// removeSpaces removes the directories of a run's executions, off the loop.
+func (s *stager) removeSpaces(run sheaf.RunID) {
+	s.loop.GoDisk(func() {
+		if err := s.cfg.Spaces.DropSpares(run); err != nil {
+			s.loop.Log.Warn("cannot remove directories", "run", run, "error", err)
+		}
+		s.loop.Post(func() {
+			// After a retry, executions may be creating their directories there.
+			reduce := execution.RunKey(run, wire.Kind_KIND_REDUCE)
+			if s.loop.Core.Run(run) == nil && s.loop.Core.Run(reduce) == nil {
+				s.cfg.Spaces.ForgetRun(run)
+			}
+		})
+	})
+}

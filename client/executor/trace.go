@@ -1,0 +1,79 @@
+package executor
+
+import (
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/nodefiles"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// tracing decides whether the tasks of a run are traced.
+type tracing struct {
+	paths   *driverpb.Tracing // nil if they are not; from the last preparation
+	aborted []byte            // the trace of all tasks since the tracer has killed one; nil before
+}
+
+// tracedPaths returns what counts in the traces of a job's tasks, or nil if they are not traced. It runs off the loop.
+func tracedPaths(job *sheaf.Job, sources source.Config, clientDir string) *driverpb.Tracing {
+	if job.Task.Driver != "exec" || !job.Task.IsTraced() {
+		return nil
+	}
+	if job.Reuse {
+		task := nodefiles.Task{Task: &job.Task, Sources: sources}
+		scope := task.Scope(clientDir)
+		return &driverpb.Tracing{Reuse: true, Roots: toBytes(scope.Roots), Own: toBytes(scope.Own), Path: []byte(task.SearchPath())}
+	}
+	if r := deps.FindRequest(job.Meta); r != nil {
+		return &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(r.Own)}
+	}
+	return nil
+}
+
+// request returns what the driver needs to trace x, or nil.
+func (t *tracing) request(x *execution.Execution, clientDir string) *driverpb.Tracing {
+	if t.paths == nil || t.aborted != nil {
+		return nil
+	}
+	space := findSpace(x)
+	onCopy := space != nil && space.WorkspaceDir() != ""
+	if onCopy && !t.paths.Reuse {
+		return &driverpb.Tracing{Copy: []byte(space.WorkspaceDir()), Own: [][]byte{[]byte(clientDir)}}
+	}
+	return t.paths
+}
+
+// noteExit keeps the trace of x for its record.
+func (t *tracing) noteExit(x *execution.Execution, ev *driverpb.Exited) {
+	if x.Kind == wire.Kind_KIND_REDUCE {
+		// A reduce is never reused, so nothing that it reads matters. Without a trace, its whole run would count as untraced.
+		ensureTask(x).trace = new(deps.Trace).Encode()
+		return
+	}
+	if t.paths == nil {
+		return
+	}
+	t.noteAbort(ev)
+	if task := ensureTask(x); len(ev.GetTrace()) > 0 {
+		task.trace = ev.GetTrace()
+	} else {
+		task.trace = t.aborted
+	}
+}
+
+// noteAbort stops tracing if the tracer has killed a task or a worker.
+func (t *tracing) noteAbort(ev *driverpb.Exited) {
+	if cause := ev.GetTraceAbort(); cause != "" {
+		t.aborted = (&deps.Trace{Gap: cause, Aborted: true}).Encode()
+	}
+}
+
+func toBytes(texts []string) [][]byte {
+	list := make([][]byte, len(texts))
+	for i, text := range texts {
+		list[i] = []byte(text)
+	}
+	return list
+}

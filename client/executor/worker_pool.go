@@ -1,0 +1,317 @@
+package executor
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/sheaf-run/agent/client/execution"
+	"github.com/sheaf-run/agent/client/executor/driverpool"
+	"github.com/sheaf-run/agent/client/executor/loop"
+	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxFailedStarts is how many starts of a run's workers may fail in a row before the node rejects the run.
+	maxFailedStarts = 3
+	// maxStartMessage is how much of a failed start's output is in the error. It leaves space for the rest of a message.
+	maxStartMessage = execution.MaxMessage - 400
+)
+
+// workerPool runs the executions of tasks with a worker block, in processes that serve one partition after another.
+type workerPool struct {
+	cfg   *Config
+	loop  *loop.Loop
+	link  *uplink.Link
+	logs  *taskLogs
+	exits *exitHandler
+
+	processes map[string]*workerProcess // by the driver's ID of each
+	started   int                       // processes so far
+}
+
+// workerSlot is the executor's data of an [execution.Worker]. It has one process after another.
+type workerSlot struct {
+	reservation *execution.Worker
+	space       *sandbox.WorkerSpace
+	process     *workerProcess       // nil if there is none
+	waiting     *execution.Execution // for the process to become ready, or to exit
+	startLog    []byte               // output of starts, for the stderr of the next execution
+	stopping    bool                 // the core waits for its end
+}
+
+// workerHistory is what has happened to the workers of one run on this node.
+type workerHistory struct {
+	failedStarts    int   // in a row
+	startErr        error // set at maxFailedStarts
+	reportedEarlier bool  // it was reported that the run uses a worker of an earlier one
+}
+
+// slot returns the slot of an execution that has a worker.
+func (w *workerPool) slot(x *execution.Execution) *workerSlot {
+	if x.Worker.Data == nil {
+		x.Worker.Data = &workerSlot{reservation: x.Worker, space: w.cfg.Spaces.NewWorkerSpace()}
+	}
+	return x.Worker.Data.(*workerSlot)
+}
+
+// checkWorkers returns an error if the run has workers that cannot run here. Its driver is open.
+func (d *runData) checkWorkers() error {
+	if d.job.Task.Worker != nil && d.driver.LacksWorkers() {
+		return sheaf.Unavailable.Errorf("driver %q of this node does not support workers", d.driver.Name).WithHint("update its plugin")
+	}
+	return d.workers.startErr
+}
+
+// start gives x to its worker. plain would start it as a plain task. If the worker is not ready, x starts again when it is.
+func (w *workerPool) start(x *execution.Execution, plain *driverpb.Start) {
+	slot := w.slot(x)
+	p := slot.process
+	if p != nil && !p.failed && !p.matches(x, plain) {
+		p.close()
+	}
+	if p != nil && p.acceptsRequests() {
+		w.reportEarlierWorker(p, x.Run)
+		w.writeStartLog(slot, x)
+		p.requests <- newWorkerRequest(x, plain, p.handled == 0)
+		return
+	}
+	w.loop.Core.AwaitWorker(x)
+	slot.waiting = x
+	ensureTask(x).unstage = func() { w.cancelWait(slot, x) }
+	switch {
+	case p != nil: // it will become ready, or end
+	case runState(x.Run).workers.startErr != nil:
+		w.resume(slot)
+	default:
+		if err := w.startProcess(slot, x, plain); err != nil {
+			w.startFailed(x.Run, err.Error())
+			w.resume(slot)
+		}
+	}
+}
+
+// cancelWait ends the wait of x for its worker. A process that is still starting is killed.
+func (w *workerPool) cancelWait(slot *workerSlot, x *execution.Execution) {
+	if slot.waiting != x {
+		return
+	}
+	if slot.process != nil && !slot.process.ready {
+		slot.process.kill()
+	}
+	w.abandon(slot)
+}
+
+// reportEarlierWorker warns once if a run gets a process of another run.
+func (w *workerPool) reportEarlierWorker(p *workerProcess, r *execution.Run) {
+	d := runState(r)
+	if p.run.BaseID() == r.BaseID() || d.workers.reportedEarlier {
+		return
+	}
+	if strings.HasPrefix(d.job.Meta[launcher.InvocationMeta], launcher.FeedPrefix) { // its runs are meant to share workers
+		return
+	}
+	d.workers.reportedEarlier = true
+	remedy := "change the job's meta to get new workers"
+	if d.job.Reuse { // new workers alone would leave these results in use
+		remedy = "run the job with -rerun, or later runs reuse these results"
+	}
+	warning := fmt.Sprintf("partitions ran in a worker of an earlier run: it still had what it loaded for %s; if that has changed, %s",
+		p.run.BaseID(), remedy)
+	w.link.SendPrepared(&wire.PrepareResult{Run: string(r.BaseID()), Kind: r.Kind(), Warning: warning})
+}
+
+// resume starts the execution that waits in a slot again.
+func (w *workerPool) resume(slot *workerSlot) {
+	x := slot.waiting
+	switch {
+	case x == nil:
+	case runState(x.Run).workers.startErr != nil:
+		w.loop.Core.Close(x.Run) // the next preparation reports the error, and the servers end the execution at no cost
+		w.abandon(slot)
+	default:
+		slot.waiting = nil
+		w.loop.Core.Staged(x, w.loop.Now)
+	}
+}
+
+// abandon returns the waiting execution to the core. It will not run, but keeps the output of the starts.
+func (w *workerPool) abandon(slot *workerSlot) {
+	x := slot.waiting
+	slot.waiting = nil
+	staged := func() { w.loop.Core.Staged(x, w.loop.Now) }
+	if x.Exited { // its logs have ended before
+		staged()
+		return
+	}
+	w.writeStartLog(slot, x)
+	w.logs.end(x, staged)
+}
+
+// writeStartLog writes to stderr, because stdout is a result, which must not depend on when workers start.
+func (w *workerPool) writeStartLog(slot *workerSlot, x *execution.Execution) {
+	if len(slot.startLog) > 0 && w.logs.open(x) {
+		w.logs.write(x, logPiece{stderr: true, data: slot.startLog})
+	}
+	slot.startLog = nil
+}
+
+// processReady continues after a process has reported that it is ready.
+func (w *workerPool) processReady(p *workerProcess, output []byte, load time.Duration) {
+	p.ready = true
+	p.setStartOutput(output)
+	if x := p.slot.waiting; x != nil && !p.closing {
+		p.slot.waiting = nil
+		w.loop.Core.WorkerReady(x, load, w.loop.Now)
+	}
+}
+
+// processEnded continues after a process is gone, with its directories. failure is why it ended, if nobody stopped it.
+func (w *workerPool) processEnded(p *workerProcess, output []byte, failure string) {
+	slot := p.slot
+	delete(w.processes, p.start.Execution)
+	slot.process = nil
+	if !p.ready {
+		p.setStartOutput(output)
+	}
+	if failure != "" && !p.closing && p.handled == 0 {
+		tail := strings.TrimSpace(runState(p.run).secrets.set.Mask(string(p.startOutput)))
+		if len(tail) > maxStartMessage {
+			_, tail, _ = strings.Cut(tail[len(tail)-maxStartMessage:], "\n")
+		}
+		w.startFailed(p.run, strings.TrimSpace(failure+"\n"+tail))
+	}
+	if slot.stopping {
+		w.free(slot.reservation)
+	}
+	w.resume(slot)
+}
+
+// startFailed counts a failed start.
+func (w *workerPool) startFailed(r *execution.Run, reason string) {
+	d := runState(r)
+	reason = d.secrets.set.Mask(reason)
+	w.loop.Log.Warn("worker failed to start", "run", r.ID, "error", reason)
+	d.workers.failedStarts++
+	if d.workers.failedStarts >= maxFailedStarts && d.workers.startErr == nil {
+		d.workers.startErr = fmt.Errorf("its worker failed to start %d times on node %s: %s", maxFailedStarts, w.cfg.Node.NodeName, reason)
+	}
+}
+
+// requestEnded ends the execution that a process had. exited is nil if the process has not read the request.
+func (w *workerPool) requestEnded(p *workerProcess, x *execution.Execution, exited *driverpb.Exited, reusable bool) {
+	d := runState(x.Run)
+	if exited != nil {
+		p.handled++
+		if p.handled == 1 {
+			d.workers.failedStarts = 0
+		}
+	}
+	if !reusable {
+		p.failed = true
+	} else if p.handled == d.job.Task.Worker.MaxPartitions {
+		p.close()
+	}
+	switch {
+	case x.Phase != execution.Running || x.Exited:
+	case p.lost && !reusable:
+		w.exits.lose(x, "its driver's process ended while it ran")
+	case exited != nil:
+		w.exits.handle(exited)
+	case x.Stop != execution.StopNone:
+		w.exits.handle(&driverpb.Exited{Execution: x.ID, ExitCode: -1})
+	default: // it is not at fault, and starts again
+		w.loop.Core.AwaitWorker(x)
+		w.loop.Core.Staged(x, w.loop.Now)
+	}
+}
+
+// stop stops an execution by stopping its worker.
+func (w *workerPool) stop(x *execution.Execution) {
+	slot, d := w.slot(x), runState(x.Run)
+	switch {
+	case slot.waiting == x:
+		w.cancelWait(slot, x)
+	case slot.process != nil:
+		ensureTask(x).log.window.Open()
+		slot.process.endRequests()
+		slot.process.signal(d.job.Task.KillSignal, x.Grace(d.grace()))
+	}
+}
+
+// free ends the process of a reservation, and then frees that.
+func (w *workerPool) free(reservation *execution.Worker) {
+	slot, used := reservation.Data.(*workerSlot)
+	if used && slot.process != nil {
+		slot.stopping = true
+		slot.process.close()
+		return
+	}
+	if used {
+		w.cfg.Spaces.ReleaseOwner(slot.space.Dir)
+	}
+	w.loop.Core.WorkerStopped(reservation)
+}
+
+// handleEvent handles a driver's event if it belongs to the process of a worker, and reports whether it did.
+func (w *workerPool) handleEvent(ev *driverpb.Event) bool {
+	if len(w.processes) == 0 {
+		return false
+	}
+	if p := w.processes[ev.GetStarted().GetExecution()]; p != nil {
+		select {
+		case p.started <- ev.GetStarted().GetCgroup():
+		default: // a driver sends it once
+		}
+		return true
+	}
+	if p := w.processes[ev.GetTraced().GetExecution()]; p != nil {
+		select {
+		case p.traces <- ev.GetTraced().GetTrace():
+		default: // a driver sends one for each Cut
+		}
+		return true
+	}
+	p := w.processes[ev.GetExited().GetExecution()]
+	if p != nil {
+		runState(p.run).tracing.noteAbort(ev.GetExited())
+		p.setExited(ev.GetExited())
+	}
+	return p != nil
+}
+
+// uses reports whether a driver runs the process of a worker.
+func (w *workerPool) uses(d *driverpool.Driver) bool {
+	for _, p := range w.processes {
+		if p.driver == d {
+			return true
+		}
+	}
+	return false
+}
+
+// driverClosed ends the processes of a driver whose own process has ended.
+func (w *workerPool) driverClosed(d *driverpool.Driver) {
+	for _, p := range w.processes {
+		if p.driver == d {
+			p.lost = true
+			p.endRequests()
+			p.setExited(&driverpb.Exited{ExitCode: -1})
+		}
+	}
+}
+
+// retire keeps the current processes of a job from serving any run but their own.
+func (w *workerPool) retire(job *sheaf.Job) {
+	for _, p := range w.processes {
+		theirs := runState(p.run).job
+		if theirs.Namespace == job.Namespace && theirs.Name == job.Name {
+			p.slot.reservation.OutlivesRun = false
+		}
+	}
+}
