@@ -26,18 +26,18 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	if err != nil {
 		return err
 	}
-	state := resume.None(ui, req)
+	earlier := resume.None(ui, req)
 	if source.HasItems() {
-		if state, err = resume.Open(ui, req, tools); err != nil {
+		if earlier, err = resume.Open(ui, req, tools); err != nil {
 			return err
 		}
 	}
-	defer state.Close()
-	if err := orphan.Adopt(ctx, env, req, state); err != nil {
+	defer earlier.Close()
+	if err := orphan.Adopt(ctx, env, req, earlier); err != nil {
 		return err
 	}
 	place.Recover(ui, req)
-	selection, err := source.List(ctx, state.Journal, t.Concurrency())
+	selection, err := source.List(ctx, earlier.Journal, t.Concurrency())
 	if err != nil {
 		return err
 	}
@@ -50,27 +50,27 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	w.NoteSingleRun(ui)
 	req.WarnIgnoredForItems(ui, env.Command, w.Once(), w.FromStdin)
 	if req.Output.DryRun {
-		return printPlan(ui, w, state)
+		return printPlan(ui, w, earlier)
 	}
 	defer w.WarnUnreadStdin(ui)
 	if err := w.CheckProgram(ui); err != nil {
 		return err
 	}
-	return execute(ctx, ui, w, state, t)
+	return execute(ctx, ui, w, earlier, t)
 }
 
 // execute plans the work that is pending, runs it on the target, and returns the outcome.
-func execute(ctx context.Context, ui *output.UI, w *workload.Work, state *resume.State, t target.Target) error {
+func execute(ctx context.Context, ui *output.UI, w *workload.Work, earlier *resume.Earlier, t target.Target) error {
 	dir, err := place.OpenDir(ui, w)
 	if err != nil {
 		return err
 	}
 	defer place.CloseDir(ui, w, dir)
-	pending, err := state.Plan(w, dir)
+	state, err := earlier.Plan(w, dir)
 	if err != nil {
 		return err
 	}
-	w = w.WithPlan(pending.Plan)
+	w = w.WithPlan(state.Plan)
 	in := target.Inputs{Work: w, State: state, OnReturn: state.NoteReturn}
 	if in.Out, err = place.NewOut(ui, w, dir); err != nil {
 		return err
@@ -79,13 +79,13 @@ func execute(ctx context.Context, ui *output.UI, w *workload.Work, state *resume
 	if in.Checkpoints, err = checkpoint.Open(ui, w, state); err != nil {
 		return err
 	}
-	collector := collect.New(ui, in, pending.Trace != nil)
+	collector := collect.New(ui, in)
 	if w.IsEmpty() {
 		return collector.Finish(ctx, target.Result{}, nil)
 	}
 	run := t.NewRun(in)
 	defer run.Close()
-	job, err := jobdef.Build(ctx, ui, w, run, jobdef.Options{Trace: pending.Trace, CheckpointDir: in.Checkpoints.Dir()})
+	job, err := jobdef.Build(ctx, ui, w, run, jobdef.Options{Trace: state.Trace, CheckpointDir: in.Checkpoints.Dir()})
 	if err != nil {
 		return err
 	}
@@ -97,12 +97,12 @@ func execute(ctx context.Context, ui *output.UI, w *workload.Work, state *resume
 }
 
 // printPlan is execute for -dry-run.
-func printPlan(ui *output.UI, w *workload.Work, state *resume.State) error {
-	pending, err := state.Plan(w, nil)
+func printPlan(ui *output.UI, w *workload.Work, earlier *resume.Earlier) error {
+	state, err := earlier.Plan(w, nil)
 	if err != nil {
 		return err
 	}
-	w = w.WithPlan(pending.Plan)
+	w = w.WithPlan(state.Plan)
 	place.WarnAppended(ui, w)
-	return report.PrintCommands(ui, w, state.Journal)
+	return report.PrintCommands(ui, w, state.Progress)
 }

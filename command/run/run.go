@@ -58,7 +58,7 @@ func run(ctx context.Context, env target.Env, req *request.Request, kind target.
 	if err != nil {
 		return err
 	}
-	calls := feed.NewJournal(env.UI, req)
+	calls := feed.NewCallLog(env.UI, req)
 	defer calls.Close() // once the target has stopped the workers
 	if !req.Output.DryRun {
 		if err := t.Open(ctx); err != nil {

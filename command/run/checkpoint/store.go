@@ -41,9 +41,9 @@ type Store struct {
 }
 
 // Open removes the checkpoints that a run must not use, and finds those that it continues. It precedes the start of any task.
-func Open(ui *output.UI, w *workload.Work, state *resume.State) (*Store, error) {
+func Open(ui *output.UI, w *workload.Work, state resume.State) (*Store, error) {
 	s, req := &Store{ui: ui, work: w}, w.Request
-	if state.Journal == nil {
+	if !state.CanResume() {
 		if req.Failure.Checkpoint && req.On.Local && !req.MayRetry() {
 			ui.Warnf("-checkpoint has no effect: this run cannot be resumed\nname items before --, or add -retries")
 		}
@@ -51,14 +51,14 @@ func Open(ui *output.UI, w *workload.Work, state *resume.State) (*Store, error) 
 	}
 	dir := state.Path("checkpoints")
 	if req.Failure.Checkpoint {
-		if err := s.revise(dir, state.Journal); err != nil {
+		if err := s.revise(dir, state.Progress); err != nil {
 			return nil, err
 		}
 	}
 	if w.IsEmpty() {
 		return s, nil
 	}
-	if err := s.removeStale(dir, state.Journal); err != nil {
+	if err := s.removeStale(dir, state.Progress); err != nil {
 		return nil, err
 	}
 	// Tasks in place on a standing cluster may run as another user, and outlive the command.
@@ -73,14 +73,14 @@ func Open(ui *output.UI, w *workload.Work, state *resume.State) (*Store, error) 
 }
 
 // revise removes the checkpoints of tasks whose files have changed.
-func (s *Store) revise(dir string, j *journal.Journal) (err error) {
-	if s.files, err = j.Checkpoints(); err != nil {
+func (s *Store) revise(dir string, progress *journal.Progress) (err error) {
+	if s.files, err = progress.Checkpoints(); err != nil {
 		return fmt.Errorf("compare the files of checkpoints: %w", err)
 	}
 	s.restored = map[int]bool{}
 	for partition := range s.work.Plan.Len() {
 		units := s.work.Plan.Items(partition)
-		key := j.TaskKey(units)
+		key := progress.TaskKey(units)
 		kept, err := s.files.Revise(units, key, filepath.Join(dir, key, "checkpoint"))
 		if err != nil {
 			return fmt.Errorf("remove a stale checkpoint: %w", err)
@@ -94,9 +94,9 @@ func (s *Store) revise(dir string, j *journal.Journal) (err error) {
 }
 
 // removeStale removes the links of the earlier run, and all its checkpoints if this one starts over.
-func (s *Store) removeStale(dir string, j *journal.Journal) error {
+func (s *Store) removeStale(dir string, progress *journal.Progress) error {
 	stale := filepath.Join(dir, "run")
-	if j.StartsOver() {
+	if progress.StartsOver() {
 		stale = dir
 		saved, _ := fs.Glob(os.DirFS(dir), "*/checkpoint/*") // the pattern is valid
 		if len(saved) > 0 && s.work.Request.Resume.SkipsItems() {

@@ -82,8 +82,8 @@ func (c *caveats) isRedundant(req *request.Request, warning string) bool {
 func (c *caveats) warnContinued(ui *output.UI, in target.Inputs) {
 	w := in.Work
 	count, example := c.continued.count, ""
-	if j := in.State.Journal; j != nil {
-		if earlier, member := j.Continued(); earlier > 0 {
+	if in.State.CanResume() {
+		if earlier, member := in.State.Progress.Continued(); earlier > 0 {
 			count += earlier
 			example = w.List.TaskName(member, 1)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
@@ -21,7 +21,6 @@ import (
 type Collector struct {
 	ui      *output.UI
 	in      target.Inputs
-	traced  bool
 	printer *report.Printer
 	table   *report.Table // nil without results.csv
 
@@ -32,12 +31,12 @@ type Collector struct {
 	caveats  caveats
 }
 
-// New returns the collector of a run. traced says that its tasks should have traces.
-func New(ui *output.UI, in target.Inputs, traced bool) *Collector {
-	w, j := in.Work, in.State.Journal
-	table := report.NewTable(w, j)
-	return &Collector{ui: ui, in: in, traced: traced, table: table,
-		printer: report.NewPrinter(ui, w, j, table), tally: report.NewTally(w, j)}
+// New returns the collector of a run.
+func New(ui *output.UI, in target.Inputs) *Collector {
+	w, progress := in.Work, in.State.Progress
+	table := report.NewTable(w, progress)
+	return &Collector{ui: ui, in: in, table: table,
+		printer: report.NewPrinter(ui, w, progress, table), tally: report.NewTally(w, progress)}
 }
 
 // Follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.
@@ -98,13 +97,13 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 		return context.Canceled
 	}
 	defer func() { c.printer.SetCounts(c.tally.Counts) }()
-	w, j := c.in.Work, c.in.State.Journal
+	w, state := c.in.Work, c.in.State
 
 	var trace *deps.Trace
-	if c.traced {
+	if state.Trace != nil {
 		trace = resume.DecodeTrace(e)
-		if j != nil {
-			j.NoteTrace(trace) // before any file is moved
+		if state.CanResume() {
+			state.Recorder.NoteTrace(trace) // before any file is moved
 		}
 	}
 	continued := e.State == sheaf.PartitionSucceeded && c.in.Checkpoints.MayHaveContinued(e, s.AnyCheckpoint)
@@ -127,16 +126,16 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 	receipt, err := s.Files.Receive(e)
 	if err != nil {
 		c.tally.AddUncommitted(e, err)
-		if _, isKept := errors.AsType[*project.KeptError](err); isKept { // that concerns only this partition
+		if _, isKept := errors.AsType[*returned.KeptError](err); isKept { // that concerns only this partition
 			return nil
 		}
 		return report.ErrOutput
 	}
 	c.tally.Add(e)
-	if j != nil && !receipt.Stale {
+	if state.CanResume() && !receipt.Stale {
 		result := resume.NewResult(ctx, e, w.Plan.Items(e.Partition), trace, openLog)
 		result.Outputs, result.Continued = receipt.Outputs, continued
-		j.Record(result)
+		state.Recorder.Record(result)
 	}
 	c.in.Checkpoints.Remove(e.Partition)
 	return nil

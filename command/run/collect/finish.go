@@ -12,19 +12,19 @@ import (
 // Finish prints the rest of the output and the summary, writes results.csv, and returns the outcome of the command. result and runErr
 // come from the target.
 func (c *Collector) Finish(ctx context.Context, result target.Result, runErr error) error {
-	w, j := c.in.Work, c.in.State.Journal
-	if j != nil && c.isComplete(ctx) {
+	w, state := c.in.Work, c.in.State
+	if state.CanResume() && c.isComplete(ctx) {
 		output.IgnoreSIGPIPE() // if nothing had to run, Follow has not done it
 		c.printer.ReplayRest()
-		j.HandleLeftovers(w.Request.Resume.Prune)
+		state.Recorder.HandleLeftovers(w.Request.Resume.Prune)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.finished = true
-	c.in.Out.WarnAboutResults(j)
+	c.in.Out.WarnAboutResults(state.Progress)
 
 	tally := c.tally
-	wasCutShort := runErr != nil || tally.Unfinished() > 0 || w.Once() && tally.Counts.Failed > 0
+	wasCutShort := runErr != nil || tally.Unfinished() > 0 || (w.Once() && tally.Counts.Failed > 0)
 	ending := report.Ending{Interrupted: ctx.Err() != nil && wasCutShort, StdoutErr: c.printer.Err()}
 	if !ending.Interrupted {
 		ending.Err = runErr
@@ -33,7 +33,7 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 		return ending.Err
 	}
 	if c.table != nil {
-		ending.Err = errors.Join(ending.Err, c.table.Save(c.ui, c.in.Out, c.in.State))
+		ending.Err = errors.Join(ending.Err, c.table.Save(c.ui, c.in.Out, state))
 	}
 	warnings := tally.Summary.Warnings
 	if result.Warnings != nil {
@@ -41,7 +41,7 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	}
 	c.caveats.warn(c.ui, c.in, warnings)
 	if !w.Once() {
-		tally.PrintSummary(c.ui, ending.Interrupted, j != nil)
+		tally.PrintSummary(c.ui, ending.Interrupted, state.CanResume())
 	}
 	return tally.Outcome(ending)
 }

@@ -26,23 +26,24 @@ import (
 // maxCopies bounds the programs that use one key at the same time.
 const maxCopies = 1000
 
-// Journal is the journal of a feed. Its methods may be called concurrently.
-type Journal struct {
+// CallLog is the journal of a feed. Its methods may be called concurrently.
+type CallLog struct {
 	ui  *output.UI
 	req *request.Request
 
-	mu      sync.Mutex
-	state   *statedir.Dir
-	journal *journal.Journal // nil before start
-	names   []string
-	warned  bool // of a call without a trace
+	mu       sync.Mutex
+	state    *statedir.Dir
+	recorder *journal.Recorder // nil before start
+	trace    *deps.Request     // for calls that are recorded; nil if they cannot be traced
+	names    []string
+	warned   bool // of a call without a trace
 }
 
-// NewJournal returns a journal that records nothing until the program asks for it.
-func NewJournal(ui *output.UI, req *request.Request) *Journal { return &Journal{ui: ui, req: req} }
+// NewCallLog returns a log that records nothing until the program asks for it.
+func NewCallLog(ui *output.UI, req *request.Request) *CallLog { return &CallLog{ui: ui, req: req} }
 
 // open locks the state of a key. While other programs have that, it takes a further one. It returns its number.
-func (c *Journal) open(key string) (number int, err error) {
+func (c *CallLog) open(key string) (number int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.state != nil {
@@ -58,30 +59,35 @@ func (c *Journal) open(key string) (number int, err error) {
 }
 
 // start compares the calls with the journal. done gets a byte for each, which is 1 if it has to run, and the line that counts them.
-func (c *Journal) start(tools *software.Environment, req *resumeRequest, done *event) (err error) {
+func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *event) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.names = splitNames(req.Names)
-	if c.state == nil || c.journal != nil || len(req.States) != len(c.names) {
+	if c.state == nil || c.recorder != nil || len(req.States) != len(c.names) {
 		return errors.New("resume must follow open, once, and have a state for each name")
 	}
 	command := tools.Code(nil, slices.DeleteFunc(slices.Clone(c.req.Resume.With), isReserved))
 	command.Matched, command.Ignore, command.Outdated = c.req.Resume.Matched, c.req.Resume.Ignore, req.Outdated
-	j, err := journal.Open(c.state.Path, journal.Options{Mode: journal.Resume, Command: command, Warn: c.ui.WarnLines,
+	earlier, err := journal.Open(c.state.Path, journal.Options{Mode: journal.Resume, Command: command, Warn: c.ui.WarnLines,
 		Notify: func(message string) { done.Note = output.Escape(message) }})
 	if err != nil {
 		return err
 	}
-	c.journal = j
-	if err := j.Start(c.plan(req)); err != nil {
+	untraceable := earlier.IsUntraceable()
+	progress, recorder, err := earlier.Start(c.plan(req))
+	if err != nil {
 		return err
+	}
+	c.recorder = recorder
+	if !untraceable {
+		c.trace = resume.NewTraceRequest(c.req, progress)
 	}
 	done.Data = make([]byte, len(c.names))
 	for i, state := range req.States {
 		switch {
-		case j.State(i) == journal.Done:
+		case progress.State(i) == journal.Done:
 		case callState(state) >= hasValidResult:
-			j.Record(journal.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
+			recorder.Record(journal.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
 		default:
 			done.Data[i] = 1
 		}
@@ -97,7 +103,7 @@ func splitNames(list []byte) []string {
 // isReserved reports whether a path is in a directory of Sheaf's own.
 func isReserved(path string) bool { return strings.HasPrefix(path, workdir.ReservedPrefix) }
 
-func (c *Journal) plan(req *resumeRequest) journal.Plan {
+func (c *CallLog) plan(req *resumeRequest) journal.Plan {
 	isFile := make([]bool, len(c.names))
 	for i := 0; !req.Files && i < len(c.names); i++ {
 		info, err := os.Stat(c.names[i])
@@ -120,37 +126,38 @@ func (c *Journal) plan(req *resumeRequest) journal.Plan {
 }
 
 // traceRequest returns what the nodes need to trace the calls, or nil if they are not traced.
-func (c *Journal) traceRequest() *deps.Request {
+func (c *CallLog) traceRequest() *deps.Request {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	wanted := c.req.OnCopies() // to report the files that calls have missed
-	if c.journal != nil {
-		wanted = !c.journal.IsUntraceable()
-	}
-	if !wanted || !c.req.CanTrace() {
+	switch {
+	case !c.req.CanTrace():
 		return nil
+	case c.recorder != nil:
+		return c.trace
+	case c.req.OnCopies(): // to report the files that calls have missed
+		return resume.NewTraceRequest(c.req, nil)
 	}
-	return resume.NewTraceRequest(c.req, c.journal)
+	return nil
 }
 
 // noteReturn is that of the journal. Only the function that record gets may call it.
-func (c *Journal) noteReturn(name string) {
-	if c.journal != nil {
-		c.journal.NoteReturn(name)
+func (c *CallLog) noteReturn(name string) {
+	if c.recorder != nil {
+		c.recorder.NoteReturn(name)
 	}
 }
 
 // record handles the end of a partition. receive moves its files into place, and reports whether it has succeeded. calls has its calls,
 // or is nil if the items are URLs, and name then names the only one.
-func (c *Journal) record(e api.Ended, t *deps.Trace, calls []int32, name string, receive func() bool) {
+func (c *CallLog) record(e api.Ended, t *deps.Trace, calls []int32, name string, receive func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.journal == nil {
+	if c.recorder == nil {
 		receive()
 		return
 	}
 	if t != nil {
-		c.journal.NoteTrace(t)
+		c.recorder.NoteTrace(t)
 	}
 	if !receive() {
 		return
@@ -166,7 +173,7 @@ func (c *Journal) record(e api.Ended, t *deps.Trace, calls []int32, name string,
 		c.warned = true
 		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and add -no-trace", output.Escape(gap))
 	}
-	c.journal.RecordCalls(calls, t, e.Started, time.Duration(e.DurationMs)*time.Millisecond)
+	c.recorder.RecordCalls(calls, t, e.Started, time.Duration(e.DurationMs)*time.Millisecond)
 }
 
 // findGap says why one of the calls of a partition has no trace, if they should have one.
@@ -181,21 +188,21 @@ func findGap(t *deps.Trace, calls int) string {
 }
 
 // checkCalls returns an error if a request names calls that the journal does not have, or lacks those of an item.
-func (c *Journal) checkCalls(calls [][]int32, items int) error {
+func (c *CallLog) checkCalls(calls [][]int32, items int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	isUnknown := func(call int32) bool { return call < 0 || int(call) >= len(c.names) }
 	isInvalid := func(list []int32) bool { return len(list) == 0 || slices.ContainsFunc(list, isUnknown) }
-	if c.journal != nil && (len(calls) != items || slices.ContainsFunc(calls, isInvalid)) {
+	if c.recorder != nil && (len(calls) != items || slices.ContainsFunc(calls, isInvalid)) {
 		return errors.New("after resume, calls must have positions in its names for each item")
 	}
 	return nil
 }
 
 // Close ends the journal. No task may be running any more.
-func (c *Journal) Close() {
-	if c.journal != nil {
-		c.journal.Close()
+func (c *CallLog) Close() {
+	if c.recorder != nil {
+		c.recorder.Close()
 	}
 	if c.state != nil {
 		c.state.Close()

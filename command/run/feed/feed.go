@@ -32,13 +32,13 @@ type feed struct {
 	software   *software.Environment
 	target     target.Target
 	invocation string // see jobdef.Options
-	calls      *Journal
+	calls      *CallLog
 	events     *sender
 }
 
 // Serve handles the requests on stdin until that ends, and then stops their runs. The target is open. The caller closes it, and then calls.
 func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *software.Environment, t target.Target,
-	calls *Journal) error {
+	calls *CallLog) error {
 	output.IgnoreSIGPIPE()
 	ctx, cancel := context.WithCancelCause(parent)
 	f := &feed{ui: ui, req: req, software: tools, target: t, invocation: launcher.FeedPrefix + rand.Text(), calls: calls,
@@ -114,7 +114,7 @@ func (f *feed) run(ctx context.Context, m message, done *event) error {
 	if err != nil {
 		return err
 	}
-	state := resume.None(f.ui, w.Request) // the journal of a feed has calls, not tasks
+	var state resume.State // the journal of a feed has calls, not tasks
 	checkpoints, err := checkpoint.Open(f.ui, w, state)
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ type relay struct {
 	ui          *output.UI
 	work        *workload.Work
 	traced      bool
-	calls       *Journal
+	calls       *CallLog
 	callsByItem [][]int32
 	events      *sender
 	done        *event // ends the request

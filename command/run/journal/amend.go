@@ -11,118 +11,195 @@ import (
 // unknownFormat is the note about the items that OnlyFailed skips.
 const unknownFormat = "skipping %s that the earlier run did not have"
 
+// amendment is what Amend has found.
+type amendment struct {
+	restored map[string]bool // finished items that no longer exist, but are in the list
+	spent    map[string]bool // those of them whose tasks have deleted all their items
+	notes    []string
+	warnings []string
+}
+
+// Spent reports whether Amend has restored a path whose task has deleted all its items.
+func (e *Earlier) Spent(path string) bool { return e.amendment.spent[path] }
+
+// staysConsumed reports whether the task of an item has consumed it, and nothing has taken its place.
+func (e *Earlier) staysConsumed(m *member) bool {
+	if m.isDeleted() && e.amendment.restored[m.Name] {
+		return true
+	}
+	return m.Emptied && m.looksUnchanged()
+}
+
 // Amend returns the paths or lines that a run from nothing would have found, given those that were found now: without the files that tasks
 // wrote, and with the items that tasks deleted. For OnlyFailed it returns the list of the earlier run. gone has the paths among them that
 // are finished, but no longer exist.
-func (j *Journal) Amend(found []string) (amended []string, gone map[string]bool, err error) {
-	h := &j.earlier
-	if j.opts.Mode == All || h.file == nil || !h.Files && j.opts.Mode == Resume {
+func (e *Earlier) Amend(found []string) (amended []string, gone map[string]bool, err error) {
+	h, mode := &e.history, e.opts.Mode
+	if mode == All || !h.exists() || (mode == Resume && !h.Files) {
 		return found, nil, nil
 	}
-	listed := make(map[uint64]bool, len(found)) // true if the earlier list has it too
-	for _, n := range found {
-		listed[xxh3.HashString(n)] = false
+	a := &amender{earlier: e, found: found, absent: map[string]bool{}, finished: map[string]bool{}, overlaps: len(found) == 0}
+	a.result = amendment{restored: map[string]bool{}, spent: map[string]bool{}}
+	a.known = make(map[uint64]bool, len(found))
+	for _, name := range found {
+		a.known[xxh3.HashString(name)] = false
 	}
-	var missing []string
-	overlaps, usesOut := len(found) == 0, false
-	absent := map[string]bool{}
-	j.restored, j.spent = map[string]bool{}, map[string]bool{}
-	finished := map[string]bool{} // of the absent ones
-	h.visit(func(n string) {
-		if _, ok := listed[xxh3.HashString(n)]; ok {
-			listed[xxh3.HashString(n)], overlaps = true, true
-		} else {
-			missing, absent[n] = append(missing, n), true
-		}
-	}, func(s *success) {
-		usesOut = usesOut || len(s.Outputs) > 0 && filepath.Clean(j.opts.Command.OutDir) != "."
-		spent := !slices.ContainsFunc(s.Members, func(m member) bool { return !m.isDeleted() })
-		for _, m := range s.Members {
-			if absent[m.Name] && !s.Void {
-				finished[m.Name] = true
-			}
-			known := absent[m.Name] || listed[xxh3.HashString(m.Name)]
-			if known && h.Files && !s.Void && (m.isDeleted() || j.opts.Mode == OnlyFailed) && isGone(m.Name) {
-				j.restored[m.Name], j.spent[m.Name] = true, spent
-			}
-		}
-	})
-	if j.opts.Mode == OnlyFailed && !overlaps && len(j.restored) == 0 { // as when the shell has expanded another glob
+	h.visit(a.addEarlierItem, a.addSuccess)
+	if mode == OnlyFailed && !a.overlaps && len(a.result.restored) == 0 { // as when the shell has expanded another glob
 		return nil, nil, noEarlierRun()
 	}
-	var unfinished examples
-	for _, n := range missing {
-		if !j.restored[n] && h.Files && isGone(n) {
-			if !finished[n] {
-				unfinished.add(n)
-			}
-			delete(absent, n)
-		} else if !j.restored[n] && j.opts.Mode != OnlyFailed {
-			delete(absent, n)
-		}
-	}
-	j.warnings = unfinished.appendTo(j.warnings,
-		"cannot find %s that the earlier run did not finish; their tasks may have moved or deleted them halfway", "item")
-	skipped := j.skipNew(found, listed, usesOut)
-	if len(skipped) == 0 && len(absent) == 0 {
-		return found, j.restored, nil
-	}
-	// A missing item follows the item that it followed before, and any new ones that sort before it.
-	next, order := 0, strings.Compare
-	if j.opts.Order != nil && len(absent) > 0 {
-		added := slices.DeleteFunc(slices.Clone(found), func(n string) bool { return listed[xxh3.HashString(n)] })
-		if len(added) > 0 {
-			order = j.opts.Order(append(added, missing...))
-		}
-	}
-	advance := func(while func(n string, known bool) bool) {
-		for ; next < len(found) && (skipped[next] || while(found[next], listed[xxh3.HashString(found[next])])); next++ {
-			if !skipped[next] {
-				amended = append(amended, found[next])
-			}
-		}
-	}
-	passed := map[string]bool{}
-	h.visit(func(earlier string) {
-		if !absent[earlier] {
-			passed[earlier] = true
-			return
-		}
-		advance(func(n string, known bool) bool { return passed[n] || !known && order(n, earlier) < 0 })
-		amended = append(amended, earlier)
-	}, nil)
-	advance(func(string, bool) bool { return true })
-	return amended, j.restored, nil
+	a.dropUnneeded()
+	amended = a.merge(a.findSkipped())
+	e.amendment = a.result
+	return amended, a.result.restored, nil
 }
 
-// skipNew returns the new items that must not run. Tasks without a trace that write to {out} are not taken for the writers of any.
-func (j *Journal) skipNew(found []string, listed map[uint64]bool, usesOut bool) map[int]bool {
-	skipped := map[int]bool{}
-	var added examples
-	var appeared []int
-	for i, n := range found {
-		switch {
-		case listed[xxh3.HashString(n)]:
-		case j.earlier.Files && j.writers.Has(j.paths.Resolve(n)) && !j.origins.has(n):
-			skipped[i], appeared = true, append(appeared, i)
-		case j.opts.Mode == OnlyFailed:
-			skipped[i] = true
-			added.add(n)
-		case !usesOut && j.earlier.changedDuringRun(n):
-			appeared = append(appeared, i)
+// amender compares the items that were found now with those of the earlier run.
+type amender struct {
+	earlier *Earlier
+	found   []string
+	known   map[uint64]bool // by the hash of each name in found: whether the earlier list has it too
+
+	missing  []string        // the earlier items that were not found
+	absent   map[string]bool // those of them that are added to the list
+	finished map[string]bool // those of them that have a success
+	overlaps bool            // the lists have an item in common
+	usesOut  bool            // tasks write to a -o of their own
+
+	result amendment
+}
+
+func (a *amender) isKnown(name string) bool { return a.known[xxh3.HashString(name)] }
+
+func (a *amender) addEarlierItem(name string) {
+	hash := xxh3.HashString(name)
+	if _, isFound := a.known[hash]; isFound {
+		a.known[hash], a.overlaps = true, true
+		return
+	}
+	a.missing = append(a.missing, name)
+	a.absent[name] = true
+}
+
+// addSuccess restores the finished items that are gone, if their task has deleted them or the mode is OnlyFailed.
+func (a *amender) addSuccess(s *success) {
+	opts := a.earlier.opts
+	if len(s.Outputs) > 0 && filepath.Clean(opts.Command.OutDir) != "." {
+		a.usesOut = true
+	}
+	if s.Void {
+		return
+	}
+	deletedAll := !s.anyMember(func(m *member) bool { return !m.isDeleted() })
+	for _, m := range s.Members {
+		if a.absent[m.Name] {
+			a.finished[m.Name] = true
+		}
+		wasListed := a.absent[m.Name] || a.isKnown(m.Name)
+		isRestorable := a.earlier.history.Files && (m.isDeleted() || opts.Mode == OnlyFailed)
+		if wasListed && isRestorable && isGone(m.Name) {
+			a.result.restored[m.Name], a.result.spent[m.Name] = true, deletedAll
 		}
 	}
-	j.notes = added.appendTo(j.notes, unknownFormat, "item")
-	if !slices.ContainsFunc(appeared, func(i int) bool { return !skipped[i] }) {
+}
+
+// dropUnneeded removes the missing items that do not come back to the list.
+func (a *amender) dropUnneeded() {
+	var unfinished examples
+	for _, name := range a.missing {
+		switch {
+		case a.result.restored[name]:
+		case a.earlier.history.Files && isGone(name):
+			if !a.finished[name] {
+				unfinished.add(name)
+			}
+			delete(a.absent, name)
+		case a.earlier.opts.Mode != OnlyFailed:
+			delete(a.absent, name)
+		}
+	}
+	a.result.warnings = unfinished.appendTo(nil,
+		"cannot find %s that the earlier run did not finish; their tasks may have moved or deleted them halfway", "item")
+}
+
+// findSkipped returns the positions of the new items that must not run. Tasks without a trace that write to {out} are not taken for the
+// writers of any.
+func (a *amender) findSkipped() map[int]bool {
+	e := a.earlier
+	skipped := map[int]bool{}
+	var added examples
+	var appeared []string // during a run
+	var suspects []int    // those of them whose writer is not known
+	for i, name := range a.found {
+		switch {
+		case a.isKnown(name):
+		case e.history.Files && e.writers.Has(e.paths.Resolve(name)) && !e.origins.has(name):
+			skipped[i] = true
+			appeared = append(appeared, name)
+		case e.opts.Mode == OnlyFailed:
+			skipped[i] = true
+			added.add(name)
+		case !a.usesOut && e.history.changedDuringRun(name):
+			appeared, suspects = append(appeared, name), append(suspects, i)
+		}
+	}
+	a.result.notes = added.appendTo(nil, unknownFormat, "item")
+	if len(suspects) == 0 {
 		return skipped
 	}
-	usual := j.origins.isUsual(found, appeared)
-	for _, i := range appeared {
-		if j.origins.find(found[i], func(before, stem, after string) bool {
-			return j.origins.untraced[stem] && (usual || j.origins.spells(before, after))
-		}) {
+	usual := e.origins.isUsual(appeared)
+	isByUntracedTask := func(before, stem, after string) bool {
+		return e.origins.untraced[stem] && (usual || e.origins.spells(before, after))
+	}
+	for _, i := range suspects {
+		if e.origins.find(a.found[i], isByUntracedTask) {
 			skipped[i] = true
 		}
 	}
 	return skipped
+}
+
+// merge returns the found items without the skipped ones, and with the absent ones. An absent item follows the item that it followed
+// before, and any new ones that sort before it.
+func (a *amender) merge(skipped map[int]bool) (list []string) {
+	if len(skipped) == 0 && len(a.absent) == 0 {
+		return a.found
+	}
+	compare := a.order()
+	next := 0
+	takeWhile := func(precedes func(name string) bool) {
+		for ; next < len(a.found); next++ {
+			if skipped[next] {
+				continue
+			}
+			if !precedes(a.found[next]) {
+				return
+			}
+			list = append(list, a.found[next])
+		}
+	}
+	passed := map[string]bool{}
+	a.earlier.history.visit(func(earlier string) {
+		if !a.absent[earlier] {
+			passed[earlier] = true
+			return
+		}
+		takeWhile(func(name string) bool { return passed[name] || (!a.isKnown(name) && compare(name, earlier) < 0) })
+		list = append(list, earlier)
+	}, nil)
+	takeWhile(func(string) bool { return true })
+	return list
+}
+
+// order returns the function that sorts new items among absent ones.
+func (a *amender) order() func(a, b string) int {
+	shellOrder := a.earlier.opts.Order
+	if shellOrder == nil || len(a.absent) == 0 {
+		return strings.Compare
+	}
+	added := slices.DeleteFunc(slices.Clone(a.found), a.isKnown)
+	if len(added) == 0 {
+		return strings.Compare
+	}
+	return shellOrder(append(added, a.missing...))
 }

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/zeebo/xxh3"
 
@@ -18,29 +17,16 @@ import (
 // derivedFile has a line of JSON for each derivedState. A later one replaces an earlier one with its key.
 const derivedFile = "checkpoint-files"
 
-// StartsOver reports whether nothing that tasks of the earlier run have left may be used: that was not requested, or the command has
-// changed.
-func (j *Journal) StartsOver() bool { return j.startsOver }
-
-// hasStaleCheckpoints reports whether there are checkpoints that count no more. Their attempts are results without a trace.
-func (r *revision) hasStaleCheckpoints() bool {
-	if saved, _ := fs.Glob(os.DirFS(r.dir), "checkpoints/*/checkpoint/*"); len(saved) == 0 { // the pattern is valid
-		return false
-	}
-	script := r.lastScriptChange()
-	return r.change.untraced != "" || script.path != "" && script.time > r.earlier.lastRun().Start
-}
-
 // TaskKey identifies the task of some units by its command line and the present state of its items' files. It changes when a run starts
-// over, even if that run dies before it has removed anything. Unlike the other methods it may be called concurrently.
-func (j *Journal) TaskKey(units []int32) string {
-	sum := xxh3.NewSeed(uint64(j.since))
-	for _, unit := range units {
-		_, _ = fmt.Fprintf(sum, "%q", j.plan.Key(int(unit)))
-		for i, end := j.plan.Range(int(unit)); i < end; i++ {
-			_, _ = fmt.Fprintf(sum, "%q %d", j.plan.Name(i), j.repeats[int32(i)])
-			if j.plan.PieceBytes == 0 { // the name of a piece identifies its content
-				files := statFiles(j.plan.Paths(i), j.plan.Files)
+// over, even if that run dies before it has removed anything. It may be called concurrently.
+func (p *Progress) TaskKey(units []int32) string {
+	plan, sum := p.run.plan, xxh3.NewSeed(uint64(p.since))
+	for i, unit := range units {
+		_, _ = fmt.Fprintf(sum, "%q", plan.Key(int(unit)))
+		for item := range plan.items(units[i : i+1]) {
+			_, _ = fmt.Fprintf(sum, "%q %d", plan.Name(item), p.run.repeats[int32(item)])
+			if !plan.hasPieces() { // the name of a piece identifies its content
+				files := statFiles(plan.Paths(item), plan.Files)
 				_, _ = fmt.Fprint(sum, files.stamp.Visible, files.changed)
 			}
 		}
@@ -62,39 +48,33 @@ type derivedPath struct {
 // Checkpoints removes the checkpoints whose tasks have read files that have changed since. TaskKey cannot cover the files that the command
 // derives from an item, because some of them are the task's logs.
 type Checkpoints struct {
-	j      *Journal
-	finder namedFinder
-	states map[string]derivedState
-	runs   []period // the earlier ones
-
-	removed examples
+	progress *Progress
+	file     string
+	finder   *namedFinder
+	states   map[string]derivedState
+	removed  examples
 }
 
 // Checkpoints begins the revision of checkpoints: call Revise for each task and then Save, before any task starts.
-func (j *Journal) Checkpoints() (*Checkpoints, error) {
-	c := &Checkpoints{j: j, states: map[string]derivedState{}, finder: newNamedFinder(j.paths)}
-	data, err := os.ReadFile(filepath.Join(j.dir, derivedFile))
-	if j.startsOver || errors.Is(err, fs.ErrNotExist) {
+func (p *Progress) Checkpoints() (*Checkpoints, error) {
+	c := &Checkpoints{progress: p, file: filepath.Join(p.run.dir, derivedFile), finder: newNamedFinder(p.run.paths), states: map[string]derivedState{}}
+	data, err := os.ReadFile(c.file)
+	if p.startsOver || errors.Is(err, fs.ErrNotExist) {
 		return c, nil
 	}
 	for line := range bytes.Lines(data) {
-		if s := (derivedState{}); json.Unmarshal(line, &s) == nil { // the last line may be incomplete
+		var s derivedState
+		if json.Unmarshal(line, &s) == nil { // the last line may be incomplete
 			c.states[s.Key] = s
 		}
-	}
-	var h history
-	defer h.close()
-	if err = errors.Join(err, h.load(filepath.Join(j.dir, journalFile))); err == nil {
-		c.runs = h.Runs[:len(h.Runs)-1]
 	}
 	return c, err
 }
 
 func (c *Checkpoints) globs(units []int32) (globs []string) {
-	for _, unit := range units {
-		for i, end := c.j.plan.Range(int(unit)); i < end; i++ {
-			globs = append(globs, c.j.namedGlobs(i)...)
-		}
+	plan := c.progress.run.plan
+	for item := range plan.items(units) {
+		globs = append(globs, plan.namedGlobs(item)...)
 	}
 	return globs
 }
@@ -104,22 +84,18 @@ func (s *namedSet) version() uint64 { return mix(s.stamp.Visible, uint64(s.chang
 // Revise removes the checkpoint directory of a task if it is stale, and reports whether the task has a checkpoint then.
 func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 	entries, _ := os.ReadDir(dir) // most have none
-	old, now, kept := c.states[key].Paths, derivedState{Key: key}, len(entries) > 0
+	kept := len(entries) > 0
+	old, now := c.states[key].Paths, derivedState{Key: key}
 	for i, glob := range c.globs(units) {
-		s := c.finder.find(glob)
-		path := derivedPath{Stamp: s.version()}
-		switch {
-		case !kept || i >= len(old) || s.entries > maxListed:
-		case old[i].Stamp == path.Stamp:
-		case !old[i].Input && slices.ContainsFunc(c.runs, func(p period) bool { return p.has(s.changed) }):
-		default:
+		set := c.finder.find(glob)
+		now.Paths = append(now.Paths, derivedPath{Stamp: set.version()})
+		if kept && i < len(old) && c.hasUserChange(old[i], &set) {
 			c.removed.add(unescape(glob))
 			if err := statedir.RemoveAll(dir); err != nil {
 				return false, err
 			}
 			kept = false
 		}
-		now.Paths = append(now.Paths, path)
 	}
 	if len(now.Paths) > 0 {
 		c.states[key] = now
@@ -127,21 +103,28 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 	return kept, nil
 }
 
+// hasUserChange reports whether a path has changed, and not by the task itself.
+func (c *Checkpoints) hasUserChange(old derivedPath, now *namedSet) bool {
+	if now.entries > maxListed || old.Stamp == now.version() {
+		return false
+	}
+	return old.Input || !anyHas(c.progress.earlierRuns, now.changed)
+}
+
 // Save records the state of the files, and reports what Revise has found.
 func (c *Checkpoints) Save() error {
 	notes := c.removed.appendTo(nil, "discarded the checkpoint of %s whose other files have changed", "task")
 	for _, note := range notes {
-		c.j.opts.Notify(note)
+		c.progress.run.opts.Notify(note)
 	}
 	var lines []byte
 	for _, s := range c.states {
 		lines = s.appendTo(lines)
 	}
-	path := filepath.Join(c.j.dir, derivedFile)
-	if err := os.WriteFile(path+".new", lines, 0o600); err != nil {
+	if err := os.WriteFile(c.file+".new", lines, 0o600); err != nil {
 		return err
 	}
-	return os.Rename(path+".new", path)
+	return os.Rename(c.file+".new", c.file)
 }
 
 func (s derivedState) appendTo(lines []byte) []byte {
@@ -151,7 +134,7 @@ func (s derivedState) appendTo(lines []byte) []byte {
 
 // Failed notes the files that a task has left as they were. A change to them is then not its own, even during this run.
 func (c *Checkpoints) Failed(units []int32) error {
-	state, ok := c.states[c.j.TaskKey(units)]
+	state, ok := c.states[c.progress.TaskKey(units)]
 	if !ok {
 		return nil
 	}
@@ -159,7 +142,7 @@ func (c *Checkpoints) Failed(units []int32) error {
 		s := c.finder.find(glob)
 		state.Paths[i].Input = !s.stale && s.version() == state.Paths[i].Stamp
 	}
-	f, err := os.OpenFile(filepath.Join(c.j.dir, derivedFile), os.O_WRONLY|os.O_APPEND, 0)
+	f, err := os.OpenFile(c.file, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}

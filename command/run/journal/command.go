@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/zeebo/xxh3"
@@ -73,138 +74,174 @@ func (c *commandChange) add(r role, format string, args ...any) {
 	}
 }
 
+// commandState is the state of a command's parts at the start of a run.
+type commandState struct {
+	run     *run
+	earlier *Earlier
+
+	parts   []*part
+	watched []*part // the files among them that tasks may write to
+	change  commandChange
+	resized bool // the earlier run had another size of batches
+}
+
 // compareCommand stamps the parts of the command, and compares them with those of the earlier run.
-func (j *Journal) compareCommand() (change commandChange) {
-	change.all = j.opts.Command.Outdated
-	j.compareFiles(&change)
-	j.compareVariables(&change)
-	for _, name := range slices.Sorted(maps.Keys(j.words.bodies)) {
-		if old, same := j.addValue(name+"()", roleFunction, xxh3.HashString(j.words.bodies[name])); old == nil || !same {
-			change.add(roleFunction, "the function %s() changed", name)
+func compareCommand(r *run, e *Earlier) *commandState {
+	c := &commandState{run: r, earlier: e, change: commandChange{all: r.opts.Command.Outdated}}
+	c.compareFiles()
+	c.findRemovedFiles()
+	c.compareFlagVariables()
+	c.compareInheritedVariables()
+	for _, name := range slices.Sorted(maps.Keys(r.words.bodies)) {
+		if c.addValue(name+"()", roleFunction, xxh3.HashString(r.words.bodies[name])) != sameValue {
+			c.change.add(roleFunction, "the function %s() changed", name)
 		}
 	}
-	if _, same := j.addValue(columnsKey, roleSetting, xxh3.HashString(strings.Join(j.plan.Columns, "\x00"))); !same {
-		change.add(roleSetting, "the names or the order of the columns changed")
+	if c.addValue(columnsKey, roleSetting, xxh3.HashString(strings.Join(r.plan.Columns, "\x00"))) == otherValue {
+		c.change.add(roleSetting, "the names or the order of the columns changed")
 	}
-	if old := j.earlier.parts[untraceableKey]; old != nil {
-		j.parts = append(j.parts, old)
+	if old := e.history.parts[untraceableKey]; old != nil {
+		c.parts = append(c.parts, old)
 	}
-	if j.earlier.file == nil {
-		return commandChange{}
+	if r.plan.Batches && !r.plan.hasPieces() {
+		c.resized = c.addValue(batchSizeKey, roleSetting, xxh3.HashString(r.plan.BatchSize)) == otherValue
 	}
-	return change
+	if !e.history.exists() {
+		c.change = commandChange{}
+	}
+	return c
 }
 
-// addValue adds a part that is no file. It returns that of the earlier run, and whether that is the same or unknown.
-func (j *Journal) addValue(key string, r role, hash uint64) (old *part, same bool) {
-	j.parts = append(j.parts, &part{Key: key, Role: r, Stamp: stamp{Content: hash}})
-	old = j.earlier.parts[key]
-	return old, old == nil || old.Stamp.Content == hash
+// valueChange is how a part that is no file compares with that of the earlier run.
+type valueChange int
+
+const (
+	newValue valueChange = iota
+	sameValue
+	otherValue
+)
+
+// addValue adds a part that is no file.
+func (c *commandState) addValue(key string, r role, hash uint64) valueChange {
+	c.parts = append(c.parts, &part{Key: key, Role: r, Stamp: stamp{Content: hash}})
+	switch old := c.earlier.history.parts[key]; {
+	case old == nil:
+		return newValue
+	case old.Stamp.Content == hash:
+		return sameValue
+	}
+	return otherValue
 }
 
-func (j *Journal) compareFiles(change *commandChange) {
-	h, roles := &j.earlier, j.words.roles
+func (c *commandState) compareFiles() {
+	roles := c.run.words.roles
 	for _, path := range slices.Sorted(maps.Keys(roles)) {
-		old := cmp.Or(h.parts[path], &part{})
-		files := j.statPart(path, roles[path])
-		now := &part{Key: path, Role: roles[path], Generated: old.Generated, Stamp: files.read(old.Stamp, roles[path] == roleProgram)}
-		mayBeOutput := now.Role == roleData || now.Role == roleListed
+		role := roles[path]
+		old := cmp.Or(c.earlier.history.parts[path], &part{})
+		files := statFilesExcept([]string{path}, role == roleWith, c.run.paths.isIgnored)
+		now := &part{Key: path, Role: role, Generated: old.Generated, Stamp: files.read(old.Stamp, role == roleProgram)}
+		if c.earlier.history.exists() {
+			c.compareFile(old, now, files.changed)
+		}
+		c.parts = append(c.parts, now)
+		if role == roleData && !now.Generated {
+			c.watched = append(c.watched, now)
+		}
+	}
+}
+
+// compareFile notes the change of a file, unless tasks have made it. old is zero if the file is new.
+func (c *commandState) compareFile(old, now *part, changed int64) {
+	e, path := c.earlier, now.Key
+	isNew := old.Key == ""
+	mayBeOutput := now.Role == roleData || now.Role == roleListed
+	switch {
+	case !isNew && old.Stamp.Content == now.Stamp.Content:
+	case e.writers.Has(e.paths.Resolve(path)):
+	case mayBeOutput && now.Generated:
+	case old.Written && old.Stamp == stamp{}: // the run was killed, so nobody knows how tasks have left it
+	case mayBeOutput && isNew && e.history.changedDuringRun(path):
+		now.Generated = true
+	case now.Role == roleListed && isNew && e.origins.has(path): // it was an item
+	case now.Role == roleListed && !isNew && e.history.lastRun().mayHaveWritten(changed):
+	case isNew:
+		c.change.add(now.Role, "%q is new", path)
+	default:
+		c.change.add(now.Role, "%q changed", path)
+	}
+}
+
+// findRemovedFiles notes the files that were parts of the earlier run's command, and are not of this one.
+func (c *commandState) findRemovedFiles() {
+	e := c.earlier
+	for _, path := range slices.Sorted(maps.Keys(e.history.parts)) {
+		old := e.history.parts[path]
+		_, isStillPart := c.run.words.roles[path]
+		isFile := slices.Contains([]role{roleData, roleProgram, roleWith, roleListed}, old.Role)
 		switch {
-		case h.file == nil, old.Key != "" && old.Stamp.Content == now.Stamp.Content:
-		case j.writers.Has(j.paths.Resolve(path)):
-		case mayBeOutput && now.Generated, old.Written && old.Stamp == stamp{}:
-		case mayBeOutput && old.Key == "" && h.changedDuringRun(path):
-			now.Generated = true
-		case now.Role == roleListed && (old.Key == "" && j.origins.has(path) || old.Key != "" && h.lastRun().mayHaveWritten(files.changed)):
-		case old.Key != "":
-			change.add(now.Role, "%q changed", path)
-		default:
-			change.add(now.Role, "%q is new", path)
-		}
-		j.parts = append(j.parts, now)
-		if now.Role == roleData && !now.Generated {
-			j.watched = append(j.watched, now)
-		}
-	}
-	for _, path := range slices.Sorted(maps.Keys(h.parts)) {
-		old := h.parts[path]
-		_, found := roles[path]
-		switch isFile := slices.Contains([]role{roleData, roleProgram, roleWith, roleListed}, old.Role); {
-		case found, !isFile, old.Generated:
-		case j.writers.Has(j.paths.Resolve(path)), j.paths.isIgnored(path), old.Role == roleListed && j.origins.isConsumed(path):
+		case isStillPart, !isFile, old.Generated:
+		case e.writers.Has(e.paths.Resolve(path)), e.paths.isIgnored(path):
+		case old.Role == roleListed && e.origins.isConsumed(path):
 		case isGone(path):
-			change.add(old.Role, "%q is gone", path)
-		case old.Role == roleWith && !j.paths.isItem(path):
-			change.add(old.Role, "%q is no longer in -with", path)
+			c.change.add(old.Role, "%q is gone", path)
+		case old.Role == roleWith && !e.paths.isItem(path):
+			c.change.add(old.Role, "%q is no longer in -with", path)
 		}
 	}
 }
 
-func (j *Journal) statPart(path string, r role) fileSet {
-	return statFilesExcept([]string{path}, r == roleWith, j.paths.isIgnored)
-}
-
-// compareVariables compares the variables that flags set, and the inherited ones that the command spells out.
-func (j *Journal) compareVariables(change *commandChange) {
+// compareFlagVariables compares the variables that flags set.
+func (c *commandState) compareFlagVariables() {
 	values := map[string]string{}
-	for _, assignment := range j.opts.Command.Env {
+	for _, assignment := range c.run.opts.Command.Env {
 		name, value, _ := strings.Cut(assignment, "=")
 		values[name] = value
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if old, same := j.addValue("$"+name, roleVariable, xxh3.HashString(values[name])); old == nil || !same {
-			change.add(roleVariable, "-env %s changed", name)
+		if c.addValue("$"+name, roleVariable, xxh3.HashString(values[name])) != sameValue {
+			c.change.add(roleVariable, "-env %s changed", name)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(j.earlier.parts)) {
-		name, isSet := strings.CutPrefix(key, "$")
-		if _, found := values[name]; isSet && !found && j.earlier.parts[key].Role == roleVariable {
-			change.add(roleVariable, "-env %s is no longer set", name)
+	earlier := c.earlier.history.parts
+	for _, key := range slices.Sorted(maps.Keys(earlier)) {
+		name, hasPrefix := strings.CutPrefix(key, "$")
+		_, isSet := values[name]
+		if hasPrefix && earlier[key].Role == roleVariable && !isSet {
+			c.change.add(roleVariable, "-env %s is no longer set", name)
 		}
 	}
-	for _, name := range j.spelledVariables() {
+}
+
+// compareInheritedVariables compares the variables that the command spells out, and the number of tasks if they read it.
+func (c *commandState) compareInheritedVariables() {
+	compare := func(name string, hash uint64) {
+		if c.addValue(inheritedPrefix+name, roleVariable, hash) == otherValue {
+			c.change.add(roleVariable, "$%s changed", name)
+		}
+	}
+	for _, name := range c.spelledVariables() {
 		var hash uint64
 		if value, set := os.LookupEnv(name); set {
 			sum := sha256.Sum256([]byte(value)) // it may be a secret
 			hash = xxh3.Hash(sum[:])
 		}
-		if _, same := j.addValue(inheritedPrefix+name, roleVariable, hash); !same {
-			change.add(roleVariable, "$%s changed", name)
-		}
+		compare(name, hash)
 	}
-	j.compareCount(change)
+	if c.earlier.readsCount {
+		compare(countVariable, xxh3.HashString(strconv.Itoa(c.run.plan.Units)))
+	}
 }
 
 // spelledVariables returns the variables that the command spells out, and that no flag sets.
-func (j *Journal) spelledVariables() []string {
+func (c *commandState) spelledVariables() []string {
 	names := map[string]bool{}
-	for text := range j.commandTexts() {
+	for text := range c.run.commandTexts() {
 		for _, name := range envvar.Compared(text) {
 			names[name] = true
 		}
 	}
-	for _, assignment := range j.opts.Command.Env {
+	for _, assignment := range c.run.opts.Command.Env {
 		delete(names, assignment[:strings.IndexAny(assignment+"=", " =")])
 	}
 	return slices.Sorted(maps.Keys(names))
-}
-
-// watchFiles notes the named data files that have changed since the run began, such as a log. When the run has ended, it notes their
-// state, so that a later change counts.
-func (j *Journal) watchFiles(ended bool) {
-	for _, f := range j.watched {
-		if f.Written && !ended {
-			continue
-		}
-		files := statFiles([]string{f.Key}, false)
-		isUnchanged := !f.Written && files.stamp.Visible == f.Stamp.Visible && files.changed <= j.started
-		if isUnchanged || j.plan.OnCopies && !j.isReturned(f.Key) {
-			continue
-		}
-		f.Written, f.Stamp = true, (stamp{})
-		if ended {
-			f.Stamp = files.read(stamp{}, false)
-		}
-		j.append(f)
-	}
 }

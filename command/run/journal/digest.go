@@ -16,7 +16,7 @@ func Digest(c Command) (all []byte, each map[string]uint64) {
 	each = map[string]uint64{}
 	for path := range p.walkProject(c.Modules) {
 		if isScript(path) && !strings.HasSuffix(path, "/func_code.py") { // joblib.Memory writes that copy of a function to its cache
-			files := statFiles([]string{path}, false)
+			files := statFile(path)
 			each[path] = files.read(stamp{}, true).Content
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxExamples is how many names a message lists.
@@ -49,4 +50,9 @@ func (e *examples) appendTo(messages []string, format, noun string) []string {
 		message += "\n" + remedy
 	}
 	return append(messages, message)
+}
+
+// invalid returns the message of appendTo as an error. There must be names.
+func (e *examples) invalid(format, noun string) *sheaf.Error {
+	return sheaf.Invalid.New(e.appendTo(nil, format, noun)[0])
 }

@@ -2,8 +2,11 @@ package journal
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -39,14 +42,13 @@ func (h *history) load(path string) error {
 			case *header:
 				h.header = *e
 			case *part:
-				complete = complete || e.Key == ""
-				if e.Key != "" {
+				if e.Key == "" {
+					complete = true
+				} else {
 					h.parts[e.Key] = e
 				}
 			case *success:
-				h.stdoutBytes += max(e.Stdout.Size, 0)
-				h.hasTraces = h.hasTraces || len(e.Trace) > 0
-				h.unwatched = h.unwatched || len(e.Trace) == 0 && len(h.Runs) > 0 && e.Run == h.lastRun().Start
+				h.countSuccess(e)
 			case *storedSet:
 				h.sets[e.ID] = e.Files
 			case *unfinishedBatches:
@@ -68,6 +70,18 @@ func (h *history) load(path string) error {
 	return err
 }
 
+func (h *history) countSuccess(s *success) {
+	h.stdoutBytes += max(s.Stdout.Size, 0)
+	switch {
+	case len(s.Trace) > 0:
+		h.hasTraces = true
+	case len(h.Runs) > 0 && s.Run == h.lastRun().Start:
+		h.unwatched = true
+	}
+}
+
+func (h *history) exists() bool { return h.file != nil }
+
 // visit calls name for each item of the earlier list, and then finished for each success. Either may be nil.
 func (h *history) visit(name func(string), finished func(*success)) {
 	if h.file == nil {
@@ -83,6 +97,28 @@ func (h *history) visit(name func(string), finished func(*success)) {
 			finished(s)
 		}
 	})
+}
+
+// visitSuccesses is like visit, and numbers the successes.
+func (h *history) visitSuccesses(visit func(number int, s *success)) {
+	number := -1
+	h.visit(nil, func(s *success) {
+		number++
+		visit(number, s)
+	})
+}
+
+// isOnlyListed reports whether a path is gone, but a listing may have its name. It must then remain known as an output.
+func (h *history) isOnlyListed(path string) bool {
+	if h.listed == nil {
+		h.listed = map[uint64]bool{}
+		for _, set := range h.sets {
+			for _, a := range set {
+				h.listed[xxh3.HashString(a.Path)] = true
+			}
+		}
+	}
+	return h.listed[xxh3.HashString(filepath.Base(path))] && isGone(path)
 }
 
 func (h *history) close() {
@@ -101,7 +137,7 @@ func (h *history) changedDuringRun(path string) bool {
 	if err != nil {
 		return false
 	}
-	_, changed := deps.InodeState(info)
+	changed := changeTime(info)
 	return slices.ContainsFunc(h.Runs, func(p period) bool {
 		return p.mayHaveWritten(changed) || p.mayHaveWritten(info.ModTime().UnixNano())
 	})
@@ -111,3 +147,7 @@ func (p period) has(t int64) bool { return p.Start < t && t <= p.End }
 
 // mayHaveWritten reports whether a change at a time may be that of a task. On copies, all changes of tasks are recorded.
 func (p period) mayHaveWritten(t int64) bool { return p.has(t) && !p.OnCopies }
+
+func anyHas(periods []period, t int64) bool {
+	return slices.ContainsFunc(periods, func(p period) bool { return p.has(t) })
+}

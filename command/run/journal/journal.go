@@ -1,16 +1,16 @@
 // Package journal records which items of `agent run` have succeeded, so that a later run of the command does only the rest.
 //
-// The caller opens the journal, lets it amend the list of items, and starts the journal with the plan of a run from
-// nothing. It then runs what is pending, replays the stdout of the rest, and records each success after its outputs
-// are in place. The journal survives kill -9 at any moment: a task without an entry runs again. Its methods must not be called
-// concurrently.
+//	Open → [Earlier] → Start → [Progress]   which items are done, and their stdout
+//	                         → [Recorder]   appends the successes of this run
+//
+// The journal survives kill -9 at any moment: a task without an entry runs again. Methods must not be called concurrently, unless their
+// comment allows it.
 package journal
 
 import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -20,8 +20,6 @@ import (
 
 const (
 	journalFile = "journal"
-	// heartbeatInterval is how often a run updates the journal's modification time, which shows when a killed run ended.
-	heartbeatInterval = 250 * time.Millisecond
 	// killSlack is how long after the last heartbeat the tasks of a killed run may have written files.
 	killSlack = time.Second
 )
@@ -49,69 +47,47 @@ type Options struct {
 	Quiet bool
 }
 
-// Journal is the journal of one command.
-type Journal struct {
-	opts Options
-	dir  string
+func (o *Options) warnAll(warnings []string) {
+	for _, warning := range warnings {
+		o.Warn(warning)
+	}
+}
 
-	earlier  history
-	paths    *paths
-	writers  *deps.Writers // of the earlier runs
-	origins  *origins
-	restored map[string]bool // finished items that no longer exist, but are in the list
-	spent    map[string]bool // those of them whose tasks have deleted all their items
-	notes    []string        // follow the first line
-	warnings []string
+// Earlier is what the earlier runs of one command have left.
+type Earlier struct {
+	opts  *Options
+	dir   string
+	paths *paths
 
-	plan       Plan
-	words      *words // nil before setPlan
-	readsCount bool   // see ReadsPlace
-	parts      []*part
-	watched    []*part // the files among them that tasks may write to
-	named      namedFinder
-	script     *scriptChange // nil before lastScriptChange
+	history history
+	writers *deps.Writers // which tasks have written which files
+	origins *origins
 
-	states      []State          // by item
-	reasons     map[int32]string // why the items with an earlier success run again; only for DryRun
-	finished    int              // successes that count
-	batches     [][]int32        // all of them, by their first items
-	repeats     map[int32]int64  // member.Repeat by item, where it is not 0
-	started     int64
-	since       int64 // see header
-	startsOver  bool
-	earlierRuns []period
+	// These are computed once, when they are first needed.
+	amendment  amendment
+	words      *words
+	readsCount bool // see ReadsPlace
+	script     *scriptChange
 
-	traces   traceRecorder
-	stdout   stdoutStore
-	outputs  map[uint64]bool   // hashes of the outputs that count; nil if no others can exist
-	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
-	replaced examples          // those outputs that this run has written
-
-	formerProducts map[string][]string // see namesByDir
-	seeksProducts  bool                // there may be some that are not recorded
-	killed         period              // the earlier run, if it did not end
-
-	file          *os.File // nil if nothing more can be recorded
-	buf           []byte
-	stopHeartbeat func()
+	stdoutLimit int64
 }
 
 // Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
-func Open(dir string, opts Options) (*Journal, error) {
-	j := &Journal{opts: opts, dir: dir, paths: newPaths(opts.Command, dir), stdout: stdoutStore{limit: maxStdoutBytes}}
+func Open(dir string, opts Options) (*Earlier, error) {
+	e := &Earlier{opts: &opts, dir: dir, paths: newPaths(opts.Command, dir), stdoutLimit: maxStdoutBytes}
 	path := filepath.Join(dir, journalFile)
-	switch err := j.earlier.load(path); {
+	switch err := e.history.load(path); {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
-	case j.earlier.file != nil:
+	case e.history.exists():
 		opts.Warn(fmt.Sprintf("discarded the end of %s, which is corrupt; the items in that part count as unfinished", path))
 	default:
 		opts.Warn(fmt.Sprintf("discarded the state of the earlier run: %s is corrupt or unreadable: %v", path, err))
 	}
-	if j.earlier.file == nil && opts.Mode == OnlyFailed {
+	if !e.history.exists() && opts.Mode == OnlyFailed {
 		return nil, noEarlierRun()
 	}
-	j.indexWriters()
-	return j, nil
+	e.indexWriters()
+	return e, nil
 }
 
 func noEarlierRun() error {
@@ -119,61 +95,22 @@ func noEarlierRun() error {
 		WithHint("use the same directory, items and command as before, or omit -only-failed to run everything")
 }
 
-func (j *Journal) append(entries ...entry) {
-	if j.file == nil {
-		return
-	}
-	j.buf = j.buf[:0]
-	for _, e := range entries {
-		j.buf = appendEntry(j.buf, e)
-	}
-	if _, err := j.file.Write(j.buf); err != nil {
-		j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume would run them again: %v", err))
-		_ = j.file.Close() // the error was reported
-		j.file = nil
-	}
+// Close releases the earlier journal. Start does that too.
+func (e *Earlier) Close() {
+	e.history.close()
+	e.writers, e.origins = nil, nil
 }
 
-// heartbeat updates the journal's modification time until stop is called.
-func (j *Journal) heartbeat() (stop func()) {
-	quit, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		ticker := time.NewTicker(heartbeatInterval)
-		defer ticker.Stop()
-		for {
-			select {
-			case now := <-ticker.C:
-				_ = os.Chtimes(filepath.Join(j.dir, journalFile), now, now) // appending reports a disk that fails
-			case <-quit:
-				return
-			}
-		}
-	}()
-	return func() {
-		close(quit)
-		<-stopped
-	}
-}
+// WasTraced reports whether the earlier run had its tasks traced.
+func (e *Earlier) WasTraced() bool { return e.history.Traced }
 
-// Close ends the run. No task may be running any more.
-func (j *Journal) Close() {
-	if j.stopHeartbeat != nil {
-		j.stopHeartbeat()
+// IsUntraceable reports whether the tracer has ever killed a task of this command.
+func (e *Earlier) IsUntraceable() bool { return e.history.parts[untraceableKey] != nil }
+
+// PieceBytes returns the size of the pieces of the run that this one continues, or 0. e may be nil.
+func (e *Earlier) PieceBytes() int64 {
+	if e == nil || e.opts.Mode == All {
+		return 0
 	}
-	now := time.Now()
-	j.recordProducts()
-	j.warnReplaced()
-	j.warnOverwritten()
-	j.watchFiles(true)
-	end := endTime(now.UnixNano())
-	j.append(&end)
-	if j.file != nil {
-		if err := j.file.Close(); err != nil {
-			j.opts.Warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
-		}
-		awaitFileClock(now, filepath.Join(j.dir, journalFile)) // what the user writes next is not of this run
-	}
-	j.earlier.close()
-	j.stdout.close()
+	return e.history.PieceBytes
 }

@@ -133,38 +133,39 @@ func (f *fixture) run(mode Mode, task func(item string)) (ran, stdout string) {
 	notify := func(message string) { f.messages += message + "\n" }
 	j, err := Open(f.state, Options{Mode: mode, Command: f.command, Notify: notify, Warn: notify})
 	f.check(err)
-	j.stdout.limit = f.limit
+	j.stdoutLimit = f.limit
 	list, _ := filepath.Glob(f.glob)
 	if f.lines != nil {
 		list = f.lines
 	}
 	list, _, err = j.Amend(list)
 	f.check(err)
-	f.check(j.Start(Plan{Items: len(list), Units: len(list), Files: f.lines == nil, Name: func(i int) string { return list[i] },
+	p, r, err := j.Start(Plan{Items: len(list), Units: len(list), Files: f.lines == nil, Name: func(i int) string { return list[i] },
 		Paths: func(i int) []string { return list[i : i+1] }, Range: func(i int) (int, int) { return i, i + 1 },
 		Key: func(int) string { return "" }, Commands: f.lines != nil, Traced: f.traced, KeepOutput: func(string) {},
-		Named: func(i int) []string { return strings.Fields(list[i])[1:] }}))
-	f.waitUntil(j.started)
+		Named: func(i int) []string { return strings.Fields(list[i])[1:] }})
+	f.check(err)
+	f.waitUntil(p.run.started)
 	var out bytes.Buffer
 	for i, item := range list {
-		f.check(j.Replay(i+1, func(_, _ int, r io.Reader) error {
+		f.check(p.Replay(i+1, func(_, _ int, r io.Reader) error {
 			_, err := out.ReadFrom(r)
 			return err
 		}))
-		if j.State(i) != Pending {
+		if p.State(i) != Pending {
 			continue
 		}
 		ran += item + " "
 		trace := f.trace(item, task)
 		if trace != nil {
-			j.NoteTrace(trace)
+			r.NoteTrace(trace)
 		}
-		j.Record(Result{Units: []int32{int32(i)}, Trace: trace, Stdout: func(w io.Writer) error {
+		r.Record(Result{Units: []int32{int32(i)}, Trace: trace, Stdout: func(w io.Writer) error {
 			_, err := io.WriteString(io.MultiWriter(&out, w), item+" ")
 			return err
 		}})
 	}
-	j.Close()
+	r.Close()
 	var h history
 	f.check(h.load(filepath.Join(f.state, journalFile)))
 	defer h.close()
@@ -476,10 +477,11 @@ func TestTaskKey(t *testing.T) {
 	key := func() string {
 		j, err := Open(f.state, Options{Mode: Resume, Command: f.command, Notify: func(string) {}, Warn: func(string) {}})
 		f.check(err)
-		defer j.Close()
-		f.check(j.Start(Plan{Items: 1, Units: 1, Name: func(int) string { return "x" }, Paths: func(int) []string { return nil },
-			Range: func(int) (int, int) { return 0, 1 }, Key: func(int) string { return "" }}))
-		return j.TaskKey([]int32{0})
+		p, r, err := j.Start(Plan{Items: 1, Units: 1, Name: func(int) string { return "x" }, Paths: func(int) []string { return nil },
+			Range: func(int) (int, int) { return 0, 1 }, Key: func(int) string { return "" }})
+		f.check(err)
+		defer r.Close()
+		return p.TaskKey([]int32{0})
 	}
 	f.write("main.py", "old")
 	old, same := key(), key()

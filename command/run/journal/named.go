@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"fmt"
 	"os"
 	"path"
 	"path/filepath"
@@ -33,8 +32,8 @@ type namedFinder struct {
 	tooLarge examples
 }
 
-func newNamedFinder(p *paths) namedFinder {
-	return namedFinder{paths: p, listings: map[string][]string{}, sets: map[string]namedSet{}}
+func newNamedFinder(p *paths) *namedFinder {
+	return &namedFinder{paths: p, listings: map[string][]string{}, sets: map[string]namedSet{}}
 }
 
 func (n *namedFinder) find(glob string) namedSet {
@@ -48,7 +47,8 @@ func (n *namedFinder) find(glob string) namedSet {
 		switch info, target, err := statTarget(match); {
 		case err != nil, n.paths.isIgnored(match):
 		case info.IsDir():
-			s.several, files = true, n.addTree(files, n.paths.clean(match), &s)
+			s.several = true
+			files = n.addTree(files, n.paths.clean(match), &s)
 		case info.Mode().IsRegular() && !s.several:
 			s.addFile(match, target, info)
 		case isInput(match):
@@ -67,7 +67,7 @@ func (n *namedFinder) find(glob string) namedSet {
 		}
 		s.files = nil
 	}
-	if s.entries > maxReread || s.stale && !pattern.HasMeta(glob, 0) {
+	if s.entries > maxReread || (s.stale && !pattern.HasMeta(glob, 0)) {
 		s.stale = true
 		n.sets[glob] = s
 	}
@@ -98,13 +98,19 @@ func (n *namedFinder) expand(glob string, s *namedSet) (matches []string) {
 	base = strings.ReplaceAll(base, "[!", "[^")
 	for _, dir := range n.expand(dirs, s) {
 		names := n.list(filepath.Clean(dir), s)
-		for i, _ := slices.BinarySearch(names, prefix); i < len(names) && strings.HasPrefix(names[i], prefix); i++ {
+		first, _ := slices.BinarySearch(names, prefix)
+		for _, name := range names[first:] {
+			if !strings.HasPrefix(name, prefix) {
+				break
+			}
 			s.entries++
 			if s.entries > maxListed {
 				return nil
 			}
-			if ok, _ := path.Match(base, names[i]); ok && (names[i][0] != '.' || prefix != "") { // an invalid glob matches nothing
-				matches = append(matches, filepath.Join(dir, names[i]))
+			isMatch, _ := path.Match(base, name) // an invalid glob matches nothing
+			isHidden := name[0] == '.' && prefix == ""
+			if isMatch && !isHidden {
+				matches = append(matches, filepath.Join(dir, name))
 			}
 		}
 	}
@@ -118,7 +124,7 @@ func (n *namedFinder) addTree(files []string, dir string, s *namedSet) []string 
 	}
 	for _, name := range n.list(dir, s) {
 		file := filepath.Join(dir, name)
-		if name[0] == '.' || slices.Contains(packageDirs, name) || n.paths.isItem(file) || n.paths.isOut(file) || n.paths.isIgnored(file) {
+		if n.paths.isExcluded(file) {
 			continue
 		}
 		s.entries++
@@ -147,54 +153,4 @@ func (n *namedFinder) list(dir string, s *namedSet) []string {
 		n.listings[dir], s.stale = names, true
 	}
 	return names
-}
-
-func (j *Journal) namedGlobs(item int) []string {
-	if j.plan.Named == nil {
-		return nil
-	}
-	return j.plan.Named(item)
-}
-
-// stampNamed returns the state of the files that the command derives from an item. overtaken says that its task ran on copies, and that
-// the user has changed one of them since.
-func (j *Journal) stampNamed(item int) (named []namedFile, overtaken bool) {
-	for i, glob := range j.namedGlobs(item) {
-		if s := j.named.find(glob); s.count > 0 || s.several {
-			named = append(named, namedFile{int64(i), s.count, s.stale || s.changed > j.started, s.read(stamp{})})
-			overtaken = overtaken || s.changed > j.started && j.hasUserChange(s.all)
-		}
-	}
-	return named, overtaken
-}
-
-// compareNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
-// Tasks of the same list may share a file. But if the item was unlisted meanwhile, another task has replaced its result.
-func (r *revision) compareNamed(s *success, m *member, item int) (reason string) {
-	for i, glob := range r.namedGlobs(item) {
-		old := &namedFile{}
-		if k := slices.IndexFunc(m.Named, func(f namedFile) bool { return f.Index == int64(i) }); k >= 0 {
-			old = &m.Named[k]
-		}
-		set := r.named.find(glob)
-		now := set.read(old.Stamp)
-		mayShare := !s.Unlisted || set.several && r.plan.Files
-		switch {
-		case now.Content == old.Stamp.Content, set.entries > maxListed, r.paths.isIgnored(unescape(glob)):
-		case old.Written && m.Modified: // an output is not worth modifying the item twice
-		case old.Written && mayShare && set.count >= old.Count && r.isByTasks(&set): // later tasks wrote to it too, as to a log
-		default:
-			return fmt.Sprintf("%q changed", filepath.Clean(unescape(glob)))
-		}
-		old.Stamp, old.Count = now, set.count
-	}
-	return ""
-}
-
-// isByTasks reports whether tasks may have made the last change to a set.
-func (r *revision) isByTasks(set *namedSet) bool {
-	isLast := func(f setFile) bool { return f.changed == set.changed && r.writers.Has(r.paths.Resolve(f.path)) }
-	return slices.ContainsFunc(r.earlier.Runs, func(p period) bool {
-		return p.mayHaveWritten(set.changed) || p.has(set.changed) && slices.ContainsFunc(set.all, isLast)
-	})
 }

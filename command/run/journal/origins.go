@@ -35,7 +35,10 @@ func (o *origins) isConsumed(path string) bool {
 
 // isUntracedOutput reports whether a task without a trace, or one that did not finish, has probably written a path.
 func (o *origins) isUntracedOutput(path string) bool {
-	return o.history.Files && o.history.changedDuringRun(path) && o.find(path, func(_, stem, _ string) bool { return o.untraced[stem] })
+	if !o.history.Files || !o.history.changedDuringRun(path) {
+		return false
+	}
+	return o.find(path, func(_, stem, _ string) bool { return o.untraced[stem] })
 }
 
 func (o *origins) load() {
@@ -56,7 +59,8 @@ func (o *origins) load() {
 		for _, m := range s.Members {
 			add(m.Name)
 			o.finished[stemOf(m.Name)] = true
-			if item := filepath.Clean(m.Name); !s.Void {
+			if !s.Void {
+				item := filepath.Clean(m.Name)
 				traced[item], o.consumed[item] = len(s.Trace) > 0 && !s.Continued, m.Modified
 			}
 		}
@@ -74,11 +78,11 @@ func (o *origins) load() {
 func stemOf(path string) string { return deps.Stem(filepath.ToSlash(path)) }
 
 // isUsual reports whether most finished items have got files like those that appeared. Otherwise those are inputs with similar names.
-func (o *origins) isUsual(found []string, appeared []int) bool {
+func (o *origins) isUsual(appeared []string) bool {
 	writers, extensions := map[string]bool{}, map[string]bool{}
-	for _, i := range appeared {
-		o.find(found[i], func(_, stem, _ string) bool {
-			writers[stem], extensions[filepath.Ext(found[i])] = true, true
+	for _, path := range appeared {
+		o.find(path, func(_, stem, _ string) bool {
+			writers[stem], extensions[filepath.Ext(path)] = true, true
 			return false
 		})
 	}
@@ -96,7 +100,9 @@ func (o *origins) isUsual(found []string, appeared []int) bool {
 // spells reports whether the command has a placeholder beside what a name has before or after the stem of an item.
 func (o *origins) spells(before, after string) bool {
 	after = strings.TrimSuffix(after, filepath.Ext(after))
-	return before != "" && strings.Contains(o.command, before+"{") || after != "" && strings.Contains(o.command, "}"+after)
+	spellsBefore := before != "" && strings.Contains(o.command, before+"{")
+	spellsAfter := after != "" && strings.Contains(o.command, "}"+after)
+	return spellsBefore || spellsAfter
 }
 
 // find reports whether a path is named after an item: it, or a directory above it, has the item's stem as a word of its name, and is
@@ -109,7 +115,7 @@ func (o *origins) find(path string, accept func(before, stem, after string) bool
 		dir, base := filepath.Dir(path), filepath.Base(path)
 		starts, ends := []int{0}, []int{len(base)}
 		for i, r := range base {
-			if !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+			if isSeparator(r) {
 				starts, ends = append(starts, i+len(string(r))), append(ends, i)
 			}
 		}
@@ -126,13 +132,17 @@ func (o *origins) find(path string, accept func(before, stem, after string) bool
 
 // writesTo reports whether the task of an item in one of itemDirs is likely to write to dir.
 func (o *origins) writesTo(dir string, itemDirs []string) bool {
-	if _, beside := slices.BinarySearch(itemDirs, dir); beside || len(itemDirs) == 0 {
-		return beside
+	if len(itemDirs) == 0 {
+		return false
 	}
-	if dir == "." { // the working directory
+	_, isBesideItem := slices.BinarySearch(itemDirs, dir)
+	if isBesideItem || dir == "." {
 		return true
 	}
 	return slices.ContainsFunc(strings.Split(filepath.ToSlash(dir), "/"), func(name string) bool {
 		return name != "" && (strings.Contains(o.command, " "+name+"/") || strings.Contains(o.command, "/"+name+"/"))
 	})
 }
+
+// isSeparator reports whether a character ends a word of a file's name.
+func isSeparator(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }

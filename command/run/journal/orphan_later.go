@@ -8,8 +8,6 @@ import (
 	"strings"
 
 	"mvdan.cc/sh/v3/pattern"
-
-	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // Nobody has seen the files of an orphan's task at its end. Without a trace, only their change times show that they are as it left them.
@@ -36,31 +34,22 @@ func lastChange(path string, trees bool) int64 {
 func dirChange(dir string) int64 {
 	for ; ; dir = filepath.Dir(dir) {
 		if info, err := os.Stat(dir); err == nil {
-			_, changed := deps.InodeState(info)
-			return changed
-		} else if dir == filepath.Dir(dir) {
+			return changeTime(info)
+		}
+		if dir == filepath.Dir(dir) {
 			return 0
 		}
 	}
 }
 
-// changedSince returns the paths that have changed after a time. items says that all existed, and that directories count too.
-func changedSince(paths []string, items bool, since int64) []string {
-	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
+// anyChangedSince reports whether a path has changed after a time. With areItems, all of them existed, and directories count too.
+func anyChangedSince(paths []string, areItems bool, since int64) bool {
+	return slices.ContainsFunc(paths, func(path string) bool {
 		if isGone(path) {
-			return !items
+			return areItems
 		}
-		return lastChange(path, items) <= since
+		return lastChange(path, areItems) > since
 	})
-}
-
-func (o *Orphan) taskItems(units []int32) (items []*savedItem) {
-	for _, unit := range units {
-		for i, end := o.run.plan.Range(int(unit)); i < end; i++ {
-			items = append(items, &o.items[i])
-		}
-	}
-	return items
 }
 
 // hasLaterChange reports whether the other files of an item may not be as its task left them. Other tasks may write to these and beside
@@ -71,14 +60,16 @@ func (o *Orphan) hasLaterChange(item *savedItem, ended int64) bool {
 		if slices.ContainsFunc(item.Paths, func(p string) bool { return filepath.Clean(p) == path }) {
 			continue
 		}
-		changed := o.run.named.find(glob).changed
+		changed := o.recorder.named.find(glob).changed
 		switch {
 		case pattern.HasMeta(glob, 0):
 			if o.isPath(k) {
-				changed = max(changed, dirChange(filepath.Dir(unescape(glob[:strings.IndexAny(glob+"*", "*?[")])+"x")))
+				literal := unescape(glob[:strings.IndexAny(glob+"*", "*?[")])
+				dir, _ := filepath.Split(literal)
+				changed = max(changed, dirChange(filepath.Clean(dir)))
 			}
 		case isDir(path):
-			if path != "." && !o.run.paths.isOut(path) { // their entries change with every command and commit
+			if path != "." && !o.earlier.paths.isOut(path) { // their entries change with every command and commit
 				changed = max(changed, dirChange(path))
 			}
 		case isGone(path) && o.isPath(k) && lastChange(path, false) > ended:
@@ -95,8 +86,8 @@ func (o *Orphan) hasLaterChange(item *savedItem, ended int64) bool {
 func (o *Orphan) isPath(k int) bool {
 	found, known := o.pathWords[k]
 	if !known {
-		found = slices.ContainsFunc(o.items, func(item savedItem) bool {
-			return k < len(item.Named) && o.run.named.find(item.Named[k]).count > 0
+		found = slices.ContainsFunc(o.saved.items, func(item savedItem) bool {
+			return k < len(item.Named) && o.recorder.named.find(item.Named[k]).count > 0
 		})
 		o.pathWords[k] = found
 	}

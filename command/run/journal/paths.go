@@ -23,7 +23,7 @@ const resultsFile = "results.csv"
 // packageDirs hold installed packages and caches.
 var packageDirs = []string{"node_modules", "__pycache__", "site-packages"}
 
-// paths knows the places of a command. The journal's own entries have paths as the user spelled them (clean), and traces have them
+// paths knows the directories of a command. The journal's own entries have paths as the user spelled them (clean), and traces have them
 // without links (Resolve).
 type paths struct {
 	*deps.Resolver
@@ -63,7 +63,7 @@ func realPath(path string) string {
 	return path
 }
 
-// newPaths returns the places of a command whose state is in a directory.
+// newPaths returns the directories of a command whose state is in a directory.
 func newPaths(c Command, stateDir string) *paths {
 	p := &paths{scope: NewScope(c.Ignore)}
 	p.Resolver = deps.NewResolver(p.scope.Dir)
@@ -118,7 +118,8 @@ func (p *paths) clean(path string) string {
 	if path == p.cwd {
 		return "."
 	}
-	if rest, ok := strings.CutPrefix(path, p.cwd); ok && p.cwd != "" && os.IsPathSeparator(rest[0]) {
+	rest, hasPrefix := strings.CutPrefix(path, p.cwd)
+	if hasPrefix && p.cwd != "" && os.IsPathSeparator(rest[0]) {
 		return rest[1:]
 	}
 	return path
@@ -140,6 +141,13 @@ func (p *paths) outputPath(name string) string { return filepath.Join(cmp.Or(p.o
 func (p *paths) isIgnored(path string) bool {
 	return len(p.scope.Ignore) > 0 && p.scope.IsIgnored(p.Resolve(path))
 }
+
+// isExcluded reports whether a clean path does not count as a part of the directory that it is in.
+func (p *paths) isExcluded(path string) bool {
+	return isHiddenOrPackage(filepath.Base(path)) || p.isItem(path) || p.isOut(path) || p.isIgnored(path)
+}
+
+func isHiddenOrPackage(name string) bool { return name[0] == '.' || slices.Contains(packageDirs, name) }
 
 // isListable reports whether a path can be an input as a whole, unlike the directories around the project and those of the system.
 func (p *paths) isListable(path string) bool {

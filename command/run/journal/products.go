@@ -1,11 +1,9 @@
 package journal
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"unicode"
 
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -31,7 +29,7 @@ type product struct {
 }
 
 func statProduct(path string) product {
-	return product{path, statFiles([]string{path}, false).stamp.Visible}
+	return product{path, statFile(path).stamp.Visible}
 }
 
 func (p product) entry(item string) *part {
@@ -39,79 +37,112 @@ func (p product) entry(item string) *part {
 }
 
 func (p product) hasChanged() bool {
-	return statProduct(p.path) != p || p.visible == 0 && isGone(p.path)
+	return statProduct(p.path) != p || (p.visible == 0 && isGone(p.path))
 }
 
-// recordProducts searches beside the items, in the working directory, and in the directories that the command names.
-func (j *Journal) recordProducts() {
-	if j.file == nil || !j.plan.Files || !j.seeksProducts {
-		return
+// productSearch finds the products of a run when it ends.
+type productSearch struct {
+	run    *run
+	needed bool                // there may be some that are not recorded
+	former map[string][]string // see namesByDir
+	killed period              // the earlier run, if it did not end
+}
+
+// find searches beside the items, in the working directory, and in the directories that the command names.
+func (s *productSearch) find() (entries []entry) {
+	if !s.needed || !s.run.plan.Files {
+		return nil
 	}
-	s := j.paths
-	type key struct{ dir, stem string } // dir is "" for any
-	count := min(j.plan.Items, maxProducts)
-	owners, dirs := make(map[key][]string, 4*count), map[string]bool{} // most names have two stems
-	for i := range count {
-		name := j.plan.Name(i)
-		path := s.clean(name)
-		dir := filepath.Dir(path)
-		dirs[dir] = false
-		for stem := filepath.Base(path); stem != ""; stem = stem[:max(strings.LastIndexByte(stem, '.'), 0)] {
-			for _, k := range []key{{dir, stem}, {"", stem}} {
-				owners[k] = append(owners[k], name)
-			}
+	paths := s.run.paths
+	owners, dirs := s.indexItems()
+	dirs["."] = true
+	for word := range s.run.words.seen {
+		if isDir(word) && paths.isListable(paths.clean(word)) {
+			dirs[paths.clean(word)] = true
 		}
 	}
-	dirs["."] = true // it may have the products of any item
-	for word := range j.words.seen {
-		if isDir(word) && s.isListable(s.clean(word)) {
-			dirs[s.clean(word)] = true
-		}
-	}
-	var records []entry
-	for dir, general := range dirs {
-		for _, name := range j.listProductDir(dir) {
-			var items []string
-			isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
-			for stem := name; stem != "" && items == nil; stem = stem[:max(strings.LastIndexFunc(stem, isSeparator), 0)] {
-				items = owners[key{dir, stem}]
-				if items == nil && general {
-					items = owners[key{"", stem}]
-				}
-			}
-			path := filepath.Join(dir, name)
-			if items == nil || len(items) > maxOwners || len(records) >= maxProducts || s.isItem(path) || s.isOut(path) {
+	for dir, forAnyItem := range dirs {
+		for _, name := range s.list(dir) {
+			items := owners.find(dir, name, forAnyItem)
+			if len(items) == 0 || len(items) > maxOwners || len(entries) >= maxProducts {
 				continue
 			}
-			if p, ok := j.newProduct(path); ok {
+			if p, ok := s.newProduct(filepath.Join(dir, name)); ok {
 				for _, item := range items {
-					records = append(records, p.entry(item))
+					entries = append(entries, p.entry(item))
 				}
 			}
 		}
 	}
-	j.append(records...)
+	return entries
 }
 
-// listProductDir returns the names in a directory that may be those of products.
-func (j *Journal) listProductDir(dir string) []string {
+// stemIndex has the names of items by each of their stems.
+type stemIndex map[stemKey][]string
+
+type stemKey struct{ dir, stem string } // dir is "" for any
+
+// indexItems returns the index, and the directories of the items. Their value is false: they have only the products of their own items.
+func (s *productSearch) indexItems() (owners stemIndex, dirs map[string]bool) {
+	count := min(s.run.plan.Items, maxProducts)
+	owners, dirs = make(stemIndex, 4*count), map[string]bool{} // most names have two stems
+	for item := range count {
+		name := s.run.plan.Name(item)
+		path := s.run.paths.clean(name)
+		dir := filepath.Dir(path)
+		dirs[dir] = false
+		for stem := filepath.Base(path); stem != ""; stem = strings.TrimSuffix(stem, filepath.Ext(stem)) {
+			for _, key := range []stemKey{{dir, stem}, {"", stem}} {
+				owners[key] = append(owners[key], name)
+			}
+			if filepath.Ext(stem) == "" {
+				break
+			}
+		}
+	}
+	return owners, dirs
+}
+
+// find returns the items with the longest stem that begins a file's name. Those in the file's directory are preferred.
+func (x stemIndex) find(dir, name string, forAnyItem bool) []string {
+	for stem := name; stem != ""; {
+		items := x[stemKey{dir, stem}]
+		if items == nil && forAnyItem {
+			items = x[stemKey{"", stem}]
+		}
+		if items != nil {
+			return items
+		}
+		stem = stem[:max(strings.LastIndexFunc(stem, isSeparator), 0)]
+	}
+	return nil
+}
+
+// list returns the names in a directory that may be those of products.
+func (s *productSearch) list(dir string) []string {
 	info, err := os.Stat(dir)
 	if err != nil {
 		return nil
 	}
-	if _, changed := deps.InodeState(info); info.Size() > largeDirBytes && changed <= j.started && j.killed == (period{}) {
-		return j.formerProducts[dir] // tasks may have overwritten them
+	hasNoNewNames := changeTime(info) <= s.run.started && s.killed == period{}
+	if hasNoNewNames && info.Size() > largeDirBytes {
+		return s.former[dir] // tasks may have overwritten them
 	}
 	return deps.Disk{}.Names(dir)
 }
 
 // newProduct returns the file or directory at a path as a product, if it was written during this run or the killed one before it.
-func (j *Journal) newProduct(path string) (p product, ok bool) {
+func (s *productSearch) newProduct(path string) (p product, ok bool) {
+	paths := s.run.paths
+	if paths.isItem(path) || paths.isOut(path) {
+		return p, false
+	}
 	info, err := os.Lstat(path)
 	if err != nil {
 		return p, false
 	}
-	if _, changed := deps.InodeState(info); changed <= j.started && !j.killed.has(changed) || j.paths.isIgnored(path) {
+	isNew := changeTime(info) > s.run.started || s.killed.has(changeTime(info))
+	if !isNew || paths.isIgnored(path) {
 		return p, false
 	}
 	if !info.Mode().IsRegular() {
@@ -132,31 +163,6 @@ func (h *history) loadProducts() map[string][]product {
 		}
 	}
 	return products
-}
-
-// compareProducts says why an item has to run again for the sake of its products, or returns "". They are not worth modifying it twice.
-func (r *revision) compareProducts(m *member) (reason string) {
-	for _, p := range r.products[m.Name] {
-		switch {
-		case m.Modified || !p.hasChanged() || r.paths.isIgnored(p.path):
-		case isGone(p.path):
-			return fmt.Sprintf("%q is gone", p.path)
-		default:
-			return fmt.Sprintf("%q changed", p.path)
-		}
-	}
-	return ""
-}
-
-// carryProducts carries the products of a success over to this run.
-func (r *revision) carryProducts(s *success) {
-	for _, m := range s.Members {
-		for _, p := range r.products[m.Name] {
-			if r.opts.Mode == OnlyFailed || s.Unlisted || !isGone(p.path) {
-				r.put(p.entry(m.Name))
-			}
-		}
-	}
 }
 
 // namesByDir returns the names of products by their directories.

@@ -9,12 +9,19 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// findings is what a revision has to report.
+// findings is what the start of a run has to report.
 type findings struct {
-	firstReason    string // why an item runs again
-	firstKept      string // why one would run again, if the mode were not OnlyFailed
+	run      *run
+	notes    []string // follow the line that counts the items
+	warnings []string
+
+	firstReason    string           // why an item runs again
+	firstKept      string           // why one would run again, if the mode were not OnlyFailed
+	reasons        map[int32]string // see Progress
+	hadSuccess     []bool           // by item
 	reusesUntraced bool
 
 	held, twice    examples // items that their tasks have changed, and that do not and do run again
@@ -23,106 +30,113 @@ type findings struct {
 }
 
 // noteReason notes why an item runs again. The first reason stays.
-func (r *revision) noteReason(item int, reason string) {
-	r.firstReason = cmp.Or(r.firstReason, reason)
-	if r.opts.DryRun && item >= 0 {
-		setEntry(&r.reasons, int32(item), cmp.Or(r.reasons[int32(item)], reason))
+func (f *findings) noteReason(item int, reason string) {
+	f.firstReason = cmp.Or(f.firstReason, reason)
+	if !f.run.opts.DryRun || item < 0 {
+		return
 	}
+	if f.reasons == nil {
+		f.reasons = map[int32]string{}
+	}
+	f.reasons[int32(item)] = cmp.Or(f.reasons[int32(item)], reason)
 }
 
-func (r *revision) noteKept(reason string) { r.firstKept = cmp.Or(r.firstKept, reason) }
+func (f *findings) noteKept(reason string) { f.firstKept = cmp.Or(f.firstKept, reason) }
 
-// Reason returns why the task of some pending units runs. It is valid only with DryRun.
-func (j *Journal) Reason(units []int32) string {
-	for _, unit := range units {
-		for i, end := j.plan.Range(int(unit)); i < end; i++ {
-			if reason := j.reasons[int32(i)]; reason != "" {
-				return reason
-			}
-		}
+// noteRepeated notes an item that runs again, if it is still as its task has edited it.
+func (f *findings) noteRepeated(m *member) {
+	if m.isEdited() && m.looksUnchanged() {
+		f.twice.add(m.Name)
 	}
-	return "it is new, or has not finished"
 }
 
 // report prints how many items are done, and what the user should know about the others.
-func (r *revision) report() {
-	if r.opts.Mode == All {
+func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
+	opts := f.run.opts
+	if opts.Mode == All {
 		return
 	}
-	if !r.opts.Quiet {
-		r.opts.Notify(r.countLine())
+	if !opts.Quiet {
+		opts.Notify(f.countLine(states, c.earlier.history.exists()))
 	}
-	for _, note := range r.notes {
-		r.opts.Notify(note)
+	for _, note := range f.notes {
+		opts.Notify(note)
 	}
 	var missing examples
-	for _, path := range r.verdict.MissingShared {
+	for _, path := range verdict.MissingShared {
 		missing.add(path)
 	}
-	w := missing.appendTo(r.warnings, "cannot find %s that finished tasks have added to\n"+
+	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
 		"to get their part back, run without -resume; if it does not matter, add -ignore PATH", "file")
-	w = r.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
-	w = r.held.appendTo(w, "not repeating %s that their tasks have already changed\n"+
+	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
+	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\n"+
 		"to repeat them anyway, touch them or run without -resume", "item")
-	w = r.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
-	w = r.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
+	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
+	w = f.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
-	for _, paths := range []*examples{&r.words.skipped, &r.named.tooLarge} {
-		if r.reusesUntraced {
-			w = paths.appendTo(w, "not comparing %s with more than 2,000 files\nif tasks read them, add -with PATH", "path")
-		}
+	if f.reusesUntraced {
+		const tooLarge = "not comparing %s with more than 2,000 files\nif tasks read them, add -with PATH"
+		w = f.run.words.skipped.appendTo(w, tooLarge, "path")
+		w = c.named.tooLarge.appendTo(w, tooLarge, "path")
 	}
-	r.warn(w)
-	r.warnFiles(r.suspects(), "repeating %s that changed during the earlier run; tasks that did not finish may have modified them", "item",
-		"modified")
+	opts.warnAll(w)
+	f.warnSuspects(f.findSuspects(&c.earlier.history, c.list))
 }
 
-func (r *revision) countLine() string {
+func (f *findings) countLine(states []State, hasEarlier bool) string {
 	var counts [Skipped + 1]int
-	for _, state := range r.states {
+	for _, state := range states {
 		counts[state]++
 	}
 	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(counts[Done]+counts[Pending], "item"),
 		output.Comma(counts[Pending]))
 	switch {
-	case r.earlier.file == nil:
+	case !hasEarlier:
 		return line + ": no earlier run of this command in this directory is known"
-	case r.firstKept != "":
-		return line + "; " + r.firstKept + ", but finished items run again only with -resume"
-	case r.firstReason != "":
-		return line + ": " + r.firstReason
+	case f.firstKept != "":
+		return line + "; " + f.firstKept + ", but finished items run again only with -resume"
+	case f.firstReason != "":
+		return line + ": " + f.firstReason
 	}
 	return line
 }
 
-// suspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were complete.
-func (r *revision) suspects() (found []string) {
-	if r.plan.PieceBytes > 0 || r.earlier.file == nil || r.earlier.lastRun().OnCopies && r.earlier.ended {
+// findSuspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were
+// complete.
+func (f *findings) findSuspects(h *history, list *itemList) (paths []string) {
+	if f.run.plan.hasPieces() || !h.exists() {
 		return nil
 	}
-	r.earlier.visit(func(name string) {
-		if i := r.find(name, 0); i >= 0 && !r.seen[i] {
-			for _, path := range r.plan.Paths(i) {
-				if r.earlier.lastRun().has(statFiles([]string{path}, false).changed) {
-					found = append(found, path)
-				}
+	if h.lastRun().OnCopies && h.ended { // only successes have changed the user's files
+		return nil
+	}
+	h.visit(func(name string) {
+		item := list.find(name, 0)
+		if item < 0 || f.hadSuccess[item] {
+			return
+		}
+		for _, path := range f.run.plan.Paths(item) {
+			if h.lastRun().has(statFile(path).changed) {
+				paths = append(paths, path)
 			}
 		}
 	}, nil)
-	slices.Sort(found)
-	return slices.Compact(found)
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
-// warnFiles warns about files, unless there are none. If it cannot name them all, it saves their paths under listName.
-func (j *Journal) warnFiles(paths []string, format, noun, listName string) {
+// warnSuspects warns about those items. If it cannot name them all, it saves their paths in a file.
+func (f *findings) warnSuspects(paths []string) {
 	var shown examples
-	var list []byte
 	for _, path := range paths {
 		shown.add(path)
-		list = append(append(list, path...), 0)
 	}
-	if file := filepath.Join(j.dir, listName); shown.more && !j.opts.DryRun && os.WriteFile(file, list, 0o600) == nil {
-		format += "\nto list them: xargs -0 -n 1 echo <" + strings.ReplaceAll(output.ShellQuote(file), "%", "%%")
+	format := "repeating %s that changed during the earlier run; tasks that did not finish may have modified them"
+	if shown.more && !f.run.opts.DryRun {
+		file := filepath.Join(f.run.dir, "modified")
+		if os.WriteFile(file, []byte(strings.Join(paths, "\x00")+"\x00"), 0o600) == nil {
+			format += "\nto list them: xargs -0 -n 1 echo <" + strings.ReplaceAll(output.ShellQuote(file), "%", "%%")
+		}
 	}
-	j.warn(shown.appendTo(nil, format, noun))
+	f.run.opts.warnAll(shown.appendTo(nil, format, "item"))
 }

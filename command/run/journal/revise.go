@@ -2,372 +2,270 @@ package journal
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// maxUnlisted bounds the successes that are kept for items that the list no longer has, to about 100 MB.
-const maxUnlisted = 1 << 20
+// revision decides which successes of the earlier run still count. It fills in the progress, and passes them to the new journal.
+type revision struct {
+	run      *run
+	earlier  *Earlier
+	list     *itemList
+	compare  *comparer
+	next     *rewrite
+	progress *Progress
+	found    *findings
+	resized  bool // see commandState
 
-// reviseAll decides which successes of the earlier run still count, and writes what is needed of them.
-func (r *revision) reviseAll() {
-	r.outputs, r.voided = map[uint64]bool{}, map[uint64]bool{}
-	r.foreign = map[string]string{}
-	hasVoid, number := false, -1
-	r.earlier.visit(func(name string) {
-		if r.opts.Mode != All { // a task that did not succeed may have written files too
-			r.void(&success{Members: []member{{Name: name}}})
-		}
-	}, func(s *success) {
-		number++
-		r.noteForeign(s)
-		hasVoid = hasVoid || s.Void
-		if !s.Void {
-			r.revise(s, r.verdict.Differences[number])
-		}
-	})
-	if !hasVoid {
-		return
-	}
-	r.earlier.visit(nil, func(s *success) {
-		if s.Void {
-			if r.opts.Mode == All {
-				s.Members = r.neededMembers(s)
-			}
-			r.void(s)
-		}
-	})
+	batcher *batcher // nil unless the plan has batches
 }
 
+func (r *revision) reviseAll(verdict deps.Verdict) {
+	h, plan, p := &r.earlier.history, r.run.plan, r.progress
+	r.found.hadSuccess = make([]bool, plan.Items)
+	if plan.Batches {
+		r.batcher = &batcher{plan: plan, list: r.list, history: h, resized: r.resized, labels: make([]int32, plan.Items), lost: map[uint64]int32{}}
+	}
+	hasVoid, number := false, 0
+	h.visit(r.next.keepName, func(s *success) {
+		r.next.outputs.noteForeign(s, r.list)
+		if s.Void {
+			hasVoid = true
+		} else {
+			r.revise(s, verdict.Differences[number])
+		}
+		number++
+	})
+	if hasVoid { // their outputs are leftovers unless a success that counts has them, so they come last
+		h.visit(nil, r.next.keepVoid)
+	}
+	slices.SortFunc(p.replays, func(a, b replay) int { return int(a.item - b.item) })
+	if r.batcher == nil {
+		return
+	}
+	if r.run.opts.Mode != All && slices.Contains(p.states, Pending) {
+		r.batcher.labelUnfinished(r.found.hadSuccess)
+	}
+	p.batches = r.batcher.form(p.states)
+	r.next.put(numberUnfinished(p.batches, p.states))
+	r.found.warnings = r.batcher.appendWarning(r.found.warnings)
+}
+
+// candidate is a success that has items in the list.
+type candidate struct {
+	*success
+	decoded *deps.Trace // its trace, or nil
+	items   []int       // the positions of its members in the list, or -1
+	stale   string      // why it no longer counts for any member, or ""
+}
+
+// revise handles a success that counted in the earlier run. difference is that of its trace.
 func (r *revision) revise(s *success, difference deps.Difference) {
-	t := s.trace()
-	s.Outdated = s.Outdated || r.change.all != "" || r.change.untraced != "" && s.needsFallback(t)
-	s.Resized = s.Resized || r.otherSize
-	items, listed := make([]int, len(s.Members)), false // -1 for those that the list does not have
-	for i, m := range s.Members {
-		items[i] = r.find(m.Name, m.Repeat)
-		if items[i] >= 0 && r.states[items[i]] != Pending {
-			items[i] = -1 // another success counts for it
-		} else if items[i] >= 0 {
-			r.seen[items[i]], listed = true, true
-		}
+	t, change := s.trace(), r.compare.change
+	if change.all != "" || (change.untraced != "" && s.needsFallback(t)) {
+		s.Outdated = true
 	}
-	if !listed {
-		r.keepUnlisted(s, t)
+	s.Resized = s.Resized || r.resized
+	items := r.findMembers(s)
+	switch {
+	case len(items) == 0 || slices.Max(items) < 0:
+		r.next.keepUnlisted(s, t)
 		return
-	}
-	if slices.ContainsFunc(items, r.plan.isLost) {
+	case slices.ContainsFunc(items, r.run.plan.isLost):
 		for _, m := range s.Members {
-			r.noteRepeated(&m)
+			r.found.noteRepeated(&m)
 		}
-		r.void(s)
+		r.next.void(s)
+		return
+	case r.run.opts.Mode == All:
+		r.next.voidReplaced(s)
 		return
 	}
-	if r.opts.Mode == All {
-		if s.consumedItems() {
-			s.Outputs = nil // see void
-		}
-		r.void(&success{Outputs: s.Outputs, Written: s.Written, Versions: s.Versions, Members: r.neededMembers(s)})
-		return
+
+	c := &candidate{success: s, decoded: t, items: items, stale: cmp.Or(r.compare.compareCommand(s, t), difference.String())}
+	done := r.doneMembers(c)
+	repeats := !slices.Contains(done, true)
+	if r.batcher != nil {
+		r.batcher.addSuccess(s, items, repeats, r.compare)
 	}
-	stale := cmp.Or(r.findStaleness(s, t), difference.String())
-	done := r.doneMembers(s, t, items, stale)
-	r.noteBatch(s, items, done)
 	for i, m := range s.Members {
 		if items[i] >= 0 && !done[i] {
-			r.noteRepeated(&m)
+			r.found.noteRepeated(&m)
 		}
 	}
-	if !slices.Contains(done, true) {
-		r.void(s)
-		return
+	if repeats {
+		r.next.void(s)
+	} else {
+		r.keep(c, done)
 	}
-	var kept, dropped []member
-	first := r.plan.Items
+}
+
+// findMembers returns the positions of the members of a success in the list. It has -1 for those that the list lacks, and for those for
+// which another success counts.
+func (r *revision) findMembers(s *success) []int {
+	items := make([]int, len(s.Members))
 	for i, m := range s.Members {
-		if done[i] {
-			kept, r.states[items[i]], first = append(kept, m), Done, min(first, items[i])
-			if m.isEdited() && (stale != "" || m.otherModes) && r.opts.Mode == Resume {
-				r.held.add(m.Name)
-			}
+		item := r.list.find(m.Name, m.Repeat)
+		if item >= 0 && r.progress.states[item] == Pending {
+			r.found.hadSuccess[item] = true
 		} else {
+			item = -1
+		}
+		items[i] = item
+	}
+	return items
+}
+
+// keep makes a success count for the members that are done.
+func (r *revision) keep(c *candidate, done []bool) {
+	p, mode := r.progress, r.run.opts.Mode
+	var kept, dropped []member
+	first := r.run.plan.Items
+	for i, m := range c.Members {
+		if !done[i] {
 			dropped = append(dropped, m)
-		}
-	}
-	s.Shrunk = s.Shrunk || len(dropped) > 0 && !s.modifiedItems()
-	if s.Stdout.Size > 0 {
-		s.Partial = s.Partial || len(dropped) > 0
-		if s.Partial {
-			r.staleStdout.add(kept[0].Name)
-		}
-		r.stdout.replays = append(r.stdout.replays, replay{int32(first), int32(len(kept)), s.Stdout.Offset, s.Stdout.Size})
-	}
-	if s.Continued {
-		r.stdout.continued = append(r.stdout.continued, first)
-	}
-	r.void(&success{Members: dropped})
-	s.Members, s.Unlisted = kept, s.Unlisted && r.opts.Mode == OnlyFailed
-	r.finished++
-	r.reusesUntraced = r.reusesUntraced || s.needsFallback(t)
-	r.carryProducts(s)
-	r.addOutputs(s.Outputs)
-	for _, name := range s.Outputs {
-		r.plan.KeepOutput(name)
-	}
-	r.carry(s, t)
-}
-
-// noteRepeated notes an item that runs again, if it is still as its task has edited it.
-func (r *revision) noteRepeated(m *member) {
-	if m.isEdited() && statFiles([]string{m.Name}, false).stamp.Visible == m.Stamp.Visible {
-		r.twice.add(m.Name)
-	}
-}
-
-// findStaleness returns why a success no longer counts for any member, apart from its trace t and its {out}, or "".
-func (r *revision) findStaleness(s *success, t *deps.Trace) string {
-	switch {
-	case r.change.all != "":
-		return r.change.all
-	case s.Outdated:
-		return cmp.Or(r.change.untraced, r.earlier.Changed, "the command changed")
-	case !s.needsFallback(t):
-		return ""
-	}
-	began := s.Run
-	if s.Continued { // its checkpoint is older
-		began = min(began, r.earlier.Since)
-	}
-	if script := r.lastScriptChange(); script.path != "" && script.time > began {
-		return fmt.Sprintf("%q changed", script.path)
-	}
-	return r.change.untraced
-}
-
-// wouldRepeat reports whether a listed success runs again for a reason outside its trace.
-func (r *revision) wouldRepeat(s *success) bool {
-	t := s.trace()
-	if s.consumedItems() || r.opts.Mode == OnlyFailed {
-		return false
-	}
-	if r.findStaleness(s, t) != "" && !s.editedInPlace() || r.compareOutputs(s) != "" {
-		return true
-	}
-	return slices.ContainsFunc(s.Members, func(m member) bool {
-		item := r.find(m.Name, m.Repeat)
-		return item < 0 || r.plan.isLost(item) || r.compareMember(s, t, &m, item) != "" ||
-			!r.plan.Batches && r.signature(r.unit(item)) != s.Signature
-	})
-}
-
-// doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout. stale is why it no longer
-// counts, or "".
-func (r *revision) doneMembers(s *success, t *deps.Trace, items []int, stale string) []bool {
-	done, consumed := make([]bool, len(items)), make([]bool, len(items))
-	held := stale != "" && s.editedInPlace() // nothing is a reason to edit a file twice: its original is gone
-	reason := stale
-	if held || stale == "" {
-		reason = r.compareOutputs(s)
-	}
-	if reason == "" && r.opts.Mode == Resume && !r.plan.Batches && !s.modifiedItems() && r.plan.Key(r.unit(slices.Max(items))) != "" {
-		if slices.Contains(items, -1) || !r.isSameUnit(s, items) { // with another {#}, the command names the files of another item
-			reason = "its number or its {out} changed"
-		}
-	}
-	keepsChanged := r.opts.Mode == OnlyFailed && r.plan.PieceBytes == 0 // pieces of two versions of a file must not be mixed
-	if r.opts.Mode == OnlyFailed && reason != "" {                      // it only reports changes
-		r.noteKept(reason)
-		reason, held = "", false
-	}
-	for i := range s.Members {
-		m := &s.Members[i]
-		if items[i] < 0 {
 			continue
 		}
-		why := reason
-		if why == "" && held && !m.Modified {
-			why = stale
-		} else if why == "" {
-			why = r.compareMember(s, t, m, items[i])
-		}
-		done[i], consumed[i] = why == "" || keepsChanged, r.staysConsumed(m)
-		if why != "" && keepsChanged {
-			r.noteKept(why)
-		} else if why != "" && !consumed[i] {
-			r.noteReason(items[i], why)
+		kept = append(kept, m)
+		p.states[c.items[i]] = Done
+		first = min(first, c.items[i])
+		wouldRepeat := c.stale != "" || m.otherModes
+		if wouldRepeat && m.isEdited() && mode == Resume {
+			r.found.held.add(m.Name)
 		}
 	}
-	valid := slices.Contains(done, true) && r.stillCounts(s, items, done)
-	if r.plan.Groups && (slices.Contains(consumed, false) || !r.isSameUnit(s, items)) {
+	if len(dropped) > 0 {
+		c.Shrunk = c.Shrunk || !c.modifiedItems()
+		c.Partial = c.Partial || c.Stdout.Size > 0
+	}
+	if c.Stdout.Size > 0 {
+		if c.Partial {
+			r.found.staleStdout.add(kept[0].Name)
+		}
+		p.replays = append(p.replays, replay{int32(first), int32(len(kept)), c.Stdout.Offset, c.Stdout.Size})
+	}
+	if c.Continued {
+		p.continued = append(p.continued, first)
+	}
+	p.finished++
+	if c.needsFallback(c.decoded) {
+		r.found.reusesUntraced = true
+	}
+	r.next.outputs.add(c.Outputs...)
+	for _, name := range c.Outputs {
+		r.run.plan.KeepOutput(name)
+	}
+	r.next.void(&success{Members: dropped})
+	c.Members, c.Unlisted = kept, c.Unlisted && mode == OnlyFailed
+	r.next.carry(c.success, c.decoded)
+}
+
+// doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
+func (r *revision) doneMembers(c *candidate) []bool {
+	unchanged, consumed := r.compareMembers(c)
+	counts := slices.Contains(unchanged, true) && r.stillCounts(c, unchanged)
+	if r.run.plan.Groups && (slices.Contains(consumed, false) || !r.run.plan.isSameUnit(c.success, c.items)) {
 		clear(consumed) // its task reports the missing files
 	}
-	if valid || slices.Contains(consumed, true) {
-		s.Stdout = r.stdout.adopt(s.Stdout)
+	if counts || slices.Contains(consumed, true) {
+		c.Stdout = r.progress.stdout.adopt(c.Stdout)
 	}
-	if valid && s.Stdout.Size >= 0 {
-		return done
+	if counts && c.Stdout.Size >= 0 {
+		return unchanged
 	}
-	for i, item := range items {
-		if done[i] && !consumed[i] && valid {
-			r.noteReason(item, "its stdout was not kept (the limit is 1 GiB)")
-		} else if done[i] && !consumed[i] {
-			r.noteReason(item, "its batch or group changed")
-		}
+	reason := "its batch or group changed"
+	if counts {
+		reason = "its stdout was not kept (the limit is 1 GiB)"
 	}
-	for i, m := range s.Members {
+	for i, m := range c.Members {
 		if consumed[i] {
-			r.cannotRunAgain.add(m.Name)
+			r.found.cannotRunAgain.add(m.Name)
+		} else if unchanged[i] {
+			r.found.noteReason(c.items[i], reason)
 		}
 	}
 	return consumed
 }
 
-// compareOutputs says how the outputs of a success differ from what its task has left, or returns "" and refreshes their stamp.
-func (r *revision) compareOutputs(s *success) (reason string) {
-	now := r.stampOutputs(s.Outputs, s.Written)
-	if now.Content == s.Written.Content && (now.Visible != 0 && len(s.Outputs) == 1 || !slices.ContainsFunc(s.Outputs, r.isOutputGone)) {
-		if now.Visible != s.Written.Visible {
-			s.Versions = nil
+// compareMembers returns which members of a success have no reason of their own to run again, and which cannot because their task has
+// consumed them.
+func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
+	onlyFailed := r.run.opts.Mode == OnlyFailed
+	held := c.stale != "" && c.editedInPlace() // nothing is a reason to edit a file twice, because its original is gone
+	common := r.commonReason(c, held)
+	if onlyFailed && common != "" { // it only reports changes
+		r.found.noteKept(common)
+		common, held = "", false
+	}
+	keepsChanged := onlyFailed && !r.run.plan.hasPieces() // pieces of two versions of a file must not be mixed
+
+	unchanged, consumed = make([]bool, len(c.items)), make([]bool, len(c.items))
+	for i, item := range c.items {
+		if item < 0 {
+			continue
 		}
-		s.Written = now
-		return ""
-	}
-	versions, anyIgnored := r.outputVersions(s), false
-	for i, name := range s.Outputs {
-		switch path := r.paths.outputPath(name); {
-		case r.paths.isIgnored(path):
-			anyIgnored = true
-		case r.isOutputGone(name):
-			return fmt.Sprintf("%q is gone", path)
-		case r.outputVersion(name) != versions[i]:
-			return fmt.Sprintf("%q changed", path)
+		m, reason := &c.Members[i], common
+		switch {
+		case reason != "":
+		case held && !m.Modified:
+			reason = c.stale
+		default:
+			reason = r.compare.compareMember(c.success, c.decoded, m, item)
+		}
+		unchanged[i], consumed[i] = reason == "" || keepsChanged, r.earlier.staysConsumed(m)
+		switch {
+		case reason == "":
+		case keepsChanged:
+			r.found.noteKept(reason)
+		case !consumed[i]:
+			r.found.noteReason(item, reason)
 		}
 	}
-	if anyIgnored {
-		return ""
-	}
-	return fmt.Sprintf("%q changed", r.paths.outputPath(s.Outputs[0]))
+	return unchanged, consumed
 }
 
-// compareMember says how an item differs from its state after its task, or returns "" and refreshes its stamp.
-func (r *revision) compareMember(s *success, t *deps.Trace, m *member, item int) (reason string) {
-	files := r.statItem(item)
-	now := m.Stamp
-	if files.stamp.Visible == m.Stamp.Visible {
-		now = files.read(m.Stamp, m.Modified)
+// commonReason returns why all members of a success run again, or "". With held, its being stale is no such reason.
+func (r *revision) commonReason(c *candidate, held bool) string {
+	if c.stale != "" && !held {
+		return c.stale
 	}
-	m.otherModes = r.plan.Files && files.modes != m.Modes
-	// Other permissions are not worth modifying it twice.
-	if files.stamp.Visible != m.Stamp.Visible || now.Content != m.Stamp.Content || m.otherModes && !m.Modified {
-		return fmt.Sprintf("%q changed", strings.ReplaceAll(r.label(m.Name), "\x00", " "))
+	if reason := r.compare.compareOutputs(c.success); reason != "" {
+		return reason
 	}
-	m.Stamp = now
-	if m.isConsumed() || !s.needsFallback(t) {
+	plan := r.run.plan
+	if r.run.opts.Mode != Resume || plan.Batches || c.modifiedItems() {
 		return ""
 	}
-	return cmp.Or(r.compareNamed(s, m, item), r.compareProducts(m))
+	usesPosition := plan.Key(plan.unit(slices.Max(c.items))) != ""
+	if usesPosition && (slices.Contains(c.items, -1) || !plan.isSameUnit(c.success, c.items)) {
+		return "its number or its {out} changed" // with another {#}, the command names the files of another item
+	}
+	return ""
 }
 
 // stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of what a task has written belongs
 // to which member, so they count for all or none, unless running again would modify items twice.
-func (r *revision) stillCounts(s *success, items []int, unchanged []bool) bool {
-	all := !slices.Contains(unchanged, false)
+func (r *revision) stillCounts(c *candidate, unchanged []bool) bool {
+	plan, all := r.run.plan, !slices.Contains(unchanged, false)
 	switch {
-	case r.plan.Groups:
-		return all && r.isSameUnit(s, items)
-	case r.opts.Mode == OnlyFailed, s.modifiedItems():
+	case plan.Groups:
+		return all && plan.isSameUnit(c.success, c.items)
+	case r.run.opts.Mode == OnlyFailed, c.modifiedItems():
 		return true
-	case !r.plan.Batches:
-		return all && r.isSameUnit(s, items)
-	case s.Resized && s.hasResults():
-		for _, item := range items {
-			r.noteReason(item, "-n or -max-bytes changed")
+	case !plan.Batches:
+		return all && plan.isSameUnit(c.success, c.items)
+	case c.Resized && c.hasResults():
+		for _, item := range c.items {
+			r.found.noteReason(item, "-n or -max-bytes changed")
 		}
 		return false
+	case !all || c.Shrunk:
+		return false
 	}
-	return all && !s.Shrunk && (s.Stdout.Size == 0 || slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1)
+	return c.Stdout.Size == 0 || isConsecutive(c.items) // its stdout needs one position among that of other items
 }
 
-// isSameUnit reports whether the items, which are all in the list, are a unit with the same command line as before.
-func (r *revision) isSameUnit(s *success, items []int) bool {
-	unit := r.unit(items[0])
-	first, end := r.plan.Range(unit)
-	return len(items) == end-first && slices.Min(items) == first && slices.Max(items) == end-1 && r.signature(unit) == s.Signature
-}
-
-func (s *success) modifiedItems() bool {
-	return slices.ContainsFunc(s.Members, func(m member) bool { return m.Modified })
-}
-
-// editedInPlace reports whether a task's only result is its changed item. In a directory, tasks more likely add their outputs.
-func (s *success) editedInPlace() bool {
-	return len(s.Outputs) == 0 && slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() && !isDir(m.Name) })
-}
-
-func (m *member) isDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
-
-func (m *member) isEdited() bool { return m.Modified && !m.isConsumed() }
-
-// keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
-// another task may have replaced their outputs.
-func (r *revision) keepUnlisted(s *success, t *deps.Trace) {
-	needed := slices.ContainsFunc(s.Members, func(m member) bool { return m.isEdited() || m.Emptied })
-	omitted := r.opts.Mode != All && !slices.ContainsFunc(s.Members, func(m member) bool { return !r.isOmitted(m.Name) })
-	fits := s.Stdout.Size == 0 || omitted && r.stdout.limit-s.Stdout.Size > maxStdoutBytes/2 // the rest is for listed items
-	switch {
-	case r.opts.Mode == All && !needed && len(s.Outputs) == 0:
-	case len(s.Outputs) > 0 && !omitted, !fits && !needed:
-		r.void(s)
-	case r.unlisted < maxUnlisted:
-		r.unlisted++
-		s.Stdout, s.Unlisted = r.stdout.adopt(s.Stdout), true
-		r.carryProducts(s)
-		r.carry(s, t)
-	}
-}
-
-// isOmitted reports whether an item that the list lacks is only left out of this run, so that its outputs are still good. Those of a row
-// are not: they have its number.
-func (j *Journal) isOmitted(name string) bool { return j.plan.Sweep || j.plan.Files && !isGone(name) }
-
-// neededMembers returns the members that a run of everything must know. Whatever the tasks of the others wrote is an item now.
-func (r *revision) neededMembers(s *success) []member {
-	return slices.DeleteFunc(slices.Clone(s.Members), func(m member) bool {
-		return r.find(m.Name, 0) < 0 && (len(s.Outputs) == 0 || !r.isOmitted(m.Name))
-	})
-}
-
-// void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
-// that their tasks wrote. Outputs of consumed items are forgotten, so that they never count as leftovers.
-func (r *revision) void(s *success) {
-	v := success{Void: true, Trace: r.remainingOutputs(s)}
-	if !s.consumedItems() {
-		versions := r.outputVersions(s)
-		for i, name := range s.Outputs {
-			if hash := xxh3.HashString(name); !r.voided[hash] && (!s.Void || r.isLeftover(name)) {
-				v.Outputs, v.Versions, r.voided[hash] = append(v.Outputs, name), append(v.Versions, versions[i]), true
-			}
-		}
-	}
-	hasUnlisted := false
-	for _, m := range s.Members {
-		if listed := r.find(m.Name, 0) >= 0; (listed || r.plan.Sweep) && len(v.Outputs) > 0 || !listed && r.plan.Files {
-			v.Members, hasUnlisted = append(v.Members, member{Name: m.Name}), hasUnlisted || !listed
-		}
-	}
-	if hasUnlisted {
-		r.unlisted++
-		if r.unlisted > maxUnlisted {
-			return
-		}
-	}
-	if len(v.Members)+len(v.Outputs)+len(v.Trace) > 0 {
-		r.hasLeftovers = r.hasLeftovers || len(v.Outputs) > 0
-		r.put(&v)
-	}
+func isConsecutive(items []int) bool {
+	return slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1
 }

@@ -2,14 +2,12 @@ package journal
 
 import (
 	"bytes"
-	"cmp"
 	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
@@ -22,40 +20,41 @@ type scriptChange struct {
 	time int64
 }
 
+func (c scriptChange) isAfter(t int64) bool { return c.path != "" && c.time > t }
+
 // lastScriptChange returns the script below the working directory that has changed last, if that was after the first known run began.
-func (j *Journal) lastScriptChange() scriptChange {
-	if j.script != nil {
-		return *j.script
+func (e *Earlier) lastScriptChange() scriptChange {
+	if e.script == nil {
+		e.script = new(e.findScriptChange())
 	}
-	j.script = &scriptChange{time: j.earlier.Runs[0].Start}
-	var outputs []scriptChange // unless few items have one
-	for path, info := range j.paths.walkProject(j.opts.Command.Modules) {
-		_, changed := deps.InodeState(info)
-		if changed <= j.script.time || !isScript(path) {
+	return *e.script
+}
+
+func (e *Earlier) findScriptChange() scriptChange {
+	last := scriptChange{time: e.history.Runs[0].Start}
+	var outputs []string // scripts that tasks seem to have written
+	var lastOutput scriptChange
+	for path, info := range e.paths.walkProject(e.opts.Command.Modules) {
+		changed := changeTime(info)
+		if changed <= last.time || !isScript(path) {
 			continue
 		}
-		switch name := j.paths.Resolve(path); {
-		case j.writers.Has(name):
-		case j.origins.isUntracedOutput(name):
-			outputs = append(outputs, scriptChange{name, changed})
+		switch name := e.paths.Resolve(path); {
+		case e.writers.Has(name):
+		case e.origins.isUntracedOutput(name):
+			outputs = append(outputs, name)
+			if changed > lastOutput.time {
+				lastOutput = scriptChange{name, changed}
+			}
 		default:
-			*j.script = scriptChange{path, changed}
+			last = scriptChange{path, changed}
 		}
 	}
-	if len(outputs) > 0 && !j.areUsualOutputs(outputs) {
-		*j.script = slices.MaxFunc(append(outputs, *j.script), func(a, b scriptChange) int { return cmp.Compare(a.time, b.time) })
+	if lastOutput.time >= last.time && !e.origins.isUsual(outputs) { // few items have one, so the user has written them
+		return lastOutput
 	}
-	return *j.script
+	return last
 }
-
-func (j *Journal) areUsualOutputs(scripts []scriptChange) bool {
-	paths, all := make([]string, len(scripts)), make([]int, len(scripts))
-	for i, script := range scripts {
-		paths[i], all[i] = script.path, i
-	}
-	return j.origins.isUsual(paths, all)
-}
-
 func isScript(path string) bool {
 	return scriptscan.HasCodeExt(path) || bytes.HasPrefix(readHead(path), []byte("#!"))
 }
@@ -72,15 +71,21 @@ func (p *paths) walkProject(others []string) iter.Seq2[string, fs.FileInfo] {
 			}
 			for _, e := range entries {
 				path := p.clean(filepath.Join(dirs[0], e.Name()))
-				if e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name()) || p.isItem(path) || p.isOut(path) || p.isIgnored(path) {
+				if p.isExcluded(path) {
 					continue
 				}
 				switch info, err := os.Stat(path); {
 				case err != nil:
-				case e.IsDir(), info.IsDir() && dirs[0] == "." && p.isListable(realPath(p.absolute(path))): // deeper links may be cycles
+				case e.IsDir():
 					dirs = append(dirs, path)
-				case info.Mode().IsRegular() && !yield(path, info):
-					return
+				case info.IsDir():
+					if dirs[0] == "." && p.isListable(realPath(p.absolute(path))) { // deeper links may be cycles
+						dirs = append(dirs, path)
+					}
+				case info.Mode().IsRegular():
+					if !yield(path, info) {
+						return
+					}
 				}
 			}
 		}

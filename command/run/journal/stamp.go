@@ -43,6 +43,15 @@ type setFile struct {
 	changed int64
 }
 
+// statFile is statFiles for one path that does not count if it is a directory.
+func statFile(path string) fileSet { return statFiles([]string{path}, false) }
+
+// changeTime returns when the inode of a file last changed.
+func changeTime(info fs.FileInfo) int64 {
+	_, changed := deps.InodeState(info)
+	return changed
+}
+
 // statFiles finds the regular files among paths and, with trees, in the directories among them.
 func statFiles(paths []string, trees bool) fileSet { return statFilesExcept(paths, trees, nil) }
 
@@ -122,7 +131,7 @@ func Version(path string) uint64 {
 // awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
 func awaitFileClock(t time.Time, probe string) {
 	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {
-		if os.Chtimes(probe, now, now) != nil || statFiles([]string{probe}, false).changed > t.UnixNano() {
+		if os.Chtimes(probe, now, now) != nil || statFile(probe).changed > t.UnixNano() {
 			return
 		}
 		time.Sleep(time.Millisecond) // nothing signals a tick of that clock

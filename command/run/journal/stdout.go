@@ -24,16 +24,7 @@ type stdoutStore struct {
 	earlier *os.File // the file of the earlier run; it may be the same as file, or nil
 	limit   int64    // what may still be added
 	current extent   // being written
-	replays []replay // by item
 	reader  *bufio.Reader
-
-	continued []int // the first item of each finished task that had continued from a checkpoint
-}
-
-// replay is stdout of an earlier run, which is printed in the place of an item.
-type replay struct {
-	item, count  int32
-	offset, size int64
 }
 
 func stdoutPath(dir string, generation int64) string {
@@ -42,12 +33,14 @@ func stdoutPath(dir string, generation int64) string {
 
 // open continues the file of the earlier run, or begins a new one if that is mostly garbage. It returns the generation.
 func (s *stdoutStore) open(dir string, h *history, discard, readOnly bool) (generation int64, err error) {
-	if h.file != nil {
+	if h.exists() {
 		s.earlier, _ = os.OpenFile(stdoutPath(dir, h.Generation), os.O_RDWR, 0) // without it, the items that printed run again
 	}
 	if s.earlier != nil {
 		s.current.Offset, err = s.earlier.Seek(0, io.SeekEnd)
-		if readOnly || err == nil && (s.current.Offset == 0 || !discard && s.current.Offset < 2*h.stdoutBytes+minGarbageBytes) {
+		isMostlyGarbage := discard || s.current.Offset >= 2*h.stdoutBytes+minGarbageBytes
+		isUsable := err == nil && (s.current.Offset == 0 || !isMostlyGarbage)
+		if isUsable || readOnly {
 			s.file = s.earlier
 			return h.Generation, nil
 		}
@@ -59,6 +52,15 @@ func (s *stdoutStore) open(dir string, h *history, discard, readOnly bool) (gene
 	return h.Generation + 1, err
 }
 
+// reopen continues the file of a generation.
+func (s *stdoutStore) reopen(dir string, generation int64) (err error) {
+	if s.file, err = os.OpenFile(stdoutPath(dir, generation), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
+		return err
+	}
+	s.current.Offset, err = s.file.Seek(0, io.SeekEnd)
+	return err
+}
+
 // removeOthers removes the files of other generations.
 func (s *stdoutStore) removeOthers(dir string) {
 	if s.earlier != nil && s.earlier != s.file {
@@ -67,7 +69,8 @@ func (s *stdoutStore) removeOthers(dir string) {
 	s.earlier = nil
 	entries, _ := os.ReadDir(dir) // the next run tries again
 	for _, e := range entries {
-		if path := filepath.Join(dir, e.Name()); strings.HasPrefix(e.Name(), stdoutPrefix) && path != s.file.Name() {
+		path := filepath.Join(dir, e.Name())
+		if strings.HasPrefix(e.Name(), stdoutPrefix) && path != s.file.Name() {
 			_ = os.Remove(path)
 		}
 	}
@@ -132,29 +135,4 @@ func (s *stdoutStore) close() {
 	if s.file != nil {
 		_ = s.file.Close() // the checksums notice what was lost
 	}
-}
-
-// Continued returns how many finished tasks of earlier runs had continued from a checkpoint, and an item of one.
-func (j *Journal) Continued() (tasks, item int) {
-	tasks = len(j.stdout.continued)
-	if tasks > 0 {
-		item = j.stdout.continued[0]
-	}
-	return tasks, item
-}
-
-// HasReplays reports whether Replay has anything left to emit.
-func (j *Journal) HasReplays() bool { return len(j.stdout.replays) > 0 }
-
-// Replay calls emit, in the order of the list, for each finished task that printed something, has not been replayed, and begins before an
-// item. The task had count items, starting with first.
-func (j *Journal) Replay(before int, emit func(first, count int, stdout io.Reader) error) error {
-	s := &j.stdout
-	for ; len(s.replays) > 0 && int(s.replays[0].item) < before; s.replays = s.replays[1:] {
-		r := s.replays[0]
-		if err := emit(int(r.item), int(r.count), io.NewSectionReader(s.file, r.offset, r.size)); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -1,7 +1,6 @@
 package journal
 
 import (
-	"bytes"
 	"io"
 	"io/fs"
 	"maps"
@@ -73,7 +72,8 @@ func (w *words) addScript(script string) {
 	for _, pattern := range wordPatterns {
 		previous := ""
 		for _, word := range pattern.FindAllString(script, -1) {
-			if word := w.expand(word); previous == ">" || previous == "tee" {
+			word := w.expand(word)
+			if previous == ">" || previous == "tee" {
 				w.addRoot(word)
 			} else {
 				w.addWord(word)
@@ -154,11 +154,14 @@ func (w *words) lookPath(word string) string {
 
 func (w *words) addFile(path string) {
 	path = w.paths.clean(path)
-	if _, known := w.roles[path]; known || !isInput(path) || isWithin(path, "/dev", "/proc", "/sys") || w.isOwn(path) {
+	if _, known := w.roles[path]; known {
+		return
+	}
+	if !isInput(path) || isWithin(path, "/dev", "/proc", "/sys") || w.isOwn(path) {
 		return
 	}
 	w.roles[path] = roleData
-	if head := readHead(path); scriptscan.HasCodeExt(path) || bytes.HasPrefix(head, []byte("#!")) || scriptscan.IsExecutable(head) {
+	if isScript(path) || scriptscan.IsExecutable(readHead(path)) {
 		w.roles[path] = roleProgram
 	}
 }
@@ -198,10 +201,11 @@ func (w *words) addTrees(glob string, readsItems bool) {
 	visit := func(root, path string, e fs.DirEntry) (enter bool) {
 		path = filepath.Clean(path)
 		switch {
-		case path != root && (e.Name()[0] == '.' || slices.Contains(packageDirs, e.Name())), w.isOwn(path):
+		case path != root && isHiddenOrPackage(e.Name()), w.isOwn(path):
 			return false
 		case w.paths.isItem(path):
-			items, readsItems = append(items, path), readsItems && !e.IsDir()
+			items = append(items, path)
+			readsItems = readsItems && !e.IsDir()
 			return false
 		}
 		files = append(files, path)
@@ -209,7 +213,8 @@ func (w *words) addTrees(glob string, readsItems bool) {
 	}
 	for _, root := range roots {
 		root = w.paths.clean(root)
-		if glob != "." && (!w.paths.isListable(root) || glob[0] == '*' && root[0] == '.') {
+		isHidden := glob[0] == '*' && root[0] == '.'
+		if glob != "." && (isHidden || !w.paths.isListable(root)) {
 			continue
 		}
 		start := root

@@ -71,11 +71,11 @@ func (s *Source) HasItems() bool {
 }
 
 // List lists the items. j may be nil. concurrency is the number of tasks that the target runs at a time.
-func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) (workload.Selection, error) {
+func (s *Source) List(ctx context.Context, earlier *journal.Earlier, concurrency int) (workload.Selection, error) {
 	o := s.options
 	o.Streams = []io.Writer{s.ui.Stdout, s.ui.Stderr}
 	if s.req.Resume.SkipsItems() && !s.req.Pieces.IsSet() {
-		o.Amend, o.Spent = j.Amend, j.Spent
+		o.Amend, o.Spent = earlier.Amend, earlier.Spent
 	}
 	list, err := items.Read(ctx, o)
 	if err != nil {
@@ -90,7 +90,7 @@ func (s *Source) List(ctx context.Context, j *journal.Journal, concurrency int) 
 	}
 	selection := workload.Selection{List: list, FromStdin: s.fromStdin}
 	if s.req.Pieces.IsSet() {
-		selection.Pieces, err = s.cut(ctx, list, j.PieceBytes(), concurrency)
+		selection.Pieces, err = s.cut(ctx, list, earlier.PieceBytes(), concurrency)
 	}
 	return selection, err
 }

@@ -3,7 +3,6 @@ package orphan
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,28 +15,32 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+const (
+	// orphanTimeout bounds the wait for the tasks of an orphan to end, and for each of its results. Their node may be lost.
+	orphanTimeout = time.Minute
+	// lingerTime is how long tasks may live after their run was cancelled, or after a temporary cluster has lost its server.
+	lingerTime = time.Minute
+)
+
 // Adopt stops the run in place that this command has left behind, and collects its successes. It must precede the recovery of -o and the
 // listing of items.
-func Adopt(ctx context.Context, env target.Env, req *request.Request, state *resume.State) error {
-	if state.Journal == nil {
+func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *resume.Earlier) error {
+	tracker := Open(earlier.Dir)
+	if tracker == nil || tracker.record.InPlace == nil {
 		return nil
 	}
-	a := adoption{ui: env.UI, conn: env.Conn, journal: state.Journal, outDir: req.Output.Dir}
-	data, _ := os.ReadFile(state.Path(orphanFile)) // usually there is none
-	if json.Unmarshal(data, &a.orphan) != nil {
-		return nil //nolint:nilerr // its command has submitted nothing
-	}
+	a := adoption{ui: env.UI, conn: env.Conn, journal: earlier.Journal, outDir: req.Output.Dir, orphan: *tracker.record.InPlace}
 	switch {
 	case a.orphan.Run == "":
-		state.Journal.WarnLateChanges(lingerTime)
+		earlier.Journal.WarnLateChanges(lingerTime)
 	case req.Output.DryRun:
 		env.UI.Warnf("run %s has outlived its command: without -dry-run, it is stopped, and what it has finished counts",
 			output.Escape(a.orphan.Run))
@@ -47,7 +50,7 @@ func Adopt(ctx context.Context, env target.Env, req *request.Request, state *res
 		}
 	}
 	if !req.Output.DryRun {
-		Forget(state)
+		tracker.ClearInPlace()
 	}
 	return nil
 }
@@ -56,9 +59,9 @@ func Adopt(ctx context.Context, env target.Env, req *request.Request, state *res
 type adoption struct {
 	ui      *output.UI
 	conn    *connection.Settings
-	journal *journal.Journal
+	journal *journal.Earlier
 	outDir  string
-	orphan  record
+	orphan  inPlaceRun
 }
 
 func (a *adoption) run(ctx context.Context) error {
@@ -66,7 +69,7 @@ func (a *adoption) run(ctx context.Context) error {
 	if err == nil && !a.orphan.Pieces {
 		err = a.collect(ctx, client, end)
 	}
-	extendErr := a.journal.ExtendEarlier(end)
+	extendErr := a.journal.Extend(end)
 	switch {
 	case ctx.Err() != nil:
 		return &exit.Error{Code: exit.Interrupted}

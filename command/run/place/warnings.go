@@ -8,15 +8,15 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 )
 
-// WarnAboutResults reports results that are probably not what the user expects. j may be nil.
-func (o *Out) WarnAboutResults(j *journal.Journal) {
+// WarnAboutResults reports results that are probably not what the user expects. progress may be nil.
+func (o *Out) WarnAboutResults(progress *journal.Progress) {
 	command := o.work.Command
 	if command.UsesOut() {
-		o.warnStale(j)
+		o.warnStale(progress)
 	}
 	if command.WritesOut() && o.committed.Load() > 0 {
 		o.warnMisplaced()
@@ -61,14 +61,14 @@ func (o *Out) findJoined() string {
 }
 
 // warnStale warns about outputs of an earlier run that had more pieces or batches: a glob over -o would count records twice.
-func (o *Out) warnStale(j *journal.Journal) {
+func (o *Out) warnStale(progress *journal.Progress) {
 	w := o.work
 	var name, noun string
 	switch {
 	case w.Pieces != nil:
 		name, noun = w.Pieces.StaleOutput(w.Request.Output.Dir), "pieces"
 	case w.List.Numbered() && w.List.Len() > 0 && w.List.Out(0) != "":
-		name, noun = o.findStaleBatch(j), "batches"
+		name, noun = o.findStaleBatch(progress), "batches"
 	}
 	if name != "" {
 		o.ui.Warnf("%q is left from a run with more %s, so -o has some records twice\nremove the old outputs, and run again", name, noun)
@@ -76,7 +76,7 @@ func (o *Out) warnStale(j *journal.Journal) {
 }
 
 // findStaleBatch returns an output with the number after that of the last batch, or "".
-func (o *Out) findStaleBatch(j *journal.Journal) string {
+func (o *Out) findStaleBatch(progress *journal.Progress) string {
 	req, next := o.work.Request, strconv.Itoa(o.work.List.Len()+1)
 	entries, _ := os.ReadDir(req.Output.Dir) // a missing directory has none
 	for _, e := range entries {
@@ -88,7 +88,7 @@ func (o *Out) findStaleBatch(j *journal.Journal) string {
 		if err != nil {
 			continue
 		}
-		if req.Resume.Mode == journal.Resume && j.WrittenEarlier(info) { // the journal reports its own leftovers
+		if req.Resume.Mode == journal.Resume && progress.WrittenEarlier(info) { // the journal reports its own leftovers
 			continue
 		}
 		return filepath.Join(req.Output.Dir, e.Name())

@@ -9,17 +9,20 @@ import (
 
 // TestEditThatKeepsSizeAndTime: such an edit was overwritten by the file of a task.
 func TestEditThatKeepsSizeAndTime(t *testing.T) {
-	r := submit(t, map[string]string{"edited": "old", "linked": "old", "private": "old"})
-	sent := r.tree.entries["edited"]
+	t.Chdir(t.TempDir())
+	create(t, map[string]string{"edited": "old", "linked": "old", "private": "old"})
+	tree := newTree(t)
+	must(t, NewBuilder(tree).AddProject(".", true))
+	sent := tree.entries["edited"]
 	for ticked := false; !ticked; { // the file system's clock is coarse
 		must(t, errors.Join(os.WriteFile("edited", []byte("new"), 0o644), os.Chtimes("edited", time.Time{}, time.Unix(0, sent.modified))))
 		info, err := os.Stat("edited")
 		must(t, err)
-		ticked = changeTime(info).After(r.tree.started)
+		ticked = changeTime(info).After(tree.started)
 	}
 	must(t, errors.Join(os.Link("linked", "backup"), os.Chmod("private", 0o400)))
 	for name, want := range map[string]bool{"edited": true, "linked": false, "private": false} {
-		if got := r.tree.Changed(name); got != want {
+		if got := tree.Changed(name); got != want {
 			t.Errorf("%s has changed: got %t, want %t", name, got, want)
 		}
 	}

@@ -36,14 +36,14 @@ func NewAuthor(command, values []string) Author {
 	return Author(xxh3.HashStringSeed(strings.Join(values, "\x00"), xxh3.HashString(strings.Join(command, "\x00"))))
 }
 
-// hasWritten reports whether a task of the same command and items has written all of a file.
-func (h *History) hasWritten(author Author, p string, info fs.FileInfo) bool {
-	earlier, _ := h.find(p, info)
+// HasWritten reports whether a task of the same command and items has written all of a file.
+func (h *History) HasWritten(author Author, p string, info fs.FileInfo) bool {
+	earlier, _ := h.Find(p, info)
 	return author != 0 && earlier == author
 }
 
 // FollowRename gives the state directory dir the history that the working directory had under another name. index is a directory that
-// all working directories share. Errors are ignored, as in add.
+// all working directories share. Errors are ignored, as in Add.
 func FollowRename(dir, index string) {
 	info, err := os.Stat(".")
 	if err != nil || userfile.Inode(info) == 0 {
@@ -69,7 +69,9 @@ func OpenHistory(dir string) (*History, error) {
 	}
 	h := &History{records: map[uint64]Author{}, file: file}
 	data, err := os.ReadFile(name)
-	if end := len(data) / recordBytes * recordBytes; err == nil && (end < len(data) || end > maxRecords*recordBytes) {
+	end := len(data) / recordBytes * recordBytes
+	needsRewrite := end < len(data) || end > maxRecords*recordBytes // it is incomplete, or too long
+	if err == nil && needsRewrite {
 		data = data[max(end-maxRecords/2*recordBytes, 0):end]
 		err = os.WriteFile(name, data, 0o600)
 	}
@@ -94,7 +96,7 @@ func identity(info fs.FileInfo) uint64 { return record(fmt.Sprint("\x00", userfi
 func (h *History) wasRenamed(p string, info fs.FileInfo) (found bool) {
 	if !h.isEmpty() {
 		if _, found = h.records[identity(info)]; found {
-			h.add(p, info, 0)
+			h.Add(p, info, 0)
 		}
 	}
 	return found
@@ -110,14 +112,16 @@ func (h *History) hasPath(p string) (found bool) {
 	return found
 }
 
-func (h *History) find(p string, info fs.FileInfo) (author Author, found bool) {
+// Find reports whether a run has returned a file as it is now, and who has written all of it.
+func (h *History) Find(p string, info fs.FileInfo) (author Author, found bool) {
 	if !h.isEmpty() && !info.IsDir() {
 		author, found = h.records[record(p, info)]
 	}
 	return author, found
 }
 
-func (h *History) add(p string, info fs.FileInfo, author Author) {
+// Add records a file that has been returned.
+func (h *History) Add(p string, info fs.FileInfo, author Author) {
 	if h != nil {
 		data := binary.LittleEndian.AppendUint64(nil, record(p, info))
 		for _, n := range []uint64{uint64(author), xxh3.HashString(p), 0, identity(info), 0} {
@@ -130,6 +134,6 @@ func (h *History) add(p string, info fs.FileInfo, author Author) {
 // Close closes the history.
 func (h *History) Close() {
 	if h != nil {
-		_ = h.file.Close() // as in add
+		_ = h.file.Close() // as in Add
 	}
 }

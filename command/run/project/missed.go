@@ -29,7 +29,7 @@ func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
 		if path.IsAbs(dir) { // no flag sends files there
 			return nil
 		}
-		return deps.Disk{}.Names(t.local(dir))
+		return deps.Disk{}.Names(t.Local(dir))
 	}
 	m.Absent, m.Unlisted = m.add, m.addUnlisted
 	return m
@@ -39,16 +39,20 @@ func (t *Tree) NewMissed(scope *deps.Scope) *Missed {
 // only the kinds of file count that the task has read, and modules if it has failed.
 func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) {
 	switch {
-	case m.tree.SendsToAll(p), m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p):
-	case !l.Python && !isToolDir(m.tree.local(p)):
-		m.add(p)
-	case l.Python && !m.tree.omitted[p] && (slices.Contains(l.Extensions, path.Ext(p)) || failed && m.isImportable(p)):
+	case m.tree.SendsToAll(p):
+	case m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p): // such as -o
+	case !l.Python:
+		if !isToolDir(m.tree.Local(p)) {
+			m.add(p)
+		}
+	case m.tree.omitted[p]:
+	case slices.Contains(l.Extensions, path.Ext(p)), failed && m.isImportable(p):
 		m.add(p)
 	}
 }
 
 func (m *Missed) isImportable(p string) bool {
-	return deps.IsModule(p) || hasMarker(m.tree.local(p), "__init__.py")
+	return deps.IsModule(p) || hasMarker(m.tree.Local(p), "__init__.py")
 }
 
 // add adds a path if the user had it at the submission, and no run has returned it.
@@ -56,26 +60,36 @@ func (m *Missed) add(p string) {
 	if len(m.paths) == maxMissed || path.IsAbs(p) || !m.scope.Counts(p, 0) {
 		return
 	}
-	info, err := os.Stat(m.tree.local(p))
-	if err != nil || isAncestor(p) || m.tree.isStream(info) || m.tree.ChangedSinceStart(p) && !info.IsDir() {
+	info, err := os.Stat(m.tree.Local(p))
+	if err != nil || IsAncestor(p) || m.tree.IsStream(info) || m.tree.ChangedSinceStart(p) {
 		return
 	}
-	if _, isResult := m.tree.history.find(p, info); !isResult && (!info.IsDir() || !m.tree.hasOnlyResults(p)) {
+	_, isResult := m.tree.History.Find(p, info)
+	if info.IsDir() {
+		isResult = m.tree.hasOnlyResults(p)
+	}
+	if !isResult {
 		m.paths[p] = true
 	}
 }
 
 // hasOnlyResults reports whether a directory has no files other than those that runs have returned.
 func (t *Tree) hasOnlyResults(dir string) bool {
-	return !slices.ContainsFunc(deps.Disk{}.Names(t.local(dir)), func(name string) bool {
+	for _, name := range (deps.Disk{}).Names(t.Local(dir)) {
 		p := path.Join(dir, name)
-		info, err := os.Lstat(t.local(p))
-		if err != nil || info.IsDir() {
-			return err == nil && !t.hasOnlyResults(p)
+		info, err := os.Lstat(t.Local(p))
+		if err != nil {
+			continue
 		}
-		_, isResult := t.history.find(p, info)
-		return !isResult
-	})
+		_, isResult := t.History.Find(p, info)
+		if info.IsDir() {
+			isResult = t.hasOnlyResults(p)
+		}
+		if !isResult {
+			return false
+		}
+	}
+	return true
 }
 
 // Warning returns the warning about the missed files, or "".
@@ -84,15 +98,15 @@ func (m *Missed) Warning() string {
 	if len(paths) == 0 {
 		return ""
 	}
-	var names examples
+	var names output.Examples
 	for _, p := range paths {
-		names.add(p)
+		names.Add(p)
 	}
 	flags, covering := "", cover(paths)
-	for _, p := range covering[:min(len(covering), maxExamples)] {
+	for _, p := range covering[:min(len(covering), output.MaxExamples)] {
 		flags += " -with " + output.ShellQuote(p)
 	}
-	return names.appendTo(nil, "tasks looked for files that you have, but that did not travel: %s")[0] +
+	return names.AppendTo(nil, "tasks looked for files that you have, but that did not travel: %s")[0] +
 		"\nto send them, add" + flags + "; if tasks do not need them, add -ignore PATH"
 }
 
@@ -103,7 +117,7 @@ func cover(paths []string) (covering []string) {
 		counts[path.Dir(p)]++
 	}
 	for _, p := range paths {
-		if dir := path.Dir(p); !isAncestor(dir) && counts[dir] > 1 {
+		if dir := path.Dir(p); !IsAncestor(dir) && counts[dir] > 1 {
 			p = dir
 		}
 		if !slices.ContainsFunc(covering, func(other string) bool { return deps.IsBelow(p, other) }) {

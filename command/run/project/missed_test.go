@@ -23,20 +23,21 @@ func newMissed(t *testing.T) *Missed {
 	must(t, err)
 	info, err := os.Stat("results/sub/r")
 	must(t, err)
-	history.add("results/sub/r", info, 0)
+	history.Add("results/sub/r", info, 0)
 	history.Close()
 	history, err = OpenHistory(state)
 	must(t, err)
 	t.Cleanup(history.Close)
 	tree, err := New(history)
 	must(t, err)
+	b := NewBuilder(tree)
 	for _, name := range []string{"in/a", "in/b", "out"} {
-		tree.Omit(name)
+		b.Omit(name)
 	}
-	must(t, tree.AddWith("given"))
-	_, errA := tree.AddItem("in/a")
-	_, errB := tree.AddItem("in/b")
-	must(t, errors.Join(errA, errB, tree.AddProject(".", true)))
+	must(t, b.AddWith("given"))
+	_, errA := b.AddItem("in/a")
+	_, errB := b.AddItem("in/b")
+	must(t, errors.Join(errA, errB, b.AddProject(".", true)))
 	return tree.NewMissed(&deps.Scope{Dir: tree.workDir, Ignore: []string{"quiet"}})
 }
 

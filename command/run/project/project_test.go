@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -78,7 +77,7 @@ func TestIgnoresWhatGitIgnores(t *testing.T) {
 		files["../.gitignore"] += "!/w\n"
 		create(t, files)
 		tree := newTree(t)
-		must(t, tree.AddProject(".", true))
+		must(t, NewBuilder(tree).AddProject(".", true))
 		want := strings.FieldsFunc(git("ls-files", "-z", "--others", "--exclude-standard"), func(r rune) bool { return r == 0 })
 		if got := names(tree, Private); !slices.Equal(got, want) {
 			t.Fatalf("%q: got %q, want %q", files, got, want)
@@ -102,7 +101,7 @@ func TestNestedRepositories(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	tree := newTree(t)
-	must(t, tree.AddProject(".", true))
+	must(t, NewBuilder(tree).AddProject(".", true))
 	want := []string{".gitignore", ".gitmodules", ".sheafignore", "clone/a.csv", "lib/dep/a.csv",
 		"sub/.gitignore", "sub/a.csv", "sub/lib/m.py", "sub/new.csv", "sub/tracked.log"}
 	if got := names(tree, Private); !slices.Equal(got, want) {
@@ -130,29 +129,10 @@ func TestSecretsStayBehind(t *testing.T) {
 	create(t, map[string]string{".env": "", ".env.local": "", ".env.example": "", "d/prod.env": "", "d/a.pem": key, "d/cert.pem": "public",
 		"d/account.json": `{"k": "-----BEGIN PRIVATE KEY-----\nAAAA"}`, "alias": "-> d/a.pem", ".ssh/config": "", "given.key": key})
 	tree := newTree(t)
-	must(t, errors.Join(tree.AddWith("d"), tree.AddWith("given.key"), tree.AddNamed(".env", ""), tree.AddNamed("alias", ""),
-		tree.AddNamed(".ssh/config", ""), tree.AddProject(".", true)))
+	b := NewBuilder(tree)
+	must(t, errors.Join(b.AddWith("d"), b.AddWith("given.key"), b.AddNamed(".env", ""), b.AddNamed("alias", ""),
+		b.AddNamed(".ssh/config", ""), b.AddProject(".", true)))
 	if got, want := names(tree, Private), []string{".env.example", "d/cert.pem", "given.key"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// TestReturnedPathsAreConfined: a node cannot write where the command names nothing.
-func TestReturnedPathsAreConfined(t *testing.T) {
-	t.Chdir(t.TempDir())
-	create(t, map[string]string{"w/f": "", "data/item": ""})
-	t.Chdir("w")
-	tree := newTree(t)
-	_, err := tree.AddItem("../data/item")
-	must(t, err)
-	for name, want := range map[string]bool{"w/new": true, "data/sub/new": true, "other": false, "../x": false, "/etc/x": false,
-		"w/../../x": false, "w/link/x": false} {
-		p, err := tree.Path(path.Dir(tree.WorkDir()) + "/" + name)
-		if err == nil {
-			_, err = tree.NewReceiver().Check(Task{}, []Returned{{Path: "link", Link: path.Join("..", "..")}, {Path: p, Staged: "staged"}})
-		}
-		if got := err == nil; got != want {
-			t.Errorf("%q: got %v, want it to be accepted: %t", name, err, want)
-		}
 	}
 }

@@ -9,15 +9,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // walker adds a file, or a directory with what is below it.
 type walker struct {
-	*Tree
-	root  string
-	layer Layer
+	builder *Builder
+	tree    *Tree
+	root    string
+	layer   Layer
 	// rules is nil unless the directory is a project. Anything else travels whole, with the targets of its links, but without secrets.
 	rules *rules
 
@@ -36,7 +37,7 @@ type walker struct {
 var errTooMany = errors.New("too many files")
 
 func (w *walker) walk() error {
-	info, err := os.Stat(w.local(w.root))
+	info, err := os.Stat(w.tree.Local(w.root))
 	if errors.Is(err, fs.ErrNotExist) { // the task reports it
 		return nil
 	}
@@ -46,7 +47,7 @@ func (w *walker) walk() error {
 	if !info.IsDir() && !info.Mode().IsRegular() && w.layer == Own {
 		return sheaf.Invalid.Errorf("cannot send %q: it is neither a file nor a directory", w.root).WithHint("write its data to a file")
 	}
-	link, err := os.Lstat(w.local(w.root))
+	link, err := os.Lstat(w.tree.Local(w.root))
 	return w.add(w.root, info, err != nil || link.Mode()&fs.ModeSymlink != 0)
 }
 
@@ -57,19 +58,30 @@ func sendError(p string, err error) error {
 	return sheaf.Invalid.Errorf("cannot send %q: %v", p, err).WithHint("make it readable, or list it in .sheafignore")
 }
 
+func (w *walker) isProject() bool { return w.rules != nil }
+
+// takes reports whether a path gets this walk's layer. What the command names for all tasks takes precedence over an item.
+func (w *walker) takes(p string) bool {
+	if IsAncestor(p) {
+		return false
+	}
+	e, known := w.tree.entries[p]
+	return !known || (e.Layer == Own && w.layer != Own && !w.isProject())
+}
+
 func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	if !info.IsDir() && !info.Mode().IsRegular() && info.Mode()&fs.ModeSymlink == 0 {
 		return nil
 	}
-	if e, known := w.entries[p]; !isAncestor(p) && (!known || e.layer == Own && w.layer != Own && w.rules == nil) {
-		w.entries[p] = entry{size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), mode: info.Mode(),
-			layer: w.layer, followed: followed}
+	if w.takes(p) {
+		w.tree.entries[p] = Entry{Size: info.Size(), modified: info.ModTime().UnixNano(), changed: ownChangeTime(info), Mode: info.Mode(),
+			Layer: w.layer, Followed: followed}
 		w.added = append(w.added, p)
 		if info.Mode().IsRegular() {
 			w.bytes += info.Size()
 		}
 	}
-	if w.rules != nil && w.rules.limited && len(w.added) > maxCountedFiles {
+	if w.isProject() && w.rules.limited && len(w.added) > maxCountedFiles {
 		return errTooMany
 	}
 	if !info.IsDir() || slices.ContainsFunc(w.ancestors, func(a fs.FileInfo) bool { return os.SameFile(a, info) }) {
@@ -77,18 +89,18 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 	}
 	w.ancestors = append(w.ancestors, info)
 	defer func() { w.ancestors = w.ancestors[:len(w.ancestors)-1] }()
-	list, err := os.ReadDir(w.local(p))
-	if err == nil && w.rules != nil {
-		err = w.rules.load(w.local(p))
+	list, err := os.ReadDir(w.tree.Local(p))
+	if err == nil && w.isProject() {
+		err = w.rules.load(w.tree.Local(p))
 	}
 	if err != nil {
 		return sendError(p, err)
 	}
-	if w.rules != nil && p != w.root && w.rules.matchers[w.local(p)] != nil {
+	if w.isProject() && p != w.root && w.rules.matchers[w.tree.Local(p)] != nil {
 		w.repositories = append(w.repositories, p)
 	}
 	for _, e := range list {
-		if err := w.addChild(w.literalPath(path.Join(p, e.Name())), e); err != nil {
+		if err := w.addChild(w.tree.literalPath(path.Join(p, e.Name())), e); err != nil {
 			return err
 		}
 	}
@@ -96,25 +108,27 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 }
 
 func (w *walker) addChild(p string, e fs.DirEntry) error {
-	known, isKnown := w.entries[p]
-	if strings.HasPrefix(e.Name(), outdir.StagingPrefix) || isKnown && known.layer == Own && w.rules != nil {
+	known, isKnown := w.tree.entries[p]
+	if strings.HasPrefix(e.Name(), move.TempPrefix) {
 		return nil
 	}
-	if w.rules != nil && (w.omitted[p] || w.values[p]) {
+	isItem := isKnown && known.Layer == Own
+	if w.isProject() && (isItem || w.tree.omitted[p] || w.builder.values[p]) {
 		return nil
 	}
 	info, err := e.Info()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return sendError(p, err)
 	}
-	if w.rules != nil && !isAncestor(p) {
-		if w.rules.excludes(w.local(p), info) {
+	if w.isProject() && !IsAncestor(p) {
+		if w.rules.excludes(w.tree.Local(p), info) {
 			w.noteIgnored(p, info)
 			return nil
 		}
-		if _, isResult := w.history.find(p, info); isResult {
+		if _, isResult := w.tree.History.Find(p, info); isResult {
 			w.results = append(w.results, result{path: p, info: info})
 			return nil
 		}
@@ -124,30 +138,32 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 
 // addIncluded adds an entry that no rule excludes.
 func (w *walker) addIncluded(p string, info fs.FileInfo) error {
-	if w.isStream(info) {
+	if w.tree.IsStream(info) {
 		return nil
 	}
 	isLink := info.Mode()&fs.ModeSymlink != 0
 	if isLink {
-		if known := w.entries[p]; known.isLink() && known.layer != Own && w.rules != nil {
+		if known := w.tree.entries[p]; known.IsLink() && known.Layer != Own && w.isProject() {
 			return nil
 		}
 		info = w.resolve(p, info)
 		if info == nil {
 			return nil
 		}
-		if info.IsDir() && (w.layer != Own || w.entries[p].isLink() || w.reserveLinked(p)) {
-			if to := w.follow(p, false); isAncestor(to) {
+		if info.IsDir() && (w.layer != Own || w.tree.entries[p].IsLink() || w.reserveLinked(p)) {
+			to := w.builder.follow(p, false)
+			if IsAncestor(to) {
 				return nil
-			} else if to != p {
+			}
+			if to != p {
 				return w.addLinked(to, info)
 			}
 		}
 		if info.IsDir() {
-			w.realDirs[p] = p
+			w.tree.realDirs[p] = p
 		}
 	}
-	if isSecret(w.local(p), info) {
+	if isSecret(w.tree.Local(p), info) {
 		return nil
 	}
 	return w.add(p, info, isLink && info.Mode()&fs.ModeSymlink == 0)
@@ -155,38 +171,38 @@ func (w *walker) addIncluded(p string, info fs.FileInfo) error {
 
 // reserveLinked reports whether all tasks can get a writable copy of the directory that a link of an item leads to, and counts it.
 func (w *walker) reserveLinked(p string) bool {
-	to, _ := w.target(p)
-	if e, known := w.entries[to]; known || to == "" || isAncestor(to) {
-		return known && e.layer != Own
+	to, _ := w.tree.target(p)
+	if e, known := w.tree.entries[to]; known || to == "" || IsAncestor(to) {
+		return known && e.Layer != Own
 	}
-	room := usage{maxFiles - w.linked.files, min(maxBytes-w.linked.bytes, maxPrivateBytes)}
-	need := w.measure(to, room, func(below string) bool { return w.entries[below].layer == Own || w.omitted[below] })
-	if need.fits(room) {
-		w.linked = w.linked.plus(need)
+	limit := usage{maxFiles - w.builder.linked.files, min(maxBytes-w.builder.linked.bytes, maxPrivateBytes)}
+	need := w.tree.measure(to, limit, func(below string) bool { return w.tree.entries[below].Layer == Own || w.tree.omitted[below] })
+	if need.fits(limit) {
+		w.builder.linked = w.builder.linked.plus(need)
 	}
-	return need.fits(room)
+	return need.fits(limit)
 }
 
 // addLinked adds the directory that a link leads to. It is no part of an item, so all tasks get it.
 func (w *walker) addLinked(dir string, info fs.FileInfo) error {
 	if w.layer == Own {
-		return w.addForAll(dir, Private)
+		return w.builder.addForAll(dir, Private)
 	}
 	return w.add(dir, info, false)
 }
 
 // resolve returns what travels for a link: the link, its target, or nothing.
 func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
-	name := w.local(p)
-	dir, _ := filepath.EvalSymlinks(filepath.Dir(name)) // it was just read
-	target, _ := filepath.EvalSymlinks(name)            // "" if the link is broken
-	inside, _ := filepath.Rel(w.local(w.root), target)  // likewise
+	name := w.tree.Local(p)
+	dir, _ := filepath.EvalSymlinks(filepath.Dir(name))     // it was just read
+	target, _ := filepath.EvalSymlinks(name)                // "" if the link is broken
+	inside, _ := filepath.Rel(w.tree.Local(w.root), target) // likewise
 	info, err := os.Stat(name)
 	switch {
-	case err == nil && isSecret(target, info):
-	case err == nil && filepath.IsLocal(inside) && dir == filepath.Dir(name):
+	case err != nil, isSecret(target, info):
+	case filepath.IsLocal(inside) && dir == filepath.Dir(name):
 		return link
-	case err == nil && (w.rules == nil || filepath.IsLocal(inside)):
+	case filepath.IsLocal(inside), !w.isProject():
 		return info
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/place"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
@@ -60,7 +60,7 @@ func hasFixedPath(w *workload.Work) bool {
 
 // conflictHint returns how to avoid an error, if it is that two tasks have written one path.
 func conflictHint(err error) string {
-	if _, ok := errors.AsType[*project.ConflictError](err); ok {
+	if _, ok := errors.AsType[*returned.ConflictError](err); ok {
 		return "give each task its own file, as -o DIR and {out} do, or print to stdout and redirect that of `agent run`"
 	}
 	if errors.Is(err, sharedfs.ErrOtherUser) {

@@ -10,10 +10,10 @@ import (
 )
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.
-func PrintCommands(ui *output.UI, w *workload.Work, j *journal.Journal) error {
+func PrintCommands(ui *output.UI, w *workload.Work, progress *journal.Progress) error {
 	if w.Request.Resume.Mode == journal.Resume {
 		for partition := range w.Plan.Len() {
-			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(j.Reason(w.Plan.Items(partition))))
+			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(progress.Reason(w.Plan.Items(partition))))
 		}
 	}
 	partitions := 1 // for URLs, the command with its placeholders

@@ -23,8 +23,8 @@ const replayBufferSize = 64 << 10
 type Printer struct {
 	work    *workload.Work
 	console *console
-	journal *journal.Journal // nil unless it has items to replay
-	table   *Table           // nil without results.csv
+	earlier *journal.Progress // nil unless it has items to replay
+	table   *Table            // nil without results.csv
 
 	stdoutErr atomic.Pointer[error]
 	buffer    []byte // for replays
@@ -36,14 +36,14 @@ type Printer struct {
 	stdoutBegun            bool
 }
 
-// NewPrinter returns the printer of planned work. j and table may be nil.
-func NewPrinter(ui *output.UI, w *workload.Work, j *journal.Journal, table *Table) *Printer {
+// NewPrinter returns the printer of planned work. progress and table may be nil.
+func NewPrinter(ui *output.UI, w *workload.Work, progress *journal.Progress, table *Table) *Printer {
 	p := &Printer{work: w, console: newConsole(ui), table: table}
 	if !w.Request.Resume.SkipsItems() {
 		return p
 	}
-	p.journal = j
-	if j.HasReplays() && appendsToData(ui.Stdout) {
+	p.earlier = progress
+	if progress.HasReplays() && appendsToData(ui.Stdout) {
 		ui.Warn("stdout is appended to a file, and the stdout of finished items is printed again, so the file may have it twice\n" +
 			"write > instead of >>: every run prints the whole output")
 	}
@@ -129,14 +129,14 @@ func (p *Printer) ReplayRest() { p.replayBefore(math.MaxInt) }
 
 // replayBefore prints the stdout of the finished items that precede a partition, or of all if there is no such partition.
 func (p *Printer) replayBefore(partition int) {
-	if p.journal == nil {
+	if p.earlier == nil {
 		return
 	}
 	before := math.MaxInt
 	if partition < p.work.Plan.Len() && !p.work.Request.Output.Unordered {
 		before = p.work.FirstMember(partition)
 	}
-	p.noteErr(p.journal.Replay(before, p.replay))
+	p.noteErr(p.earlier.Replay(before, p.replay))
 }
 
 // replay prints the stdout of a finished task that had count members, starting with first.
@@ -166,7 +166,7 @@ func (p *Printer) replay(first, count int, stdout io.Reader) error {
 	}
 	if p.table != nil {
 		p.table.setLastLine(line.String(), int32(p.work.List.Item(first)))
-		p.table.setLastLine(line.String(), p.journal.BatchOf(first)...)
+		p.table.setLastLine(line.String(), p.earlier.BatchOf(first)...)
 	}
 	return p.console.endLines(tagged)
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/outdir"
 	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/resulttable"
@@ -39,14 +39,14 @@ type Table struct {
 }
 
 // NewTable returns the table of planned work, with the items that earlier runs have finished. It returns nil if the run has none.
-func NewTable(w *workload.Work, j *journal.Journal) *Table {
+func NewTable(w *workload.Work, progress *journal.Progress) *Table {
 	if !place.HasTable(w) {
 		return nil
 	}
 	t := &Table{work: w, results: slices.Repeat([]result{{exitCode: -1, state: sheaf.PartitionCancelled}}, w.List.Len())}
 	if w.Request.Resume.SkipsItems() {
 		for item := range t.results {
-			if j.State(item) == journal.Done {
+			if progress.State(item) == journal.Done {
 				t.results[item] = result{state: sheaf.PartitionSucceeded}
 			}
 		}
@@ -100,7 +100,7 @@ func (t *Table) write(w io.Writer) error {
 }
 
 // Save writes results.csv. An existing file is moved aside, unless the new one only updates what this command wrote.
-func (t *Table) Save(ui *output.UI, out *place.Out, state *resume.State) error {
+func (t *Table) Save(ui *output.UI, out *place.Out, state resume.State) error {
 	var current bytes.Buffer
 	if err := t.write(&current); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (t *Table) Save(ui *output.UI, out *place.Out, state *resume.State) error {
 			if err := csv.NewWriter(&current).WriteAll(merged); err != nil {
 				return err
 			}
-			if state.Journal.StartsOver() {
+			if state.Progress.StartsOver() {
 				ui.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
 					path, output.Count(others, "row"))
 			}

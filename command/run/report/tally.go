@@ -33,11 +33,11 @@ type rejection struct {
 	isCommit bool
 }
 
-// NewTally returns the tally of planned work. j may be nil.
-func NewTally(w *workload.Work, j *journal.Journal) *Tally {
+// NewTally returns the tally of planned work. progress may be nil.
+func NewTally(w *workload.Work, progress *journal.Progress) *Tally {
 	t := &Tally{work: w, rejected: map[int]rejection{}}
 	if w.Request.Resume.SkipsItems() {
-		t.Counts.Reused = j.FinishedTasks()
+		t.Counts.Reused = progress.FinishedTasks()
 	}
 	if w.Plan != nil {
 		t.Counts.Total = w.Plan.Len() + t.Counts.Reused

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
@@ -21,30 +22,31 @@ type conditions struct {
 }
 
 // noteChangedVariables names the variables that have changed since finished items ran, and that are not compared.
-func (s *State) noteChangedVariables() {
+func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
 	c := s.readConditions()
-	hasFinished := s.Journal.FinishedTasks() > 0
-	if hasFinished && s.req.InheritsVariables() {
-		if names := c.Inherited.Changed(os.Environ(), s.req.Tasks.Env); len(names) > 0 {
-			s.ui.Notef("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
+	hasFinished := s.Progress.FinishedTasks() > 0
+	if hasFinished && req.InheritsVariables() {
+		if names := c.Inherited.Changed(os.Environ(), req.Tasks.Env); len(names) > 0 {
+			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
 				"and add -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
 		}
 	}
-	if c.Inherited == nil || !hasFinished {
+	isFirst := c.Inherited == nil || !hasFinished
+	if isFirst && !req.Output.DryRun {
 		c.Inherited = envvar.Take(os.Environ())
 		s.writeConditions(c)
 	}
 }
 
 // IsOwnTable reports whether the last run of this command has written this results.csv.
-func (s *State) IsOwnTable(content []byte) bool {
+func (s State) IsOwnTable(content []byte) bool {
 	sum := sha256.Sum256(content)
-	return s.Journal != nil && bytes.Equal(s.readConditions().Table, sum[:])
+	return s.CanResume() && bytes.Equal(s.readConditions().Table, sum[:])
 }
 
 // NoteTable records the results.csv of this run, if it can be resumed.
-func (s *State) NoteTable(content []byte) {
-	if s.Journal == nil {
+func (s State) NoteTable(content []byte) {
+	if !s.CanResume() {
 		return
 	}
 	c, sum := s.readConditions(), sha256.Sum256(content)
@@ -52,17 +54,14 @@ func (s *State) NoteTable(content []byte) {
 	s.writeConditions(c)
 }
 
-func (s *State) readConditions() (c conditions) {
+func (s State) readConditions() (c conditions) {
 	if data, err := os.ReadFile(s.Path(conditionsFile)); err == nil {
 		_ = json.Unmarshal(data, &c) // it is replaced as a whole
 	}
 	return c
 }
 
-func (s *State) writeConditions(c conditions) {
-	if s.req.Output.DryRun {
-		return
-	}
+func (s State) writeConditions(c conditions) {
 	data, _ := json.Marshal(c) // strings and bytes
 	name := s.Path(conditionsFile)
 	if os.WriteFile(name+".new", data, 0o600) == nil { // the journal reports a disk that fails

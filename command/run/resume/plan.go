@@ -8,73 +8,66 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/outdir"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// Pending is the outcome of comparing the items with the journal.
-type Pending struct {
-	Plan *items.Plan // nil for URLs
-	// Trace is what the nodes need to trace the tasks, or nil if they are not traced.
-	Trace *deps.Request
-}
-
 // Plan divides the items that have to run among partitions. It reserves the outputs of finished items in out, which may be nil.
-func (s *State) Plan(w *workload.Work, out *outdir.Dir) (Pending, error) {
-	if s.req.Remote.Detach { // nobody would record its results
-		s.Close()
+func (e *Earlier) Plan(w *workload.Work, out *outdir.Dir) (s State, err error) {
+	if e.req.Remote.Detach { // nobody would record its results
+		e.Close()
 	}
-	traced := s.wantsTrace()
-	var p Pending
+	traced := e.wantsTrace()
 	if w.List.Kind == items.Staged {
-		s.Close()
-		if s.req.Resume.SkipsItems() {
-			return p, exit.Usagef("-resume and -only-failed do not work with URLs\n" +
+		e.Close()
+		if e.req.Resume.SkipsItems() {
+			return s, exit.Usagef("-resume and -only-failed do not work with URLs\n" +
 				"omit the flag, or make the bucket or each file an input of a jobspec: `agent run FILE` runs only what changed")
 		}
 	} else {
-		if err := s.start(w, traced, out); err != nil {
-			return p, err
+		if s, err = e.start(w, traced, out); err != nil {
+			return s, err
 		}
-		p.Plan = s.planPending(w)
+		s.Plan = planPending(w, s.Progress)
 	}
 	if traced {
-		p.Trace = NewTraceRequest(s.req, s.Journal)
+		s.Trace = NewTraceRequest(e.req, s.Progress)
 	}
-	return p, nil
+	return s, nil
 }
 
-// wantsTrace reports whether the tasks are traced, if they can be. It asks about the earlier run, so it precedes the journal's start.
-func (s *State) wantsTrace() bool {
-	if !s.req.CanTrace() || s.Journal != nil && s.Journal.IsUntraceable() {
-		return false
-	}
+// wantsTrace reports whether the tasks are traced, if they can be.
+func (e *Earlier) wantsTrace() bool {
 	switch {
-	case s.req.OnCopies():
+	case !e.req.CanTrace():
+		return false
+	case e.Journal != nil && e.Journal.IsUntraceable():
+		return false
+	case e.req.OnCopies():
 		return true // to report the files that tasks have missed
-	case s.req.Resume.Mode == journal.OnlyFailed:
-		return s.Journal.WasTraced()
+	case e.req.Resume.Mode == journal.OnlyFailed:
+		return e.Journal.WasTraced()
 	}
-	return s.req.Resume.Mode == journal.Resume
+	return e.req.Resume.Mode == journal.Resume
 }
 
-// NewTraceRequest returns what the nodes need to trace tasks. j has started, or is nil.
-func NewTraceRequest(req *request.Request, j *journal.Journal) *deps.Request {
-	if j == nil || req.OnCopies() { // the paths of this machine mean nothing there
+// NewTraceRequest returns what the nodes need to trace tasks. progress may be nil.
+func NewTraceRequest(req *request.Request, progress *journal.Progress) *deps.Request {
+	if progress == nil || req.OnCopies() { // the paths of this machine mean nothing there
 		return new(deps.Request)
 	}
-	return new(j.TraceRequest())
+	return new(progress.TraceRequest())
 }
 
 // start compares the items with the journal, if there is one.
-func (s *State) start(w *workload.Work, traced bool, out *outdir.Dir) error {
-	if s.Journal == nil {
-		return nil
+func (e *Earlier) start(w *workload.Work, traced bool, out *outdir.Dir) (State, error) {
+	if e.Journal == nil {
+		return State{}, nil
 	}
 	plan := describeList(w, false)
-	if readsIndex, readsCount := s.Journal.ReadsPlace(plan); readsIndex || readsCount { // $SHEAF_PARTITION_INDEX counts like {#}
+	if readsIndex, readsCount := e.Journal.ReadsPlace(plan); readsIndex || readsCount { // $SHEAF_PARTITION_INDEX counts like {#}
 		w.Command.NumberBatches()
 		plan = describeList(w, readsIndex)
 	}
@@ -84,26 +77,27 @@ func (s *State) start(w *workload.Work, traced bool, out *outdir.Dir) error {
 			out.Reserve(name, outdir.Earlier)
 		}
 	}
-	err := s.Journal.Start(plan)
-	switch {
-	case err == nil:
-		s.noteChangedVariables()
-	case s.req.Resume.SkipsItems():
-		return err
-	default:
-		s.ui.Warnf("this run cannot be resumed: %v", err)
+	progress, recorder, err := e.Journal.Start(plan)
+	if err != nil {
+		if e.req.Resume.SkipsItems() {
+			return State{}, err
+		}
+		e.ui.Warnf("this run cannot be resumed: %v", err)
+		return State{}, nil
 	}
-	return nil
+	e.recorder = recorder
+	s := State{Dir: e.Dir, Progress: progress, Recorder: recorder}
+	s.noteChangedVariables(e.ui, e.req)
+	return s, nil
 }
-
-func (s *State) planPending(w *workload.Work) *items.Plan {
-	if !s.req.Resume.SkipsItems() {
+func planPending(w *workload.Work, progress *journal.Progress) *items.Plan {
+	if !w.Request.Resume.SkipsItems() {
 		return w.Command.Plan(nil)
 	}
 	if !w.List.Batched() || w.List.Numbered() {
-		return w.Command.Plan(func(item int) bool { return s.Journal.State(item) == journal.Pending })
+		return w.Command.Plan(func(item int) bool { return progress.State(item) == journal.Pending })
 	}
-	pending, total := s.Journal.Batches()
+	pending, total := progress.Batches()
 	plan := w.List.PlanBatches(total)
 	for _, batch := range pending {
 		plan.Add(batch.Number, batch.Items)

@@ -1,134 +1,36 @@
-// Package resume connects a command to its journal: it finds the state of earlier runs, and plans the items that have to run.
 package resume
 
 import (
-	"context"
-	"crypto/sha256"
-	"errors"
-	"fmt"
-	"os"
 	"path/filepath"
-	"slices"
-	"strconv"
-	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// State is the locked directory of a command, with its journal. Both are nil if the run cannot be resumed.
+// State is the outcome of comparing the items with the journal.
 type State struct {
-	Dir     *statedir.Dir
-	Journal *journal.Journal
+	// Plan has the partitions that have to run. It is nil for URLs.
+	Plan *items.Plan
+	// Trace is what the nodes need to trace the tasks, or nil if they are not traced.
+	Trace *deps.Request
 
-	ui  *output.UI
-	req *request.Request
+	// These are nil if the run cannot be resumed.
+	Dir      *statedir.Dir
+	Progress *journal.Progress
+	Recorder *journal.Recorder
 }
 
-// None returns the state of a run that cannot be resumed.
-func None(ui *output.UI, req *request.Request) *State { return &State{ui: ui, req: req} }
-
-// Open locks the state of a command and reads its journal. A run of everything continues without one if it has to.
-func Open(ui *output.UI, req *request.Request, env *software.Environment) (*State, error) {
-	s := None(ui, req)
-	if req.Output.DryRun && !req.Resume.SkipsItems() {
-		return s, nil
-	}
-	key, namesItems := stateKey(req)
-	dir, err := statedir.Open(key...)
-	if err != nil {
-		isRunningTwice := namesItems && errors.Is(err, statedir.ErrLocked)
-		if req.Resume.SkipsItems() || isRunningTwice {
-			return nil, err
-		}
-		ui.Warnf("this run cannot be resumed: %v", err)
-		return s, nil
-	}
-	s.Dir = dir
-	s.Journal, err = journal.Open(dir.Path, journal.Options{
-		Mode:    req.Resume.Mode,
-		Command: describeCommand(req, env),
-		DryRun:  req.Output.DryRun,
-		Quiet:   ui.Quiet,
-		Notify:  func(message string) { ui.Notef("%s", output.Escape(message)) },
-		Warn:    ui.WarnLines,
-		Order:   func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
-	})
-	if err != nil {
-		s.Close()
-		return nil, err
-	}
-	return s, nil
-}
-
-// Close ends the journal and unlocks the directory. Afterwards the run cannot be resumed.
-func (s *State) Close() {
-	if s.Journal != nil {
-		s.Journal.Close()
-	}
-	if s.Dir != nil {
-		s.Dir.Close()
-	}
-	s.Journal, s.Dir = nil, nil
-}
+// CanResume reports whether the run has a journal.
+func (s State) CanResume() bool { return s.Recorder != nil }
 
 // Path returns the path of a file in the state directory.
-func (s *State) Path(name string) string { return filepath.Join(s.Dir.Path, name) }
+func (s State) Path(name string) string { return filepath.Join(s.Dir.Path, name) }
 
 // NoteReturn notes that a file of a task on copies has been moved into place.
-func (s *State) NoteReturn(name string) {
-	if s.Journal != nil {
-		s.Journal.NoteReturn(name)
+func (s State) NoteReturn(name string) {
+	if s.CanResume() {
+		s.Recorder.NoteReturn(name)
 	}
-}
-
-// stateKey returns what identifies a command among the runs in this directory. It leaves out paths and values, because the next run may
-// have others, and flags that do not change results. namesItems reports whether it identifies the items too.
-func stateKey(req *request.Request) (key []string, namesItems bool) {
-	f := &req.Items
-	globs := req.Args
-	if slices.ContainsFunc(globs, isPath) {
-		globs = nil
-	}
-	isBatched := f.BatchSize > 1 || f.MaxBytes > 0
-	key = []string{"run", strings.Join(req.Command, "\x00"), strings.Join(globs, "\x00"), filepath.Clean(req.Output.Dir), f.GroupBy, f.Rows,
-		strconv.FormatBool(isBatched)}
-	for _, sweep := range f.Sweeps {
-		name, _, _ := strings.Cut(sweep, "=")
-		key = append(key, name)
-	}
-	if req.Software.IsSet() {
-		key = append(key, req.Software.Flag())
-	}
-	hasRowsFile := f.Rows != "" && f.Rows != "-"
-	return key, len(globs) > 0 || hasRowsFile
-}
-
-// isPath reports whether an argument names one file, and is no glob.
-func isPath(arg string) bool {
-	_, err := os.Lstat(arg)
-	return err == nil || !strings.ContainsAny(arg, "*?[{")
-}
-
-// describeCommand returns what all tasks depend on.
-func describeCommand(req *request.Request, env *software.Environment) journal.Command {
-	c := env.Code(req.Command, req.Resume.With)
-	c.OutDir, c.Matched, c.Ignore = req.Output.Dir, req.Resume.Matched, req.Resume.Ignore
-	for _, name := range req.Tasks.EnvArgs { // no variable has the name NAME=VALUE
-		if value, set := os.LookupEnv(name); set {
-			// As a digest, so that its value names no file. Under another name, because words of the command may expand the variable.
-			c.Env = append(c.Env, fmt.Sprintf("%s (inherited)=%x", name, sha256.Sum256([]byte(value))))
-		}
-	}
-	for name, value := range req.Tasks.Env {
-		c.Env = append(c.Env, name+"="+value)
-	}
-	if req.Image.IsSet() {
-		c.Env = append(c.Env, "-image="+req.Image.Name)
-	}
-	return c
 }

@@ -49,7 +49,7 @@ type Target interface {
 // Inputs are what the earlier steps give to a run.
 type Inputs struct {
 	Work        *workload.Work
-	State       *resume.State
+	State       resume.State
 	Out         *place.Out
 	Checkpoints *checkpoint.Store
 	// OnReturn, if set, gets the name of each file that comes back from a task on copies.

@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/data/source/archive"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -203,7 +203,7 @@ func (s *Search) CheckOutputs(files []string, named func() []string) {
 }
 
 // CheckReturned searches the files that a task has returned beside {out}.
-func (s *Search) CheckReturned(files []project.Returned) {
+func (s *Search) CheckReturned(files []returned.File) {
 	if len(files) == 0 {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/userfile"
 )
 
@@ -100,7 +101,9 @@ func (d *Dir) OpenForTasks(confined bool) error {
 	wd := userfile.RealPath(".")
 	for _, level := range m.levels() {
 		dir := m.final(level)
-		if name, ok := below(wd, dir); !d.LinkAll && (!ok || name == ".") {
+		name, isWithin := below(wd, dir)
+		isBelowWorkDir := isWithin && name != "."
+		if !isBelowWorkDir && !d.LinkAll {
 			break
 		}
 		for _, name := range fewNames(dir) {
@@ -119,7 +122,7 @@ func fewNames(dir string) []string {
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer f.Close()
 	if names, _ := f.Readdirnames(maxLinks + 1); len(names) <= maxLinks {
 		return names
 	}
@@ -149,22 +152,31 @@ func (m *mirror) clear(place bool) error {
 		m.place(m.root)
 	}
 	staging := filepath.Dir(m.root)
-	entries, err := os.ReadDir(staging)
 	kept := filepath.Join(m.out, abovePrefix+strings.TrimPrefix(filepath.Base(staging), StagingPrefix))
-	keep := func(name string) {
-		if path := join(staging, name); err == nil && FirstFile(path) != "" {
-			if err = os.MkdirAll(kept, 0o700); err == nil {
-				err = rename(path, join(kept, name))
-			}
-		}
+	entries, err := os.ReadDir(staging)
+	if err != nil {
+		return err
 	}
 	for _, e := range entries {
-		if !ownName.MatchString(e.Name()) {
-			keep(e.Name())
+		if ownName.MatchString(e.Name()) {
+			continue
+		}
+		if err := keepAside(join(staging, e.Name()), kept); err != nil {
+			return err
 		}
 	}
-	keep(mirrorName) // last, because it tells the next run to look for the others
-	return err
+	return keepAside(m.root, kept) // last, because it tells the next run to look for the others
+}
+
+// keepAside moves a tree into a directory, unless it has no files.
+func keepAside(path, dir string) error {
+	if FirstFile(path) == "" {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return move.Rename(path, join(dir, filepath.Base(path)))
 }
 
 // place moves the entries of a directory of the mirror into place. It replaces nothing, because the tasks may not have seen it.
@@ -188,7 +200,7 @@ func (m *mirror) place(dir string) {
 				}
 				return err
 			})
-			if err == nil && rename(from, to) == nil {
+			if err == nil && move.Rename(from, to) == nil {
 				m.placed = append(m.placed, to)
 			}
 		}
@@ -210,7 +222,9 @@ func (m *mirror) relink(link string) error {
 		target = m.final(clean)
 	case filepath.IsAbs(target) && m.final(resolved) != resolved:
 		target = m.final(resolved)
-	case filepath.IsAbs(target), !strings.Contains(target, TaskSuffix) && (inMirror || resolved == ""):
+	case filepath.IsAbs(target):
+		return nil
+	case !strings.Contains(target, TaskSuffix) && (inMirror || resolved == ""): // it moves with its target, or has none
 		return nil
 	default:
 		if target, err = filepath.Rel(m.final(dir), m.final(leadsTo)); err != nil {

@@ -1,6 +1,7 @@
 package outdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
 )
@@ -47,9 +49,9 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	for _, file := range c.files {
 		d.Reserve(file, partition)
 	}
-	for _, move := range c.moves {
-		if err := rename(join(c.root, move), d.Path(move)); err != nil {
-			return nil, fmt.Errorf("move output %q into place: %w", d.Path(move), errors.Unwrap(err))
+	for _, name := range c.moves {
+		if err := move.Rename(join(c.root, name), d.Path(name)); err != nil {
+			return nil, fmt.Errorf("move output %q into place: %w", d.Path(name), cmp.Or(errors.Unwrap(err), err))
 		}
 	}
 	for _, file := range c.replaced {
@@ -62,7 +64,8 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 // scan reports whether the directory has anything but the parents that Prepare created.
 func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 	entries, err := os.ReadDir(join(c.root, dir))
-	if err != nil && (dir != "" || !errors.Is(err, fs.ErrNotExist)) {
+	isRootRemoved := dir == "" && errors.Is(err, fs.ErrNotExist)
+	if err != nil && !isRootRemoved {
 		return false, err
 	}
 	for _, e := range entries {
@@ -80,7 +83,8 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 			err = fmt.Errorf("output %q is a directory, but a file of that name exists", c.dir.Path(name))
 		case e.IsDir():
 			keep, err = c.scan(name, target != nil)
-			keep = keep || !strings.HasPrefix(c.name, name+"/")
+			isPrepared := strings.HasPrefix(c.name, name+"/")
+			keep = keep || !isPrepared
 		default:
 			err = c.addFile(name, e.Type(), target != nil)
 			if target != nil && target.Mode().IsRegular() {
@@ -90,7 +94,8 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 		if err != nil {
 			return false, err
 		}
-		if keep && exists && (target == nil || !e.IsDir()) {
+		isMerged := target != nil && e.IsDir() // its entries move instead
+		if keep && exists && !isMerged {
 			c.moves = append(c.moves, name)
 		}
 		written = written || keep
@@ -124,17 +129,4 @@ func (c *commit) addFile(name string, mode fs.FileMode, replaces bool) error {
 		return c.dir.rescuer.relink(filepath.Join(c.dir.AbsStaging(c.partition), name))
 	}
 	return nil
-}
-
-// rename also moves read-only directories, and files out of them.
-func rename(from, to string) error {
-	err := os.Rename(from, to)
-	if !errors.Is(err, fs.ErrPermission) {
-		return err
-	}
-	_ = os.Chmod(filepath.Dir(from), 0o700) // the rename reports errors
-	if info, err := os.Lstat(from); err == nil && info.IsDir() && os.Chmod(from, info.Mode()|0o200) == nil {
-		defer func() { _ = os.Chmod(to, info.Mode()) }()
-	}
-	return os.Rename(from, to)
 }

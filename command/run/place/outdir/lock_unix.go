@@ -22,7 +22,11 @@ func lock(path string) (*os.File, error) {
 		return nil, err
 	}
 	err = flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-	if errors.Is(err, unix.EWOULDBLOCK) || err != nil && !claim(f) {
+	isHeld := errors.Is(err, unix.EWOULDBLOCK)
+	if err != nil && !isHeld { // the file system has no locks
+		isHeld = !claim(f)
+	}
+	if isHeld {
 		return nil, errors.Join(errLocked, f.Close())
 	}
 	if _, err := os.Lstat(path); err != nil { // the previous holder has removed it

@@ -28,7 +28,8 @@ func (d *Dir) Reopen(name string) (err error) {
 // Release leaves the staging directory to the next run, as a kill does. Close then does nothing.
 func (d *Dir) Release() {
 	if d.lock != nil {
-		_, d.lock = d.lock.Close(), nil // the file is empty
+		_ = d.lock.Close() // only its lock matters
+		d.lock = nil
 	}
 }
 

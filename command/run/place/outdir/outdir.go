@@ -14,12 +14,13 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/userfile"
 )
 
 const (
 	// StagingPrefix begins the name of each run's staging directory.
-	StagingPrefix = ".sheaf-out-"
+	StagingPrefix = move.TempPrefix
 	// lockName is the file in a staging directory that its run keeps locked.
 	lockName = "lock"
 	// maxCreateAttempts limits how often a new staging directory may be lost to the cleanup of runs that start concurrently.
@@ -102,11 +103,13 @@ func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
 	}
-	defer func() { _, d.lock = d.lock.Close(), nil }() // only its lock matters
+	defer d.Release()
 	committed := map[string]bool{}
 	for len(d.spares) > 0 {
 		spare := d.AbsStaging(<-d.spares)
-		committed[filepath.Base(spare)] = os.Remove(spare) != nil // a process that outlived its task has written there
+		if os.Remove(spare) != nil { // a process that outlived its task has written there
+			committed[filepath.Base(spare)] = true
+		}
 	}
 	err := d.rescuer.discardAll(d.lock, true, committed)
 	if err == nil && d.OnClose != nil {

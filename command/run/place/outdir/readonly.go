@@ -1,40 +1,47 @@
 package outdir
 
 import (
-	"io/fs"
 	"os"
 	"path"
+
+	"github.com/sheaf-run/agent/command/run/place/move"
 )
 
 // ownerWrite is the permission that a move needs in its directory.
 const ownerWrite = 0o200
 
-// unlock makes read-only directories writable until restore is called, if the plain command would have succeeded: the task has made its own
-// directory read-only, as cp -a does, or has replaced a file that can be written.
+// unlock makes read-only directories writable until restore is called, if the plain command would have succeeded.
 func (c *commit) unlock() (restore func()) {
-	modes, settled := map[string]fs.FileMode{}, map[string]bool{".": true}
-	for _, move := range c.moves {
-		dir := path.Dir(move)
+	var restores []func()
+	settled := map[string]bool{".": true}
+	for _, name := range c.moves {
+		dir := path.Dir(name)
 		if settled[dir] {
 			continue
 		}
 		info, err := os.Stat(c.dir.Path(dir))
-		if err != nil || info.Mode()&ownerWrite != 0 {
+		switch {
+		case err != nil, info.Mode()&ownerWrite != 0:
 			settled[dir] = true
-			continue
-		}
-		staged, stagedErr := os.Lstat(join(c.root, dir))
-		old, oldErr := os.Lstat(c.dir.Path(move))
-		if stagedErr == nil && staged.Mode()&ownerWrite == 0 || oldErr == nil && old.Mode().IsRegular() && old.Mode()&ownerWrite != 0 {
+		case c.needsNoPermission(name):
 			settled[dir] = true
-			if os.Chmod(c.dir.Path(dir), info.Mode()|ownerWrite) == nil { // otherwise the move fails
-				modes[dir] = info.Mode()
-			}
+			restores = append(restores, move.Unlock(c.dir.Path(dir)))
 		}
 	}
 	return func() {
-		for dir, mode := range modes {
-			_ = os.Chmod(c.dir.Path(dir), mode) // it has just worked
+		for _, restore := range restores {
+			restore()
 		}
 	}
+}
+
+// needsNoPermission reports whether the plain command would have written an output in a read-only directory: the task has made that
+// directory read-only itself, as cp -a does, or has replaced a file that can be written.
+func (c *commit) needsNoPermission(name string) bool {
+	staged, err := os.Lstat(join(c.root, path.Dir(name)))
+	if err == nil && staged.Mode()&ownerWrite == 0 {
+		return true
+	}
+	old, err := os.Lstat(c.dir.Path(name))
+	return err == nil && old.Mode().IsRegular() && old.Mode()&ownerWrite != 0
 }

@@ -1,13 +1,13 @@
 package outdir
 
 import (
-	"crypto/sha256"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/command/run/place/move"
 )
 
 // replacedPrefix begins the name of a directory with the files that a run has replaced, and that may be the only copies.
@@ -48,25 +48,14 @@ func (c *commit) keepReplaced() error {
 func sameContent(a, b string) bool {
 	infoA, errA := os.Lstat(a)
 	infoB, errB := os.Lstat(b)
-	if errA != nil || errB != nil || !infoB.Mode().IsRegular() || infoA.Size() != infoB.Size() {
+	if errA != nil || errB != nil {
 		return false
 	}
-	sum := digest(a)
-	return sum != "" && sum == digest(b)
-}
-
-// digest returns "" if the file cannot be read.
-func digest(path string) string {
-	f, err := os.Open(path)
-	if err != nil {
-		return ""
+	if !infoB.Mode().IsRegular() || infoA.Size() != infoB.Size() {
+		return false
 	}
-	defer func() { _ = f.Close() }() // only read
-	h := sha256.New()
-	if _, err := io.Copy(h, f); err != nil {
-		return ""
-	}
-	return string(h.Sum(nil))
+	sum := move.Digest(a)
+	return sum != "" && sum == move.Digest(b)
 }
 
 // Replaced returns the directories in which any run has kept files that it replaced.

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
 )
@@ -84,36 +85,54 @@ func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
 	f, err := os.Open(join(r.staging, itemsName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read
+	defer f.Close()
 	if r.ends == nil {
-		ends := []int64{0}
-		for lines := bufio.NewReader(f); err == nil; {
-			var line []byte
-			line, err = lines.ReadBytes('\n')
-			ends = append(ends, ends[len(ends)-1]+int64(len(line)))
-		}
-		if !errors.Is(err, io.EOF) {
+		if r.ends, err = lineOffsets(f); err != nil {
 			return nil, err
 		}
-		r.ends = ends
 	}
 	gone := map[string]identity{}
 	if partition+1 >= len(r.ends) {
 		return gone, nil
 	}
-	for line := bufio.NewReader(io.NewSectionReader(f, r.ends[partition], r.ends[partition+1]-r.ends[partition])); ; {
+	line := bufio.NewReader(io.NewSectionReader(f, r.ends[partition], r.ends[partition+1]-r.ends[partition]))
+	for {
 		var path string
 		var id identity
 		if n, _ := fmt.Fscanf(line, itemFormat, &path, &id.inode, &id.size, &id.modified); n < 4 { // the end of the line
 			return gone, nil
 		}
-		if info, err := os.Lstat(path); err != nil || info.Mode().IsRegular() && info.Size() == 0 && identify(info) != id {
+		if isConsumed(path, id) {
 			gone[path] = id
 		}
 	}
+}
+
+// lineOffsets returns 0, and the offset after each line.
+func lineOffsets(r io.Reader) ([]int64, error) {
+	offsets, lines := []int64{0}, bufio.NewReader(r)
+	for {
+		line, err := lines.ReadBytes('\n')
+		offsets = append(offsets, offsets[len(offsets)-1]+int64(len(line)))
+		if errors.Is(err, io.EOF) {
+			return offsets, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+}
+
+func isConsumed(path string, before identity) bool {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return true
+	}
+	return info.Mode().IsRegular() && info.Size() == 0 && identify(info) != before
 }
 
 // rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone, or a file is
@@ -140,7 +159,7 @@ func (r *rescuer) rescue(root string, partition int) error {
 			return nil      //nolint:nilerr // the other entries still count
 		}
 		if info, err := e.Info(); err == nil && userfile.Inode(info) != 0 {
-			if item, ok := items[identify(info)]; ok && rename(path, item) == nil {
+			if item, ok := items[identify(info)]; ok && move.Rename(path, item) == nil {
 				delete(gone, item)
 				delete(items, identify(info))
 				r.restored = append(r.restored, item)
@@ -152,11 +171,15 @@ func (r *rescuer) rescue(root string, partition int) error {
 		}
 		if !e.IsDir() {
 			born, linked := Birth(path)
-			hasFiles, hasOlder = true, hasOlder || born != 0 && born < began && !linked
+			hasFiles = true
+			if born != 0 && born < began && !linked {
+				hasOlder = true
+			}
 		}
 		return nil
 	})
-	if !hasOlder && (!hasFiles || len(gone) == 0) {
+	mayHaveItem := hasFiles && len(gone) > 0
+	if !hasOlder && !mayHaveItem {
 		return nil
 	}
 	parent, base := filepath.Split(r.staging)
@@ -168,7 +191,7 @@ func (r *rescuer) rescue(root string, partition int) error {
 		r.kept = map[int]string{}
 	}
 	r.kept[partition] = join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix))
-	return rename(root, r.kept[partition])
+	return move.Rename(root, r.kept[partition])
 }
 
 // discard removes the staging directory of a partition.
@@ -205,7 +228,9 @@ func (r *rescuer) discardAll(lock *os.File, place bool, committed map[string]boo
 		return err
 	}
 	for _, e := range entries {
-		if m := attemptName.FindStringSubmatch(e.Name()); m != nil && m[2] == suffix && e.IsDir() && !committed[e.Name()] {
+		m := attemptName.FindStringSubmatch(e.Name())
+		isAttempt := m != nil && m[2] == suffix && e.IsDir()
+		if isAttempt && !committed[e.Name()] {
 			partition, _ := strconv.Atoi(m[1]) // they are digits
 			if err := r.discardAttempt(join(dir, e.Name()), partition); err != nil {
 				return err
@@ -238,14 +263,16 @@ func removeStaging(staging string, lock *os.File) error {
 // to the next run.
 func Recover(dir string) (restored []string) {
 	for _, path := range withPrefix(dir, StagingPrefix) {
-		if f, err := lock(join(path, lockName)); err == nil {
-			if r := (&rescuer{staging: userfile.RealPath(path)}); r.staging != "" {
-				r.mirror = newMirror(r.staging)
-				_ = r.discardAll(f, false, nil)
-				restored = append(restored, r.restored...)
-			}
-			_ = f.Close() // only its lock matters
+		f, err := lock(join(path, lockName))
+		if err != nil { // its run is alive
+			continue
 		}
+		if staging := userfile.RealPath(path); staging != "" {
+			r := &rescuer{staging: staging, mirror: newMirror(staging)}
+			_ = r.discardAll(f, false, nil)
+			restored = append(restored, r.restored...)
+		}
+		_ = f.Close() // only its lock matters
 	}
 	return restored
 }
@@ -265,8 +292,8 @@ func withPrefix(dir, prefix string) (paths []string) {
 	if err != nil {
 		return nil
 	}
-	defer func() { _ = f.Close() }() // only read
-	entries, _ := f.ReadDir(-1)      // the next run finds the others
+	defer f.Close()
+	entries, _ := f.ReadDir(-1) // the next run finds the others
 	for _, e := range entries {
 		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
 			paths = append(paths, join(dir, e.Name()))

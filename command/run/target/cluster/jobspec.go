@@ -111,24 +111,23 @@ func (t *Target) addVariables(jobs []*sheaf.Job, forwarded map[string]string) {
 
 // runPipeline first stops the runs that a killed command has left of the file: their later jobs would undo the work of this one.
 func (t *Target) runPipeline(ctx context.Context, p *pipeline.Pipeline) error {
-	var tracker *orphan.Tracker
-	if state := t.openPipelineState(); state != nil {
+	state := t.openPipelineState()
+	if state != nil {
 		defer state.Close()
-		tracker = orphan.Track(ctx, t.env, t.namespace(), state)
 	}
+	tracker := orphan.Open(state)
+	tracker.StopEarlier(ctx, t.env, t.namespace())
 	defer t.env.Linger(ctx)()
 	err := t.whileSupplied(ctx, func(ctx context.Context) error {
 		return p.RunAttached(ctx, t.env.Conn, t.req.Output.Dir, func(req api.SubmitRequest) (api.SubmitReply, error) {
-			if tracker != nil {
-				if err := tracker.Add(req.ID); err != nil {
-					t.env.UI.Warnf("if this command is killed, stop run %s yourself: %v", req.ID, err)
-				}
+			if err := tracker.Add(req.ID); err != nil {
+				t.env.UI.Warnf("if this command is killed, stop run %s yourself: %v", req.ID, err)
 			}
 			return t.submit(ctx, req)
 		})
 	})
 	hasEnded := err == nil || exit.Code(err) == exit.RunFailed
-	if tracker != nil && hasEnded {
+	if hasEnded {
 		tracker.Clear()
 	}
 	return err

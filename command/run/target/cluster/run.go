@@ -112,11 +112,12 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowF
 func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follow target.FollowFunc) (result target.Result, err error) {
 	nodes, checkpoints := r.target.temporary, r.in.Checkpoints
 	if r.req.Remote.SharedFS {
-		if err := orphan.Record(r.in.State, r.in.Work, r.in.Out.Dir, "", ""); err != nil {
+		tracker := orphan.Open(r.in.State.Dir)
+		if err := tracker.AddInPlace(r.in, "", ""); err != nil {
 			return result, err
 		}
+		defer tracker.ClearInPlace()
 	}
-	defer orphan.Forget(r.in.State)
 	defer r.target.env.Linger(ctx)()
 	accepted, err := r.submitAndFollow(ctx, req, follow)
 	if checkpoints.Dir() == "" {
@@ -136,15 +137,13 @@ func (r *run) executeTemporary(ctx context.Context, req api.SubmitRequest, follo
 // executeStanding runs a job on a cluster that outlives this command. It leaves what the next command needs to deal with the run.
 func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow target.FollowFunc) error {
 	t, state, out := r.target, r.in.State, r.in.Out.Dir
-	var tracker *orphan.Tracker
-	if state.Dir != nil {
-		tracker = orphan.Track(ctx, t.env, t.namespace(), state.Dir)
-		if err := tracker.Add(req.ID); err != nil {
-			return err
-		}
+	tracker := orphan.Open(state.Dir)
+	tracker.StopEarlier(ctx, t.env, t.namespace())
+	if err := tracker.Add(req.ID); err != nil {
+		return err
 	}
 	if r.req.Remote.SharedFS {
-		if err := orphan.Record(state, r.in.Work, out, req.ID, t.env.Conn.Config().Region); err != nil {
+		if err := tracker.AddInPlace(r.in, req.ID, t.env.Conn.Config().Region); err != nil {
 			return err
 		}
 	}
@@ -156,8 +155,8 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 	wasRejected := !accepted && isAPIError && sheaf.ClassOf(err) != sheaf.Unavailable
 	switch {
 	case err == nil, wasUnsent, wasRejected:
-		orphan.Forget(state)
-	case r.req.Remote.SharedFS && state.Journal != nil && out != nil:
+		tracker.ClearInPlace()
+	case r.req.Remote.SharedFS && state.CanResume() && out != nil:
 		r.leavesOut = true
 	}
 	if err != nil && !wasUnsent {
@@ -167,9 +166,7 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 			return err
 		}
 	}
-	if tracker != nil {
-		tracker.Clear()
-	}
+	tracker.Clear()
 	return err
 }
 
@@ -225,7 +222,7 @@ func (r *run) printDetached(stub sheaf.RunStub) error {
 func (r *run) explainWaiting(ctx context.Context, id string) {
 	for wait.Sleep(ctx, waitingDelay) == nil {
 		s, _, err := r.target.client.Summary(ctx, id, api.Read{})
-		if p := s.Partitions; p.Running+p.Succeeded+p.Failed > 0 {
+		if s.Partitions.Running+s.Partitions.Succeeded+s.Partitions.Failed > 0 {
 			return
 		}
 		if err == nil && len(s.Waiting) > 0 {

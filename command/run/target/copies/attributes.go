@@ -14,7 +14,7 @@ import (
 func (r *receiver) setDirModes(d *download, dirs []sheaf.WorkspaceMode) (err error) {
 	for _, dir := range dirs {
 		if name := r.localDir(d, dir.Path); name != "" {
-			err = errors.Join(err, r.files.SetDirMode(name, fs.FileMode(dir.Mode).Perm()))
+			err = errors.Join(err, r.files.Dirs.SetMode(name, fs.FileMode(dir.Mode).Perm()))
 		}
 	}
 	return err
@@ -24,7 +24,7 @@ func (r *receiver) setDirModes(d *download, dirs []sheaf.WorkspaceMode) (err err
 func (r *receiver) setDirTimes(d *download) {
 	for _, dir := range d.changes.DirTimes {
 		if name := r.localDir(d, dir.Path); name != "" {
-			r.files.SetDirTime(name, time.Unix(0, dir.Modified))
+			r.files.Dirs.SetTime(name, time.Unix(0, dir.Modified))
 		}
 	}
 }

@@ -64,14 +64,13 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 	if err != nil {
 		return nil, err
 	}
-	tree.OnReturn, t.in.Out.OnTable = t.in.OnReturn, tree.NoteResult
 	paths := newLayout(t.ui, w, tree)
 	paths.rewrite(w)
 	selected, err := selectFiles(ctx, w, tree)
 	if err != nil {
 		return nil, err
 	}
-	t.ui.Warn(tree.Warnings()...)
+	t.ui.Warn(selected.warnings...)
 
 	if err := w.DescribeCommand(spec, t.in.Out.Staging); err != nil {
 		return nil, err
@@ -91,6 +90,7 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 
 	t.keeper = NewKeeper(ctx, t.ui, t.client)
 	t.receiver = newReceiver(t.in, paths, selected.tasks, t.keeper)
+	t.in.Out.OnTable = t.receiver.files.NoteResult
 	if err := t.upload(ctx, tree, generated, spec, workspace); err != nil {
 		return nil, err
 	}

@@ -20,8 +20,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/progress"
-	"github.com/sheaf-run/agent/command/run/outdir"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -39,9 +39,9 @@ const (
 type download struct {
 	record  api.Record
 	changes sheaf.WorkspaceChanges
-	files   []project.Returned // those of {out} too
-	errs    []error            // by file, or of the whole partition
-	outDir  string             // where the directory of its {out} is below -o
+	files   []returned.File // those of {out} too
+	errs    []error         // by file, or of the whole partition
+	outDir  string          // where the directory of its {out} is below -o
 }
 
 // isUnavailable reports whether a later attempt at the download may succeed.
@@ -140,7 +140,7 @@ type openFunc func(offset int64) (io.ReadCloser, error)
 
 // start starts the downloads of a partition's files.
 func (l downloader) start(ctx context.Context, group *errgroup.Group, d *download) {
-	d.files = make([]project.Returned, len(d.record.Files))
+	d.files = make([]returned.File, len(d.record.Files))
 	d.errs = make([]error, len(d.record.Files))
 	for i, f := range d.record.Files {
 		if f.Output != changesOutput {
@@ -168,8 +168,8 @@ func (l downloader) start(ctx context.Context, group *errgroup.Group, d *downloa
 }
 
 // locate finds the destination of a file. Unless it is a link, it gets a temporary name on the same file system.
-func (l downloader) locate(f sheaf.File, tempName string) (file project.Returned, err error) {
-	file = project.Returned{SHA256: f.SHA256, Mode: fs.FileMode(f.Mode).Perm(), Link: f.Link}
+func (l downloader) locate(f sheaf.File, tempName string) (file returned.File, err error) {
+	file = returned.File{SHA256: f.SHA256, Mode: fs.FileMode(f.Mode).Perm(), Link: f.Link}
 	file.Path, err = l.layout.returnedPath(f.Path)
 	if err != nil || f.Link != "" {
 		return file, err

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
@@ -27,9 +28,9 @@ type receiver struct {
 	work   *workload.Work
 	out    *place.Out
 	layout layout
-	tasks  []project.Task // see selection
+	tasks  []returned.Task // see selection
 	keeper *upload.Keeper
-	files  *project.Receiver
+	files  *returned.Receiver
 	missed *project.Missed
 
 	downloads map[int]*download // of the partitions that are not committed yet
@@ -38,8 +39,8 @@ type receiver struct {
 	nearPiece bool              // a task has returned a file in piecesDir
 }
 
-func newReceiver(in target.Inputs, l layout, tasks []project.Task, keeper *upload.Keeper) *receiver {
-	return &receiver{work: in.Work, out: in.Out, layout: l, tasks: tasks, keeper: keeper, files: l.tree.NewReceiver(),
+func newReceiver(in target.Inputs, l layout, tasks []returned.Task, keeper *upload.Keeper) *receiver {
+	return &receiver{work: in.Work, out: in.Out, layout: l, tasks: tasks, keeper: keeper, files: returned.NewReceiver(l.tree, in.OnReturn),
 		missed: l.tree.NewMissed(journal.NewScope(in.Work.Request.Resume.Ignore)), deleted: map[string]int{}}
 }
 
@@ -61,7 +62,7 @@ func (r *receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
 	receipt.Stale = r.hasChangedItem(e.Partition)
 	task := r.describeTask(e.Partition, d)
 	if others, err = r.files.Check(task, others); err != nil {
-		if conflict, ok := errors.AsType[*project.ConflictError](err); ok {
+		if conflict, ok := errors.AsType[*returned.ConflictError](err); ok {
 			err = fmt.Errorf("%w: those of %q and %q", err, r.work.Label(conflict.Other), r.work.Label(e.Partition))
 		}
 		return receipt, err
@@ -74,20 +75,20 @@ func (r *receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
 		return receipt, err
 	}
 	for _, name := range results {
-		r.layout.tree.NoteResult(name)
+		r.files.NoteResult(name)
 	}
 	r.noteUnreturned(&d.changes)
 	return receipt, r.moveOthers(task, d, others)
 }
 
 // divideFiles returns the files of a partition that are in its {out}, and the others.
-func (r *receiver) divideFiles(d *download) (out, others []project.Returned, err error) {
+func (r *receiver) divideFiles(d *download) (out, others []returned.File, err error) {
 	files, err := r.listFiles(d)
 	if err != nil {
 		return nil, nil, err
 	}
 	if above := string(d.changes.Above); above != "" {
-		return nil, nil, &project.KeptError{Path: path.Join(r.layout.tree.RootPath(), above), Reason: project.OutsideReason}
+		return nil, nil, &returned.KeptError{Path: path.Join(r.layout.tree.RootPath(), above), Reason: returned.OutsideReason}
 	}
 	for _, f := range files {
 		if err := r.files.UnlockCopy(&f); err != nil {
@@ -116,8 +117,8 @@ func (r *receiver) hasChangedItem(partition int) bool {
 	return false
 }
 
-func (r *receiver) describeTask(partition int, d *download) project.Task {
-	task := project.Task{Partition: partition}
+func (r *receiver) describeTask(partition int, d *download) returned.Task {
+	task := returned.Task{Partition: partition}
 	if partition < len(r.tasks) {
 		task = r.tasks[partition]
 	}
@@ -130,7 +131,7 @@ func (r *receiver) describeTask(partition int, d *download) project.Task {
 }
 
 // moveOthers moves the files outside {out} into place, and gives directories their attributes.
-func (r *receiver) moveOthers(task project.Task, d *download, files []project.Returned) error {
+func (r *receiver) moveOthers(task returned.Task, d *download, files []returned.File) error {
 	for _, f := range files {
 		r.keeper.Preserve(f.Path)
 		r.nearPiece = r.nearPiece || strings.HasPrefix(f.Path, piecesDir+"/")
@@ -147,7 +148,7 @@ func (r *receiver) moveOthers(task project.Task, d *download, files []project.Re
 }
 
 // listFiles returns the directories of a partition that have their own permissions, its files, its empty directories and its links.
-func (r *receiver) listFiles(d *download) (files []project.Returned, err error) {
+func (r *receiver) listFiles(d *download) (files []returned.File, err error) {
 	for _, err := range d.errs {
 		if err != nil {
 			return nil, err
@@ -155,7 +156,7 @@ func (r *receiver) listFiles(d *download) (files []project.Returned, err error) 
 	}
 	add := func(name, link []byte) {
 		p, pathErr := r.layout.returnedPath(string(name))
-		files = append(files, project.Returned{Path: p, Link: string(link)})
+		files = append(files, returned.File{Path: p, Link: string(link)})
 		err = errors.Join(err, pathErr)
 	}
 	for _, dir := range d.changes.DirModes {
@@ -190,7 +191,7 @@ func (r *receiver) listFiles(d *download) (files []project.Returned, err error) 
 }
 
 // stageOut lays out the {out} of a partition as a local task would have, and returns the names that its files will get.
-func (r *receiver) stageOut(d *download, partition int, files []project.Returned) (names []string, err error) {
+func (r *receiver) stageOut(d *download, partition int, files []returned.File) (names []string, err error) {
 	if !r.work.Command.UsesOut() {
 		return nil, nil
 	}
@@ -211,7 +212,7 @@ func (r *receiver) stageOut(d *download, partition int, files []project.Returned
 		final := filepath.ToSlash(strings.TrimPrefix(staged, root)[1:])
 		_, taken := r.out.Dir.Owner(final) // the commit reports that
 		if !taken && r.layout.tree.ChangedSinceStart(r.out.Dir.Path(final)) {
-			return nil, &project.KeptError{Path: r.out.Dir.Path(final), Reason: project.ChangedReason}
+			return nil, &returned.KeptError{Path: r.out.Dir.Path(final), Reason: returned.ChangedReason}
 		}
 		if err := r.files.CheckClosed(r.out.Dir.Path(final)); err != nil {
 			return nil, err
@@ -222,7 +223,7 @@ func (r *receiver) stageOut(d *download, partition int, files []project.Returned
 			f.Link = r.layout.tree.LinkTo(path.Join(path.Dir(f.Path), f.Link), filepath.Dir(staged))
 		}
 		if _, err := os.Lstat(staged); err == nil && f.Staged != "" {
-			return nil, &project.KeptError{Path: r.out.Dir.Path(final), Reason: project.TakenReason}
+			return nil, &returned.KeptError{Path: r.out.Dir.Path(final), Reason: returned.TakenReason}
 		}
 		if err := f.Place(staged); err != nil {
 			return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
@@ -18,21 +19,23 @@ const maxOwnPaths = 16
 
 // selection has the files that are not sent to all tasks.
 type selection struct {
-	ownPaths [][]string     // by member of the plan
-	tasks    []project.Task // by partition; empty for a command without items
+	ownPaths [][]string      // by member of the plan
+	tasks    []returned.Task // by partition; empty for a command without items
+	warnings []string
 }
 
 // selector fills a tree with the files that the tasks need.
 type selector struct {
 	work     *workload.Work
 	tree     *project.Tree
+	files    *project.Builder
 	ofMember func(member int) []cmdline.Name // what the command derives from an item
 }
 
 func selectFiles(ctx context.Context, w *workload.Work, tree *project.Tree) (selected selection, err error) {
 	fixed, ofMember := w.Command.Names()
-	s := selector{work: w, tree: tree, ofMember: ofMember}
-	tree.Single = w.Once()
+	s := selector{work: w, tree: tree, files: project.NewBuilder(tree), ofMember: ofMember}
+	s.files.Single = w.Once()
 	s.omitFromProject()
 	if err := s.addForAll(fixed); err != nil {
 		return selected, err
@@ -45,13 +48,14 @@ func selectFiles(ctx context.Context, w *workload.Work, tree *project.Tree) (sel
 			return selected, err
 		}
 	}
-	if err := tree.ShareValues(); err != nil {
+	if err := s.files.ShareValues(); err != nil {
 		return selected, err
 	}
 	if err := s.addProjects(); err != nil {
 		return selected, err
 	}
 	s.addSiblings(selected)
+	selected.warnings = s.files.Warnings()
 	return selected, nil
 }
 
@@ -59,17 +63,17 @@ func selectFiles(ctx context.Context, w *workload.Work, tree *project.Tree) (sel
 func (s selector) omitFromProject() {
 	req := s.work.Request
 	if dir := req.Output.Dir; dir != "" {
-		s.tree.Omit(dir)
+		s.files.Omit(dir)
 		if filepath.IsLocal(dir) {
-			s.tree.AddDir(dir)
+			s.files.AddDir(dir)
 		}
 	}
 	if req.Image.Archive != "" {
-		s.tree.Omit(req.Image.Archive)
+		s.files.Omit(req.Image.Archive)
 	}
 	for item := range s.work.List.Len() {
 		for _, file := range s.work.List.Files(item) {
-			s.tree.Omit(file)
+			s.files.Omit(file)
 		}
 	}
 }
@@ -77,17 +81,17 @@ func (s selector) omitFromProject() {
 // addForAll adds the files of -with, and those that the command names for all tasks.
 func (s selector) addForAll(named []cmdline.Name) error {
 	for _, name := range s.work.Request.Resume.With {
-		if err := s.tree.AddWith(name); err != nil {
+		if err := s.files.AddWith(name); err != nil {
 			return err
 		}
 	}
 	for _, name := range s.work.Request.Resume.Matched {
-		if err := s.tree.AddMatch(name); err != nil {
+		if err := s.files.AddMatch(name); err != nil {
 			return err
 		}
 	}
 	for _, name := range named {
-		if err := s.tree.AddNamed(name.Text, name.Glob); err != nil {
+		if err := s.files.AddNamed(name.Text, name.Glob); err != nil {
 			return err
 		}
 	}
@@ -107,7 +111,7 @@ func (s selector) addMembers(ctx context.Context) (selected selection, err error
 			}
 			selected.ownPaths = append(selected.ownPaths, paths)
 		}
-		selected.tasks = append(selected.tasks, project.Task{Partition: partition, Author: project.NewAuthor(w.Command.Typed(), values)})
+		selected.tasks = append(selected.tasks, returned.Task{Partition: partition, Author: project.NewAuthor(w.Command.Typed(), values)})
 		if ctx.Err() != nil {
 			return selected, ctx.Err()
 		}
@@ -119,12 +123,12 @@ func (s selector) addMembers(ctx context.Context) (selected selection, err error
 func (s selector) addMember(member int) (own []string, err error) {
 	item := s.itemPath(member)
 	if item != "" {
-		if own, err = s.tree.AddItem(item); err != nil {
+		if own, err = s.files.AddItem(item); err != nil {
 			return nil, err
 		}
 	}
 	for _, name := range s.ofMember(member) {
-		paths, err := s.tree.AddOwn(name.Text, name.Glob, item, maxOwnPaths-len(own))
+		paths, err := s.files.AddOwn(name.Text, name.Glob, item, maxOwnPaths-len(own))
 		if err != nil {
 			return nil, err
 		}
@@ -159,7 +163,7 @@ func (s selector) noteFinished(ctx context.Context) error {
 		}
 		for member, end := w.List.Members(item); member < end; member++ {
 			for _, name := range s.ofMember(member) {
-				_, _ = s.tree.NoteOwn(name.Text, name.Glob, s.itemPath(member)) // what cannot travel is in no project
+				_, _ = s.files.NoteOwn(name.Text, name.Glob, s.itemPath(member)) // what cannot travel is in no project
 			}
 		}
 	}
@@ -173,7 +177,7 @@ func (s selector) addProjects() error {
 		dirs, limited = []string{"."}, true
 	}
 	for _, dir := range dirs {
-		if err := s.tree.AddProject(dir, limited); err != nil {
+		if err := s.files.AddProject(dir, limited); err != nil {
 			return err
 		}
 	}
@@ -182,7 +186,7 @@ func (s selector) addProjects() error {
 		if err != nil || filepath.IsLocal(dir) || s.tree.SendsToAll(path.Clean(dir)) {
 			continue
 		}
-		if err := s.tree.AddProject(dir, true); err != nil {
+		if err := s.files.AddProject(dir, true); err != nil {
 			return err
 		}
 	}
@@ -197,7 +201,7 @@ func (s selector) addSiblings(selected selection) {
 		for member := range w.Plan.Members(partition) {
 			own := slices.DeleteFunc(selected.ownPaths[next], s.tree.SendsToAll)
 			if w.List.Kind == items.Files {
-				own = append(own, s.tree.AddSiblings(w.List.Values(member)[0], maxOwnPaths-len(own))...)
+				own = append(own, s.files.AddSiblings(w.List.Values(member)[0], maxOwnPaths-len(own))...)
 			}
 			selected.ownPaths[next] = own
 			task.Own = append(task.Own, own...)

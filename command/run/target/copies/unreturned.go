@@ -17,24 +17,23 @@ func (r *receiver) noteUnreturned(changes *sheaf.WorkspaceChanges) {
 	}
 	for _, name := range changes.Kept {
 		if p, err := tree.Path(string(name)); err == nil {
-			r.files.NoteKept(p)
+			r.files.Notes.AddKept(p)
 		}
 	}
 	if p, err := tree.Path(string(changes.Special)); err == nil {
-		r.files.NoteSpecial(strings.Replace(p, r.layout.remoteOut, "{out}", 1))
+		r.files.Notes.Special.Add(strings.Replace(p, r.layout.remoteOut, "{out}", 1))
 	}
 	if p, err := tree.Path(string(changes.HardLink)); err == nil {
-		r.files.NoteHardLink(strings.Replace(p, r.layout.remoteOut, "{out}", 1))
+		r.files.Notes.HardLinks.Add(strings.Replace(p, r.layout.remoteOut, "{out}", 1))
 	}
 }
 
 // finish sets the permissions of directories, which had to stay writable until now, and reports those changes.
 func (r *receiver) finish(ui *output.UI) {
-	if err := r.files.Finish(); err != nil {
+	if err := r.files.Dirs.Finish(); err != nil {
 		ui.Warnf("directories did not get the permissions that tasks gave them: %v", err)
 	}
 	ui.Warn(r.files.Warnings()...)
-	ui.Warn(r.files.KeptWarnings()...)
 	if r.nearPiece {
 		ui.Warnf("the command wrote files next to its temporary pieces, in %s\nadd -o DIR, and name the output with {out}", piecesDir)
 	}

@@ -1,4 +1,4 @@
-package project
+package returned
 
 import (
 	"cmp"
@@ -10,12 +10,9 @@ import (
 
 // A returned file is renamed into place. A process that has the old one open would go on writing to a file without a name.
 
-const openReason = "a process on this machine has it open for writing, and would lose what it writes; close it first, " +
-	"or let tasks write to another file"
-
 // CheckClosed returns an error if a process of this machine may be writing to the file with a name.
 func (r *Receiver) CheckClosed(name string) error {
-	if reason := r.whyOpen(r.tree.path(name)); reason != "" {
+	if reason := r.whyOpen(r.tree.PathOf(name)); reason != "" {
 		return &KeptError{name, reason}
 	}
 	return nil
@@ -24,19 +21,19 @@ func (r *Receiver) CheckClosed(name string) error {
 // whyOpen returns the reason of a KeptError if the file at p may have a writer, or "". It does not follow a link.
 func (r *Receiver) whyOpen(p string) string {
 	t := r.tree
-	info, err := os.Lstat(t.local(p))
+	info, err := os.Lstat(t.Local(p))
 	if err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	open, certain := r.writers.has(t.local(p))
-	if open || t.isStream(info) {
+	open, certain := r.writers.has(t.Local(p))
+	if open || t.IsStream(info) {
 		return openReason
 	}
 	if certain {
 		return ""
 	}
 	index := cmp.Or(sheaf.JournalOf(p), p) + "-shm"
-	if _, err := os.Lstat(t.local(index)); err == nil {
+	if _, err := os.Lstat(t.Local(index)); err == nil {
 		return fmt.Sprintf("%q shows that the database may be open; close it, or remove that file if no process has it open", index)
 	}
 	return ""

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package project
+package returned
 
 // writers cannot find the processes that have a file open.
 type writers struct{}

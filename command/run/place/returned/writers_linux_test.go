@@ -1,4 +1,4 @@
-package project
+package returned
 
 import (
 	"crypto/sha256"
@@ -28,7 +28,7 @@ func TestOpenFileIsKept(t *testing.T) {
 			f, err := os.OpenFile(c.open, c.flags, 0)
 			must(t, err)
 			defer func() { _ = f.Close() }()
-			if got, want := new(writers).hasDescriptor(r.tree.local(c.open)), c.kept; got != want {
+			if got, want := new(writers).hasDescriptor(r.tree.Local(c.open)), c.kept; got != want {
 				t.Errorf("got a descriptor for writing: %v, want %v", got, want)
 			}
 			if c.mapped {
@@ -36,7 +36,7 @@ func TestOpenFileIsKept(t *testing.T) {
 				must(t, errors.Join(err, f.Close()))
 				defer func() { must(t, unix.Munmap(data)) }()
 			}
-			_, err = r.Check(Task{}, []Returned{download(t, c.returned, "new")})
+			_, err = r.Check(Task{}, []File{download(t, c.returned, "new")})
 			if _, kept := errors.AsType[*KeptError](err); kept != c.kept {
 				t.Errorf("got %v, want it kept: %v", err, c.kept)
 			}
@@ -52,7 +52,7 @@ func TestOpenFileWithTheSameContent(t *testing.T) {
 	defer func() { must(t, f.Close()) }()
 	same := download(t, "log", "old")
 	same.SHA256 = fmt.Sprintf("%x", sha256.Sum256([]byte("old")))
-	if moves, err := r.Check(Task{}, []Returned{same}); len(moves) > 0 || err != nil {
+	if moves, err := r.Check(Task{}, []File{same}); len(moves) > 0 || err != nil {
 		t.Errorf("got %v, %v, want no move and no error", moves, err)
 	}
 }

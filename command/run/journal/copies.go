@@ -18,27 +18,36 @@ import (
 // maxLinks is the number of links after which Linux gives up on a path.
 const maxLinks = 40
 
-// NoteReturn notes that a file of a task has been moved into place, or deleted for it.
-func (j *Journal) NoteReturn(name string) {
-	name = j.paths.Resolve(name)
-	setEntry(&j.traces.returned, xxh3.HashString(name), true)
-	j.traces.returning = append(j.traces.returning, name)
+// copies translates what tasks have done to their copies into the user's files.
+type copies struct {
+	run       *run
+	returned  map[uint64]bool // hashes of the resolved paths that tasks have returned
+	returning []string        // those since the last success
+}
+
+func (c *copies) noteReturn(name string) {
+	name = c.run.paths.Resolve(name)
+	c.returned[xxh3.HashString(name)] = true
+	c.returning = append(c.returning, name)
 }
 
 // isReturned reports whether a task of this run has returned a file, or the target of its link.
-func (j *Journal) isReturned(name string) bool {
-	return j.traces.returned[xxh3.HashString(j.paths.Resolve(name))] || j.traces.returned[xxh3.HashString(j.paths.ResolveDir(name))]
+func (c *copies) isReturned(name string) bool {
+	return c.returned[xxh3.HashString(c.run.paths.Resolve(name))] || c.returned[xxh3.HashString(c.run.paths.ResolveDir(name))]
 }
 
 // hasUserChange reports whether the user has changed one of some files during this run on copies.
-func (j *Journal) hasUserChange(files []setFile) bool {
-	return j.plan.OnCopies && slices.ContainsFunc(files, func(f setFile) bool {
-		return f.changed > j.started && !j.isReturned(f.path) && j.paths.scope.Counts(j.paths.Resolve(f.path), 0) && isInput(f.path)
+func (c *copies) hasUserChange(files []setFile) bool {
+	return c.run.plan.OnCopies && slices.ContainsFunc(files, func(f setFile) bool {
+		if f.changed <= c.run.started || c.isReturned(f.path) {
+			return false
+		}
+		return c.run.paths.scope.Counts(c.run.paths.Resolve(f.path), 0) && isInput(f.path)
 	})
 }
 
 // submittedAccesses returns an access to a copy as accesses to the user's file, and to the links that lead there.
-func (j *Journal) submittedAccesses(a deps.Access) (list []deps.Access) {
+func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
 	if a.Use&deps.Temporary != 0 { // nothing has come back
 		return nil
 	}
@@ -50,56 +59,53 @@ func (j *Journal) submittedAccesses(a deps.Access) (list []deps.Access) {
 	if path.IsAbs(a.Path) && !isOutput {
 		a.Stamp = deps.Stamp{} // that the node has a file says nothing about this machine
 	}
-	name := j.paths.Resolve(a.Path)
+	name := c.run.paths.Resolve(a.Path)
 	if name != a.Path && !isOutput { // a link above it may get another target
-		list = append(list, deps.Access{Path: a.Path, Stamp: j.submittedStamp(a.Path, a.Stamp)})
+		list = append(list, deps.Access{Path: a.Path, Stamp: c.submittedStamp(a.Path, a.Stamp)})
 	}
 	for range maxLinks {
-		stamp := j.submittedStamp(name, a.Stamp)
+		stamp := c.submittedStamp(name, a.Stamp)
 		if isOutput {
 			stamp = deps.Disk{Settled: true}.Stamp(name, deps.Stamp{})
 		}
 		target, err := os.Readlink(name)
-		if err != nil || isOutput && a.Stamp.Kind == deps.Link {
+		if err != nil || (isOutput && a.Stamp.Kind == deps.Link) {
 			return append(list, deps.Access{Path: name, Use: use, Stamp: stamp})
 		}
 		list = append(list, deps.Access{Path: name, Use: use & deps.Opened, Stamp: stamp})
 		if !path.IsAbs(target) {
 			target = path.Dir(name) + "/" + target
 		}
-		name = j.paths.Resolve(target)
+		name = c.run.paths.Resolve(target)
 	}
 	return list
 }
 
 // submittedStamp returns the state of the user's file at the submission. onNode is that of its copy.
-func (j *Journal) submittedStamp(name string, onNode deps.Stamp) deps.Stamp {
+func (c *copies) submittedStamp(name string, onNode deps.Stamp) deps.Stamp {
 	now := deps.Disk{}.Stamp(name, deps.Stamp{})
 	wasDeleted := now.Kind == deps.Absent && (onNode.Kind == deps.File || onNode.Kind == deps.LargeFile)
-	if wasDeleted || now.Kind != deps.Dir && j.changedSinceStart(name) {
+	if wasDeleted || (now.Kind != deps.Dir && c.changedSinceStart(name)) {
 		return deps.Stamp{Kind: deps.Unknown}
 	}
 	return now
 }
 
-func (j *Journal) changedSinceStart(name string) bool {
+func (c *copies) changedSinceStart(name string) bool {
 	info, err := os.Lstat(name)
-	if err != nil {
-		return false
-	}
-	_, changed := deps.InodeState(info)
-	return changed > j.started
+	return err == nil && changeTime(info) > c.run.started
 }
 
 // submittedNames returns the names in the user's directory at the submission. seen has those that a task has found in its copy.
-func (j *Journal) submittedNames(dir string, seen []deps.Access) []deps.Access {
+func (c *copies) submittedNames(dir string, seen []deps.Access) []deps.Access {
 	if path.IsAbs(dir) {
 		seen = nil
 	}
 	names := slices.Clone(seen)
 	for _, name := range (deps.Disk{}).Names(dir) {
 		_, found := slices.BinarySearchFunc(seen, name, func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })
-		if entry := path.Join(dir, name); !found && (isDir(entry) || !j.changedSinceStart(entry)) {
+		entry := path.Join(dir, name)
+		if !found && (isDir(entry) || !c.changedSinceStart(entry)) {
 			names = append(names, deps.Access{Path: name})
 		}
 	}
@@ -109,22 +115,23 @@ func (j *Journal) submittedNames(dir string, seen []deps.Access) []deps.Access {
 
 // addReturned adds the files that have come back since the last success as outputs, other than those of {out}. It sorts the list, and
 // leaves each path once.
-func (j *Journal) addReturned(list []deps.Access, outputs []string) []deps.Access {
+func (c *copies) addReturned(list []deps.Access, outputs []string) []deps.Access {
 	byPath := map[string]deps.Access{}
 	for _, a := range list {
 		if !byPath[a.Path].IsWritten() {
 			byPath[a.Path] = a
 		}
 	}
-	for _, name := range j.traces.returning {
+	for _, name := range c.returning {
 		if a := byPath[name]; !a.IsWritten() {
 			byPath[name] = deps.Access{Path: name, Use: deps.Written, Stamp: deps.Disk{Settled: true}.Stamp(name, deps.Stamp{})}
 		}
 	}
 	for _, name := range outputs {
-		delete(byPath, j.paths.Resolve(j.paths.outputPath(name)))
+		delete(byPath, c.run.paths.Resolve(c.run.paths.outputPath(name)))
 	}
-	j.traces.returning, list = nil, slices.Collect(maps.Values(byPath))
+	c.returning = nil
+	list = slices.Collect(maps.Values(byPath))
 	deps.SortAccesses(list)
 	return list
 }

@@ -1,4 +1,4 @@
-package project
+package returned
 
 import (
 	"os"
@@ -25,8 +25,8 @@ type writers struct {
 func (w *writers) has(name string) (open, certain bool) {
 	if fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
 		open, certain = lease.HasWriter(fd)
-		_ = unix.Close(fd)
-		if certain { // only read
+		_ = unix.Close(fd) // only read
+		if certain {
 			return open, true
 		}
 	}

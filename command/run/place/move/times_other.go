@@ -1,0 +1,5 @@
+//go:build !unix
+
+package move
+
+func setLinkTime(string, int64) {}

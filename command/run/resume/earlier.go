@@ -1,0 +1,129 @@
+// Package resume connects a command to its journal: it finds the state of earlier runs, and plans the items that have to run.
+package resume
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/software"
+	"github.com/sheaf-run/agent/command/statedir"
+)
+
+// Earlier is the locked directory of a command, with what its earlier runs have left.
+type Earlier struct {
+	// Dir and Journal are nil if the run cannot be resumed.
+	Dir     *statedir.Dir
+	Journal *journal.Earlier
+
+	ui       *output.UI
+	req      *request.Request
+	recorder *journal.Recorder // for Close, once Plan has started it
+}
+
+// None stands for the earlier runs of a command that cannot be resumed.
+func None(ui *output.UI, req *request.Request) *Earlier { return &Earlier{ui: ui, req: req} }
+
+// Open locks the state of a command and reads its journal. A run of everything continues without one if it has to.
+func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earlier, error) {
+	e := None(ui, req)
+	if req.Output.DryRun && !req.Resume.SkipsItems() {
+		return e, nil
+	}
+	key, namesItems := stateKey(req)
+	dir, err := statedir.Open(key...)
+	if err != nil {
+		isRunningTwice := namesItems && errors.Is(err, statedir.ErrLocked)
+		if req.Resume.SkipsItems() || isRunningTwice {
+			return nil, err
+		}
+		ui.Warnf("this run cannot be resumed: %v", err)
+		return e, nil
+	}
+	e.Dir = dir
+	e.Journal, err = journal.Open(dir.Path, journal.Options{
+		Mode:    req.Resume.Mode,
+		Command: describeCommand(req, env),
+		DryRun:  req.Output.DryRun,
+		Quiet:   ui.Quiet,
+		Notify:  func(message string) { ui.Notef("%s", output.Escape(message)) },
+		Warn:    ui.WarnLines,
+		Order:   func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
+	})
+	if err != nil {
+		e.Close()
+		return nil, err
+	}
+	return e, nil
+}
+
+// Close ends the journal and unlocks the directory. No task may be running any more.
+func (e *Earlier) Close() {
+	if e.recorder != nil {
+		e.recorder.Close()
+	}
+	if e.Journal != nil {
+		e.Journal.Close()
+	}
+	if e.Dir != nil {
+		e.Dir.Close()
+	}
+	e.recorder, e.Journal, e.Dir = nil, nil, nil
+}
+
+// stateKey returns what identifies a command among the runs in this directory. It leaves out paths and values, because the next run may
+// have others, and flags that do not change results. namesItems reports whether it identifies the items too.
+func stateKey(req *request.Request) (key []string, namesItems bool) {
+	f := &req.Items
+	globs := req.Args
+	if slices.ContainsFunc(globs, isPath) {
+		globs = nil
+	}
+	isBatched := f.BatchSize > 1 || f.MaxBytes > 0
+	key = []string{"run", strings.Join(req.Command, "\x00"), strings.Join(globs, "\x00"), filepath.Clean(req.Output.Dir), f.GroupBy, f.Rows,
+		strconv.FormatBool(isBatched)}
+	for _, sweep := range f.Sweeps {
+		name, _, _ := strings.Cut(sweep, "=")
+		key = append(key, name)
+	}
+	if req.Software.IsSet() {
+		key = append(key, req.Software.Flag())
+	}
+	hasRowsFile := f.Rows != "" && f.Rows != "-"
+	return key, len(globs) > 0 || hasRowsFile
+}
+
+// isPath reports whether an argument names one file, and is no glob.
+func isPath(arg string) bool {
+	_, err := os.Lstat(arg)
+	return err == nil || !strings.ContainsAny(arg, "*?[{")
+}
+
+// describeCommand returns what all tasks depend on.
+func describeCommand(req *request.Request, env *software.Environment) journal.Command {
+	c := env.Code(req.Command, req.Resume.With)
+	c.OutDir, c.Matched, c.Ignore = req.Output.Dir, req.Resume.Matched, req.Resume.Ignore
+	for _, name := range req.Tasks.EnvArgs { // no variable has the name NAME=VALUE
+		if value, set := os.LookupEnv(name); set {
+			// As a digest, so that its value names no file. Under another name, because words of the command may expand the variable.
+			c.Env = append(c.Env, fmt.Sprintf("%s (inherited)=%x", name, sha256.Sum256([]byte(value))))
+		}
+	}
+	for name, value := range req.Tasks.Env {
+		c.Env = append(c.Env, name+"="+value)
+	}
+	if req.Image.IsSet() {
+		c.Env = append(c.Env, "-image="+req.Image.Name)
+	}
+	return c
+}
