@@ -87,7 +87,7 @@ func workingFiles(t *sheaf.Task, mounts []*driverpb.Mount) []*driverpb.Mount {
 		return mounts
 	}
 	files := t.WorkingFiles()
-	return slices.DeleteFunc(mounts, func(m *driverpb.Mount) bool {
+	return slices.DeleteFunc(slices.Clone(mounts), func(m *driverpb.Mount) bool {
 		return !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return f.Path == m.GetTarget() })
 	})
 }
