@@ -1,7 +1,6 @@
 package stage
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -10,22 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/sheaf-run/agent/data/inotify"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const (
-	// maxPolledEntries is the size up to which a watch compares all entries at each check. Larger trees use inotify, of which a user
-	// has only 128 instances.
-	maxPolledEntries = 32
-	// rescanFactor limits the time that a watch with inotify spends on comparing all entries to 2%. It must do so from time to time,
-	// because inotify misses writes from other machines.
-	rescanFactor = 50
-
-	changeEvents = unix.IN_MODIFY | unix.IN_ATTRIB | unix.IN_CLOSE_WRITE | unix.IN_CREATE | unix.IN_DELETE | unix.IN_MOVE |
-		unix.IN_DELETE_SELF | unix.IN_MOVE_SELF
-)
+// rescanFactor limits the time that a watch with inotify spends on comparing all entries to 2%. It must do so from time to time,
+// because inotify misses writes from other machines.
+const rescanFactor = 50
 
 // Watch detects changes to mounts that many executions share. Its methods may be called concurrently.
 type Watch struct {
@@ -33,7 +23,7 @@ type Watch struct {
 	entries map[string]entryState // by path in the tree
 
 	mu       sync.Mutex
-	events   int // inotify descriptor, or noDir
+	events   *inotify.Instance // nil if each check scans
 	nextScan time.Time
 	changed  error
 }
@@ -46,7 +36,7 @@ type entryState struct {
 
 // NewWatch records the state of mounts. Call Close when done.
 func NewWatch(mounts []Mount) (*Watch, error) {
-	w := &Watch{mounts: mounts, entries: map[string]entryState{}, events: noDir}
+	w := &Watch{mounts: mounts, entries: map[string]entryState{}}
 	var dirs []string
 	err := w.scan(func(host, treePath string, state entryState) error {
 		w.entries[treePath] = state
@@ -58,25 +48,23 @@ func NewWatch(mounts []Mount) (*Watch, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(w.entries) > maxPolledEntries {
-		w.subscribe(dirs) // the first check scans, and finds changes before this point
-	}
+	w.subscribe(dirs) // the first check scans, and finds changes before this point
 	return w, nil
 }
 
 // subscribe sets up inotify. If that fails, each check scans.
 func (w *Watch) subscribe(dirs []string) {
-	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
-	if err != nil {
+	events := inotify.New(len(w.entries))
+	if events == nil {
 		return
 	}
 	for _, dir := range dirs {
-		if _, err := unix.InotifyAddWatch(fd, dir, changeEvents); err != nil {
-			closeDir(fd)
+		if _, err := events.Add(dir, inotify.Changes); err != nil {
+			events.Close()
 			return
 		}
 	}
-	w.events = fd
+	w.events = events
 }
 
 func (w *Watch) scan(visit func(host, treePath string, state entryState) error) error {
@@ -116,16 +104,11 @@ func (w *Watch) Check() error {
 
 // drainEvents reports whether something may have changed since the last call.
 func (w *Watch) drainEvents() (dirty bool) {
-	if w.events == noDir {
+	if w.events == nil {
 		return true
 	}
-	var buf [4096]byte
-	for {
-		if _, err := unix.Read(w.events, buf[:]); err != nil {
-			return dirty || !errors.Is(err, unix.EAGAIN)
-		}
-		dirty = true
-	}
+	complete := w.events.Read(func(inotify.Event) { dirty = true })
+	return dirty || !complete
 }
 
 func (w *Watch) compare() error {
@@ -161,8 +144,8 @@ func broadcastChanged(treePath, change string) error {
 func (w *Watch) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	closeDir(w.events)
-	w.events = noDir
+	w.events.Close()
+	w.events = nil
 }
 
 // Protect removes the write permissions from a tree of copies: files get mode 0444, directories and programs 0555.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sheaf-run/agent/data/inotify"
 )
 
 // TestWatch: every kind of change is found by the next check, with and without inotify, and a new link elsewhere is no change.
@@ -20,7 +22,7 @@ func TestWatch(t *testing.T) {
 		"rename": func(file string) error { return os.Rename(file, file+".old") },
 		"add":    func(file string) error { return os.Mkdir(file+".index", 0o755) },
 	} {
-		for _, files := range []int{1, 2 * maxPolledEntries} {
+		for _, files := range []int{1, 2 * inotify.MaxScannedEntries} {
 			dir := t.TempDir()
 			err := os.Mkdir(filepath.Join(dir, "sub"), 0o755)
 			for i := range files {

@@ -21,7 +21,7 @@ func (t *Tree) FindOpen(hasWriter func(beneath.Entry) bool) string {
 	w := t.watcher
 	w.read()
 	paths := slices.Collect(maps.Keys(t.own))
-	if w.opened == nil || w.fd < 0 {
+	if w.opened == nil || w.events == nil {
 		paths = slices.AppendSeq(paths, maps.Keys(t.placed))
 	} else {
 		paths = slices.AppendSeq(paths, maps.Keys(w.opened))

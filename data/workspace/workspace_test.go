@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/data/inotify"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -154,7 +155,7 @@ func act(r *rand.Rand, dir, outside string) string {
 
 // TestRandomTasks: whatever tasks do, their output has all changes, and the next task finds none of them.
 func TestRandomTasks(t *testing.T) {
-	for _, padding := range []int{0, maxScannedEntries} {
+	for _, padding := range []int{0, inotify.MaxScannedEntries} {
 		template, r, outside := newTemplate(t, padding), rand.New(rand.NewPCG(1, uint64(padding))), t.TempDir()+"/link"
 		tree := newTree(t, template)
 		pristine := snapshot(t, tree.dir)
@@ -185,7 +186,7 @@ func TestRandomTasks(t *testing.T) {
 				t.Fatalf("padding %d, partition %d: %v", padding, partition, acts)
 			}
 		}
-		if watched := tree.watcher.fd >= 0; watched != (padding > 0) {
+		if watched := tree.watcher.events != nil; watched != (padding > 0) {
 			t.Errorf("padding %d: got inotify %t, want the opposite", padding, watched)
 		}
 	}
@@ -233,7 +234,7 @@ func TestUnusualTasks(t *testing.T) {
 		`touch -r c t; echo C >c; touch -r t c; rm t`:       "c",
 		`seq 20000 | xargs touch; echo >c; rm -f -- [0-9]*`: "c", // more events than the kernel queues
 	} {
-		tree := newTree(t, newTemplate(t, maxScannedEntries))
+		tree := newTree(t, newTemplate(t, inotify.MaxScannedEntries))
 		pristine := snapshot(t, tree.dir)
 		for range 2 {
 			ctime := tree.placed["c"].ctime
@@ -263,7 +264,7 @@ func TestUnusualTasks(t *testing.T) {
 // TestDirectoryAttributes: each task finds the listed mode and time, and restoring them does not make the next one compare everything.
 func TestDirectoryAttributes(t *testing.T) {
 	const modified = 1e18
-	template := newTemplate(t, maxScannedEntries)
+	template := newTemplate(t, inotify.MaxScannedEntries)
 	template.hasTimes, template.listed["b"] = true, sheaf.WorkspaceMode{Mode: 0o577, Modified: modified}
 	tree := newTree(t, template)
 	for _, test := range []struct {
@@ -299,7 +300,7 @@ func TestWrittenAbove(t *testing.T) {
 
 // TestChangesBeforeKeep: deletions count once, and every output names one.
 func TestChangesBeforeKeep(t *testing.T) {
-	for _, padding := range []int{0, maxScannedEntries} {
+	for _, padding := range []int{0, inotify.MaxScannedEntries} {
 		for script, want := range map[string]string{
 			"true":             `0 "" [] 0, 0 "" [] 0, `,
 			"rm -r a; mkdir a": `3 "a/a/a" [] 0, 0 "a/a/a" [] 0, `,
@@ -324,7 +325,7 @@ func TestChangesBeforeKeep(t *testing.T) {
 
 // TestSharedFileChanged: no tree that may have seen the change has an output.
 func TestSharedFileChanged(t *testing.T) {
-	for _, padding := range []int{0, maxScannedEntries} {
+	for _, padding := range []int{0, inotify.MaxScannedEntries} {
 		template := newTemplate(t, padding)
 		writer, reader := newTree(t, template), newTree(t, template)
 		shell(t, writer.dir, "echo more >>big/model; rm big/model")
