@@ -264,7 +264,8 @@ func (d *Downloader) reportExisting(dir string, sum result.Summary) {
 // copyReduceLog returns a function that copies a log of the reduce. If its node cannot provide the log, that is only a warning.
 func (d *Downloader) copyReduceLog(s sheaf.RunSummary) func(context.Context, io.Writer, bool) error {
 	return func(ctx context.Context, w io.Writer, stderr bool) error {
-		body, err := d.Client.Log(ctx, string(s.ID), s.Reduce.Index, api.LogOptions{Attempt: s.Reduce.Attempt, Stderr: stderr})
+		options := api.LogOptions{Attempt: s.Reduce.Attempt, Stderr: stderr}
+		body, err := progress.Log{Client: d.Client, Run: string(s.ID), Partition: s.Reduce.Index, Options: options}.Open(ctx)
 		if err != nil {
 			if ctx.Err() == nil {
 				d.UI.Warnf("a log of the reduce is missing from the result: %v", err)

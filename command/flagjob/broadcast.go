@@ -21,15 +21,16 @@ func (f *jobFlags) addBroadcasts(j *sheaf.Job, command []string) error {
 		}
 		index := slices.IndexFunc(j.Inputs, func(other sheaf.Input) bool { return other.Mount == in.Mount })
 		switch {
-		case slices.Contains(mounts, in.Mount) || index >= 0 && !j.Inputs[index].Broadcast:
+		case slices.Contains(mounts, in.Mount), index >= 0 && !j.Inputs[index].Broadcast:
 			return exit.Usagef("-with %q: another input is mounted at %s\nwrite it as SOURCE:MOUNT", arg, in.Mount)
 		case index >= 0:
 			j.Inputs[index].Source = in.Source
 			in.Name = j.Inputs[index].Name
 		default:
 			taken := func(other sheaf.Input) bool { return sheaf.VariableName(other.Name) == sheaf.VariableName(in.Name) }
-			for n, name := 2, in.Name; slices.ContainsFunc(j.Inputs, taken); n++ {
-				in.Name = fmt.Sprint(name, n)
+			base := in.Name
+			for n := 2; slices.ContainsFunc(j.Inputs, taken); n++ {
+				in.Name = fmt.Sprint(base, n)
 			}
 			j.Inputs = append(j.Inputs, in)
 		}

@@ -110,8 +110,14 @@ func isJobspec(args []string) bool {
 	case ".hcl", ".json":
 		return true
 	}
+	if args[0] == "-" {
+		return true
+	}
 	info, err := os.Stat(args[0])
-	return args[0] == "-" || err == nil && info.Mode().IsRegular() && info.Mode()&0o111 == 0 && !isScript(args[0])
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	return info.Mode()&0o111 == 0 && !isScript(args[0])
 }
 
 // WarnFlags warns about flags that have no effect on the job that Build returned.
@@ -165,7 +171,12 @@ func (b *Builder) WarnUnreadStdin() {
 		return
 	}
 	info, err := in.Stat()
-	if err == nil && (info.Mode().IsRegular() && info.Size() > 0 || info.Mode()&os.ModeNamedPipe != 0 && userfile.HasData(in)) {
+	if err != nil {
+		return
+	}
+	isFileWithData := info.Mode().IsRegular() && info.Size() > 0
+	isPipeWithData := info.Mode()&os.ModeNamedPipe != 0 && userfile.HasData(in)
+	if isFileWithData || isPipeWithData {
 		b.UI.Warn("standard input has data, but tasks do not get it\nadd -rows - for a partition per line, or redirect it from /dev/null")
 	}
 }

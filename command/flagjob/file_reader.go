@@ -63,7 +63,8 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 			return errTooManyFiles
 		}
 		r.sizes = append(r.sizes, jobspec.FileSize{Path: taskPath, Bytes: info.Size()})
-		r.hostPaths, r.executable = append(r.hostPaths, hostPath), append(r.executable, isExecutable(hostPath, info))
+		r.hostPaths = append(r.hostPaths, hostPath)
+		r.executable = append(r.executable, isExecutable(hostPath, info))
 		r.modified = append(r.modified, time.Unix(0, info.ModTime().UnixNano()).UTC()) // within the years that JSON has
 		return nil
 	case !info.IsDir():
@@ -83,8 +84,9 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 		return trimPathError(err)
 	}
 	for _, e := range entries {
-		if _, skipped := slices.BinarySearch(r.skip, filepath.Join(hostPath, e.Name())); skipped ||
-			e.IsDir() && slices.Contains(vcsDirs, e.Name()) {
+		_, skipped := slices.BinarySearch(r.skip, filepath.Join(hostPath, e.Name()))
+		isVCS := e.IsDir() && slices.Contains(vcsDirs, e.Name())
+		if skipped || isVCS {
 			continue
 		}
 		info, err := os.Stat(filepath.Join(hostPath, e.Name()))

@@ -4,12 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
-	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +18,6 @@ import (
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -60,7 +56,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 	}
 	for _, file := range attached.Files { // these replace files of the jobspec
 		file = b.dated(&j.Task, file)
-		if index := slices.IndexFunc(j.Task.Files, func(other sheaf.JobFile) bool { return other.Path == file.Path }); index >= 0 {
+		if index := fileIndex(j.Task.Files, file.Path); index >= 0 {
 			file.Template = j.Task.Files[index].Template
 			j.Task.Files[index] = file
 			continue
@@ -79,7 +75,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 		b.fileHints = append(b.fileHints, fmt.Sprintf("the rows name %q here, but tasks run in an empty directory; "+
 			"list absolute paths, or use `agent run`, which runs them in this one", path))
 	}
-	if name := missingProgram(j); b.Local && name != "" {
+	if name := missingProgram(j); name != "" && b.Local {
 		return exit.Usagef("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
 	}
 	if f.collect && !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }) {
@@ -93,7 +89,13 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 	return nil
 }
 
-// dated returns a file as a task gets it. Only those of `agent run FILE` and of shell see its time: released agents reject that.
+// fileIndex returns the position of the file with a path, or -1.
+func fileIndex(files []sheaf.JobFile, path string) int {
+	return slices.IndexFunc(files, func(f sheaf.JobFile) bool { return f.Path == path })
+}
+
+// dated returns a file as a task gets it. Only shell tasks and those of `agent run FILE` get its modification time, because released
+// agents reject a job that has one.
 func (b *Builder) dated(t *sheaf.Task, f sheaf.JobFile) sheaf.JobFile {
 	if !t.IsShell() && (b.dir == nil || !b.dir.local) {
 		f.Modified = time.Time{}
@@ -126,26 +128,12 @@ func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
 
 // addTaskFile adds a file to a task, unless it has that file already. Another file with the same path is an error.
 func addTaskFile(t *sheaf.Task, f sheaf.JobFile) error {
-	index := slices.IndexFunc(t.Files, func(other sheaf.JobFile) bool { return other.Path == f.Path })
+	index := fileIndex(t.Files, f.Path)
 	switch {
 	case index < 0:
 		t.Files = append(t.Files, f)
 	case !bytes.Equal(t.Files[index].Data, f.Data):
 		return fmt.Errorf("another file already travels as %s\nrename one of them, or send the folder around it", f.Path)
-	}
-	return nil
-}
-
-// checkCommandNotReplaced returns an error if a file from elsewhere would run in place of the command in dir.
-func checkCommandNotReplaced(t *sheaf.Task, dir string) error {
-	name, _ := t.Config["command"].(string)
-	for _, f := range t.Files {
-		if !strings.Contains(name, "/") || f.Path != path.Clean(name) {
-			continue
-		}
-		if data, err := readLimited(hostpath.Join(dir, name)); err == nil && !bytes.Equal(data, f.Data) {
-			return exit.Usagef("command %q: -file sends another file as %s\nrename one of them", name, f.Path)
-		}
 	}
 	return nil
 }
@@ -179,124 +167,28 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 	return nil
 }
 
-// attachProgram adds the program of an exec task if it is a file in dir. A bare name means a program in PATH first, as in a
-// shell.
-func (b *Builder) attachProgram(t *sheaf.Task, dir string) error {
-	command, _ := t.Config["command"].(string)
-	name, err := literal(command)
-	if err != nil || name == "" || strings.HasPrefix(name, "/") || filepath.IsAbs(name) {
-		return nil //nolint:nilerr // it differs between partitions
-	}
-	hostPath := hostpath.Join(dir, filepath.FromSlash(name))
-	info, err := os.Stat(hostPath)
-	if err != nil || !info.Mode().IsRegular() || hostPath == "/"+name { // nodes resolve it to the same path
-		return nil //nolint:nilerr // the nodes may have it
-	}
-	taskPath := path.Clean(name)
-	bare := !strings.Contains(name, "/")
-	if bare {
-		if _, err := exec.LookPath(name); err == nil {
-			return nil
-		}
-		if !isExecutable(hostPath, info) { // the nodes may have a program of this name
-			b.fileHints = append(b.fileHints,
-				fmt.Sprintf("the file %s here did not travel with the job, because it is not executable; run: chmod +x %s",
-					name, output.ShellQuote(name)))
-			return nil
-		}
-	}
-	if slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == taskPath }) {
-		return nil
-	}
-	if !isExecutable(hostPath, info) {
-		return exit.Usagef("command %q is not executable\nrun: chmod +x %s", name, output.ShellQuote(name))
-	}
-	if inVirtualEnv(hostPath) {
-		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(hostPath))
-		b.fileHints = append(b.fileHints, hostPath+" belongs to an environment, which does not travel with the job: "+
-			"each node runs its own file at this path")
-		return nil
-	}
-	if info.Size() > jobspec.MaxFileBytes && !b.flags.upload {
-		t.Config["command"] = sheaf.EscapeTemplate(filepath.ToSlash(hostPath))
-		b.fileHints = append(b.fileHints, hostPath+" is too large to travel with the job: each node runs its own file at this path; "+
-			"-upload sends it")
-		return nil
-	}
-	if !filepath.IsLocal(filepath.FromSlash(taskPath)) || hostPath != filepath.Join(dir, taskPath) { // outside of dir
-		taskPath = path.Base(taskPath)
-		t.Config["command"] = sheaf.EscapeTemplate("./" + taskPath)
-	}
-	files, err := readFiles(hostPath, taskPath)
-	if err != nil {
-		return exit.Usagef("command %q: %s", name, output.WithHint(err))
-	}
-	if first, _, _ := strings.Cut(string(files[0].Data), "\n"); strings.HasPrefix(first, "#!") && strings.HasSuffix(first, "\r") {
-		return exit.Usagef("command %q has Windows line endings, with which its interpreter is not found\nrun: sed -i 's/\\r$//' %s",
-			name, output.ShellQuote(name))
-	}
-	if err := addTaskFile(t, b.dated(t, files[0])); err != nil {
-		return exit.Usagef("command %q: %v", name, err)
-	}
-	t.Files[slices.IndexFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == taskPath })].Executable = true
-	return nil
-}
-
-// isScript reports whether a file that cannot be executed is a script, and not a jobspec. It knows fewer languages than
-// scriptscan, because a job is sent even the secrets and ignored files that such a script names.
-func isScript(name string) bool {
-	magic, err := userfile.ReadFile(name, 2)
-	return string(magic) == "#!" ||
-		err == nil && slices.Contains([]string{".sh", ".bash", ".py", ".pl", ".rb", ".R", ".js"}, filepath.Ext(name))
-}
-
-// missingProgram returns the program of an exec task if this machine does not have it. Inputs may provide programs, too.
-func missingProgram(j *sheaf.Job) string {
-	command, _ := j.Task.Config["command"].(string)
-	name, err := literal(command)
-	if err != nil || name == "" || j.Task.Driver != "exec" || len(j.Inputs) > 0 || j.Task.Env["PATH"] != "" ||
-		slices.ContainsFunc(j.Task.Files, func(f sheaf.JobFile) bool { return f.Path == path.Clean(name) }) {
-		return ""
-	}
-	dirs := []string{"/"}
-	if !strings.Contains(name, "/") {
-		dirs = append(filepath.SplitList(os.Getenv("PATH")), systemPath...)
-	}
-	if slices.ContainsFunc(dirs, func(dir string) bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }) {
-		return ""
-	}
-	return name
-}
-
-// isExecutable reports whether a file can be run. On Windows, which has no such mode, its content decides.
-func isExecutable(hostPath string, info fs.FileInfo) bool {
-	if runtime.GOOS != "windows" {
-		return info.Mode()&0o111 != 0
-	}
-	magic, _ := userfile.ReadFile(hostPath, 4) // an unreadable file cannot be run
-	return scriptscan.IsExecutable(magic)
-}
-
-// findUnsentFiles returns the files in dir that the arguments of a task name, but that are not sent with it. A word in a shell command
-// counts, too.
-func findUnsentFiles(t *sheaf.Task, dir string) []string {
+// findUnsentFiles returns the first files in dir that the arguments of a task name, but that are not sent with it. A word in a shell
+// command counts, too.
+func findUnsentFiles(t *sheaf.Task, dir string) (found []string) {
+	const maxNameBytes = 255
 	args, _ := t.Config["args"].([]any)
-	var found []string
 	for _, a := range args {
-		arg, _ := a.(string)
-		if arg, err := literal(arg); err == nil {
-			for _, word := range append(strings.Fields(arg), arg) {
-				name := path.Clean(filepath.ToSlash(strings.Trim(word, `'";`)))
-				if len(name) > 255 || !filepath.IsLocal(name) || slices.Contains(found, name) ||
-					slices.ContainsFunc(t.Files, func(f sheaf.JobFile) bool { return f.Path == name }) {
-					continue
-				}
-				if info, err := os.Stat(filepath.Join(dir, name)); err == nil && info.Mode().IsRegular() {
-					found = append(found, name)
-				}
+		template, _ := a.(string)
+		arg, err := literal(template)
+		if err != nil {
+			continue
+		}
+		for _, word := range append(strings.Fields(arg), arg) {
+			name := path.Clean(filepath.ToSlash(strings.Trim(word, `'";`)))
+			if len(name) > maxNameBytes || !filepath.IsLocal(name) {
+				continue
+			}
+			isKnown := slices.Contains(found, name) || fileIndex(t.Files, name) >= 0
+			if !isKnown && isRegular(filepath.Join(dir, name)) {
+				found = append(found, name)
 			}
 		}
-		if len(found) >= 3 {
+		if len(found) >= output.MaxExamples {
 			break
 		}
 	}

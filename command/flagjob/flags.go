@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -147,6 +149,7 @@ func (f *jobFlags) setSplit(j *sheaf.Job) error {
 	if err := errors.Join(f.items.apply(s), f.records.apply(s)); err != nil {
 		return err
 	}
+	hasSplitOptions := s.BasePath != "" || s.BatchSize > 0 || s.GroupBy != "" || f.records.isSet()
 	switch {
 	case s.Columns() != nil && f.count > 0:
 		return exit.Usagef("-rows and -sweep cannot be combined with -count: each row is a partition")
@@ -157,7 +160,7 @@ func (f *jobFlags) setSplit(j *sheaf.Job) error {
 		return exit.Usagef("-each needs files: add -input SOURCE:MOUNT, as in -input ./data:/in")
 	case (s.Each || s.Records != "") && s.Glob == "":
 		s.Glob = allFilesGlob
-	case s.Glob == "" && (s.BasePath != "" || s.BatchSize > 0 || s.GroupBy != "" || f.records.isSet()):
+	case s.Glob == "" && hasSplitOptions:
 		return exit.Usagef("-base-path, -batch-size, -max-bytes and -group-by need -glob, and -header needs -records")
 	case s.Glob == "":
 		return nil
@@ -201,7 +204,8 @@ func (f *jobFlags) setTask(j *sheaf.Job, command []any) error {
 // deriveName derives a valid name from that of a program or an image.
 func deriveName(s string) string {
 	s = strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_' {
+		isAlphanumeric := r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r))
+		if isAlphanumeric || r == '_' {
 			return r
 		}
 		return '-'

@@ -3,6 +3,7 @@ package flagjob
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -35,6 +36,13 @@ func (b *Builder) BindVariables(c *cobra.Command) {
 
 // maxSourceBytes bounds how much of a file is read. Package jobspec enforces the documented limit.
 const maxSourceBytes = 8 << 20
+
+// PipelineError is the cause of the error of Load and Build for a file with several jobs. Commands that can run those continue with Jobs.
+type PipelineError struct{ Jobs []*sheaf.Job }
+
+func (e *PipelineError) Error() string {
+	return fmt.Sprintf("the file has %d jobs, but this command takes one\n`agent job plan` shows what all of them would run", len(e.Jobs))
+}
 
 // Load reads the jobspec in a file, or from stdin for "-". If it has several jobs, the error wraps a [PipelineError].
 func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
@@ -96,9 +104,11 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 		}
 	}
 	for _, job := range jobs {
-		if err := b.readJobFiles(ctx, job, src, opts); err != nil && len(jobs) > 1 {
-			return nil, exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
-		} else if err != nil {
+		err := b.readJobFiles(ctx, job, src, opts)
+		if err != nil && len(jobs) > 1 {
+			err = exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
+		}
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -111,7 +121,8 @@ func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(jobTasks(job), (
 func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
 	err := b.attachNamedFiles(job, src.Dir)
 	for _, t := range jobTasks(job) {
-		if err == nil && (opts.Local && t.Driver == "exec" || t.IsShell()) {
+		namesFiles := t.IsShell() || (opts.Local && t.Driver == "exec")
+		if err == nil && namesFiles {
 			err = b.attachScriptFiles(job, t, src)
 		}
 	}

@@ -14,7 +14,8 @@ import (
 func journalWarnings(job *sheaf.Job, uploadsAll bool) (warnings []string) {
 	for _, in := range job.Inputs {
 		source, err := url.Parse(in.Source)
-		if err != nil || source.Scheme != "file" || job.Splits() && !in.Upload && !uploadsAll {
+		isCheckedBySplit := job.Splits() && !in.Upload && !uploadsAll
+		if err != nil || source.Scheme != "file" || isCheckedBySplit {
 			continue
 		}
 		database, err := filepath.EvalSymlinks(filepath.FromSlash(source.Path))

@@ -27,7 +27,9 @@ func (l *linkedScripts) add(jobDir, name, text string) {
 	hostPath := l.find(jobDir, name)
 	beside := hostPath != filepath.Join(jobDir, filepath.FromSlash(name))
 	target, err := filepath.EvalSymlinks(hostPath)
-	if _, notLink := os.Readlink(hostPath); err != nil || notLink != nil && !beside {
+	_, readErr := os.Readlink(hostPath)
+	isElsewhere := beside || readErr == nil
+	if err != nil || !isElsewhere {
 		return
 	}
 	script := linkedScript{dir: path.Dir(name), realDir: filepath.Dir(target)}
@@ -44,8 +46,10 @@ func (l linkedScripts) find(jobDir, name string) string {
 		return own
 	}
 	for _, script := range l {
-		inside, ok := strings.CutPrefix(name, script.dir+"/")
-		if path.Ext(name) != ".py" && !slices.Contains(script.named, name) || !ok && script.dir != "." {
+		inside, hasPrefix := strings.CutPrefix(name, script.dir+"/")
+		isBesideScript := hasPrefix || script.dir == "."
+		isSought := path.Ext(name) == ".py" || slices.Contains(script.named, name)
+		if !isBesideScript || !isSought {
 			continue
 		}
 		module := filepath.Join(script.realDir, filepath.FromSlash(inside))

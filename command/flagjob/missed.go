@@ -7,15 +7,11 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// maxMissedNames is how many files a warning names.
-const maxMissedNames = 3
 
 // Missed finds the files next to a jobspec that the tasks of a job have looked for, but that were not sent with it.
 type Missed struct {
@@ -75,13 +71,9 @@ func (m *Missed) Warning() string {
 	if len(paths) == 0 {
 		return ""
 	}
-	var quoted []string
-	for _, name := range paths[:min(len(paths), maxMissedNames)] {
-		quoted = append(quoted, fmt.Sprintf("%q", name))
-	}
-	names := strings.Join(quoted, ", ")
-	if more := len(paths) - len(quoted); more > 0 {
-		names += " and " + output.Comma(more) + " more"
+	var names output.Examples
+	for _, name := range paths {
+		names.Add(name)
 	}
 	remedy := fmt.Sprintf("add file %q {} to its task", paths[0])
 	if m.job.Task.IsShell() {

@@ -51,8 +51,9 @@ func (b *Builder) checkInputs(jobs []*sheaf.Job, job *sheaf.Job) error {
 		_, err := os.Stat(source)
 		for _, writer := range b.dir.jobs {
 			for _, out := range writer.Results() {
-				if writer.Name != job.Name && (writer == inResultDir || b.dir.local && os.IsNotExist(err)) &&
-					strings.Contains(filepath.ToSlash(source)+"/", "/"+writer.Name+"/"+out.Name+"/") {
+				isOutputPath := strings.Contains(filepath.ToSlash(source)+"/", "/"+writer.Name+"/"+out.Name+"/")
+				isMissing := b.dir.local && os.IsNotExist(err)
+				if writer.Name != job.Name && isOutputPath && (writer == inResultDir || isMissing) {
 					return exit.Usagef("job %q cannot read input %q from %q: -o gets the outputs of job %q only at the end\n"+
 						"write source = \"job://%s/%s\"", job.Name, in.Name, source, writer.Name, writer.Name, out.Name)
 				}
@@ -119,7 +120,8 @@ func (b *Builder) checkEarlierResult(jobs []*sheaf.Job, job *sheaf.Job) error {
 	links := linkNames(job, &job.Task)
 	for _, name := range shellOperands(&job.Task) {
 		writer, out := b.resultOf(jobs, name)
-		if writer == nil || writer == job || !path.IsAbs(name) && enclosing(links, name) != "" {
+		isOwnLink := !path.IsAbs(name) && enclosing(links, name) != ""
+		if writer == nil || writer == job || isOwnLink {
 			continue
 		}
 		return exit.Usagef("job %q would read %q, which is from the previous run: -o gets the outputs of job %q only at the end\n"+

@@ -15,15 +15,19 @@ import (
 func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[string] {
 	var values []string
 	for _, p := range job.Parameters {
-		if v, ok := params[p.Name]; ref == sheaf.ParameterReference(p.Name) && ok {
+		if ref != sheaf.ParameterReference(p.Name) {
+			continue
+		}
+		if v, ok := params[p.Name]; ok {
 			values = []string{v}
-		} else if ref == sheaf.ParameterReference(p.Name) && p.Default != nil {
+		} else if p.Default != nil {
 			values = []string{*p.Default}
 		}
 	}
 	columns := job.Split.Columns()
 	column, isColumn := sheaf.ReferredColumn(ref)
-	if columns == nil || !isColumn && (!strings.HasPrefix(ref, "item.") || ref == "item.number" || ref == "item.key") {
+	isItemValue := strings.HasPrefix(ref, "item.") && ref != "item.number" && ref != "item.key"
+	if columns == nil || !(isColumn || isItemValue) {
 		return slices.Values(values)
 	}
 	i := max(0, slices.Index(columns, column)) // an item is the only column

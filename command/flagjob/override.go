@@ -69,7 +69,9 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 
 // overrideSplit applies -count, and the flags that split files.
 func (f *jobFlags) overrideSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
-	splits := f.glob != "" || f.basePath != "" || flags.Changed("batch-size") || f.items.each || f.items.groupBy != "" || f.records.isSet()
+	setsGlob := f.glob != "" || f.basePath != ""
+	setsPartitions := flags.Changed("batch-size") || f.items.each || f.items.groupBy != "" || f.records.isSet()
+	splits := setsGlob || setsPartitions
 	values := f.rows != nil || len(f.items.sweeps) > 0
 	switch {
 	case values && (splits || flags.Changed("count")):

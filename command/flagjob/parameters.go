@@ -1,6 +1,7 @@
 package flagjob
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,6 +36,30 @@ func (f *Params) Values() (map[string]string, error) {
 		values[name] = value
 	}
 	return values, nil
+}
+
+// ApplyAll is like Apply for the jobs of a file. Each gets the values of the parameters that it declares.
+func (f *Params) ApplyAll(jobs []*sheaf.Job) ([]*sheaf.Job, error) {
+	if _, err := f.Values(); err != nil {
+		return nil, err
+	}
+	declares := func(job *sheaf.Job, assignment string) bool {
+		return slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.Name == assignedName(assignment) })
+	}
+	for _, a := range f.Assignments {
+		if !slices.ContainsFunc(jobs, func(job *sheaf.Job) bool { return declares(job, a) }) {
+			return nil, exit.Usagef("-param %s: no job declares this parameter\nto set a variable, write -var", assignedName(a))
+		}
+	}
+	filled := make([]*sheaf.Job, len(jobs))
+	for i, job := range jobs {
+		own := Params{slices.DeleteFunc(slices.Clone(f.Assignments), func(a string) bool { return !declares(job, a) })}
+		var err error
+		if filled[i], err = own.Apply(job); err != nil {
+			return nil, err
+		}
+	}
+	return filled, nil
 }
 
 // Apply returns the job with its parameters set, for a run that starts immediately.

@@ -58,11 +58,17 @@ func (b *Builder) WarnShadowedProgram(t *sheaf.Task) {
 		return
 	}
 	info, err := os.Stat(found)
-	if err != nil || slices.ContainsFunc(systemPath, func(dir string) bool {
-		other, err := os.Stat(filepath.Join(dir, name))
-		return err == nil && os.SameFile(info, other) && (dir == filepath.Dir(found) || !inVirtualEnv(found))
-	}) {
+	if err != nil {
 		return
+	}
+	for _, dir := range systemPath {
+		other, err := os.Stat(filepath.Join(dir, name))
+		if err != nil || !os.SameFile(info, other) {
+			continue
+		}
+		if dir == filepath.Dir(found) || !inVirtualEnv(found) { // through a link in an environment, it finds other packages
+			return
+		}
 	}
 	b.UI.Warnf("%s is %s in your shell, but tasks search only the system's directories\n"+
 		`add -env PATH="$PATH" if the nodes have it there, too`, name, found)
@@ -71,7 +77,10 @@ func (b *Builder) WarnShadowedProgram(t *sheaf.Task) {
 // inVirtualEnv reports whether a program belongs to an environment of Python, conda or npm, and finds that by its own path.
 func inVirtualEnv(program string) bool {
 	info, err := os.Lstat(program)
-	if err != nil || info.Mode()&os.ModeSymlink == 0 && isScript(program) {
+	if err != nil {
+		return false
+	}
+	if info.Mode()&os.ModeSymlink == 0 && isScript(program) {
 		return false // a script names its interpreter, so a copy works
 	}
 	root := filepath.Dir(filepath.Dir(program))

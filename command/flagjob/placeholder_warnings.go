@@ -80,7 +80,9 @@ func (p *placeholders) inactiveWarning(name, arg, command string) string {
 		w = strings.Trim(w, `"';`)
 		return w == "{}" || strings.HasPrefix(w, "{}.") || strings.HasSuffix(w, "/{}") || strings.HasSuffix(w, "={}")
 	})
-	intended := isModifier(name) || name == "#" || name == "" && word || name == "key" && p.split != nil && p.split.GroupBy != ""
+	isKey := name == "key" && p.split != nil && p.split.GroupBy != ""
+	isItem := name == "" && word
+	intended := isModifier(name) || name == "#" || isItem || isKey
 	if !intended || usesBraces.MatchString(command) {
 		return ""
 	}
@@ -102,7 +104,8 @@ func (p *placeholders) activeWarning(name, before, command string) string {
 	case replaced && number:
 		named := !slices.Contains(p.columns, name)
 		mixed := named && slices.ContainsFunc(p.columns, func(c string) bool { return strings.Contains(command, "{"+c+"}") })
-		if !mixed && !regexAtom.MatchString(before) && (!named || !wordEnd.MatchString(before)) {
+		mayBeCount := regexAtom.MatchString(before) || (named && wordEnd.MatchString(before))
+		if !mixed && !mayBeCount {
 			return ""
 		}
 		return fmt.Sprintf("{%s} becomes the value of column %s\n"+
@@ -156,7 +159,8 @@ func (p *placeholders) jobspecWarnings(argv []string) (warnings []string) {
 		for _, m := range braces.FindAllStringSubmatch(arg, -1) {
 			ref, ok := p.reference(m[2])
 			_, err := strconv.Atoi(m[2])
-			if m[1] != "" || !ok || (err == nil || m[2] == "") && arg != m[0] {
+			isAmbiguous := (err == nil || m[2] == "") && arg != m[0] // {} and {2} within an argument may be code
+			if m[1] != "" || !ok || isAmbiguous {
 				continue
 			}
 			if warning := fmt.Sprintf("%s stays as it is in a jobspec\nwrite %s", m[0], ref); !slices.Contains(warnings, warning) {
@@ -170,8 +174,10 @@ func (p *placeholders) jobspecWarnings(argv []string) (warnings []string) {
 // stdinWarning warns about a command without a placeholder that may expect its files on standard input.
 func (p *placeholders) stdinWarning(job *sheaf.Job) []string {
 	argv := taskArgv(&job.Task)
-	if p.split == nil || p.columns != nil || p.found || len(argv) == 0 || len(jobspec.NamedMounts(job)) > 0 ||
-		readsItem.MatchString(strings.Join(argv, " ")) {
+	if p.split == nil || p.columns != nil || len(argv) == 0 {
+		return nil
+	}
+	if p.found || len(jobspec.NamedMounts(job)) > 0 || readsItem.MatchString(strings.Join(argv, " ")) {
 		return nil
 	}
 	if p.split.Records == "" {

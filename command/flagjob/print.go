@@ -57,7 +57,8 @@ func prepareRows(job *sheaf.Job, f rowFlags, jobspecDir string) error {
 		}
 	}
 	info, err := os.Stat(userfile.ExpandHome(t.File))
-	if err == nil && info.Mode().IsRegular() && utf8.ValidString(t.File) && t.File != "-" && t.File != "/dev/stdin" {
+	isStdin := t.File == "-" || t.File == "/dev/stdin"
+	if err == nil && info.Mode().IsRegular() && utf8.ValidString(t.File) && !isStdin {
 		return nil
 	}
 	if TableSize(job) > jobspec.MaxJob { // printed, they would take a hundred times their size in memory

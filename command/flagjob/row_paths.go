@@ -20,8 +20,8 @@ func findRelativePath(j *sheaf.Job) string {
 	for row := range j.Split.Rows.All() {
 		for _, value := range row {
 			path := filepath.Clean(value)
-			if value == "" || path == "." || filepath.IsAbs(path) ||
-				slices.ContainsFunc(j.Task.Files, func(f sheaf.JobFile) bool { return sheaf.PathWithin("/"+f.Path, "/"+path) }) {
+			isSent := slices.ContainsFunc(j.Task.Files, func(f sheaf.JobFile) bool { return sheaf.PathWithin("/"+f.Path, "/"+path) })
+			if path == "." || filepath.IsAbs(path) || isSent {
 				continue
 			}
 			if _, err := os.Stat(path); err == nil {

@@ -70,9 +70,10 @@ func (f *rowFlags) check(args []string) error {
 // apply copies -separator and -quotes to a job. Its rows were read with them already.
 func (f *rowFlags) apply(job *sheaf.Job) error {
 	s := job.Split
+	hasRowsFile := s != nil && s.Rows != nil && s.Rows.File != "" && s.Rows.File != "-"
 	switch {
 	case f.dialect == dialect.Settings{}:
-	case s != nil && (s.Records == sheaf.RecordsCSV || s.Rows != nil && s.Rows.File != "" && s.Rows.File != "-"):
+	case hasRowsFile, s != nil && s.Records == sheaf.RecordsCSV:
 		s.Separator, s.Quotes = cmp.Or(f.dialect.Separator, s.Separator), cmp.Or(f.dialect.Quotes, s.Quotes)
 	case f.file == "":
 		return exit.Usagef("-separator and -quotes need -rows or -records csv")

@@ -113,8 +113,9 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 			return fs.ErrInvalid
 		}
 		for _, f := range found {
-			if !skipped(f.Path) && !slices.ContainsFunc(files, func(other sheaf.JobFile) bool { return other.Path == f.Path }) {
-				files, size = append(files, f), size+len(f.Data)
+			if !skipped(f.Path) && fileIndex(files, f.Path) < 0 {
+				files = append(files, f)
+				size += len(f.Data)
 			}
 		}
 		if len(files) > len(t.Files) && (len(files) > jobspec.MaxFiles || size > jobspec.MaxFileBytes) {
@@ -122,7 +123,10 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 		}
 		return nil
 	}
-	if doublestar.ValidatePattern(glob) && doublestar.GlobWalk(os.DirFS(filepath.Clean(dir)), glob, add, doublestar.WithNoHidden()) != nil {
+	if !doublestar.ValidatePattern(glob) {
+		return true // it names nothing
+	}
+	if err := doublestar.GlobWalk(os.DirFS(filepath.Clean(dir)), glob, add, doublestar.WithNoHidden()); err != nil {
 		return false
 	}
 	t.Files = files

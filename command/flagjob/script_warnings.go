@@ -97,8 +97,10 @@ func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, dis
 		next, _ := sheaf.TemplateReferences(argv[s.Index+1])
 		item := slices.IndexFunc(next, isItemReference)
 		usesMount := len(jobspec.NamedMounts(job)) > 0
-		if item >= 0 && !strings.Contains(code, "$0") && !strings.Contains(code, "${0") &&
-			(readsArgs.MatchString(code) || !readsItem.MatchString(code) && !usesMount) {
+		readsZero := strings.Contains(code, "$0") || strings.Contains(code, "${0")
+		findsItemElsewhere := readsItem.MatchString(code) || usesMount
+		expectsArgument := readsArgs.MatchString(code) || !findsItemElsewhere
+		if item >= 0 && !readsZero && expectsArgument {
 			name := displayName(next[item])
 			warnings = append(warnings, fmt.Sprintf("%s becomes $0 of the shell's script, which does not use it; standard input is empty\n"+
 				"pass it as $1: sh -c '… \"$1\" …' sh %s", name, name))

@@ -26,7 +26,8 @@ var (
 
 // parseSweepValues splits the values of -sweep at commas. A value with a comma or a newline needs double quotes.
 func parseSweepValues(name, arg string) (values, warnings []string, err error) {
-	for rest, more := arg, true; more; {
+	rest, more := arg, true
+	for more {
 		if m := quotedValue.FindStringSubmatch(rest); m != nil {
 			values = append(values, strings.ReplaceAll(m[1], `""`, `"`))
 			rest, more = rest[len(m[0]):], strings.HasSuffix(m[0], ",")
@@ -63,7 +64,8 @@ func sweepWarnings(s *sheaf.Split) (warnings []string) {
 	}
 	for _, p := range s.Sweep {
 		for _, v := range p.Values {
-			if unsupportedRange.MatchString(v) && !plainRange.MatchString(v) || isArrayRange(v) {
+			isOtherRange := unsupportedRange.MatchString(v) && !plainRange.MatchString(v)
+			if isOtherRange || isArrayRange(v) {
 				if _, err := shard.NewSweep([]sheaf.Parameter{{Name: p.Name, Values: []string{v}}}); err != nil {
 					break // it is reported as an error
 				}

@@ -18,7 +18,8 @@ func (b *Builder) applyUpload(job *sheaf.Job) error {
 	paths := upload.LocalPrograms(job)
 	for i := range job.Inputs {
 		if in := &job.Inputs[i]; strings.HasPrefix(in.Source, "file://") && !in.Upload {
-			in.Upload, paths = b.flags.upload, append(paths, in.Source)
+			in.Upload = b.flags.upload
+			paths = append(paths, in.Source)
 		}
 	}
 	onWindows := func(source string) bool {
@@ -38,7 +39,6 @@ func (b *Builder) applyUpload(job *sheaf.Job) error {
 
 // hasLocalFiles reports whether a job has anything that -upload could send.
 func hasLocalFiles(job *sheaf.Job) bool {
-	return len(upload.LocalPrograms(job)) > 0 || len(job.Task.Files) > 0 || slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
-		return in.Upload
-	})
+	hasUpload := slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload })
+	return hasUpload || len(upload.LocalPrograms(job)) > 0 || len(job.Task.Files) > 0
 }

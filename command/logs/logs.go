@@ -78,7 +78,8 @@ func (r *Printer) PrintReduce(ctx context.Context) error {
 func (r *Printer) setLost(p sheaf.Partition, missing bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if missing && r.Options.Attempt == 0 && (p.State == sheaf.PartitionSucceeded || p.State == sheaf.PartitionReused) {
+	hasOutput := p.State == sheaf.PartitionSucceeded || p.State == sheaf.PartitionReused
+	if missing && hasOutput && r.Options.Attempt == 0 {
 		r.lost[p.Index] = true
 	} else {
 		delete(r.lost, p.Index)
@@ -234,48 +235,37 @@ func (r *Printer) printLog(ctx context.Context, p sheaf.Partition) error {
 			return err
 		}
 	}
-	var failingSince time.Time
-	for {
-		offset := o.Offset
-		resume, err := r.readLog(ctx, p, &o)
-		if o.Offset > offset || failingSince.IsZero() {
-			failingSince = time.Now()
-		}
-		if !resume || !o.Follow || o.Tail > 0 || ctx.Err() != nil || time.Since(failingSince) > progress.RetryTimeout {
-			return err
-		}
-		_ = wait.Sleep(ctx, progress.RetryDelay) // the next read reports the cancellation
-	}
-}
-
-// readLog prints a log from o.Offset on, and advances the offset past the printed lines. After an error, resume reports whether another
-// request can read the rest.
-func (r *Printer) readLog(ctx context.Context, p sheaf.Partition, o *api.LogOptions) (resume bool, err error) {
-	body, err := r.Client.Log(ctx, r.Run, p.Index, *o)
+	log := progress.Log{Client: r.Client, Run: r.Run, Partition: p.Index, Options: o, Resume: o.Follow && o.Tail <= 0}
+	body, err := log.Open(ctx)
 	r.setOpened(p, err == nil)
+	if err == nil {
+		defer body.Close()
+		err = r.printStream(p, body)
+	}
 	if sheaf.ClassOf(err) == sheaf.NotFound {
 		r.unclaim(p)
 		r.setLost(p, true)
-		return false, nil
+		return nil
 	}
-	if err != nil {
-		return sheaf.ClassOf(err) == sheaf.Unavailable, err
-	}
-	defer body.Close()
-	lines := bufio.NewReaderSize(body, progress.MaxLineBytes)
+	return err
+}
+
+// printStream prints the lines of a log. A long one is printed in pieces.
+func (r *Printer) printStream(p sheaf.Partition, log io.Reader) error {
+	lines := bufio.NewReaderSize(log, progress.MaxLineBytes)
 	for {
 		line, err := lines.ReadSlice('\n')
-		if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, bufio.ErrBufferFull) {
-			return true, fmt.Errorf("read log of partition %d: %w", p.Index, err)
+		atEnd := errors.Is(err, io.EOF)
+		if err != nil && !atEnd && !errors.Is(err, bufio.ErrBufferFull) {
+			return err
 		}
 		if len(line) > 0 {
 			if err := r.printLine(p, strings.TrimSuffix(string(line), "\n")); err != nil {
-				return false, err
+				return err
 			}
-			o.Offset += int64(len(line))
 		}
-		if errors.Is(err, io.EOF) {
-			return false, nil
+		if atEnd {
+			return nil
 		}
 	}
 }

@@ -27,14 +27,19 @@ func (e *Examples) Add(name string) {
 	}
 }
 
+// String lists the names.
+func (e Examples) String() string {
+	names := strings.Join(e.names, ", ")
+	if e.count > MaxExamples {
+		names += " and " + Comma(e.count-MaxExamples) + " more"
+	}
+	return names
+}
+
 // AppendTo appends a message, unless there are no names. The format has a verb for them.
 func (e *Examples) AppendTo(messages []string, format string) []string {
 	if e.count == 0 {
 		return messages
 	}
-	names := strings.Join(e.names, ", ")
-	if e.count > MaxExamples {
-		names += " and " + Comma(e.count-MaxExamples) + " more"
-	}
-	return append(messages, fmt.Sprintf(format, names))
+	return append(messages, fmt.Sprintf(format, e))
 }

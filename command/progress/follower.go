@@ -2,8 +2,6 @@ package progress
 
 import (
 	"context"
-	"errors"
-	"io"
 	"sync"
 	"time"
 
@@ -22,8 +20,6 @@ const (
 	liveDelay = 50 * time.Millisecond
 	// maxBatch bounds the partitions that wait for Prefetch.
 	maxBatch = 256
-	// logChunk is the size of one read of a long log, in bytes.
-	logChunk = 256 << 10
 )
 
 // Follower delivers the ended partitions of a run and their output. Its callbacks are never called concurrently, and an error of
@@ -57,7 +53,6 @@ type Follower struct {
 	heldBytes int
 	live      [2]int64           // bytes of stdout and stderr of next that were delivered while it ran
 	stopLive  context.CancelFunc // nil unless next is being followed
-	buf       []byte
 }
 
 // heldPartition is a partition that waits for an earlier one. It is small, because millions may wait.
@@ -220,7 +215,8 @@ func (f *Follower) advance() {
 	if f.stopLive != nil {
 		f.stopLive()
 	}
-	f.next, f.live, f.stopLive = f.next+1, [2]int64{}, nil
+	f.next++
+	f.live, f.stopLive = [2]int64{}, nil
 }
 
 // print delivers the output of an ended partition that was not delivered live.
@@ -254,55 +250,19 @@ func (f *Follower) print(ctx context.Context, e api.Ended) error {
 	return f.Printed(e)
 }
 
-// copyLog delivers the rest of a log. It resumes a broken transfer for RetryTimeout.
+func (f *Follower) log(partition int, o api.LogOptions) Log {
+	return Log{Client: f.Client, Run: f.Run, Partition: partition, Options: o}
+}
+
+// copyLog delivers the rest of a log.
 func (f *Follower) copyLog(ctx context.Context, partition int, o api.LogOptions) error {
-	if f.buf == nil {
-		f.buf = make([]byte, logChunk)
+	output := writerFunc(func(data []byte) error { return f.Output(partition, o.Stderr, data) })
+	if spooled := f.openSpooled(partition, o); spooled != nil {
+		return copyAndClose(output, spooled)
 	}
-	for progressAt := time.Now(); ; {
-		var outputErr error
-		body, err := f.OpenLog(ctx, partition, o)
-		if err == nil {
-			err = readChunks(body, partition, f.buf, func(data []byte) error {
-				outputErr = f.Output(partition, o.Stderr, data)
-				o.Offset, progressAt = o.Offset+int64(len(data)), time.Now()
-				return outputErr
-			})
-		}
-		if outputErr != nil || sheaf.ClassOf(err) != sheaf.Unavailable || time.Since(progressAt) > RetryTimeout {
-			return err
-		}
-		if err := wait.Sleep(ctx, RetryDelay); err != nil {
-			return err
-		}
-	}
-}
-
-// readLog passes a log to handle, in chunks.
-func (f *Follower) readLog(ctx context.Context, partition int, o api.LogOptions, buf []byte, handle func([]byte) error) error {
-	body, err := f.Client.Log(ctx, f.Run, partition, o)
-	if err != nil {
-		return err
-	}
-	return readChunks(body, partition, buf, handle)
-}
-
-// readChunks passes an open log to handle, and closes it.
-func readChunks(body io.ReadCloser, partition int, buf []byte, handle func([]byte) error) error {
-	defer body.Close()
-	for {
-		n, err := body.Read(buf)
-		if n > 0 {
-			if err := handle(buf[:n]); err != nil {
-				return err
-			}
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return sheaf.Unavailable.Errorf("read the log of partition %d", partition).WithCause(err)
-		}
-	}
+	log := f.log(partition, o)
+	log.Resume = true
+	return log.CopyTo(ctx, output)
 }
 
 // runLive follows the logs of each partition that stays the first unfinished one for liveDelay.
@@ -327,7 +287,7 @@ func (f *Follower) runLive(ctx context.Context, fail context.CancelCauseFunc) {
 
 // followLive delivers a log of the first attempt of a running partition. What it misses is delivered when the partition has ended.
 func (f *Follower) followLive(ctx context.Context, partition, stream int, fail context.CancelCauseFunc) {
-	o, buf := api.LogOptions{Attempt: 1, Stderr: stream == 1, Follow: true}, make([]byte, logChunk/4)
+	o := api.LogOptions{Attempt: 1, Stderr: stream == 1, Follow: true}
 	deliver := func(data []byte) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -342,6 +302,9 @@ func (f *Follower) followLive(ctx context.Context, partition, stream int, fail c
 		}
 		return err
 	}
-	for f.readLog(ctx, partition, o, buf, deliver) != nil && wait.Sleep(ctx, liveDelay) == nil { // it may not have started
+	for f.log(partition, o).CopyTo(ctx, writerFunc(deliver)) != nil { // the attempt may not have started
+		if wait.Sleep(ctx, liveDelay) != nil {
+			return
+		}
 	}
 }

@@ -47,17 +47,10 @@ func (f *Follower) spoolLog(ctx context.Context, e api.Ended, stderr bool, head 
 	if err != nil {
 		return err
 	}
-	write := func(data []byte) error {
-		_, err := file.Write(data)
-		return err
-	}
-	err = write(head)
+	_, err = file.Write(head)
 	if err == nil && e.More {
-		o := api.LogOptions{Attempt: e.Attempt, Stderr: stderr, Offset: int64(len(head))}
-		var body io.ReadCloser
-		if body, err = f.Client.Log(ctx, f.Run, e.Partition, o); err == nil {
-			err = readChunks(body, e.Partition, make([]byte, logChunk), write)
-		}
+		rest := api.LogOptions{Attempt: e.Attempt, Stderr: stderr, Offset: int64(len(head))}
+		err = f.log(e.Partition, rest).CopyTo(ctx, file)
 	}
 	return errors.Join(err, file.Close())
 }
@@ -73,8 +66,9 @@ func (f *Follower) unspool(partition int) {
 func (f *Follower) secure(ctx context.Context, e *api.Ended) error {
 	for since := time.Now(); f.Spool != nil && e.More; {
 		err := f.spool(ctx, *e)
-		if _, local := errors.AsType[*fs.PathError](err); local ||
-			sheaf.ClassOf(err) != sheaf.Unavailable && sheaf.ClassOf(err) != sheaf.NotFound {
+		_, isLocal := errors.AsType[*fs.PathError](err)
+		isLost := sheaf.ClassOf(err) == sheaf.Unavailable || sheaf.ClassOf(err) == sheaf.NotFound
+		if isLocal || !isLost {
 			return nil
 		}
 		if e.State == sheaf.PartitionFailed { // it does not run again
@@ -111,7 +105,8 @@ func RepeatLost(ctx context.Context, client *api.Client, run string) (s sheaf.Ru
 		return s, false
 	}
 	running = !s.Status.Terminal()
-	if s.Held || s.Status == sheaf.RunCancelled || !running && countEnded(s) < s.Partitions.Total {
+	endedEarly := !running && countEnded(s) < s.Partitions.Total
+	if s.Held || s.Status == sheaf.RunCancelled || endedEarly {
 		return s, running
 	}
 	_, err = client.Retry(ctx, run, api.RetryRequest{Lost: true}) // it fails until the node counts as down
@@ -129,16 +124,9 @@ func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error 
 	defer watchdog.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	watchdog.Go(func() {
-		for before := int64(0); f.Spool != nil && wait.Sleep(ctx, stallDelay) == nil; before = steps.Load() {
-			if before%2 == 1 || steps.Load() != before {
-				continue
-			}
-			if s, _, err := f.Client.Summary(ctx, f.Run, api.Read{}); err == nil && int64(countEnded(s)) > steps.Load()/2 {
-				RepeatLost(ctx, f.Client, f.Run)
-			}
-		}
-	})
+	if f.Spool != nil {
+		watchdog.Go(func() { f.watchStalls(ctx, &steps) })
+	}
 	return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
 		steps.Add(1)
 		defer steps.Add(1)
@@ -146,15 +134,42 @@ func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error 
 	})
 }
 
-// OpenLog opens a log of a partition that has ended, from the spool if it is there. Only the callbacks may call it.
-func (f *Follower) OpenLog(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error) {
-	if f.spoolPrefix != "" {
-		if file, err := os.Open(f.spoolName(partition, o.Stderr)); err == nil {
-			return struct {
-				io.Reader
-				io.Closer
-			}{io.NewSectionReader(file, o.Offset, math.MaxInt64-o.Offset), file}, nil
+// watchStalls has lost partitions repeated if the stream stays idle although the run has more ended ones.
+func (f *Follower) watchStalls(ctx context.Context, steps *atomic.Int64) {
+	for {
+		before := steps.Load()
+		if wait.Sleep(ctx, stallDelay) != nil {
+			return
+		}
+		if before%2 == 1 || steps.Load() != before {
+			continue
+		}
+		s, _, err := f.Client.Summary(ctx, f.Run, api.Read{})
+		if err == nil && int64(countEnded(s)) > steps.Load()/2 {
+			RepeatLost(ctx, f.Client, f.Run)
 		}
 	}
-	return f.Client.Log(ctx, f.Run, partition, o)
+}
+
+// OpenLog opens a log of a partition that has ended, from the spool if it is there. Only the callbacks may call it.
+func (f *Follower) OpenLog(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error) {
+	if spooled := f.openSpooled(partition, o); spooled != nil {
+		return spooled, nil
+	}
+	return f.log(partition, o).Open(ctx)
+}
+
+// openSpooled returns nil if a log is not in the spool.
+func (f *Follower) openSpooled(partition int, o api.LogOptions) io.ReadCloser {
+	if f.spoolPrefix == "" {
+		return nil
+	}
+	file, err := os.Open(f.spoolName(partition, o.Stderr))
+	if err != nil {
+		return nil
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.NewSectionReader(file, o.Offset, math.MaxInt64-o.Offset), file}
 }

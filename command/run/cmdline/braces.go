@@ -27,8 +27,9 @@ func Names(args ...string) (names []string) {
 	for _, arg := range args {
 		for _, m := range braces.FindAllStringIndex(arg, -1) {
 			name, _ := modifier.Cut(arg[m[0]+1 : m[1]-1])
-			if name != "" && name != "#" && name != "out" && columnNumber(name) == 0 && !strings.HasSuffix(arg[:m[0]], "$") &&
-				!slices.Contains(awkStatements, name) {
+			isBuiltIn := name == "" || name == "#" || name == "out" || columnNumber(name) != 0
+			isCode := strings.HasSuffix(arg[:m[0]], "$") || slices.Contains(awkStatements, name)
+			if !isBuiltIn && !isCode {
 				names = append(names, name)
 			}
 		}
@@ -48,8 +49,8 @@ func bracesHint(args []word) string {
 		return ""
 	}
 	for _, w := range args {
-		if slices.ContainsFunc(w, func(p part) bool { return p.source != literal && p.text == "{}" }) &&
-			slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, " =:|([") }) {
+		hasItem := slices.ContainsFunc(w, func(p part) bool { return p.source != literal && p.text == "{}" })
+		if hasItem && w.hasLiteral(" =:|([") {
 			return fmt.Sprintf("{} is replaced by the item in %.200q too; for a literal {} write {{}}", w.String())
 		}
 	}
@@ -81,11 +82,14 @@ func (s *scanner) warnLiteral(before, content string) {
 // checkPositions returns an error if a batch or group is too small for a placeholder such as {2}.
 func (c *Command) checkPositions() error {
 	for _, p := range slices.Concat(c.words(c.args)...) {
-		for item := 0; p.source == fromPosition && item < c.list.Len(); item++ {
-			if first, end := c.list.Members(item); p.column >= end-first {
-				return sheaf.Invalid.Errorf("%s has no value in the task of %q, which gets only %d of the items", p.text, c.list.Name(item),
-					end-first).
-					WithHint(fmt.Sprintf("add the missing items, or write {} for all of a task; for a literal %s write {%[1]s}", p.text))
+		if p.source != fromPosition {
+			continue
+		}
+		for item := range c.list.Len() {
+			first, end := c.list.Members(item)
+			if count := end - first; p.column >= count {
+				return sheaf.Invalid.Errorf("%s has no value in the task of %q, which gets only %d of the items", p.text, c.list.Name(item), count).
+					WithHintf("add the missing items, or write {} for all of a task; for a literal %s write {%[1]s}", p.text)
 			}
 		}
 	}
@@ -101,10 +105,14 @@ func (c *Command) warnUnusedPositions() {
 			return
 		}
 		if p.source == fromPosition {
-			used[p.column], passesAny = true, passesAny || p.modifier == modifier.None
+			used[p.column] = true
+			passesAny = passesAny || p.modifier == modifier.None
 		}
 	}
-	for item := 0; passesAny && item < c.list.Len(); item++ {
+	if !passesAny {
+		return
+	}
+	for item := range c.list.Len() {
 		first, end := c.list.Members(item)
 		for m := first; m < end; m++ {
 			if !used[m-first] {

@@ -11,7 +11,7 @@ func (c *Command) ColumnTitles() map[string]string {
 	for i, p := range c.columns {
 		switch {
 		case p.modifier != modifier.None || c.list.Kind == items.Pieces:
-		case p.source == fromColumn && (c.list.Kind == items.Rows || c.list.Kind == items.Sweep):
+		case p.source == fromColumn && c.hasTable():
 			titles[columnName(i)] = c.list.Columns[p.column]
 		case p.source == fromColumn || p.source == fromRow:
 			titles[columnName(i)] = "item"

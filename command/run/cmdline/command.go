@@ -125,9 +125,9 @@ func (c *Command) usesColumn(column int) bool {
 // needsShell reports whether the only argument of a command is a script.
 func (c *Command) needsShell(w word) bool {
 	if w.isItem() { // a list of commands, or of programs
-		return c.list.Kind == items.Lines || w[0].source == fromColumn && (c.list.Kind == items.Rows || c.list.Kind == items.Sweep)
+		return c.list.Kind == items.Lines || (w[0].source == fromColumn && c.hasTable())
 	}
-	if !slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, " \t\n|&;<>()$`") }) {
+	if !w.hasLiteral(" \t\n|&;<>()$`") {
 		return false
 	}
 	_, err := exec.LookPath(w.String())
@@ -155,8 +155,9 @@ func (c *Command) appendItem(item word, oneArgument bool) error {
 		return nil
 	}
 	// The first argument after a script is its $0, which "$1" and "$@" would miss.
-	if call, ok := shellscript.FindShell(wordStrings(c.typed)); ok && call.Script == last && !strings.Contains(text, "$0") &&
-		!strings.Contains(text, "${0") {
+	call, hasScript := shellscript.FindShell(c.Typed())
+	readsZero := strings.Contains(text, "$0") || strings.Contains(text, "${0")
+	if hasScript && call.Script == last && !readsZero {
 		c.typed = append(c.typed, literalWord(call.Name))
 	}
 	c.typed = append(c.typed, item)
@@ -182,6 +183,12 @@ func (c *Command) splitRow(w word) []word {
 	}
 	return words
 }
+
+// hasTable reports whether the items are rows with named columns.
+func (c *Command) hasTable() bool { return c.list.Kind == items.Rows || c.list.Kind == items.Sweep }
+
+// hasFiles reports whether the values of the items are paths of this machine.
+func (c *Command) hasFiles() bool { return c.list.Kind == items.Files || c.list.Kind == items.Pieces }
 
 // several reports whether a partition may have more than one member.
 func (c *Command) several() bool { return c.list.Batched() || c.list.Grouped() }
@@ -221,9 +228,7 @@ func (c *Command) NumberBatches() { c.list.NumberBatches(c.budget, false) }
 func (c *Command) Typed() []string { return wordStrings(c.typed) }
 
 // uses reports whether the task has a placeholder with this source.
-func (c *Command) uses(s source) bool {
-	return slices.ContainsFunc(slices.Concat(c.words(c.args)...), func(p part) bool { return p.source == s })
-}
+func (c *Command) uses(s source) bool { return slices.Concat(c.words(c.args)...).has(s) }
 
 // UsesNumber reports whether the command depends on the position of an item in its list, through {#} or a numbered {out}.
 func (c *Command) UsesNumber() bool {

@@ -47,7 +47,8 @@ func (c *Command) Env() map[string]string {
 // needsColumn reports whether a part is passed in the job's rows. Unlike a template, they can hold any bytes.
 func needsColumn(w word, i int) bool {
 	p := w[i]
-	return p.source != literal || !utf8.ValidString(p.text) || i+1 < len(w) && strings.HasSuffix(p.text, "$")
+	escapesNext := i+1 < len(w) && strings.HasSuffix(p.text, "$") // $${ is a literal in a template
+	return p.source != literal || !utf8.ValidString(p.text) || escapesNext
 }
 
 // columnKey makes placeholders with the same value equal.
@@ -85,7 +86,7 @@ func (c *Command) template(w word) string {
 	var b strings.Builder
 	for i, p := range w {
 		name := columnName(slices.Index(c.columns, columnKey(p)))
-		if p.source == fromOut && c.list.Kind != items.Staged && p.modifier != modifier.Name && p.modifier != modifier.NameStem {
+		if p.isOutPath() && c.list.Kind != items.Staged {
 			b.WriteString(c.outDir)
 		}
 		switch {
@@ -152,7 +153,8 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 				}
 				size += len(row[i])
 			}
-			if len(row)+len(`\x00`)*size > sheaf.MaxRowKey && len(sheaf.RowKey(row)) > sheaf.MaxRowKey {
+			mayBeTooLong := len(row)+len(`\x00`)*size > sheaf.MaxRowKey // if every byte is escaped
+			if mayBeTooLong && len(sheaf.RowKey(row)) > sheaf.MaxRowKey {
 				return nil, sheaf.TooLarge.Errorf("the placeholders of %.60q are too long", plan.Name(partition)).
 					WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and list their names")
 			}

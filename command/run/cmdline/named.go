@@ -11,7 +11,6 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 	"mvdan.cc/sh/v3/syntax"
 
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
@@ -26,18 +25,11 @@ func (c *Command) NamedPaths() func(member int) []string {
 			names = c.scriptPaths(c.list.Values(member)[column])
 		}
 		for _, path := range paths {
-			at, glob := position{item: c.list.Item(member), member: member, shown: true}, ""
-			names = append(names, pattern.QuoteMeta(c.expand(path, at), 0))
-			if !slices.ContainsFunc(path, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, "*?[") }) {
-				continue
+			name := c.name(path, position{item: c.list.Item(member), member: member, shown: true})
+			names = append(names, pattern.QuoteMeta(name.Text, 0))
+			if name.Glob != "" {
+				names = append(names, name.Glob)
 			}
-			for _, p := range path {
-				if p.source != literal {
-					p.text = pattern.QuoteMeta(c.value(p, at), 0)
-				}
-				glob += p.text
-			}
-			names = append(names, glob)
 		}
 		return names
 	}
@@ -55,12 +47,13 @@ func (c *Command) namedWords() []word {
 			candidates = append(candidates, c.expandPaths(nil)...)
 		}
 		for _, path := range withAttached(candidates) {
-			if len(path) == 1 && path[0].isPath() && c.list.Kind != items.Files && c.list.Kind != items.Pieces {
+			if path.isValue() && !c.hasFiles() {
 				path = word{path[0], {text: "/."}} // the value may name a directory
 			}
-			if path.hasPlaceholder() && (len(path) > 1 || !path[0].isPath()) &&
-				!slices.ContainsFunc(path, func(p part) bool { return p.source == fromOut }) && !seen[path.String()] {
-				paths, seen[path.String()] = append(paths, path), true
+			isDerived := path.hasPlaceholder() && !path.isValue() && !path.has(fromOut)
+			if isDerived && !seen[path.String()] {
+				seen[path.String()] = true
+				paths = append(paths, path)
 			}
 		}
 	}
@@ -77,7 +70,9 @@ func withAttached(words []word) []word {
 			continue
 		}
 		text := w[0].text[len(pathLead.FindString(w[0].text)):]
-		if text == w[0].text || strings.HasPrefix(text, "//") || len(w) == 1 && !scriptscan.HasName(text) { // a URL, or as in awk -F/
+		isURL := strings.HasPrefix(text, "//")
+		isNoName := len(w) == 1 && !scriptscan.HasName(text) // as in awk -F/
+		if text == w[0].text || isURL || isNoName {
 			continue
 		}
 		if text != "" {
@@ -96,8 +91,11 @@ var treeReader = regexp.MustCompile(`^(find|du|ls|tree|rg|ag|zip|tar -*[a-z]*c[a
 // not count.
 func (c *Command) WorkDirWords() (words []string) {
 	addDot := func(args []string) {
-		if i := slices.IndexFunc(args, func(arg string) bool { return arg == "." || arg == "./" }); i > 0 && args[i-1] != "-C" &&
-			treeReader.MatchString(filepath.Base(args[0])+" "+strings.Join(args[1:], " ")) {
+		dot := slices.IndexFunc(args, func(arg string) bool { return arg == "." || arg == "./" })
+		if dot <= 0 || args[dot-1] == "-C" {
+			return
+		}
+		if treeReader.MatchString(filepath.Base(args[0]) + " " + strings.Join(args[1:], " ")) {
 			words = append(words, ".")
 		}
 	}

@@ -3,10 +3,10 @@ package cmdline
 import (
 	"path/filepath"
 	"slices"
+	"unicode/utf8"
 
 	"mvdan.cc/sh/v3/pattern"
 
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
@@ -44,7 +44,8 @@ func (w word) unmark(text string) (parts word) {
 	done := 0
 	for at, r := range text {
 		if i := int(r - firstMarker); i >= 0 && i < len(w) {
-			parts, done = append(parts, part{text: text[done:at]}, w[i]), at+len(string(r))
+			parts = append(parts, part{text: text[done:at]}, w[i])
+			done = at + utf8.RuneLen(r)
 		}
 	}
 	return slices.DeleteFunc(append(parts, part{text: text[done:]}), func(p part) bool { return p.text == "" })
@@ -53,7 +54,7 @@ func (w word) unmark(text string) (parts word) {
 // commandColumn returns the column whose values are scripts, as in a list of commands.
 func (c *Command) commandColumn() (column int, ok bool) {
 	call, ok := shellscript.FindShell(c.Typed())
-	if !ok || c.list.Kind == items.Files || c.list.Kind == items.Pieces {
+	if !ok || c.hasFiles() {
 		return 0, false
 	}
 	script := c.typed[call.Script]
@@ -61,6 +62,12 @@ func (c *Command) commandColumn() (column int, ok bool) {
 		return 0, false
 	}
 	return script[0].column, script[0].isPath()
+}
+
+// IsCommandList reports whether the items are scripts.
+func (c *Command) IsCommandList() bool {
+	_, ok := c.commandColumn()
+	return ok
 }
 
 // scriptPaths returns the paths that a script without placeholders names, as globs.

@@ -9,14 +9,12 @@ import (
 	"unicode"
 
 	"mvdan.cc/sh/v3/pattern"
-
-	"github.com/sheaf-run/agent/command/run/items"
 )
 
 // NamedFiles is NamedPaths, followed by what the values of rows and lines would name as words of the command.
 func (c *Command) NamedFiles() func(member int) []string {
 	named := c.NamedPaths()
-	if c.list.Kind == items.Files || c.list.Kind == items.Pieces {
+	if c.hasFiles() {
 		return named
 	}
 	return func(member int) []string { return appendValueGlobs(named(member), c.list.Values(member)) }

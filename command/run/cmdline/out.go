@@ -34,7 +34,7 @@ type outUse struct {
 // findOuts returns the uses of {out} in a word. In a script, a path ends at a space or an operator, and quotes are not part of it.
 func findOuts(w word, inScript bool) (uses []outUse) {
 	for i, p := range w {
-		if p.source != fromOut || p.modifier == modifier.Name || p.modifier == modifier.NameStem {
+		if !p.isOutPath() {
 			continue
 		}
 		use := outUse{modifier: p.modifier, complete: true}
@@ -45,11 +45,13 @@ func findOuts(w word, inScript bool) (uses []outUse) {
 			}
 			end := -1
 			if next.source == literal && inScript {
-				next.text = strings.NewReplacer(`"`, "", "'", "").Replace(next.text)
+				next.text = unquoter.Replace(next.text)
 				end = strings.IndexAny(next.text, " \t\n|&;<>()$`\\*?[{")
 				if end >= 0 {
-					use.complete, next.text = strings.ContainsAny(next.text[end:end+1], "\n|&;<>)") ||
-						next.text[end] == ' ' && !strings.ContainsAny(w.String(), `"'`), next.text[:end]
+					isOperator := strings.ContainsAny(next.text[end:end+1], "\n|&;<>)")
+					isUnquotedSpace := next.text[end] == ' ' && !strings.ContainsAny(w.String(), `"'`)
+					use.complete = isOperator || isUnquotedSpace
+					next.text = next.text[:end]
 				}
 			}
 			use.suffix = append(use.suffix, next)
@@ -76,11 +78,15 @@ func (u outUse) climbs() bool { return strings.Contains(u.suffix.String()+"/", "
 // ArchivesOut reports whether the command gives tar or 7z a path from {out} as the name of a member.
 func (c *Command) ArchivesOut() bool {
 	text := unquoter.Replace(strings.Join(c.Typed(), " "))
+	if renaming.MatchString(text) {
+		return false
+	}
 	for _, call := range archiveCall.FindAllString(text, -1) {
 		args := strings.Fields(call)
-		for i := 2; i < len(args) && !renaming.MatchString(text); i++ {
-			if name, _, _ := strings.Cut(args[i], "}"); slices.Contains([]string{"{out", "{out.", "{out//"}, name) &&
-				!tarOption.MatchString(args[i-1]) {
+		for i := 2; i < len(args); i++ {
+			name, _, _ := strings.Cut(args[i], "}")
+			isOutPath := slices.Contains([]string{"{out", "{out.", "{out//"}, name)
+			if isOutPath && !tarOption.MatchString(args[i-1]) {
 				return true
 			}
 		}
@@ -93,8 +99,8 @@ func (c *Command) NeedsRelativeOut() bool {
 	for _, w := range c.words(c.typed) {
 		for i := 1; i < len(w); i++ {
 			before := unquoter.Replace(w[i-1].text)
-			if w[i].source == fromOut && w[i].modifier != modifier.Name && w[i].modifier != modifier.NameStem &&
-				strings.HasSuffix(before, "/") && !strings.HasSuffix(before, "://") {
+			followsDir := strings.HasSuffix(before, "/") && !strings.HasSuffix(before, "://")
+			if w[i].isOutPath() && followsDir {
 				return true
 			}
 		}
@@ -112,7 +118,9 @@ func (c *Command) outDirs(out string) []string {
 	dirs := []string{path.Dir(out)}
 	for _, use := range c.outs {
 		suffix := use.suffix.String()
-		if c.makesOut && use.modifier == modifier.None || !strings.HasPrefix(suffix, "/") && (suffix != "" || !c.list.Batched()) {
+		isDir := strings.HasPrefix(suffix, "/") || (suffix == "" && c.list.Batched())
+		isMadeByTask := c.makesOut && use.modifier == modifier.None
+		if !isDir || isMadeByTask {
 			continue
 		}
 		if dir := path.Clean(use.modifier.Apply(out)); !slices.Contains(dirs, dir) {
@@ -126,7 +134,7 @@ func (c *Command) outDirs(out string) []string {
 func outValue(dir, out string, m modifier.Modifier) string {
 	out = m.Apply(out)
 	switch {
-	case m == modifier.Name || m == modifier.NameStem:
+	case isNameOnly(m):
 		return out
 	case out == "" || out == ".":
 		return items.GuardDash(dir)
@@ -161,12 +169,12 @@ func (c *Command) stagedOut(m modifier.Modifier) string {
 		name = "${" + modifier.NameStem.Reference() + "}"
 	}
 	switch {
-	case m == modifier.Dir || c.list.Batched() && !c.stagedByNumber():
+	case m == modifier.Dir, c.list.Batched() && !c.stagedByNumber():
 		return dir + "."
 	case c.stagedByNumber():
 		name = "${item.number}"
 	}
-	if m == modifier.Name || m == modifier.NameStem {
+	if isNameOnly(m) {
 		return name
 	}
 	return dir + name
@@ -200,32 +208,51 @@ func (c *Command) checkOut() error {
 		return nil
 	}
 	for _, use := range c.outs {
-		suffix := use.suffix.String()
-		shared := !use.complete || strings.HasSuffix(suffix, "/") || use.modifier == modifier.Dir && suffix == "" ||
-			c.repeats(use.suffix) || slices.ContainsFunc(c.outs, func(other outUse) bool { // as after mkdir
-			return other.modifier == use.modifier && strings.HasPrefix(other.suffix.String(), suffix+"/") && use.modifier == modifier.Dir
-		})
-		err := l.CheckOutputs(func(item int) string {
-			member, _ := l.Members(item)
-			return path.Clean(use.modifier.Apply(l.Out(item)) + c.expand(use.suffix, position{item: item, member: member}))
-		}, shared)
-		if e, ok := errors.AsType[*sheaf.Error](err); ok && use.climbs() {
-			return e.WithHint("name a file that tasks share without {out}, or give each task a name of its own")
-		}
-		if e, ok := errors.AsType[*sheaf.Error](err); ok && use.modifier == modifier.Dir && !use.suffix.hasPlaceholder() &&
-			strings.Contains(e.Error(), "would both write") {
-			return e.WithHint("for a file that tasks share, name its real path without {out}, or print to stdout and redirect the run; " +
-				"otherwise write {out} without a modifier")
-		}
-		if err != nil {
+		if err := c.checkCollisions(use); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// checkCollisions returns an error if two items would write to one path through a use of {out}.
+func (c *Command) checkCollisions(use outUse) error {
+	err := c.list.CheckOutputs(func(item int) string {
+		member, _ := c.list.Members(item)
+		return path.Clean(use.modifier.Apply(c.list.Out(item)) + c.expand(use.suffix, position{item: item, member: member}))
+	}, c.mayBeShared(use))
+	e, ok := errors.AsType[*sheaf.Error](err)
+	isFixedName := use.modifier == modifier.Dir && !use.suffix.hasPlaceholder()
+	switch {
+	case !ok:
+	case use.climbs():
+		return e.WithHint("name a file that tasks share without {out}, or give each task a name of its own")
+	case isFixedName && strings.Contains(e.Error(), "would both write"):
+		return e.WithHint("for a file that tasks share, name its real path without {out}, or print to stdout and redirect the run; " +
+			"otherwise write {out} without a modifier")
+	}
+	return err
+}
+
+// mayBeShared reports whether several items may have one value for a use of {out}, because it is a directory or only a part of a path.
+func (c *Command) mayBeShared(use outUse) bool {
+	suffix := use.suffix.String()
+	if !use.complete || strings.HasSuffix(suffix, "/") || c.repeats(use.suffix) {
+		return true
+	}
+	if use.modifier != modifier.Dir {
+		return false
+	}
+	isBelow := func(other outUse) bool { // as after mkdir
+		return other.modifier == modifier.Dir && strings.HasPrefix(other.suffix.String(), suffix+"/")
+	}
+	return suffix == "" || slices.ContainsFunc(c.outs, isBelow)
+}
+
 // isFixed reports whether the path is more than the directory {out}, and has no other placeholder that sets it apart within that.
 func (u outUse) isFixed() bool {
 	suffix := u.suffix.String()
-	return suffix != "" && suffix[0] != '/' || strings.Trim(suffix, "/") != "" && !u.suffix.hasPlaceholder()
+	extendsName := suffix != "" && suffix[0] != '/'
+	namesOneFile := strings.Trim(suffix, "/") != "" && !u.suffix.hasPlaceholder()
+	return extendsName || namesOneFile
 }

@@ -58,6 +58,24 @@ func (p part) perMember() bool { return p.source == fromColumn || p.source == fr
 // isPath reports whether the part is a whole value, without a modifier.
 func (p part) isPath() bool { return p.source == fromColumn && p.modifier == modifier.None }
 
+// isOutPath reports whether the part is {out} with its directory.
+func (p part) isOutPath() bool { return p.source == fromOut && !isNameOnly(p.modifier) }
+
+func isNameOnly(m modifier.Modifier) bool { return m == modifier.Name || m == modifier.NameStem }
+
+// has reports whether the word has a placeholder with this source.
+func (w word) has(s source) bool {
+	return slices.ContainsFunc(w, func(p part) bool { return p.source == s })
+}
+
+// hasLiteral reports whether the word has one of the characters outside its placeholders.
+func (w word) hasLiteral(chars string) bool {
+	return slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, chars) })
+}
+
+// isValue reports whether the word is nothing but a whole value.
+func (w word) isValue() bool { return len(w) == 1 && w[0].isPath() }
+
 // isItem reports whether the word is nothing but {}.
 func (w word) isItem() bool { return len(w) == 1 && w[0].source != literal && w[0].text == "{}" }
 
@@ -76,8 +94,15 @@ type scanner struct {
 }
 
 func newScanner(l *items.List, command string) *scanner {
-	return &scanner{columns: l.Columns, grouped: l.Grouped(), kind: l.Kind, positional: len(l.Columns) == 1 && (l.Batched() || l.Grouped()),
-		hasCode: braceLanguages.MatchString(command), hasItem: strings.Contains(command, "{}"), wholeOut: !l.OutHasExtension()}
+	return &scanner{
+		columns:    l.Columns,
+		grouped:    l.Grouped(),
+		kind:       l.Kind,
+		positional: len(l.Columns) == 1 && (l.Batched() || l.Grouped()),
+		hasCode:    braceLanguages.MatchString(command),
+		hasItem:    strings.Contains(command, "{}"),
+		wholeOut:   !l.OutHasExtension(),
+	}
 }
 
 // HasPlaceholder reports whether a command would use lines of stdin as items.
@@ -151,7 +176,7 @@ func (s *scanner) resolve(content string) (part, bool) {
 		return p, false
 	case name == "" && len(s.columns) > 1:
 		p.source = fromRow
-	case name == "" || n >= 1 && n <= len(s.columns):
+	case name == "", n >= 1 && n <= len(s.columns):
 		p.column = max(n-1, 0)
 	case content == "#":
 		p.source = fromNumber
@@ -197,7 +222,12 @@ func (s *scanner) checkSpelling(content string) {
 	}
 	// Nearest alone is too generous for an error: it finds "id" for "end".
 	nearest := jobspec.Nearest(name, s.columns)
-	if nearest != "" && (strings.EqualFold(name[:1], nearest[:1]) || len(name) > 2 && strings.HasSuffix(nearest, name[len(name)-2:])) {
+	if nearest == "" {
+		return
+	}
+	sameStart := strings.EqualFold(name[:1], nearest[:1])
+	sameEnd := len(name) > 2 && strings.HasSuffix(nearest, name[len(name)-2:])
+	if sameStart || sameEnd {
 		s.err = sheaf.Invalid.Errorf("unknown placeholder {%s}", content).
 			WithHint(fmt.Sprintf("did you mean {%s%s}? If the braces are meant for the program, write { %s }", nearest, mod, content))
 	}

@@ -35,7 +35,8 @@ func (c *Command) checkPrograms() {
 	}
 	var code word
 	for _, args := range calls {
-		c.hint, code = cmp.Or(c.hint, bracesHint(args)), append(code, programText(args)...)
+		c.hint = cmp.Or(c.hint, bracesHint(args))
+		code = append(code, programText(args)...)
 	}
 	isFixed := func(p part) bool { return p.source == literal || p.source == fromOut || p.source == fromNumber }
 	code = slices.DeleteFunc(code, isFixed)
@@ -44,8 +45,8 @@ func (c *Command) checkPrograms() {
 	}
 	for _, p := range code {
 		start := p.text + " is replaced by "
-		if p.modifier == modifier.None && len(c.warnings) < maxWarnings &&
-			!slices.ContainsFunc(c.warnings, func(w string) bool { return strings.HasPrefix(w, start) }) {
+		isReported := slices.ContainsFunc(c.warnings, func(w string) bool { return strings.HasPrefix(w, start) })
+		if p.modifier == modifier.None && len(c.warnings) < maxWarnings && !isReported {
 			c.warnings = append(c.warnings, fmt.Sprintf("%sits value in the text of the program too\n"+
 				"for a literal %s write {%[2]s}; a value is safer as an argument", start, p.text))
 		}

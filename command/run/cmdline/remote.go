@@ -24,7 +24,7 @@ func (c *Command) SetRewrite(rewrite func(path string) string) { c.rewrite = rew
 
 // taskPath returns a value of a member as its task gets it.
 func (c *Command) taskPath(value string, at position) string {
-	if c.rewrite != nil && !at.shown && (c.list.Kind == items.Files || c.list.Kind == items.Pieces) {
+	if c.rewrite != nil && !at.shown && c.hasFiles() {
 		return c.rewrite(value)
 	}
 	return value
@@ -48,8 +48,9 @@ func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
 		case p.String() == c.typed[0].String() && nodePython.MatchString(p.String()):
 		case !p.hasPlaceholder():
 			fixed = append(fixed, c.name(p, position{}))
-		case c.list.Kind == items.Staged, slices.ContainsFunc(p, func(p part) bool { return p.source == fromOut }):
-		case len(p) > 1 || !p[0].isPath() || c.list.Kind != items.Files && c.list.Kind != items.Pieces:
+		case c.list.Kind == items.Staged, p.has(fromOut):
+		case p.isValue() && c.hasFiles(): // it travels as the item
+		default:
 			varying = append(varying, p)
 		}
 	}
@@ -77,7 +78,8 @@ func (c *Command) pathWords(args []word) (list []word) {
 	add := func(words ...word) {
 		for _, w := range words {
 			if key := w.String(); !seen[key] {
-				seen[key], list = true, append(list, w)
+				seen[key] = true
+				list = append(list, w)
 			}
 		}
 	}
@@ -105,7 +107,7 @@ func replaceLiterals(w word, oldNew ...string) word {
 
 func (c *Command) name(w word, at position) Name {
 	n := Name{Text: c.expand(w, at)}
-	if !slices.ContainsFunc(w, func(p part) bool { return p.source == literal && strings.ContainsAny(p.text, "*?[") }) {
+	if !w.hasLiteral("*?[") {
 		return n
 	}
 	for _, p := range w {

@@ -108,7 +108,9 @@ func quote(s string) string {
 func spanPrintable(s string, want bool) int {
 	for i := 0; i < len(s); {
 		r, n := utf8.DecodeRuneInString(s[i:])
-		if printable := r == '\n' || unicode.IsPrint(r) && (r != utf8.RuneError || n > 1); printable != want {
+		isInvalid := r == utf8.RuneError && n == 1
+		printable := r == '\n' || (unicode.IsPrint(r) && !isInvalid)
+		if printable != want {
 			return i
 		}
 		i += n

@@ -52,8 +52,10 @@ func (s *scanner) checkBraces(before, content, after string) error {
 	name, _ := modifier.Cut(content)
 	whole, isTable := before == "" && after == "", s.kind == items.Rows || s.kind == items.Sweep
 	literal := fmt.Sprintf(`for literal braces, write \{%s\} in a script`, content)
+	isPlain := whole || (!s.hasCode && valueLead.MatchString(before))
+	isName := identifier.MatchString(name) && !slices.Contains(awkStatements, name)
 	switch {
-	case columnNumber(name) >= 1 && (whole || !s.hasCode && valueLead.MatchString(before)):
+	case columnNumber(name) >= 1 && isPlain:
 		remedy := "to split lines into columns, use -rows FILE or -rows - with -no-header and -separator CHARACTER"
 		if len(s.columns) > 1 || s.kind == items.Sweep {
 			remedy = fmt.Sprintf("the columns are %.200q", s.columns)
@@ -62,7 +64,7 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		}
 		return sheaf.Invalid.Errorf("{%s} has no value: each item has only %s", content, output.Count(len(s.columns), "column")).
 			WithHint(remedy + "; " + literal)
-	case whole && isTable && !s.hasCode && identifier.MatchString(name) && !slices.Contains(awkStatements, name):
+	case whole && isTable && !s.hasCode && isName:
 		remedy := fmt.Sprintf("the columns are %.200q", s.columns)
 		if slices.Index(s.columns, "1") == 0 {
 			remedy += " (they have no names with -no-header or -0, or in a list of lines)"

@@ -24,14 +24,15 @@ func (c *Command) findUnset(file *syntax.File, text string) {
 	for n := range syntax.Preorder(file) {
 		switch n := n.(type) {
 		case *syntax.CallExpr:
-			if len(n.Args) > 0 && (slices.Contains([]string{".", "source", "eval"}, n.Args[0].Lit()) ||
-				os.Getenv("BASH_FUNC_"+n.Args[0].Lit()+"%%") != "") {
+			if len(n.Args) > 0 && runsOtherCode(n.Args[0].Lit()) {
 				return // it may set any
 			}
 		case *syntax.ParamExp:
 			if n.Param != nil {
 				names = append(names, envvar.Compared("$"+n.Param.Value)...)
-				handled[n.Param.Value] = handled[n.Param.Value] || n.Exp != nil && n.Exp.Op <= syntax.AssignUnsetOrNull
+				if n.Exp != nil && n.Exp.Op <= syntax.AssignUnsetOrNull { // it has a default
+					handled[n.Param.Value] = true
+				}
 			}
 		}
 	}
@@ -46,4 +47,9 @@ func (c *Command) findUnset(file *syntax.File, text string) {
 		bare := regexp.MustCompile(`(^|[^\w$/.-])` + name + `\b`)
 		return bare.MatchString(strings.NewReplacer("${#", "$", "${!", "$", "${", "$").Replace(text))
 	})
+}
+
+// runsOtherCode reports whether a command of a script runs code that the script does not show.
+func runsOtherCode(command string) bool {
+	return command == "." || command == "source" || command == "eval" || os.Getenv("BASH_FUNC_"+command+"%%") != ""
 }

@@ -16,6 +16,11 @@ type request struct {
 	out   word // nil without -o
 }
 
+func (r *request) addColumn(name string, value part) {
+	r.names = append(r.names, name)
+	r.row = append(r.row, word{value})
+}
+
 // words returns all of them. r may be nil.
 func (r *request) words() []word {
 	if r == nil {
@@ -40,13 +45,13 @@ func (c *Command) setRequest(s *scanner) error {
 		}
 	}
 	r := &request{items: c.splitRow(s.scan("{}"))}
-	if c.list.Kind == items.Rows || c.list.Kind == items.Sweep {
+	if c.hasTable() {
 		for i, name := range c.list.Columns {
-			r.names, r.row = append(r.names, name), append(r.row, word{{text: "{" + name + "}", source: fromColumn, column: i}})
+			r.addColumn(name, part{text: "{" + name + "}", source: fromColumn, column: i})
 		}
 	}
 	if c.list.Grouped() && !slices.Contains(r.names, "key") {
-		r.names, r.row = append(r.names, "key"), append(r.row, word{{text: "{key}", source: fromKey}})
+		r.addColumn("key", part{text: "{key}", source: fromKey})
 	}
 	if c.list.OutDir() != "" {
 		r.out = word{{text: "{out}", source: fromOut}}

@@ -5,12 +5,6 @@ import (
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
-// IsCommandList reports whether the items are scripts.
-func (c *Command) IsCommandList() bool {
-	_, ok := c.commandColumn()
-	return ok
-}
-
 // AppendedOuts returns the final paths of the files in {out} that tasks append to before they name them in any other way.
 func (c *Command) AppendedOuts(plan *items.Plan) (files []string) {
 	var appends []bool
