@@ -66,9 +66,10 @@ func (e *env) aclAuthority() *cobra.Command {
 			if authority.Here || !authority.Follows {
 				location = "in this region"
 			}
-			rows := appendField([][]string{{"authoritative region", authority.Region}, {"rules are written", location}}, "problem",
-				authority.Problem)
-			if err := e.ui.ResultTable(authority, rows, authority.Region); err != nil || e.ui.Structured() {
+			rows := [][]string{{"authoritative region", authority.Region}, {"rules are written", location}}
+			rows = appendField(rows, "problem", authority.Problem)
+			err = e.ui.ResultTable(authority, rows, authority.Region)
+			if err != nil || e.ui.Structured() {
 				return err
 			}
 			if len(authority.Differences) > 0 {

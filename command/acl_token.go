@@ -16,7 +16,9 @@ import (
 
 // printNewToken prints a new token with its secret, which cannot be shown again.
 func printNewToken(ui *output.UI, t api.NewToken) error {
-	if err := ui.ResultTable(t, append(tokenRows(t.Token), []string{"secret", t.Secret}), t.Secret); err != nil || ui.Structured() {
+	rows := append(tokenRows(t.Token), []string{"secret", t.Secret})
+	err := ui.ResultTable(t, rows, t.Secret)
+	if err != nil || ui.Structured() {
 		return err
 	}
 	ui.Hintf("the secret is shown only once: export SHEAF_TOKEN=…, or save it in %s (mode 600)", connection.TokenFile())
@@ -27,8 +29,14 @@ func printNewToken(ui *output.UI, t api.NewToken) error {
 }
 
 func tokenRows(t sheaf.Token) [][]string {
-	return [][]string{{"accessor", t.Accessor}, {"name", t.Name}, {"type", tokenType(t)}, {"policies", strings.Join(t.Policies, ", ")},
-		{"created", t.Created.Format(time.RFC3339)}, {"expires", tokenExpiry(t)}}
+	return [][]string{
+		{"accessor", t.Accessor},
+		{"name", t.Name},
+		{"type", tokenType(t)},
+		{"policies", strings.Join(t.Policies, ", ")},
+		{"created", t.Created.Format(time.RFC3339)},
+		{"expires", tokenExpiry(t)},
+	}
 }
 
 func tokenType(t sheaf.Token) string {
@@ -125,7 +133,8 @@ func (e *env) tokenSelf() *cobra.Command {
 			if self.Token != nil {
 				id, rows = self.Token.Accessor, tokenRows(*self.Token)
 			}
-			if err := e.ui.ResultTable(self, rows, id); err != nil || e.ui.Structured() {
+			err = e.ui.ResultTable(self, rows, id)
+			if err != nil || e.ui.Structured() {
 				return err
 			}
 			for _, p := range self.Policies {

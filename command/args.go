@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"os"
 	"regexp"
 	"slices"
@@ -36,14 +37,17 @@ func normalizeArgs(c *cobra.Command, args []string) []string {
 			continue
 		}
 		normalized = append(normalized, "--"+strings.TrimLeft(arg, "-"))
-		if f := c.Flag(name); hasValue || f == nil || f.NoOptDefVal != "" || i+1 == len(args) {
+		f := c.Flag(name)
+		takesValue := f != nil && f.NoOptDefVal == ""
+		if !takesValue || hasValue || i+1 == len(args) {
 			continue
 		}
 		i++
 		next, _ := flagName(args[i])
-		_, takesOptions := c.Flag(name).Annotations[request.TakesOptions]
+		_, takesOptions := f.Annotations[request.TakesOptions]
 		if c.Flag(next) != nil && !takesOptions {
-			return normalized // the value was forgotten, as in -o -flat: pflag reports that
+			// The value was forgotten, as in -o -flat. Without the remaining arguments, pflag reports that.
+			return normalized
 		}
 		normalized = append(normalized, args[i])
 	}
@@ -56,30 +60,36 @@ const takesPaths = "paths"
 // attachedNumber matches a flag of one letter with its number, as in -j4.
 var attachedNumber = regexp.MustCompile(`^-([a-z])([0-9]+)$`)
 
-// rewriteArg returns the long form of -j4 and -0, and ./-x for a path -x that is no flag. It returns "" for other arguments.
+// rewriteArg returns the long form of -j4 and -0, and ./-x for a path -x that is not a flag. It returns "" for other arguments.
 func rewriteArg(c *cobra.Command, arg string) string {
-	if m := attachedNumber.FindStringSubmatch(arg); m != nil && c.Flag(m[1]) != nil {
+	m := attachedNumber.FindStringSubmatch(arg)
+	if m != nil && c.Flag(m[1]) != nil {
 		return "--" + m[1] + "=" + m[2]
 	}
 	if arg == "-0" && c.Flag("0") != nil {
 		return "--0"
 	}
-	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-	if c.Annotations[takesPaths] == "" || !strings.HasPrefix(arg, "-") || c.Flag(name) != nil ||
-		slices.Contains([]string{"", "h", "help"}, name) {
+	if c.Annotations[takesPaths] == "" || !strings.HasPrefix(arg, "-") {
 		return ""
 	}
-	if _, err := os.Lstat(arg); err == nil || strings.ContainsAny(name, "*?[") {
+	name, _, _ := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+	if c.Flag(name) != nil || slices.Contains([]string{"", "h", "help"}, name) {
+		return ""
+	}
+	_, err := os.Lstat(arg)
+	if err == nil || strings.ContainsAny(name, "*?[") {
 		return "./" + arg
 	}
 	return ""
 }
 
+var startsWithLetter = regexp.MustCompile(`^[A-Za-z]`)
+
 // flagName returns the name in -name, --name or -name=value, or "" for any other argument and for -h.
 func flagName(arg string) (name string, hasValue bool) {
 	name, dashed := strings.CutPrefix(arg, "-")
 	name = strings.TrimPrefix(name, "-")
-	if !dashed || name == "" || arg == "-h" || !(name[0] >= 'a' && name[0] <= 'z' || name[0] >= 'A' && name[0] <= 'Z') {
+	if !dashed || arg == "-h" || !startsWithLetter.MatchString(name) {
 		return "", false
 	}
 	name, _, hasValue = strings.Cut(name, "=")
@@ -96,25 +106,30 @@ func subcommand(c *cobra.Command, name string) *cobra.Command {
 	return c
 }
 
-// expandHome replaces ~ in the flags of a command that name a FILE or a DIR. Shells do not, after a = or in quotes. It also resolves
-// link/.., so that the values are safe to join with other paths.
+// expandHome replaces ~ in the flags of a command that name a FILE or a DIR, because shells leave it alone after = and in quotes. It
+// also resolves link/.., so that the values are safe to join with other paths.
 func expandHome(c *cobra.Command) (err error) {
 	c.Flags().Visit(func(f *pflag.Flag) {
-		if kind, _ := pflag.UnquoteUsage(f); kind != "FILE" && kind != "DIR" || err != nil {
-			return
+		kind, _ := pflag.UnquoteUsage(f)
+		if kind == "FILE" || kind == "DIR" {
+			err = cmp.Or(err, expandPaths(f.Value))
 		}
-		list, repeated := f.Value.(pflag.SliceValue)
-		if !repeated {
-			if path := hostpath.Resolve(userfile.ExpandHome(f.Value.String())); path != f.Value.String() {
-				err = f.Value.Set(path)
-			}
-			return
-		}
-		paths := list.GetSlice()
-		for i := range paths {
-			paths[i] = hostpath.Resolve(userfile.ExpandHome(paths[i]))
-		}
-		err = list.Replace(paths)
 	})
 	return err
+}
+
+func expandPaths(value pflag.Value) error {
+	expand := func(path string) string { return hostpath.Resolve(userfile.ExpandHome(path)) }
+	if list, repeated := value.(pflag.SliceValue); repeated {
+		paths := list.GetSlice()
+		for i := range paths {
+			paths[i] = expand(paths[i])
+		}
+		return list.Replace(paths)
+	}
+	path := expand(value.String())
+	if path == value.String() {
+		return nil
+	}
+	return value.Set(path)
 }

@@ -2,6 +2,7 @@ package command
 
 import (
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,7 +39,8 @@ const (
 // completionOutput returns out. If a shell requests completions, it returns a writer that shows flags with one dash if the
 // user typed one.
 func completionOutput(args []string, out io.Writer) io.Writer {
-	if len(args) < 2 || args[0] != cobra.ShellCompRequestCmd && args[0] != cobra.ShellCompNoDescRequestCmd {
+	requests := []string{cobra.ShellCompRequestCmd, cobra.ShellCompNoDescRequestCmd}
+	if len(args) < 2 || !slices.Contains(requests, args[0]) {
 		return out
 	}
 	last := args[len(args)-1]
@@ -66,7 +68,8 @@ func completionCommand(ui *output.UI) *cobra.Command {
 	c := newCommand("completion "+shellNames, "Print a shell completion script",
 		"Prints a script that completes commands and flags in a shell.",
 		func(c *cobra.Command, args []string) error {
-			switch root := c.Root(); args[0] {
+			root := c.Root()
+			switch args[0] {
 			case "bash":
 				var script strings.Builder
 				if err := root.GenBashCompletionV2(&script, true); err != nil {
@@ -83,6 +86,7 @@ func completionCommand(ui *output.UI) *cobra.Command {
 			}
 			return exit.Usagef("unsupported shell %q: use bash, zsh, fish or powershell", args[0])
 		})
-	c.Example, c.ValidArgs = "  source <(agent completion bash)", strings.Split(shellNames, "|")
+	c.Example = "  source <(agent completion bash)"
+	c.ValidArgs = strings.Split(shellNames, "|")
 	return c
 }

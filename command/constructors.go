@@ -55,11 +55,16 @@ func (e *env) partitionCommand(use, short, long string,
 // runCommand returns a command whose argument names a run. It resolves `last`, which is also the default of an optional argument.
 func (e *env) runCommand(use, short, long string, run apiFunc) *cobra.Command {
 	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
-		return withRun(c.Context(), e, append(args, "last")[0], run)
+		name := "last"
+		if len(args) > 0 {
+			name = args[0]
+		}
+		return withRun(c.Context(), e, name, run)
 	})
 }
 
-// withRun resolves the name of a run, and calls use with a client for the agent that has it. For the last local run, that is its own.
+// withRun resolves the name of a run, and calls use with a client for the agent that has it. For the last local run, it starts an agent
+// on that run's data.
 func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 	if last := e.conn.LocalRun(name); last != nil {
 		e.conn.Used.Store(true)
@@ -76,8 +81,8 @@ func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 		return err
 	}
 	err = use(ctx, client, id)
-	var refused *sheaf.Error
-	if errors.As(err, &refused) && errors.Is(refused.Err, syscall.ECONNREFUSED) && e.conn.LocalRun("last") != nil {
+	refused, ok := errors.AsType[*sheaf.Error](err)
+	if ok && errors.Is(refused.Err, syscall.ECONNREFUSED) && e.conn.LocalRun("last") != nil {
 		refused.Hint += "; for the last local run, write `last`, or `last/0` for a partition"
 	}
 	return err
@@ -85,16 +90,24 @@ func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 
 // argumentNames describes arguments in errors, unless "one" and the lower-case placeholder will do.
 var argumentNames = map[string]string{
-	"": "no arguments", "JOB": "one run", "JOB/PARTITION": "one partition", "JOB[/PARTITION]": "one run or partition",
-	"DIR": "one directory", "ID": "one ID", "KEY|ID": "one key", "NAME FILE": "a name and a file",
-	"JOB... | -filter EXPRESSION": "runs, or -filter", "JOB | -filter EXPRESSION": "one run, or -filter",
-	shellNames: "one shell: bash, zsh, fish or powershell",
+	"":                            "no arguments",
+	"JOB":                         "one run",
+	"JOB/PARTITION":               "one partition",
+	"JOB[/PARTITION]":             "one run or partition",
+	"DIR":                         "one directory",
+	"ID":                          "one ID",
+	"KEY|ID":                      "one key",
+	"NAME FILE":                   "a name and a file",
+	"JOB... | -filter EXPRESSION": "runs, or -filter",
+	"JOB | -filter EXPRESSION":    "one run, or -filter",
+	shellNames:                    "one shell: bash, zsh, fish or powershell",
 }
 
 // expectArgs checks the number of arguments against the placeholders of a usage line. It ignores alternatives after " | ".
 func expectArgs(placeholders string) cobra.PositionalArgs {
 	first, _, _ := strings.Cut(placeholders, " | ")
-	limit, optional := len(strings.Fields(first)), strings.HasPrefix(first, "[")
+	count := len(strings.Fields(first))
+	optional := strings.HasPrefix(first, "[")
 	repeated := strings.HasSuffix(first, "...")
 	if optional {
 		placeholders = strings.Trim(placeholders, "[]")
@@ -107,7 +120,9 @@ func expectArgs(placeholders string) cobra.PositionalArgs {
 		if slices.Contains(args, "") { // usually an unset shell variable
 			return exit.Usagef("an argument of `%s` is empty\nusage: %s", c.CommandPath(), c.UseLine())
 		}
-		if len(args) > limit && !repeated || len(args) < limit && !optional {
+		tooMany := len(args) > count && !repeated
+		tooFew := len(args) < count && !optional
+		if tooMany || tooFew {
 			return exit.Usagef("`%s` takes %s, %d given\nusage: %s", c.CommandPath(), expected, len(args), c.UseLine())
 		}
 		return nil

@@ -60,7 +60,8 @@ func topicNames() string {
 // followEvents prints events until ctx is done. After a connection was established, it reconnects broken ones and resumes
 // after the last index, so that no event is missed.
 func followEvents(ctx context.Context, ui *output.UI, client *api.Client, opts api.EventOptions) error {
-	for connected := false; ; {
+	connected := false
+	for {
 		var streamErr error
 		for line, err := range client.Events(ctx, opts) {
 			if err != nil {
@@ -81,8 +82,10 @@ func followEvents(ctx context.Context, ui *output.UI, client *api.Client, opts a
 		if ctx.Err() != nil {
 			return nil
 		}
-		// Errors of other types come from the connection, not from the agent.
-		if apiErr, ok := errors.AsType[*sheaf.Error](streamErr); !connected || ok && apiErr.Class != sheaf.Unavailable {
+		// An error of another type comes from the connection, not from the agent.
+		apiErr, fromAgent := errors.AsType[*sheaf.Error](streamErr)
+		isRejected := fromAgent && apiErr.Class != sheaf.Unavailable
+		if !connected || isRejected {
 			return streamErr
 		}
 		ui.Hintf("the connection broke; resuming after entry %d", *opts.After)

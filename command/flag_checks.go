@@ -12,8 +12,10 @@ import (
 
 // streamFormats has the format flags of the commands that print a stream, which may be empty.
 var streamFormats = map[string][]string{
-	"agent events": {"json", "t", "q"}, "agent monitor": {"json", "t", "q"},
-	"agent input preview": {"json"}, "agent job logs": {"json", "t"},
+	"agent events":        {"json", "t", "q"},
+	"agent monitor":       {"json", "t", "q"},
+	"agent input preview": {"json"},
+	"agent job logs":      {"json", "t"},
 }
 
 // prepareFlags runs before every command. It warns about values that a later one replaces and about empty ones, which usually are
@@ -48,7 +50,8 @@ func (e *env) warnUnusedFlags(c *cobra.Command, _ []string) {
 	if !e.ui.FormatUsed {
 		e.ui.WarnIgnored(c, "here: the command has no JSON form", "json", "t")
 	}
-	switch address := e.conn.Config().Address; {
+	address := e.conn.Config().Address
+	switch {
 	case !e.conn.Used.Load():
 		const condition = "here: the command contacts no cluster"
 		e.ui.WarnIgnored(c, condition, connection.AgentFlags...)

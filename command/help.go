@@ -18,7 +18,8 @@ var flagLine = regexp.MustCompile(`^ {2}(-h, | {4})--(.*?) {3,}(.*)$`)
 // oneDash rewrites flag usages with a single dash, as this program documents them.
 func oneDash(usages string) string {
 	lines := strings.Split(usages, "\n")
-	names, width := make([]string, len(lines)), 0
+	names := make([]string, len(lines))
+	width := 0
 	for i, line := range lines {
 		if m := flagLine.FindStringSubmatch(line); m != nil {
 			names[i] = strings.TrimSpace(m[1] + "-" + m[2])
@@ -51,6 +52,7 @@ func helpCommand() *cobra.Command {
 			}
 			return found.Help()
 		})
-	c.Args, c.GroupID = nil, commandGroups[0].title
+	c.Args = nil
+	c.GroupID = commandGroups[0].title
 	return c
 }

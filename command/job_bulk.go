@@ -62,7 +62,8 @@ func (b *bulkChange) extend(c *cobra.Command) *cobra.Command {
 func acceptFilter(c *cobra.Command, verb, noun string) {
 	checkArgs := c.Args
 	c.Args = func(c *cobra.Command, args []string) error {
-		switch filter := c.Flags().Lookup("filter"); {
+		filter := c.Flags().Lookup("filter")
+		switch {
 		case !filter.Changed:
 			return checkArgs(c, args)
 		case len(args) > 0:
@@ -151,12 +152,13 @@ func (b *bulkChange) changeAll(ctx context.Context, client *api.Client, runs []s
 	for i, r := range runs {
 		g.Go(func() error {
 			updated, err := b.change(ctx, client, r)
+			deletedSinceListing := b.filter != "" && sheaf.ClassOf(err) == sheaf.NotFound
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
 			case err == nil:
 				results[i] = &updated
-			case ctx.Err() == nil && (b.filter == "" || sheaf.ClassOf(err) != sheaf.NotFound): // a match may have been deleted since
+			case ctx.Err() == nil && !deletedSinceListing:
 				errs = append(errs, fmt.Errorf("%s: %w", r.ID, err))
 			}
 			return nil

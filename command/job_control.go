@@ -74,7 +74,7 @@ func (e *env) jobRetry() *cobra.Command {
 			if req.Partitions, err = parsePartitions(partitions); err != nil {
 				return sheaf.RunStub{}, err
 			}
-			if req.Failed && req.Lost || req.Partitions != nil && (req.Failed || req.Lost) {
+			if countTrue(req.Failed, req.Lost, req.Partitions != nil) > 1 {
 				return sheaf.RunStub{}, exit.Usagef("-failed, -lost and -partition cannot be combined: set one of them")
 			}
 			if memory != "" {
@@ -96,6 +96,15 @@ func (e *env) jobRetry() *cobra.Command {
 	c.Flags().StringVar(&partitions, "partition", "", "retry the partitions in `LIST`, for example 3,7-9")
 	c.Flags().StringVar(&memory, "memory", "", "give each task this `SIZE` of memory from now on, for example 4G; the run must have ended")
 	return c
+}
+
+func countTrue(conditions ...bool) (n int) {
+	for _, c := range conditions {
+		if c {
+			n++
+		}
+	}
+	return n
 }
 
 // parsePartitions parses the value of -partition. It returns nil for "".

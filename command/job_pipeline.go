@@ -20,7 +20,7 @@ import (
 var pipelineFlags = []string{"var", "var-file", "param", "only", "o", "detach", "hold", "rerun", "timeout", "namespace", "json", "t", "q"}
 
 // runPipeline submits the jobs of a file to a cluster, and follows their runs.
-func runPipeline(e *env, r *runner, c *cobra.Command, jobs []*sheaf.Job, only []string) (err error) {
+func runPipeline(e *env, r *submitter, c *cobra.Command, jobs []*sheaf.Job, only []string) (err error) {
 	if r.local {
 		return exit.Usagef("-local runs one job, but the file has %d\nrun them on this machine with `agent run FILE`", len(jobs))
 	}
@@ -46,7 +46,7 @@ func runPipeline(e *env, r *runner, c *cobra.Command, jobs []*sheaf.Job, only []
 	ctx := c.Context()
 	p.Rerun = r.rerun
 	err = p.Submit(ctx, r.hold, func(req api.SubmitRequest) (api.SubmitReply, error) {
-		return r.resubmit(ctx, func() (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }, func(err error) error { return err })
+		return r.send(ctx, p.Client, req)
 	})
 	if err != nil {
 		return err
@@ -72,20 +72,20 @@ func connectPipeline(e *env, b *flagjob.Builder, c *cobra.Command, jobs []*sheaf
 		e.conn.Flags.Namespace = jobs[0].Namespace
 	}
 	client, err := e.conn.HomeClient(c.Context(), jobs[0])
+	if err != nil {
+		return nil, err
+	}
 	for _, job := range jobs {
-		if err == nil {
-			err = upload.Resolve(c.Context(), client, job, uploadProgress(e.ui))
+		if err := upload.Resolve(c.Context(), client, job, uploadProgress(e.ui)); err != nil {
+			return nil, err
 		}
 	}
-	return &pipeline.Pipeline{UI: e.ui, Client: client, Jobs: jobs}, err
+	return &pipeline.Pipeline{UI: e.ui, Client: client, Jobs: jobs}, nil
 }
 
 // printRuns prints the IDs of runs that the command does not wait for.
-func (r *runner) printRuns(runs []sheaf.RunStub) error {
-	var ids []string
-	for _, run := range runs {
-		ids = append(ids, string(run.ID))
-	}
+func (r *submitter) printRuns(runs []sheaf.RunStub) error {
+	ids := runIDs(runs)
 	if ok, err := r.ui.Encode(runs, ids...); ok {
 		return err
 	}
@@ -101,7 +101,7 @@ func (r *runner) printRuns(runs []sheaf.RunStub) error {
 }
 
 // followPipeline shows the progress of submitted runs, and returns their outcome.
-func (r *runner) followPipeline(ctx context.Context, p *pipeline.Pipeline) error {
+func (r *submitter) followPipeline(ctx context.Context, p *pipeline.Pipeline) error {
 	watchCtx, cancel := r.withTimeout(ctx)
 	defer cancel()
 	runs, err := p.Watch(watchCtx)

@@ -13,7 +13,7 @@ import (
 )
 
 func (e *env) jobRun() *cobra.Command {
-	r := e.newRunner()
+	r := e.newSubmitter()
 	var only []string
 	c := newCommand("run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", "Run a job",
 		"Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.\n"+
@@ -57,7 +57,7 @@ func (e *env) jobRun() *cobra.Command {
 			if r.printOnly {
 				return b.Print(job)
 			}
-			defer b.WarnUnreadStdin() // by then a program that writes to it has started
+			defer b.WarnUnreadStdin() // deferred, so that a program that pipes into this one has had time to write
 			if r.local {
 				flagjob.InheritPath(job)
 			} else if b.FromFlags() {
@@ -95,4 +95,6 @@ func (e *env) jobRun() *cobra.Command {
 	return c
 }
 
-func (e *env) newRunner() *runner { return &runner{ui: e.ui, conn: e.conn, builder: e.newBuilder()} }
+func (e *env) newSubmitter() *submitter {
+	return &submitter{ui: e.ui, conn: e.conn, builder: e.newBuilder()}
+}

@@ -78,7 +78,7 @@ func briefStatus(s sheaf.RunStatus) string {
 }
 
 func (e *env) jobWait() *cobra.Command {
-	r := e.newRunner()
+	r := e.newSubmitter()
 	c := e.runCommand("wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.",
 		func(ctx context.Context, client *api.Client, run string) error {
 			ctx, cancel := r.withTimeout(ctx)

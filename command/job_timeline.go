@@ -85,7 +85,8 @@ func sparkline(counts []int, peak int) string {
 	runes := []rune(levels)
 	var b strings.Builder
 	for _, count := range counts {
-		b.WriteRune(runes[(count*(len(runes)-1)+peak-1)/peak])
+		level := (count*(len(runes)-1) + peak - 1) / peak // rounded up, so that any count above 0 is visible
+		b.WriteRune(runes[level])
 	}
 	return b.String()
 }

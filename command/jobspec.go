@@ -57,7 +57,8 @@ const driverListTimeout = 10 * time.Second
 func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
 	e.namespaceUsed = true
 	ns := e.conn.Config().Namespace
-	if ns == "" || ns == connection.All || ns == job.Namespace || job.Namespace != sheaf.DefaultNamespace {
+	isSelected := ns != "" && ns != connection.All
+	if !isSelected || ns == job.Namespace || job.Namespace != sheaf.DefaultNamespace {
 		return
 	}
 	if b.SetsNamespace() {
@@ -69,7 +70,8 @@ func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
 
 // warnNamespaceFlag warns if the jobspec overrides -namespace.
 func (e *env) warnNamespaceFlag(c *cobra.Command, job *sheaf.Job) {
-	if ns := e.conn.Flags.Namespace; ns != "" && job.Namespace != sheaf.DefaultNamespace && job.Namespace != ns {
+	ns := e.conn.Flags.Namespace
+	if ns != "" && job.Namespace != sheaf.DefaultNamespace && job.Namespace != ns {
 		e.ui.WarnIgnored(c, fmt.Sprintf("on this job: its jobspec sets namespace = %q", job.Namespace), "namespace")
 	}
 }
@@ -151,7 +153,10 @@ func (e *env) jobInit() *cobra.Command {
 	c := newCommand("init [FILE]", "Write an example jobspec",
 		"Writes a commented example of a jobspec to FILE (default: job.hcl), which must not exist; - is stdout.",
 		func(_ *cobra.Command, args []string) error {
-			path := append(args, "job.hcl")[0]
+			path := "job.hcl"
+			if len(args) > 0 {
+				path = args[0]
+			}
 			example, err := jobspec.Template(template)
 			if err != nil {
 				return err

@@ -92,7 +92,8 @@ func (l list[T]) command(e *env, use, short, long string) *cobra.Command {
 }
 
 func (l list[T]) read(ctx context.Context, client *api.Client) ([]T, error) {
-	return pager[T]{l.page, nil, func(r api.Read) ([]T, api.Meta, error) { return l.fetch(client, ctx, r) }}.all(l.ui)
+	fetch := func(r api.Read) ([]T, api.Meta, error) { return l.fetch(client, ctx, r) }
+	return pager[T]{pageFlags: l.page, fetch: fetch}.all(l.ui)
 }
 
 func (l list[T]) printRegion(ctx context.Context) error {
@@ -126,7 +127,8 @@ func (l list[T]) printAllRegions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	results, errs := make([][]T, len(regions)), make([]error, len(regions))
+	results := make([][]T, len(regions))
+	errs := make([]error, len(regions))
 	var wg sync.WaitGroup
 	for i, region := range regions {
 		wg.Go(func() {
@@ -151,12 +153,14 @@ func (l list[T]) printAllRegions(ctx context.Context) error {
 	}
 	incomplete := errors.Join(errs...) != nil
 	if len(items) > 0 || !incomplete || l.ui.Structured() {
-		if err := l.print(ctx, local, items, items); err != nil || !incomplete {
+		err := l.print(ctx, local, items, items)
+		if err != nil || !incomplete {
 			return err
 		}
 	}
 	for i, err := range errs {
-		if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Field == "region" { // it names the region
+		e, ok := errors.AsType[*sheaf.Error](err)
+		if ok && e.Field == "region" { // the message names the region already
 			l.ui.Error("missing: ", err)
 		} else if err != nil {
 			l.ui.Error(fmt.Sprintf("missing: region %q: ", regions[i]), err)
@@ -168,9 +172,11 @@ func (l list[T]) printAllRegions(ctx context.Context) error {
 // print prints value in a structured format, or else the items as a table.
 func (l list[T]) print(ctx context.Context, client *api.Client, value any, items []regional[T]) error {
 	conf := l.conn.Config()
-	if len(items) == 0 && l.namespaced && conf.Namespace != "" && conf.Namespace != connection.All {
+	inOneNamespace := l.namespaced && conf.Namespace != "" && conf.Namespace != connection.All
+	if len(items) == 0 && inOneNamespace {
 		// Agents return an empty list for a namespace that does not exist.
-		if _, err := client.Namespace(ctx, conf.Namespace); sheaf.ClassOf(err) == sheaf.NotFound {
+		_, err := client.Namespace(ctx, conf.Namespace)
+		if sheaf.ClassOf(err) == sheaf.NotFound {
 			l.ui.Warnf("namespace %q does not exist\n`agent namespace list` lists the namespaces", conf.Namespace)
 			l.emptyHint = ""
 		}

@@ -81,8 +81,10 @@ func (e *env) awaitApproval(ctx context.Context, client *api.Client, provider st
 		return nil, err
 	}
 	fmt.Fprintf(e.ui.Stderr, "open %s\nand confirm the code %s\n", output.Escape(code.URL), output.Escape(code.UserCode))
-	interval, warned := time.Duration(code.Interval), false
-	for expiry := time.Now().Add(time.Duration(code.ExpiresIn)); time.Now().Before(expiry); {
+	interval := time.Duration(code.Interval)
+	expiry := time.Now().Add(time.Duration(code.ExpiresIn))
+	warned := false
+	for time.Now().Before(expiry) {
 		if err := wait.Sleep(ctx, interval); err != nil {
 			return nil, err
 		}

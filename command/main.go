@@ -65,7 +65,9 @@ func setArgs(root *cobra.Command, ui *output.UI, args []string) {
 
 // report prints the error of a command, unless it is silent, and returns the exit code.
 func report(ui *output.UI, err error) int {
-	if e, ok := errors.AsType[*exit.Error](err); err != nil && (!ok || e.Error() != "") {
+	e, ok := errors.AsType[*exit.Error](err)
+	isSilent := ok && e.Error() == ""
+	if err != nil && !isSilent {
 		ui.Error("error: ", err)
 	}
 	return exit.Code(err)
@@ -108,7 +110,8 @@ func (e *env) root() *cobra.Command {
 	root.Long = rootHelp + "\n\n" + exit.Help
 	groupCommands(root)
 	root.SilenceErrors, root.SilenceUsage = true, true
-	root.PersistentPreRunE, root.PersistentPostRun = e.prepareFlags, e.warnUnusedFlags
+	root.PersistentPreRunE = e.prepareFlags
+	root.PersistentPostRun = e.warnUnusedFlags
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.SetHelpCommand(helpCommand())
 	root.SetUsageTemplate(oneDashUsage(root.UsageTemplate()))
@@ -134,7 +137,8 @@ func (e *env) root() *cobra.Command {
 
 // flagError rewrites an error of pflag with one dash per flag.
 func flagError(c *cobra.Command, err error) error {
-	if args := c.Flags().Args(); !c.HasParent() && len(args) > 0 {
+	args := c.Flags().Args()
+	if !c.HasParent() && len(args) > 0 {
 		return unknownCommand(c, args) // the flag belongs to the mistyped command
 	}
 	message := strings.ReplaceAll(err.Error(), ": --", ": -")

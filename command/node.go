@@ -50,24 +50,7 @@ func (e *env) nodeStatus() *cobra.Command {
 			if ok, err := e.ui.Encode(n, string(n.ID)); ok {
 				return err
 			}
-			rows := [][]string{
-				{"id", string(n.ID)}, {"name", n.Name}, {"status", string(n.Status)}, {"eligible", fmt.Sprint(n.Eligible)},
-				{"datacenter", n.Datacenter}, {"class", n.Class}, {"address", n.Address}, {"session", fmt.Sprint(n.Session)},
-				{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)}, {"memory", formatMiB(n.Resources.Memory)},
-				{"disk", formatMiB(n.Resources.Disk)},
-				{"pids", fmt.Sprint(n.Resources.Pids)},
-			}
-			if t := n.Transient; t != nil {
-				rows = append(rows, []string{"pool", t.Pool}, []string{"namespaces", strings.Join(t.Namespaces, ", ")},
-					[]string{"join token", t.Token})
-				if t.Until != nil {
-					rows = append(rows, []string{"until", t.Until.Format(time.RFC3339)})
-				}
-			}
-			rows = appendField(rows, "refusing", n.Refuses)
-			if n.Avoided != "" {
-				rows = append(rows, []string{"avoided", "others are preferred: " + n.Avoided})
-			}
+			rows := nodeRows(n)
 			if n.Drain != nil {
 				p, _, err := client.DrainProgress(ctx, string(n.ID), api.Read{})
 				if err != nil {
@@ -78,30 +61,64 @@ func (e *env) nodeStatus() *cobra.Command {
 					rows = append(rows, []string{"drain deadline", n.Drain.Deadline.Format(time.RFC3339)})
 				}
 			}
-			for _, d := range n.Devices() {
-				rows = append(rows, []string{"device", d.String()})
-			}
-			if reason := n.Attributes[sheaf.UnhealthyDevicesAttribute]; reason != "" {
-				rows = append(rows, []string{"device", "not healthy: " + reason})
-			}
-			for _, d := range n.Drivers {
-				state := "healthy"
-				if !d.Healthy {
-					state = "not healthy: " + d.Reason
-				} else if missing := d.Attributes["driver."+d.Name+".missing"]; missing != "" {
-					state += ", missing protections: " + missing
-				}
-				rows = append(rows, []string{"driver " + d.Name, state})
-			}
-			for _, s := range n.Sources {
-				rows = append(rows, []string{"reads", s.Scheme + "://" + s.Root})
-			}
-			for _, k := range slices.Sorted(maps.Keys(n.Attributes)) {
-				if k == sheaf.DevicesAttribute || k == sheaf.UnhealthyDevicesAttribute {
-					continue // shown as devices
-				}
-				rows = append(rows, []string{"attr." + k, n.Attributes[k]})
-			}
-			return e.ui.Table(rows)
+			return e.ui.Table(append(rows, fingerprintRows(n)...))
 		})
+}
+
+// nodeRows returns the identity, the resources and the state of a node.
+func nodeRows(n sheaf.Node) [][]string {
+	rows := [][]string{
+		{"id", string(n.ID)},
+		{"name", n.Name},
+		{"status", string(n.Status)},
+		{"eligible", fmt.Sprint(n.Eligible)},
+		{"datacenter", n.Datacenter},
+		{"class", n.Class},
+		{"address", n.Address},
+		{"session", fmt.Sprint(n.Session)},
+		{"cpu", fmt.Sprintf("%d MHz", n.Resources.CPU)},
+		{"memory", formatMiB(n.Resources.Memory)},
+		{"disk", formatMiB(n.Resources.Disk)},
+		{"pids", fmt.Sprint(n.Resources.Pids)},
+	}
+	if t := n.Transient; t != nil {
+		rows = append(rows, [][]string{{"pool", t.Pool}, {"namespaces", strings.Join(t.Namespaces, ", ")}, {"join token", t.Token}}...)
+		if t.Until != nil {
+			rows = append(rows, []string{"until", t.Until.Format(time.RFC3339)})
+		}
+	}
+	rows = appendField(rows, "refusing", n.Refuses)
+	if n.Avoided != "" {
+		rows = append(rows, []string{"avoided", "others are preferred: " + n.Avoided})
+	}
+	return rows
+}
+
+// fingerprintRows returns the devices, drivers, sources and attributes of a node.
+func fingerprintRows(n sheaf.Node) (rows [][]string) {
+	for _, d := range n.Devices() {
+		rows = append(rows, []string{"device", d.String()})
+	}
+	if reason := n.Attributes[sheaf.UnhealthyDevicesAttribute]; reason != "" {
+		rows = append(rows, []string{"device", "not healthy: " + reason})
+	}
+	for _, d := range n.Drivers {
+		state := "healthy"
+		missing := d.Attributes["driver."+d.Name+".missing"]
+		if !d.Healthy {
+			state = "not healthy: " + d.Reason
+		} else if missing != "" {
+			state += ", missing protections: " + missing
+		}
+		rows = append(rows, []string{"driver " + d.Name, state})
+	}
+	for _, s := range n.Sources {
+		rows = append(rows, []string{"reads", s.Scheme + "://" + s.Root})
+	}
+	for _, k := range slices.Sorted(maps.Keys(n.Attributes)) {
+		if k != sheaf.DevicesAttribute && k != sheaf.UnhealthyDevicesAttribute { // those are shown as devices
+			rows = append(rows, []string{"attr." + k, n.Attributes[k]})
+		}
+	}
+	return rows
 }

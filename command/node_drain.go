@@ -21,12 +21,10 @@ func (e *env) nodeDrain() *cobra.Command {
 	var noWait bool
 	c := newCommand("drain NODE", "Drain a client, so that it can be stopped",
 		"Drains a node, so that it can be stopped without losing work. It gets no new partitions, and partitions that have not "+
-			"started move to other nodes. Running ones "+
-			"continue until the deadline, and then run again elsewhere without using up a retry. The node's outputs are copied to "+
-			"other nodes. The command waits until the node "+
-			"is empty; interrupting the command does not stop the drain. Afterwards, stop the agent and remove the node with `agent "+
-			"node purge`, or use the node again with "+
-			"`agent node eligibility -enable`.",
+			"started move to other nodes. Running ones continue until the deadline, and then run again elsewhere without using up a "+
+			"retry. The node's outputs are copied to other nodes. The command waits until the node is empty; interrupting the command "+
+			"does not stop the drain. Afterwards, stop the agent and remove the node with `agent node purge`, or use the node again "+
+			"with `agent node eligibility -enable`.",
 		func(c *cobra.Command, args []string) error {
 			client, err := e.conn.Client()
 			if err != nil {

@@ -47,8 +47,8 @@ func (e *env) nodePurge() *cobra.Command {
 
 // purgeMatching removes the nodes that match the filter and are down. It continues after a failure.
 func (p *nodePurger) purgeMatching(ctx context.Context, client *api.Client) error {
-	nodes, err := pager[sheaf.Node]{pageFlags: pageFlags{filter: p.filter},
-		fetch: func(r api.Read) ([]sheaf.Node, api.Meta, error) { return client.Nodes(ctx, r) }}.all(p.ui)
+	fetch := func(r api.Read) ([]sheaf.Node, api.Meta, error) { return client.Nodes(ctx, r) }
+	nodes, err := pager[sheaf.Node]{pageFlags: pageFlags{filter: p.filter}, fetch: fetch}.all(p.ui)
 	if err != nil {
 		return err
 	}
@@ -61,20 +61,20 @@ func (p *nodePurger) purgeMatching(ctx context.Context, client *api.Client) erro
 			return err
 		}
 	}
+	removed := []sheaf.Node{}
 	var ids []string
 	var errs []error
-	nodes = slices.DeleteFunc(nodes, func(n sheaf.Node) bool {
-		_, err := client.PurgeNode(ctx, string(n.ID), p.force)
-		if err != nil {
+	for _, n := range nodes {
+		if _, err := client.PurgeNode(ctx, string(n.ID), p.force); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", n.Name, err))
-		} else {
-			ids = append(ids, string(n.ID))
+			continue
 		}
-		return err != nil
-	})
-	ok, err := p.ui.Encode(nodes, ids...)
+		removed = append(removed, n)
+		ids = append(ids, string(n.ID))
+	}
+	ok, err := p.ui.Encode(removed, ids...)
 	if !ok {
-		p.ui.Printf("%s removed\n", output.Count(len(nodes), "node"))
+		p.ui.Printf("%s removed\n", output.Count(len(removed), "node"))
 	}
 	if len(errs) > 0 {
 		return sheaf.ClassOf(errs[0]).Errorf("%s could not be removed", output.Count(len(errs), "node")).WithCause(errors.Join(errs...))

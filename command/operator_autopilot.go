@@ -52,14 +52,15 @@ func (e *env) autopilotSet() *cobra.Command {
 				return err
 			}
 			changed := false
-			for flag, apply := range map[string]func(){
+			setters := map[string]func(){
 				"cleanup-dead-servers":      func() { conf.CleanupDeadServers = flags.CleanupDeadServers },
 				"dead-server-after":         func() { conf.DeadServerAfter = flags.DeadServerAfter },
 				"last-contact-threshold":    func() { conf.LastContactThreshold = flags.LastContactThreshold },
 				"max-trailing-logs":         func() { conf.MaxTrailingLogs = flags.MaxTrailingLogs },
 				"min-quorum":                func() { conf.MinQuorum = flags.MinQuorum },
 				"server-stabilization-time": func() { conf.ServerStabilizationTime = flags.ServerStabilizationTime },
-			} {
+			}
+			for flag, apply := range setters {
 				if c.Flags().Changed(flag) {
 					apply()
 					changed = true

@@ -40,8 +40,7 @@ func (e *env) keyringList() *cobra.Command {
 }
 
 func (e *env) keyringChange(operation, placeholder, short, long string) *cobra.Command {
-	return e.apiCommand(operation+" "+placeholder, short,
-		long,
+	return e.apiCommand(operation+" "+placeholder, short, long,
 		func(ctx context.Context, client *api.Client, key string) error {
 			report, err := client.ChangeKeyring(ctx, api.KeyringChange{Operation: operation, Key: key})
 			if err != nil {
@@ -59,7 +58,8 @@ func printKeyring(ui *output.UI, r api.Keyring) error {
 		ids = append(ids, k.ID)
 		rows = append(rows, []string{k.ID, fmt.Sprintf("%d of %d", k.Installed, r.Members), fmt.Sprintf("%d of %d", k.Primary, r.Members)})
 	}
-	if err := ui.ResultTable(r, rows, ids...); err != nil || len(r.Failed) == 0 {
+	err := ui.ResultTable(r, rows, ids...)
+	if err != nil || len(r.Failed) == 0 {
 		return err
 	}
 	message := fmt.Sprintf("%d of %d agents failed:", len(r.Failed), r.Members)

@@ -29,7 +29,6 @@ func (e *env) operatorLevel() *cobra.Command {
 			}
 			rows := [][]string{{"SERVER", "VERSION", "SUPPORTS", "REASON"}}
 			for _, server := range levels.Waits {
-
 				rows = append(rows, []string{cmp.Or(server.Name, server.ID), server.Version, fmt.Sprint(server.Supports), server.Reason})
 			}
 			e.ui.Println()

@@ -59,7 +59,8 @@ func (p pager[T]) each(ui *output.UI, handle func([]T) error) error {
 	if p.filter != "" {
 		params.Set("filter", p.filter)
 	}
-	for token := p.token; ; {
+	token := p.token
+	for {
 		if token != "" {
 			params.Set("next_token", token)
 		}
@@ -80,7 +81,8 @@ func (p pager[T]) each(ui *output.UI, handle func([]T) error) error {
 
 // runPager returns a pager over runs.
 func runPager(ctx context.Context, client *api.Client, flags pageFlags, params url.Values) pager[sheaf.RunStub] {
-	return pager[sheaf.RunStub]{flags, params, func(r api.Read) ([]sheaf.RunStub, api.Meta, error) { return client.Runs(ctx, r) }}
+	fetch := func(r api.Read) ([]sheaf.RunStub, api.Meta, error) { return client.Runs(ctx, r) }
+	return pager[sheaf.RunStub]{pageFlags: flags, params: params, fetch: fetch}
 }
 
 // standingPager returns a pager over the standing jobs of a namespace, or of the selected one for "".

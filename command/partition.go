@@ -28,9 +28,8 @@ func (e *env) partitionList() *cobra.Command {
 			if !ok {
 				return exit.Usagef("unknown -sort %q: use index, duration, attempt or memory", order)
 			}
-			pages := pager[sheaf.Partition]{page, url.Values{}, func(r api.Read) ([]sheaf.Partition, api.Meta, error) {
-				return client.Partitions(ctx, run, r)
-			}}
+			fetch := func(r api.Read) ([]sheaf.Partition, api.Meta, error) { return client.Partitions(ctx, run, r) }
+			pages := pager[sheaf.Partition]{pageFlags: page, params: url.Values{}, fetch: fetch}
 			if state != "" {
 				if err := new(sheaf.PartitionState).UnmarshalText([]byte(state)); err != nil {
 					return err
@@ -130,30 +129,8 @@ func (e *env) partitionStatus() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rows := [][]string{{"partition", strconv.Itoa(p.Index)}}
-			for _, v := range p.Row {
-				rows = append(rows, []string{v.Name, v.Value})
-			}
-			rows = append(rows, [][]string{
-				{"state", p.State.String()}, {"attempt", fmt.Sprint(p.Attempt)},
-				{"failures", strconv.Itoa(p.Failures)}, {"losses", strconv.Itoa(p.Losses)},
-			}...)
-			if p.Node != "" {
-				rows = appendField(rows, "node", sheaf.NameOfNode(p.Node))
-			}
-			rows = appendField(rows, "exit code", formatExitCode(p.ExitCode))
-			rows = appendField(rows, "reason", p.Reason)
-			rows = appendField(rows, "took", formatElapsed(p))
-			rows = appendField(rows, "cpu time", formatCPUTime(p))
-			rows = appendField(rows, "peak memory", formatPeakMemory(p.PeakMem))
-			if m := p.MadeBy; m != nil {
-				rows = appendField(rows, "output of",
-					fmt.Sprintf("partition %d of run %s, reused because its task and shard are the same", m.Partition, m.Run))
-			}
-			if p.Output != "" {
-				rows = appendField(rows, "output", "sha256:"+p.Output)
-			}
-			if err := e.ui.ResultTable(p, rows, strconv.Itoa(p.Index)); err != nil || e.ui.Structured() || p.Failures+p.Losses == 0 {
+			err = e.ui.ResultTable(p, partitionFields(p), strconv.Itoa(p.Index))
+			if err != nil || e.ui.Structured() || p.Failures+p.Losses == 0 {
 				return err
 			}
 			attempts, err := client.Tries(ctx, run, index)
@@ -172,6 +149,34 @@ func (e *env) partitionStatus() *cobra.Command {
 		return nil
 	}
 	return c
+}
+
+// partitionFields returns the rows of `agent partition status`.
+func partitionFields(p sheaf.Partition) [][]string {
+	rows := [][]string{{"partition", strconv.Itoa(p.Index)}}
+	for _, v := range p.Row {
+		rows = append(rows, []string{v.Name, v.Value})
+	}
+	rows = appendField(rows, "state", p.State.String())
+	rows = appendField(rows, "attempt", fmt.Sprint(p.Attempt))
+	rows = appendField(rows, "failures", strconv.Itoa(p.Failures))
+	rows = appendField(rows, "losses", strconv.Itoa(p.Losses))
+	if p.Node != "" {
+		rows = appendField(rows, "node", sheaf.NameOfNode(p.Node))
+	}
+	rows = appendField(rows, "exit code", formatExitCode(p.ExitCode))
+	rows = appendField(rows, "reason", p.Reason)
+	rows = appendField(rows, "took", formatElapsed(p))
+	rows = appendField(rows, "cpu time", formatCPUTime(p))
+	rows = appendField(rows, "peak memory", formatPeakMemory(p.PeakMem))
+	if m := p.MadeBy; m != nil {
+		rows = appendField(rows, "output of",
+			fmt.Sprintf("partition %d of run %s, reused because its task and shard are the same", m.Partition, m.Run))
+	}
+	if p.Output != "" {
+		rows = appendField(rows, "output", "sha256:"+p.Output)
+	}
+	return rows
 }
 
 // printAttempts prints how the attempts at a partition ended.

@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -125,7 +126,8 @@ func poolJoin(e *env) *cobra.Command {
 			e.hostsAgent.Store(true)
 			paceCollector(usualGCPercent)
 			output.IgnoreSIGPIPE() // the client must clean up after the end of its pipe
-			defer localagent.TerminateOnHangup()()
+			restoreSignals := localagent.TerminateOnHangup()
+			defer restoreSignals()
 			return joinPool(c.Context(), opts)
 		})
 	f := c.Flags()
@@ -144,9 +146,10 @@ func poolJoin(e *env) *cobra.Command {
 }
 
 // redactToken returns the error for a token file, without the file's name if that is the token itself.
-func redactToken(err error, file string) any {
-	if _, invalid := tunnel.ParseToken(file); invalid == nil {
-		return "this is a token, not a file\nother users can see arguments: save it in a file, or pass it on stdin with -token-file -"
+func redactToken(err error, file string) error {
+	if _, parseErr := tunnel.ParseToken(file); parseErr == nil {
+		return errors.New("this is a token, not a file\n" +
+			"other users can see arguments: save it in a file, or pass it on stdin with -token-file -")
 	}
 	return err
 }

@@ -40,7 +40,8 @@ func poolApply(e *env) *cobra.Command {
 				return err
 			}
 			for _, pool := range pools {
-				if namespace := e.conn.Config().Namespace; len(pool.Namespaces) == 0 && namespace != "" {
+				namespace := e.conn.Config().Namespace
+				if len(pool.Namespaces) == 0 && namespace != "" {
 					pool.Namespaces = []string{namespace}
 				}
 				if err := client.PutPool(ctx, pool); err != nil {
@@ -77,11 +78,15 @@ func poolStatus(e *env) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			template := fmt.Sprintf("%s, %s; %s", output.Count(p.Node.Cores, "core"), p.Node.Memory, strings.Join(p.Node.Drivers, ", "))
 			rows := [][]string{
-				{"name", p.Name}, {"status", p.Summary}, {"nodes", fmt.Sprint(len(p.Nodes))}, {"desired", fmt.Sprint(p.Desired)},
-				{"max", fmt.Sprint(p.Max)}, {"namespaces", strings.Join(p.Namespaces, ", ")},
-				{"template",
-					fmt.Sprintf("%s, %s; %s", output.Count(p.Node.Cores, "core"), p.Node.Memory, strings.Join(p.Node.Drivers, ", "))},
+				{"name", p.Name},
+				{"status", p.Summary},
+				{"nodes", fmt.Sprint(len(p.Nodes))},
+				{"desired", fmt.Sprint(p.Desired)},
+				{"max", fmt.Sprint(p.Max)},
+				{"namespaces", strings.Join(p.Namespaces, ", ")},
+				{"template", template},
 				{"group", p.Group},
 			}
 			if r := p.Report; r != nil {
@@ -135,13 +140,15 @@ func poolRun(e *env) *cobra.Command {
 					e.ui.Warnf(`-agent-binary has no effect without the launcher "ssh"`)
 				}
 				launcher, err := newLauncher(p, node, ssh)
-				if err == nil {
-					_, err = node.Token(ctx) // missing permissions show now, and not at the first launch
+				if err != nil {
+					return nil, err
 				}
-				if err == nil {
-					e.ui.Hintf("supplying pool %s with up to %s; its launches are called %s", name, output.Count(p.Max, "node"), p.Group)
+				// A token is requested now, so that missing permissions show before the first launch.
+				if _, err := node.Token(ctx); err != nil {
+					return nil, err
 				}
-				return launcher, err
+				e.ui.Hintf("supplying pool %s with up to %s; its launches are called %s", name, output.Count(p.Max, "node"), p.Group)
+				return launcher, nil
 			}
 			return loop.Run(ctx)
 		})
@@ -156,7 +163,8 @@ func poolRun(e *env) *cobra.Command {
 func tokenFromFile(e *env, client *api.Client, file string) (func(context.Context) (string, error), error) {
 	if file == "" {
 		return nil, nil
-	} else if file == "-" {
+	}
+	if file == "-" {
 		return nil, exit.Usagef("-token-file: a launcher reads the token for each launch\nsave it in a file")
 	}
 	return func(ctx context.Context) (string, error) {
@@ -200,7 +208,8 @@ func newLauncher(p sheaf.PoolStatus, node launch.Node, ssh *launch.SSH) (launch.
 func printLaunchEvent(ui *output.UI, x launch.Event) {
 	line := strings.TrimSpace(x.Launch + " " + string(x.Kind))
 	if x.Kind == launch.EventPaused {
-		line, x.Message = "paused", "too many launches have failed; fix the cause, then apply the pool again or restart this command"
+		line = "paused"
+		x.Message = "too many launches have failed; fix the cause, then apply the pool again or restart this command"
 	}
 	if x.Message != "" {
 		line += ": " + x.Message

@@ -54,7 +54,8 @@ func quotaApply(e *env) *cobra.Command {
 
 // parseQuotaAmounts parses the values of a flag.
 func parseQuotaAmounts(flag string, values []string) (sheaf.QuotaAmounts, error) {
-	a, seen := sheaf.QuotaAmounts{Devices: map[string]int{}}, map[string]bool{}
+	a := sheaf.QuotaAmounts{Devices: map[string]int{}}
+	seen := map[string]bool{}
 	if len(values) == 0 {
 		return a, nil
 	}
@@ -67,7 +68,8 @@ func parseQuotaAmounts(flag string, values []string) (sheaf.QuotaAmounts, error)
 		case seen[resource]:
 			return a, exit.Usagef("-%s names %q twice", flag, resource)
 		case resource == "cores":
-			a.Cores, want = new(float64), "a number, such as 8 or 0.5"
+			want = "a number, such as 8 or 0.5"
+			a.Cores = new(float64)
 			*a.Cores, err = strconv.ParseFloat(amount, 64)
 		case resource == "memory":
 			a.Memory = new(sheaf.Size)
@@ -96,10 +98,11 @@ func formatQuotaAmounts(a sheaf.QuotaAmounts) map[string]string {
 	if a.Cores != nil {
 		cells["cores"] = strconv.FormatFloat(*a.Cores, 'f', -1, 64)
 	}
-	for resource, size := range map[string]*sheaf.Size{"memory": a.Memory, "stored": a.Stored} {
-		if size != nil {
-			cells[resource] = output.Bytes(int64(*size))
-		}
+	if a.Memory != nil {
+		cells["memory"] = output.Bytes(int64(*a.Memory))
+	}
+	if a.Stored != nil {
+		cells["stored"] = output.Bytes(int64(*a.Stored))
 	}
 	for kind, n := range a.Devices {
 		cells[kind] = strconv.Itoa(n)
@@ -107,8 +110,11 @@ func formatQuotaAmounts(a sheaf.QuotaAmounts) map[string]string {
 	return cells
 }
 
-// quotaRows returns the name, use, guarantee and limit of cores, memory, stored bytes, and then each kind of device. Missing ones are "".
-func quotaRows(q sheaf.QuotaStatus) (rows [][]string) {
+// quotaRow has the formatted amounts of one resource. A guarantee or a limit that is not set is "".
+type quotaRow struct{ resource, used, guarantee, limit string }
+
+// quotaRows returns the rows of cores, memory and stored bytes, followed by one for each kind of device.
+func quotaRows(q sheaf.QuotaStatus) (rows []quotaRow) {
 	used, guarantee, limit := formatQuotaAmounts(q.Used), formatQuotaAmounts(q.Guarantee), formatQuotaAmounts(q.Limit)
 	var kinds []string
 	for _, a := range []sheaf.QuotaAmounts{q.Used, q.Guarantee, q.Limit} {
@@ -116,7 +122,7 @@ func quotaRows(q sheaf.QuotaStatus) (rows [][]string) {
 	}
 	slices.Sort(kinds)
 	for _, resource := range append([]string{"cores", "memory", "stored"}, slices.Compact(kinds)...) {
-		rows = append(rows, []string{resource, cmp.Or(used[resource], "0"), guarantee[resource], limit[resource]})
+		rows = append(rows, quotaRow{resource, cmp.Or(used[resource], "0"), guarantee[resource], limit[resource]})
 	}
 	return rows
 }
@@ -128,7 +134,7 @@ func printQuota(ui *output.UI, q sheaf.QuotaStatus) error {
 	}
 	rows := [][]string{{"RESOURCE", "ASSIGNED", "GUARANTEE", "LIMIT"}}
 	for _, row := range quotaRows(q) {
-		rows = append(rows, []string{row[0], row[1], cmp.Or(row[2], "-"), cmp.Or(row[3], "-")})
+		rows = append(rows, []string{row.resource, row.used, cmp.Or(row.guarantee, "-"), cmp.Or(row.limit, "-")})
 	}
 	err := ui.Table(rows)
 	ui.Hintf("cores, memory and devices count while their executions are assigned (running or queued)")
@@ -139,7 +145,10 @@ func printQuota(ui *output.UI, q sheaf.QuotaStatus) error {
 // token need not be allowed to read them, so errors are ignored.
 func warnStoredLimit(ctx context.Context, ui *output.UI, client *api.Client, namespace string) {
 	q, err := client.Quota(ctx, namespace)
-	if err != nil || q.Limit.Stored == nil || q.Used.Stored == nil || *q.Used.Stored < *q.Limit.Stored {
+	if err != nil || q.Limit.Stored == nil || q.Used.Stored == nil {
+		return
+	}
+	if *q.Used.Stored < *q.Limit.Stored {
 		return
 	}
 	ui.Warnf("the job skips its starts while namespace %q stores %s and its quota allows %s: delete finished runs with "+
@@ -153,13 +162,16 @@ func quotaList(e *env) *cobra.Command {
 		row: func(q sheaf.QuotaStatus) []string {
 			var uses, guarantees []string
 			for _, row := range quotaRows(q) {
-				resource, use := row[0], strings.TrimSuffix(row[1]+" of "+row[3], " of ")
-				if strings.Contains(resource, "/") {
-					use += " " + resource
+				use := row.used
+				if row.limit != "" {
+					use += " of " + row.limit
+				}
+				if isDevice := strings.Contains(row.resource, "/"); isDevice {
+					use += " " + row.resource
 				}
 				uses = append(uses, use)
-				if row[2] != "" {
-					guarantees = append(guarantees, resource+"="+row[2])
+				if row.guarantee != "" {
+					guarantees = append(guarantees, row.resource+"="+row.guarantee)
 				}
 			}
 			return []string{q.Namespace, uses[0], uses[1], uses[2], cmp.Or(strings.Join(uses[3:], ", "), "-"),

@@ -21,8 +21,9 @@ func (e *env) regionList() *cobra.Command {
 			"To see the regions from another one, add -region.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			regions, err := client.RegionStatus(ctx)
-			// Unless the selected region is unknown, the route is missing.
-			if apiErr, ok := errors.AsType[*sheaf.Error](err); ok && apiErr.Class == sheaf.NotFound && apiErr.Field != "region" {
+			// If it is not the selected region that was not found, it is the route.
+			apiErr, ok := errors.AsType[*sheaf.Error](err)
+			if ok && apiErr.Class == sheaf.NotFound && apiErr.Field != "region" {
 				return sheaf.Unsupported.New("the servers are of an earlier version, which knows no other regions").WithHint("upgrade them")
 			}
 			if err != nil {
@@ -34,7 +35,8 @@ func (e *env) regionList() *cobra.Command {
 				names = append(names, r.Name)
 				rows = append(rows, regionRow(r))
 			}
-			if err := e.ui.ResultTable(regions, rows, names...); err != nil || e.ui.Structured() {
+			err = e.ui.ResultTable(regions, rows, names...)
+			if err != nil || e.ui.Structured() {
 				return err
 			}
 			for _, r := range regions {

@@ -55,8 +55,8 @@ func insertRegionFlag(root *cobra.Command, region, line string) string {
 		command = command.Commands()[sub]
 	}
 	name := strings.Join(words[:n], " ")
-	if n == 0 || command.HasSubCommands() ||
-		slices.ContainsFunc(regionlessCommands, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") }) {
+	isRegionless := slices.ContainsFunc(regionlessCommands, func(c string) bool { return c == name || strings.HasPrefix(name, c+" ") })
+	if n == 0 || command.HasSubCommands() || isRegionless {
 		return line
 	}
 	return strings.Join(append([]string{"agent", name, "-region", region}, words[n:]...), " ")

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/run"
 	"github.com/sheaf-run/agent/command/run/target"
@@ -35,10 +34,7 @@ func (e *env) run() *cobra.Command {
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads
 		return localagent.TerminateOnHangup()
 	}
-	env.Submit = func(ctx context.Context, client *api.Client, req api.SubmitRequest) (api.SubmitReply, error) {
-		send := func() (api.SubmitReply, error) { return client.Submit(ctx, req) }
-		return e.newRunner().resubmit(ctx, send, func(err error) error { return err })
-	}
+	env.Submit = e.newSubmitter().send
 	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, nil)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}

@@ -112,7 +112,6 @@ func (e *env) secretList() *cobra.Command {
 }
 
 func (e *env) secretDelete() *cobra.Command {
-
 	return e.apiCommand("delete NAME", "Delete a secret",
 		"Deletes a secret. Runs that already have it on a node keep it there; on other nodes, they fail.",
 		func(ctx context.Context, client *api.Client, name string) error {

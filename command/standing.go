@@ -55,7 +55,7 @@ func (e *env) standingDelete() *cobra.Command {
 }
 
 func (e *env) standingStart() *cobra.Command {
-	r := e.newRunner()
+	r := e.newSubmitter()
 	c := e.apiCommand("start NAME", "Start a run of a standing job",
 		"Starts a run now, independently of the schedule and even if it is paused, and shows its progress.",
 		func(ctx context.Context, client *api.Client, name string) error {

@@ -48,7 +48,8 @@ func (e *env) dev() *cobra.Command {
 				conf.ACL = &agent.ACLConfig{Enabled: true}
 			}
 			opts := agent.Options{Dev: true, Open: open, Clients: clients}
-			if dataDir == "" { // in memory, the log, the manifests and a snapshot would each hold a large table twice
+			if dataDir == "" {
+				// The server uses a disk even so. In memory, the log, the manifests and a snapshot would each hold a large table twice.
 				dir, remove, err := agent.TempDir()
 				if err != nil {
 					return fmt.Errorf("create the server's directory: %w", err)
@@ -191,11 +192,15 @@ func hintDev(ui *output.UI, conf agent.Config, opts agent.Options, a *agent.Agen
 	ui.Hintf("%s", b.String())
 }
 
-// Functions that work on a file or on the data directory of a stopped agent. Other files do not import package agent.
-var resetServer, recoverServer, inspectSnapshot, adoptNode = agent.ResetServer, agent.RecoverServer, agent.InspectSnapshot, agent.AdoptNode
-
-// What `agent pool join` needs of package agent.
-var loadConfig, joinPool = agent.LoadConfig, agent.Join
+// The rest of this package uses package agent only through these names.
+var (
+	resetServer     = agent.ResetServer
+	recoverServer   = agent.RecoverServer
+	inspectSnapshot = agent.InspectSnapshot
+	adoptNode       = agent.AdoptNode
+	loadConfig      = agent.LoadConfig
+	joinPool        = agent.Join
+)
 
 type joinOptions = agent.JoinOptions
 
@@ -217,7 +222,8 @@ func (e *env) withLocalAgent(ctx context.Context, job *sheaf.Job, use func(*loca
 
 // withAgent is like withLocalAgent, with further options.
 func (e *env) withAgent(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
-	opts.Version, opts.Log, opts.ServerOnDisk = e.version, e.ui.Stderr, flagjob.TableSize(job) > largeTableBytes
+	opts.Version, opts.Log = e.version, e.ui.Stderr
+	opts.ServerOnDisk = flagjob.TableSize(job) > largeTableBytes
 	if opts.ServerOnDisk {
 		paceCollector(largeTableGCPercent)
 	} else {

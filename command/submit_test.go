@@ -64,7 +64,7 @@ func TestSubmissionToNoAgentIsNotRepeated(t *testing.T) {
 	}
 	defer client.Close()
 	var stderr bytes.Buffer
-	r := &runner{ui: &output.UI{Stderr: &stderr}}
+	r := &submitter{ui: &output.UI{Stderr: &stderr}}
 	if _, err := r.submit(t.Context(), client, &sheaf.Job{Name: "j"}); err == nil || stderr.Len() > 0 {
 		t.Errorf("got %v and %q, want an error and no second attempt", err, stderr.String())
 	}

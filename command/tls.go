@@ -1,11 +1,13 @@
 package command
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -86,7 +88,8 @@ func (e *env) tlsCert() *cobra.Command {
 				r.IPs = append(r.IPs, ip)
 			}
 			if role != pki.CLI {
-				r.DNS, r.IPs = append(r.DNS, "localhost"), append(r.IPs, net.IPv4(127, 0, 0, 1), net.IPv6loopback)
+				r.DNS = append(r.DNS, "localhost")
+				r.IPs = append(r.IPs, net.IPv4(127, 0, 0, 1), net.IPv6loopback)
 			}
 			ca, err := readCA(dir)
 			if err != nil {
@@ -135,7 +138,8 @@ func (e *env) tlsShow() *cobra.Command {
 				if id, err := pki.ParseIdentity(cert); err == nil {
 					info.Role, info.Region, info.Name = id.Role, id.Region, id.Name
 				}
-				infos, names = append(infos, info), append(names, info.Subject)
+				infos = append(infos, info)
+				names = append(names, info.Subject)
 			}
 
 			rows := [][]string{{"FOR", "ROLE", "REGION", "NAME", "UNTIL", "ALSO KNOWN AS"}}
@@ -144,9 +148,8 @@ func (e *env) tlsShow() *cobra.Command {
 				if info.Authority {
 					role = "authority"
 				}
-				rows = append(rows,
-					[]string{info.Subject, role, info.Region, info.Name, info.Until.Format(time.DateOnly),
-						strings.Join(append(info.DNS, info.IPs...), " ")})
+				aliases := strings.Join(slices.Concat(info.DNS, info.IPs), " ")
+				rows = append(rows, []string{info.Subject, role, info.Region, info.Name, info.Until.Format(time.DateOnly), aliases})
 			}
 			return e.ui.ResultTable(infos, rows, names...)
 		})
@@ -167,16 +170,15 @@ type certificateInfo struct {
 
 // selectRole returns the role whose flag is set.
 func selectRole(server, client, cli bool) (pki.Role, error) {
-	var roles []pki.Role
-	for role, set := range map[pki.Role]bool{pki.Server: server, pki.Client: client, pki.CLI: cli} {
-		if set {
-			roles = append(roles, role)
-		}
-	}
-	if len(roles) != 1 {
+	switch {
+	case countTrue(server, client, cli) != 1:
 		return "", exit.Usagef("the role is missing: set one of -server, -client and -cli")
+	case server:
+		return pki.Server, nil
+	case client:
+		return pki.Client, nil
 	}
-	return roles[0], nil
+	return pki.CLI, nil
 }
 
 func parseValidity(days int) (time.Duration, error) {
@@ -193,13 +195,13 @@ func dirFlag(dir string) string {
 	return " -dir " + dir
 }
 
-func readCA(dir string) (p pki.Pair, err error) {
-	for name, dst := range map[string]*[]byte{caCertFile: &p.Cert, caKeyFile: &p.Key} {
-		if *dst, err = os.ReadFile(filepath.Join(dir, name)); err != nil {
-			return p, exit.Usagef("read the authority: %v\ncreate one with `agent tls init`, or set its directory with -dir", err)
-		}
+func readCA(dir string) (pki.Pair, error) {
+	cert, certErr := os.ReadFile(filepath.Join(dir, caCertFile))
+	key, keyErr := os.ReadFile(filepath.Join(dir, caKeyFile))
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return pki.Pair{}, exit.Usagef("read the authority: %v\ncreate one with `agent tls init`, or set its directory with -dir", err)
 	}
-	return p, nil
+	return pki.Pair{Cert: cert, Key: key}, nil
 }
 
 // writePair writes both files or neither, and never overwrites existing ones.

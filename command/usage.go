@@ -29,7 +29,8 @@ func (e *env) usage() *cobra.Command {
 			if asCSV && e.ui.Structured() {
 				return exit.Usagef("-csv cannot be combined with -json, -t or -q")
 			}
-			if namespace := e.conn.Config().Namespace; namespace != "" && namespace != connection.All {
+			namespace := e.conn.Config().Namespace
+			if namespace != "" && namespace != connection.All {
 				e.ui.Hintf("only namespace %q, from -namespace or SHEAF_NAMESPACE; -namespace '*' shows all that you can read", namespace)
 			}
 			l := e.usageList(q, asCSV)
@@ -68,10 +69,14 @@ func (e *env) usageList(q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 	if asCSV {
 		l.header = slices.Concat(q.By, []string{"runs", "attempts", "lost_attempts", "stopped_attempts", "cpu_hours", "core_hours",
 			"gib_hours", "device_hours", "peak_memory_bytes", "stored_bytes"})
-		l.row, l.table = func(u sheaf.UsageSum) []string { return append(keys(u), usageNumbers(u.UsageTotals)...) }, e.printCSV
+		l.row = func(u sheaf.UsageSum) []string { return append(keys(u), usageNumbers(u.UsageTotals)...) }
+		l.table = e.printCSV
 		return l
 	}
-	l.header = append(strings.Split(strings.ToUpper(strings.Join(q.By, ",")), ","),
+	for _, key := range q.By {
+		l.header = append(l.header, strings.ToUpper(key))
+	}
+	l.header = append(l.header,
 		"RUNS", "ATTEMPTS", "LOST", "STOPPED", "CPU TIME", "CORE-HOURS", "GIB-HOURS", "DEVICE-HOURS", "PEAK MEMORY", "STORED")
 	l.row = func(u sheaf.UsageSum) []string {
 		return append(keys(u), output.Comma(u.Runs), output.Comma(u.Attempts), output.Comma(u.Lost), output.Comma(u.Stopped),
@@ -83,9 +88,13 @@ func (e *env) usageList(q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 }
 
 func usageNumbers(u sheaf.UsageTotals) (cells []string) {
-	for _, n := range []float64{float64(u.Runs), float64(u.Attempts), float64(u.Lost), float64(u.Stopped),
-		float64(u.CPUMs) / float64(time.Hour.Milliseconds()), u.CoreHours(), u.GiBHours(), u.DeviceHours(),
-		float64(u.PeakMem), float64(u.StoredBytes)} {
+	cpuHours := float64(u.CPUMs) / float64(time.Hour.Milliseconds())
+	numbers := []float64{
+		float64(u.Runs), float64(u.Attempts), float64(u.Lost), float64(u.Stopped),
+		cpuHours, u.CoreHours(), u.GiBHours(), u.DeviceHours(),
+		float64(u.PeakMem), float64(u.StoredBytes),
+	}
+	for _, n := range numbers {
 		cells = append(cells, strconv.FormatFloat(n, 'f', -1, 64))
 	}
 	return cells

@@ -52,7 +52,8 @@ func Write(dir string, archive io.Reader) (warnings []string, err error) {
 			err = errors.Join(err, root.RemoveAll(name))
 		}
 	}
-	if err = errors.Join(err, root.Close()); err == nil {
+	err = errors.Join(err, root.Close())
+	if err == nil {
 		return warnings, nil
 	}
 	if statErr != nil {
@@ -84,7 +85,8 @@ func extract(root *os.Root, archive *tar.Reader) (*checkout.Manifest, error) {
 		if err != nil {
 			return nil, fmt.Errorf("receive the partition: %w", err)
 		}
-		switch name := filepath.FromSlash(h.Name); {
+		name := filepath.FromSlash(h.Name)
+		switch {
 		case name == checkout.EndName:
 			return &m, nil
 		case name == checkout.ManifestName:

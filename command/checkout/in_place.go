@@ -45,10 +45,13 @@ func prepareInPlace(root *os.Root, m *checkout.Manifest) (err error) {
 		return err
 	}
 	for i, value := range slices.Concat(m.Values, m.Config.Args, [][]byte{m.Config.Program}) {
-		if name := filepath.Clean(string(value)); filepath.IsLocal(name) && name != "." {
-			if err := c.copy(name, i < len(m.Values)); err != nil {
-				return err
-			}
+		name := filepath.Clean(string(value))
+		if !filepath.IsLocal(name) || name == "." {
+			continue
+		}
+		isItem := i < len(m.Values)
+		if err := c.copy(name, isItem); err != nil {
+			return err
 		}
 	}
 	m.Warnings = append(m.Warnings, fmt.Sprintf("the task ran in place: %s runs it in %q again, on the original files", ScriptName,
@@ -60,7 +63,8 @@ func prepareInPlace(root *os.Root, m *checkout.Manifest) (err error) {
 func redirectOut(root *os.Root, m *checkout.Manifest) error {
 	var hidden []byte
 	for _, value := range slices.Concat(m.Values, m.Config.Args) {
-		if hidden = bytes.Clone(hiddenOutDir.Find(value)); hidden != nil {
+		hidden = bytes.Clone(hiddenOutDir.Find(value))
+		if hidden != nil {
 			break
 		}
 	}
@@ -71,7 +75,8 @@ func redirectOut(root *os.Root, m *checkout.Manifest) error {
 	err := root.MkdirAll(outDir, 0o777)
 	for _, value := range m.Values {
 		if below, ok := strings.CutPrefix(string(value), string(hidden)+"/"); ok {
-			if !slices.ContainsFunc(used, func(s []byte) bool { return bytes.Contains(s, []byte(string(value)+"/")) }) {
+			isUsedAsDir := slices.ContainsFunc(used, func(s []byte) bool { return bytes.Contains(s, []byte(string(value)+"/")) })
+			if !isUsedAsDir {
 				below = path.Dir(below)
 			}
 			err = errors.Join(err, root.MkdirAll(filepath.Join(outDir, below), 0o777))
@@ -100,8 +105,11 @@ type itemCopier struct {
 func (c *itemCopier) copy(name string, recurse bool) error {
 	host := filepath.Join(c.manifest.Config.WorkDir, name)
 	info, err := os.Stat(host)
-	if err != nil || c.seen[name] || os.SameFile(info, c.self) || info.IsDir() && !recurse {
+	if err != nil {
 		return nil //nolint:nilerr // most values and arguments are not files
+	}
+	if c.seen[name] || os.SameFile(info, c.self) || (info.IsDir() && !recurse) {
+		return nil
 	}
 	c.seen[name] = true
 	if info.IsDir() {

@@ -127,7 +127,8 @@ func (s *script) exec() {
 	s.linef(`cd "$work"`)
 	task := words(slices.Concat([][]byte{s.Config.Program}, s.Config.Args)...)
 	if s.Setup != "" {
-		options, task = append(options, `SHEAF_SETUP_DIR="$dir/setup"`), append([]string{enterEnvironment}, task...)
+		options = append(options, `SHEAF_SETUP_DIR="$dir/setup"`)
+		task = append([]string{enterEnvironment}, task...)
 	} else if bytes.ContainsRune(s.Config.Program, '=') { // env would take it for a variable
 		task = append([]string{`/bin/sh -c 'exec "$@"' sh`}, task...)
 	}
@@ -231,7 +232,8 @@ func (s *script) container() {
 	}
 	args := words(slices.Concat(s.Config.Entrypoint, s.Config.Args)...)
 	if len(s.Config.Entrypoint) > 0 {
-		options, args = append(options, "--entrypoint "+args[0]), args[1:]
+		options = append(options, "--entrypoint "+args[0])
+		args = args[1:]
 	}
 	s.command(append(options, s.variables("-e ")...), append([]string{`"$image"`}, args...))
 }

@@ -94,7 +94,8 @@ func (s *Settings) RegionClient(region string) (*api.Client, error) {
 // even if another agent handles it.
 func (s *Settings) HomeClient(ctx context.Context, job *sheaf.Job) (*api.Client, error) {
 	s.noteOverriddenRegion(job)
-	if s.Config().Region != "" || job.Region == "" && job.Multiregion == nil {
+	namesRegions := job.Region != "" || job.Multiregion != nil
+	if s.Config().Region != "" || !namesRegions {
 		return s.Client()
 	}
 	local, err := s.RegionClient("")
@@ -124,7 +125,8 @@ func (s *Settings) noteOverriddenRegion(job *sheaf.Job) {
 	if s.Notef == nil || s.Flags.Region != "" || job.Region == "" {
 		return
 	}
-	if region := s.Config().Region; region != "" && region != job.Region {
+	region := s.Config().Region
+	if region != "" && region != job.Region {
 		s.Notef("SHEAF_REGION=%s overrides region = %q in the jobspec", region, job.Region)
 	}
 }
@@ -135,7 +137,8 @@ func (s *Settings) RunArgs(run sheaf.RunID) string { return s.NamespaceFlag() + 
 
 // NamespaceFlag returns the -namespace flag that a suggested command needs, followed by a space, or "".
 func (s *Settings) NamespaceFlag() string {
-	if ns := s.Flags.Namespace; ns != "" && ns != All && ns != api.FromEnvironment().Namespace {
+	ns := s.Flags.Namespace
+	if ns != "" && ns != All && ns != api.FromEnvironment().Namespace {
 		return "-namespace " + ns + " "
 	}
 	return ""

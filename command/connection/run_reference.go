@@ -24,17 +24,16 @@ const (
 func (s *Settings) SaveLastRun(run sheaf.RunStub) {
 	id := string(run.ID)
 	_ = os.MkdirAll(configFile(""), 0o700)
-	for name, content := range map[string]string{
-		lastRunFile: id, lastRegionFile: id + " " + s.Config().Region, lastNamespaceFile: id + " " + run.Namespace,
-	} {
-		_ = os.WriteFile(configFile(name), []byte(content), 0o600)
-	}
+	_ = os.WriteFile(configFile(lastRunFile), []byte(id), 0o600)
+	_ = os.WriteFile(configFile(lastRegionFile), []byte(id+" "+s.Config().Region), 0o600)
+	_ = os.WriteFile(configFile(lastNamespaceFile), []byte(id+" "+run.Namespace), 0o600)
 }
 
 // readLastScope returns the region or namespace that a file holds for a run, or "".
 func readLastScope(name, run string) string {
 	b, _ := os.ReadFile(configFile(name)) // the file is optional
-	if id, value, _ := strings.Cut(string(b), " "); id == run {
+	id, value, _ := strings.Cut(string(b), " ")
+	if id == run {
 		return value
 	}
 	return ""
@@ -44,10 +43,15 @@ func readLastScope(name, run string) string {
 // select an agent.
 func (s *Settings) LocalRun(name string) *statedir.Last {
 	last := statedir.FindLast()
-	if last == nil || s.Flags.Address != "" || s.Flags.Region != "" || name != "last" && name != string(last.Run) {
+	if last == nil || s.Flags.Address != "" || s.Flags.Region != "" {
 		return nil
 	}
-	if info, err := os.Stat(configFile(lastRunFile)); name == "last" && err == nil && info.ModTime().After(last.Submitted) {
+	if name == string(last.Run) {
+		return last
+	}
+	info, err := os.Stat(configFile(lastRunFile))
+	submittedSince := err == nil && info.ModTime().After(last.Submitted)
+	if name != "last" || submittedSince {
 		return nil
 	}
 	return last
@@ -67,7 +71,8 @@ func (s *Settings) ResolveRun(name string) (string, error) {
 		return "", exit.Usagef("you have not submitted a run yet: `agent job list` lists all runs")
 	}
 	s.Flags.Region = cmp.Or(s.Flags.Region, readLastScope(lastRegionFile, run))
-	if namespace := readLastScope(lastNamespaceFile, run); namespace != cmp.Or(s.Config().Namespace, sheaf.DefaultNamespace) {
+	namespace := readLastScope(lastNamespaceFile, run)
+	if namespace != cmp.Or(s.Config().Namespace, sheaf.DefaultNamespace) {
 		s.Flags.Namespace = cmp.Or(s.Flags.Namespace, namespace)
 	}
 	return run, nil

@@ -63,7 +63,8 @@ func CheckLoginFile() error {
 	if err != nil || old == "" {
 		return err
 	}
-	if digests, _ := os.ReadFile(loginDigests()); !strings.Contains(string(digests), tokenDigest(old)) { // it may be missing
+	digests, _ := os.ReadFile(loginDigests()) // it may be missing
+	if !strings.Contains(string(digests), tokenDigest(old)) {
 		return exit.Usagef("%s has a token that is not from `agent login`\nmove the file away, or run: %s", TokenFile(), remedy)
 	}
 	return nil
@@ -77,15 +78,10 @@ func SaveLogin(secret string) error {
 	if err := os.MkdirAll(filepath.Dir(TokenFile()), 0o700); err != nil {
 		return fmt.Errorf("save the token: %w", err)
 	}
-	old, _ := readTokenFile() // checked above; it stays if this is interrupted
-	for _, file := range [][2]string{{loginDigests(), tokenDigest(old) + tokenDigest(secret)}, {TokenFile(), secret + "\n"}} {
-		err := userfile.Replace(file[0], 0o600, "token", func([]byte) bool { return true }, func(f *os.File) error {
-			_, err := f.WriteString(file[1])
-			return err
-		})
-		if err != nil {
-			return err
-		}
+	// The digest of the old token is kept, because that token stays if this is interrupted between the two files.
+	old, _ := readTokenFile() // CheckLoginFile has read it
+	if err := userfile.WritePrivate(loginDigests(), "token", tokenDigest(old)+tokenDigest(secret)); err != nil {
+		return err
 	}
-	return nil
+	return userfile.WritePrivate(TokenFile(), "token", secret+"\n")
 }

@@ -99,38 +99,44 @@ func isBundle(head []byte) bool {
 	return err == nil && strings.HasPrefix(first.Name, bundleDir)
 }
 
-func collect(ctx context.Context, client *api.Client, f io.Writer, duration time.Duration) (err error) {
-	gz := gzip.NewWriter(f)
-	bundle := tar.NewWriter(gz)
-	var errorLog bytes.Buffer
-	stale := api.Read{Stale: true}
-	log := followLog(ctx, client, duration)
-	for _, e := range []entry{
+// entries returns the files of a bundle. The log is recorded from now on, while the others are fetched.
+func entries(ctx context.Context, client *api.Client, duration time.Duration) []entry {
+	servers := func(ctx context.Context) ([]api.Server, error) { return client.RaftPeers(ctx, true) }
+	nodes := func(ctx context.Context) ([]sheaf.Node, error) {
+		nodes, _, err := client.Nodes(ctx, api.Read{Stale: true})
+		return nodes, err
+	}
+	metrics := func(ctx context.Context) ([]byte, error) {
+		r, err := client.Metrics(ctx)
+		if err != nil {
+			return nil, err
+		}
+		defer r.Close()
+		return io.ReadAll(r)
+	}
+	return []entry{
 		{"self.json", asJSON(client.Self)},
 		{"config.json", asJSON(client.Settings)},
 		{"members.json", asJSON(client.Members)},
 		{"health.json", asJSON(client.Health)},
-		{"servers.json", asJSON(func(ctx context.Context) ([]api.Server, error) { return client.RaftPeers(ctx, true) })},
+		{"servers.json", asJSON(servers)},
 		{"raft.json", asJSON(client.RaftStats)},
 		{"state.json", asJSON(client.State)},
 		{"autopilot.json", asJSON(client.AutopilotState)},
-		{"nodes.json", asJSON(func(ctx context.Context) ([]sheaf.Node, error) {
-			nodes, _, err := client.Nodes(ctx, stale)
-			return nodes, err
-		})},
-		{"metrics.txt", func(ctx context.Context) ([]byte, error) {
-			r, err := client.Metrics(ctx)
-			if err != nil {
-				return nil, err
-			}
-			defer r.Close()
-			return io.ReadAll(r)
-		}},
+		{"nodes.json", asJSON(nodes)},
+		{"metrics.txt", metrics},
 		{"goroutine.pprof", profile(client, "goroutine", 0)},
 		{"heap.pprof", profile(client, "heap", 0)},
 		{"cpu.pprof", profile(client, "cpu", int(duration.Seconds()))},
-		{"log.ndjson", log},
-	} {
+		{"log.ndjson", followLog(ctx, client, duration)},
+	}
+}
+
+func collect(ctx context.Context, client *api.Client, f io.Writer, duration time.Duration) (err error) {
+	gz := gzip.NewWriter(f)
+	bundle := tar.NewWriter(gz)
+	var errorLog bytes.Buffer
+	for _, e := range entries(ctx, client, duration) {
 		b, getErr := e.get(ctx)
 		if getErr != nil {
 			fmt.Fprintf(&errorLog, "%s: %v\n", e.name, getErr)

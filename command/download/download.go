@@ -61,7 +61,10 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 	defer manifest.Close()
 	var lostLogs sheaf.Ranges
 	src := result.Source{
-		Run: s.ID, Manifest: manifest, Incomplete: o.Partial || s.Status != sheaf.RunSucceeded, NoneSucceeded: s.Partitions.Succeeded == 0,
+		Run:           s.ID,
+		Manifest:      manifest,
+		Incomplete:    o.Partial || s.Status != sheaf.RunSucceeded,
+		NoneSucceeded: s.Partitions.Succeeded == 0,
 		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
 			r, err := c.File(ctx, id, p, f.Output, partPath(f, p), offset)
 			return r, d.withRetryHint(err, s)
@@ -69,9 +72,8 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 		BareOutputs: o.BareOutputs,
 	}
 	d.useLocalFiles(&src)
-	logs := ""
 	if o.BareOutputs == nil {
-		logs, src.Partitions = ", plus the logs", d.streamPartitions(ctx, s, o.Partitions, &lostLogs)
+		src.Partitions = d.streamPartitions(ctx, s, o.Partitions, &lostLogs)
 		if o.Partitions == nil && progress.ReduceEnded(s) {
 			src.Reduce = d.copyReduceLog(s)
 		}
@@ -81,7 +83,8 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 		}
 		if table != nil {
 			defer table.Close()
-			src.Partitions, src.Table = observe(table, src.Partitions), table
+			src.Table = table
+			src.Partitions = observe(table, src.Partitions)
 		}
 	}
 	if !o.Partial {
@@ -107,7 +110,13 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 	if err != nil {
 		return fmt.Errorf("write result to %s: %w", dir, err)
 	}
-	if sum.Renamed > 0 && src.Flat == nil {
+	d.reportWritten(dir, sum, o, lostLogs)
+	return nil
+}
+
+// reportWritten prints the totals of a result that was written, and what is missing from it.
+func (d *Downloader) reportWritten(dir string, sum result.Summary, o Options, lostLogs sheaf.Ranges) {
+	if sum.Renamed > 0 && !o.Flat {
 		d.UI.Hintf("%s renamed, because this system cannot store all names: manifest.json has the original ones",
 			output.Count(sum.Renamed, "file"))
 	}
@@ -123,17 +132,22 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 	if o.Quiet {
 		report = d.UI.Progressf
 	}
+	logs := ""
+	if o.BareOutputs == nil {
+		logs = ", plus the logs"
+	}
 	report("%s: %s of output, %s%s", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes), logs)
-	return nil
 }
 
 // withRetryHint adds the remedy to an error about a lost output of a merged result. Agents of 0.1.0 and 0.2.0 do not send one.
 func (d *Downloader) withRetryHint(err error, s sheaf.RunSummary) error {
 	e, ok := errors.AsType[*sheaf.Error](err)
-	if !ok || s.ResultSHA == "" || e.Field == "job" || e.Field == "region" { // the whole run is missing
+	if !ok || s.ResultSHA == "" {
 		return err
 	}
-	if e.Class == sheaf.NotFound || e.Class == sheaf.Unavailable && s.Unreached > 0 {
+	isRunMissing := e.Field == "job" || e.Field == "region"
+	isLost := e.Class == sheaf.NotFound || (e.Class == sheaf.Unavailable && s.Unreached > 0)
+	if isLost && !isRunMissing {
 		return e.WithHintf("`agent job retry -lost %s` makes lost outputs again", d.Conn.RunArgs(s.ID))
 	}
 	return err

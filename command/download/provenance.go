@@ -35,33 +35,14 @@ func (d *Downloader) Provenance(ctx context.Context, run, path string, maxParts 
 		return err
 	}
 	f := report.ProvenanceFile
-	d.UI.Printf("%s\n", output.Escape(strings.Trim(f.Output+"/"+f.Path, "/")))
-	fields := [][2]string{{"size", output.Bytes(f.Size)}, {"sha256", f.SHA256}, {"link to", f.Link}}
-	outputLine := fmt.Sprintf("%s, merge = %q", f.Output, f.Merge)
-	if f.Output == "" { // stdout or stderr of tasks
-		fields, outputLine = nil, ""
-	}
-	if f.Files > 0 {
-		fields[0][1] += " in " + output.Count(f.Files, "file")
-	}
-	var config strings.Builder
-	enc := json.NewEncoder(&config)
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(f.Config); err != nil {
+	fields, err := provenanceFields(f)
+	if err != nil {
 		return err
 	}
-	partitions := f.Partitions.String()
-	if f.More {
-		partitions += ",…"
-	}
-	fields = append(fields,
-		[2]string{"run", fmt.Sprintf("%s of job %q", f.Run, f.Job)}, [2]string{"output", outputLine},
-		[2]string{"partitions", partitions}, [2]string{"task", fmt.Sprintf("%s, by driver %s", f.Task, f.Driver)},
-		[2]string{"config", strings.TrimSuffix(config.String(), "\n")}, [2]string{"image", f.Image}, [2]string{"setup", f.Setup},
-	)
+	d.UI.Printf("%s\n", output.Escape(strings.Trim(f.Output+"/"+f.Path, "/")))
 	for _, field := range fields {
-		if field[1] != "" {
-			d.UI.Printf("  %-11s %s\n", field[0], output.Escape(field[1]))
+		if field.value != "" {
+			d.UI.Printf("  %-11s %s\n", field.name, output.Escape(field.value))
 		}
 	}
 	for _, p := range report.MadeOf {
@@ -71,6 +52,41 @@ func (d *Downloader) Provenance(ctx context.Context, run, path string, maxParts 
 		d.UI.Hintf("and %s more: set -n to show more of them", output.Comma(n))
 	}
 	return nil
+}
+
+type field struct{ name, value string }
+
+func provenanceFields(f api.ProvenanceFile) ([]field, error) {
+	var config strings.Builder
+	enc := json.NewEncoder(&config)
+	enc.SetEscapeHTML(false)
+	if err := enc.Encode(f.Config); err != nil {
+		return nil, err
+	}
+	var size, digest, link, merge string
+	if isLog := f.Output == ""; !isLog {
+		size, digest, link = output.Bytes(f.Size), f.SHA256, f.Link
+		if f.Files > 0 {
+			size += " in " + output.Count(f.Files, "file")
+		}
+		merge = fmt.Sprintf("%s, merge = %q", f.Output, f.Merge)
+	}
+	partitions := f.Partitions.String()
+	if f.More {
+		partitions += ",…"
+	}
+	return []field{
+		{"size", size},
+		{"sha256", digest},
+		{"link to", link},
+		{"run", fmt.Sprintf("%s of job %q", f.Run, f.Job)},
+		{"output", merge},
+		{"partitions", partitions},
+		{"task", fmt.Sprintf("%s, by driver %s", f.Task, f.Driver)},
+		{"config", strings.TrimSuffix(config.String(), "\n")},
+		{"image", f.Image},
+		{"setup", f.Setup},
+	}, nil
 }
 
 func printPart(w io.Writer, f api.ProvenanceFile, p api.ProvenancePart) {

@@ -39,9 +39,14 @@ func (d *Downloader) streamPartitions(ctx context.Context, s sheaf.RunSummary, p
 				*lost = lost.Add(first.Partition)
 			}
 			rec := &recordReader{chunks: chunks, out: first.Stdout, err: first.Stderr, more: first.More}
-			p := result.Partition{Index: first.Partition, Attempt: first.Attempt, ExitCode: first.ExitCode, Stdout: stdoutReader{rec},
-				Stderr:  stderrReader{rec},
-				Missing: [2]int64{first.StdoutMissing, first.StderrMissing}}
+			p := result.Partition{
+				Index:    first.Partition,
+				Attempt:  first.Attempt,
+				ExitCode: first.ExitCode,
+				Stdout:   stdoutReader{rec},
+				Stderr:   stderrReader{rec},
+				Missing:  [2]int64{first.StdoutMissing, first.StderrMissing},
+			}
 			if !yield(p, nil) {
 				return
 			}
@@ -70,7 +75,9 @@ func (r *recordReader) next() bool {
 		r.more = false
 		return false
 	}
-	r.out, r.err, r.more = append(r.out, p.Stdout...), append(r.err, p.Stderr...), p.More
+	r.out = append(r.out, p.Stdout...)
+	r.err = append(r.err, p.Stderr...)
+	r.more = p.More
 	return true
 }
 

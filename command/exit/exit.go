@@ -51,7 +51,8 @@ func Usagef(format string, args ...any) error { return Errorf(Usage, format, arg
 
 // Code returns the exit code for an error. No other function maps errors to exit codes.
 func Code(err error) int {
-	switch e, ok := errors.AsType[*Error](err); {
+	e, ok := errors.AsType[*Error](err)
+	switch {
 	case err == nil:
 		return OK
 	case ok:

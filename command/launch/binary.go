@@ -14,8 +14,14 @@ import (
 
 // machines lists what `uname -m` prints on the machines that run a binary.
 var machines = map[elf.Machine][]string{
-	elf.EM_X86_64: {"x86_64"}, elf.EM_AARCH64: {"aarch64", "arm64"}, elf.EM_RISCV: {"riscv64"}, elf.EM_PPC64: {"ppc64le"},
-	elf.EM_S390: {"s390x"}, elf.EM_LOONGARCH: {"loongarch64"}, elf.EM_ARM: {"armv7l", "armv8l"}, elf.EM_386: {"i686"},
+	elf.EM_X86_64:    {"x86_64"},
+	elf.EM_AARCH64:   {"aarch64", "arm64"},
+	elf.EM_RISCV:     {"riscv64"},
+	elf.EM_PPC64:     {"ppc64le"},
+	elf.EM_S390:      {"s390x"},
+	elf.EM_LOONGARCH: {"loongarch64"},
+	elf.EM_ARM:       {"armv7l", "armv8l"},
+	elf.EM_386:       {"i686"},
 }
 
 // Binary is an agent for Linux that can be copied to hosts. It stays open, so that an upgrade of the file does not change it.
@@ -67,8 +73,10 @@ func selectBinary(list []*Binary, system, machine string) (*Binary, error) {
 	if system != "Linux" {
 		return nil, fmt.Errorf("it runs %.40q, and clients need Linux", system)
 	}
-	if i := slices.IndexFunc(list, func(b *Binary) bool { return slices.Contains(b.machines, machine) }); i >= 0 {
-		return list[i], nil
+	for _, b := range list {
+		if slices.Contains(b.machines, machine) {
+			return b, nil
+		}
 	}
 	return nil, fmt.Errorf("its architecture is %.40q, for which there is no agent\n"+
 		"get this version for Linux on that architecture, and add -agent-binary FILE", machine)

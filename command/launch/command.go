@@ -15,7 +15,8 @@ type Command struct {
 }
 
 func (c *Command) run(ctx context.Context, label, script, stdin string, env ...string) (string, error) {
-	out, err := runProgram(ctx, stdin, append(append(launchEnv(), env...), "SHEAF_LAUNCH_GROUP="+c.Group), "sh", "-ec", script, label)
+	env = slices.Concat(launchEnv(), env, []string{"SHEAF_LAUNCH_GROUP=" + c.Group})
+	out, err := runProgram(ctx, stdin, env, "sh", "-ec", script, label)
 	if err != nil {
 		return "", fmt.Errorf("%s script: %w", label, err)
 	}

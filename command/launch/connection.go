@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,9 +31,10 @@ const (
 const (
 	// silenceTimeout is how long each end waits for a silent other one.
 	silenceTimeout = 45 * time.Second
-	// exitTimeout is how long ssh may take to exit after the end of its stdin, and killDelay after SIGTERM, at which it restores the
-	// terminal.
-	exitTimeout, killDelay = 3 * time.Second, 200 * time.Millisecond
+	// exitTimeout is how long ssh may take to exit after the end of its stdin.
+	exitTimeout = 3 * time.Second
+	// killDelay is how long ssh may take to restore the terminal after SIGTERM.
+	killDelay = 200 * time.Millisecond
 	// maxBanner limits the output of a login script.
 	maxBanner = 1 << 20
 	// replyPrefix starts the replies of bootstrap.sh.
@@ -47,7 +47,7 @@ var bootstrap string
 // errEnded is the error of a connection that has ended early. Its stderr explains more.
 var errEnded = errors.New("the connection has ended")
 
-// ServeFunc serves the client at the other end of a pipe until the pipe ends, and makes it leave in order when leave is closed.
+// ServeFunc serves the client at the other end of a pipe until the pipe ends, and makes it leave gracefully when leave is closed.
 type ServeFunc func(ctx context.Context, pipe io.ReadWriteCloser, token string, leave <-chan struct{}) error
 
 // Connector starts clients with the system's ssh. Each reaches the servers through its SSH channel. Set the fields before use.
@@ -69,7 +69,7 @@ type Connection struct {
 	lastBanner     string // the last line on stdout since the last reply
 
 	leave, done chan struct{}
-	err         error // once done is closed
+	err         error // set before done is closed
 }
 
 // Connect logs in to a host, and starts a client there. ctx bounds only that. If mayPrompt is set, ssh may ask for a password or to confirm
@@ -97,27 +97,16 @@ func (c *Connector) Connect(ctx context.Context, host, name string, node Node, m
 	return conn, nil
 }
 
-// startClient gives a host its binary, and starts that.
+// startClient sends a host its binary, unless it has that already, and starts it.
 func (c *Connector) startClient(conn *Connection, host, name string, node Node, facts hostFacts) error {
-	words := slices.Concat([]string{cmp.Or(node.Config, personalConfig(facts.path)), "-launch", name, "-server-timeout",
-		silenceTimeout.String()}, node.Args)
-	var binary *Binary
-	var err error
-	var id string
-	if host == LocalHost {
-		id, err = os.Executable()
-		words = append([]string{"run", id}, words...)
-	} else if binary, err = selectBinary(c.Binaries, facts.system, facts.machine); err == nil {
-		id, err = binary.digest()
-		words = append([]string{"start", id, strconv.FormatInt(binary.size, 10)}, words...)
-	}
+	words, binary, err := c.startCommand(host, facts)
 	if err != nil {
 		return err
 	}
-	for i, word := range words {
-		words[i] = output.ShellQuote(word)
-	}
-	reply, err := conn.request(strings.NewReader(strings.Join(words, " ") + "\n"))
+	config := cmp.Or(node.Config, personalConfig(facts.path))
+	words = append(words, config, "-launch", name, "-server-timeout", silenceTimeout.String())
+	words = append(words, node.Args...)
+	reply, err := conn.request(strings.NewReader(output.ShellJoin(words) + "\n"))
 	for err == nil && reply == "send" && binary != nil {
 		c.OnCopy(host)
 		reply, err = conn.request(binary.content())
@@ -128,6 +117,21 @@ func (c *Connector) startClient(conn *Connection, host, name string, node Node, 
 				"free some space, or set TMPDIR in the shell's startup file on the host")
 	}
 	return err
+}
+
+// startCommand returns the function of bootstrap.sh that starts the agent on a host, with its first arguments, and the binary that the
+// host may request. This machine needs none.
+func (c *Connector) startCommand(host string, facts hostFacts) (words []string, binary *Binary, err error) {
+	if host == LocalHost {
+		path, err := os.Executable()
+		return []string{"run", path}, nil, err
+	}
+	binary, err = selectBinary(c.Binaries, facts.system, facts.machine)
+	if err != nil {
+		return nil, nil, err
+	}
+	digest, err := binary.digest()
+	return []string{"start", digest, strconv.FormatInt(binary.size, 10)}, binary, err
 }
 
 // personalConfig returns the configuration of a client on a machine of the caller, whose disk is full of unrelated files.
@@ -150,33 +154,41 @@ func startConnection(cmd *exec.Cmd) (_ *Connection, err error) {
 		return nil, err
 	}
 	_ = os.Remove(c.stderr.Name()) // it stays open
-	var stdout *os.File
-	if c.stdout, stdout, err = os.Pipe(); err == nil {
-		defer stdout.Close()
-		c.stdin, err = cmd.StdinPipe()
-	}
-	if err == nil {
-		cmd.Stdout, cmd.Stderr, cmd.Env = stdout, c.stderr, launchEnv()
-		started := make(chan error)
-		go func() {
-			runtime.LockOSThread() // for dieWithParent
-			defer runtime.UnlockOSThread()
-			defer close(c.exited)
-			started <- cmd.Start()
-			_ = cmd.Wait() // close reads the state
-		}()
-		err = <-started
-	}
-	if err != nil {
-		_, _ = c.stderr.Close(), c.stdout.Close()
+	if err := c.start(); err != nil {
+		_ = c.stderr.Close()
+		_ = c.stdout.Close()
 		return nil, err
 	}
 	return c, nil
 }
 
+// start connects the pipes and starts the process.
+func (c *Connection) start() (err error) {
+	var stdout *os.File
+	if c.stdout, stdout, err = os.Pipe(); err != nil {
+		return err
+	}
+	defer stdout.Close()
+	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
+		return err
+	}
+	c.cmd.Stdout, c.cmd.Stderr = stdout, c.stderr
+	c.cmd.Env = launchEnv()
+	started := make(chan error)
+	go func() {
+		runtime.LockOSThread() // dieWithParent kills the process when the thread that started it ends
+		defer runtime.UnlockOSThread()
+		defer close(c.exited)
+		started <- c.cmd.Start()
+		_ = c.cmd.Wait() // close reads the state
+	}()
+	return <-started
+}
+
 // during runs a step of the start. If that fails or ctx is done, it closes the connection.
 func (c *Connection) during(ctx context.Context, step func() error) error {
-	defer context.AfterFunc(ctx, func() { _ = pipe{c}.Close() })()
+	stop := context.AfterFunc(ctx, func() { _ = pipe{c}.Close() })
+	defer stop()
 	err := step()
 	switch {
 	case ctx.Err() != nil:
@@ -224,7 +236,8 @@ func (c *Connection) close(timeout time.Duration) error {
 	case <-c.exited:
 	case <-time.After(timeout):
 		_ = c.cmd.Process.Signal(syscall.SIGTERM) // it may have exited
-		defer time.AfterFunc(killDelay, func() { _ = c.cmd.Process.Kill() }).Stop()
+		kill := time.AfterFunc(killDelay, func() { _ = c.cmd.Process.Kill() })
+		defer kill.Stop()
 		<-c.exited
 	}
 	state := c.cmd.ProcessState
@@ -244,13 +257,14 @@ func (c *Connection) close(timeout time.Duration) error {
 // Done is closed when the client has exited, or the connection has failed.
 func (c *Connection) Done() <-chan struct{} { return c.done }
 
-// Err returns nil if the client has left in order. Done must be closed.
+// Err returns nil if the client has left gracefully. Done must be closed.
 func (c *Connection) Err() error { return c.err }
 
-// Stop has the client leave in order, and waits for that. After the timeout its tasks are killed. Call it once.
+// Stop tells the client to leave gracefully, and waits for that. After the timeout its tasks are killed. Call it once.
 func (c *Connection) Stop(timeout time.Duration) {
 	close(c.leave)
-	defer time.AfterFunc(timeout, func() { _ = pipe{c}.Close() }).Stop()
+	kill := time.AfterFunc(timeout, func() { _ = pipe{c}.Close() })
+	defer kill.Stop()
 	<-c.done
 }
 

@@ -77,7 +77,7 @@ func NodeFor(p sheaf.PoolStatus, token func(context.Context) (string, error)) No
 
 func quoteHCL(s string) string { return string(hclwrite.TokensForValue(cty.StringVal(s)).Bytes()) }
 
-// clientConfig returns the configuration with which a client is like the template, as far as it does not measure that itself.
+// clientConfig returns a client's configuration with those properties of the template that it does not measure itself.
 func clientConfig(p sheaf.Pool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "datacenter = %s\nclient {\n  class = %s\n  drivers = [", quoteHCL(p.Node.Datacenter), quoteHCL(p.Node.Class))

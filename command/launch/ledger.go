@@ -17,7 +17,7 @@ const (
 	maxStarting = 8
 	// listGrace is how long a new launch counts although it is not listed. The lists of clouds are eventually consistent.
 	listGrace = 30 * time.Second
-	// mismatchGrace is how long a new node may be unfit for the work. One that is preempted as it joins is so until it has left.
+	// mismatchGrace is how long a new node may differ from the template. A node that is preempted while it joins does so until it has left.
 	mismatchGrace = 5 * time.Second
 	// The launches are listed soon after a change, and then less and less often: Slurm's controller is shared by thousands of users.
 	minListInterval, maxListInterval = 2 * time.Second, time.Minute
@@ -55,9 +55,9 @@ type entry struct {
 	Launch
 	since  time.Time
 	joined time.Time // when its node was first seen
-	round  int       // of the ledger when it began
+	round  int       // the ledger's round when the launch began
 	listed bool      // it has been in a list
-	// pending is set while its success is open. It is not set for a launch that was running when the ledger first listed it.
+	// pending is set until the launch has succeeded or failed. It is not set for one that was running when the ledger first listed it.
 	pending bool
 }
 
@@ -85,7 +85,8 @@ func (l *ledger) paused() bool { return l.failures >= l.maxFailures }
 // touch notes a change after which the list is likely to change too.
 func (l *ledger) touch(now time.Time) {
 	l.changed = now
-	if soon := now.Add(minListInterval); l.nextList.After(soon) {
+	soon := now.Add(minListInterval)
+	if l.nextList.After(soon) {
 		l.nextList = soon
 	}
 }
@@ -96,7 +97,9 @@ func (l *ledger) fail(now time.Time, round int, name string, err error) {
 	if round != l.round || l.paused() {
 		return
 	}
-	l.round, l.failures, l.message = l.round+1, l.failures+1, message
+	l.round++
+	l.failures++
+	l.message = message
 	l.notBefore = now.Add(wait.Backoff(baseBackoff, maxBackoff, l.failures-1))
 	l.emit(Event{Kind: EventFailed, Launch: name, Message: message, Busy: errors.Is(err, ErrBusy)})
 	if l.paused() {
@@ -104,10 +107,11 @@ func (l *ledger) fail(now time.Time, round int, name string, err error) {
 	}
 }
 
-// observePool takes in the pool's status. A new version of the pool ends a pause.
+// observePool records the pool's status. A new version of the pool ends a pause.
 func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
 	if pool.Version != l.pool.Version {
-		l.round, l.failures, l.notBefore = l.round+1, 0, time.Time{}
+		l.round++
+		l.resetFailures()
 	}
 	if len(pool.Nodes) < len(l.pool.Nodes) {
 		l.touch(now)
@@ -118,8 +122,10 @@ func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
 		if e == nil || !e.pending {
 			continue
 		}
-		e.State, e.joined = Running, cmp.Or(e.joined, now)
-		if n.Mismatch != "" && now.Sub(e.joined) < min(mismatchGrace, time.Duration(l.pool.Idle)/4) { // before it leaves as idle
+		e.State = Running
+		e.joined = cmp.Or(e.joined, now)
+		grace := min(mismatchGrace, time.Duration(l.pool.Idle)/4) // it must end before the node leaves as idle
+		if n.Mismatch != "" && now.Sub(e.joined) < grace {
 			continue
 		}
 		e.pending = false
@@ -127,17 +133,24 @@ func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
 			l.fail(now, e.round, e.Name, fmt.Errorf("node %s differs from the template: %s", n.Name, n.Mismatch))
 			continue
 		}
-		l.failures, l.notBefore = 0, time.Time{}
+		l.resetFailures()
 		l.emit(Event{Kind: EventJoined, Launch: e.Name, Message: "as node " + n.Name})
 	}
 }
 
-// observeStart takes in the result of a call of Start that began in a round.
+func (l *ledger) resetFailures() {
+	l.failures = 0
+	l.notBefore = time.Time{}
+}
+
+// observeStart records the result of a call of Start that began in a round.
 func (l *ledger) observeStart(now time.Time, round int, name string, err error) {
 	l.starting--
 	l.touch(now)
 	if err != nil {
-		if l.failures == l.maxFailures-1 && l.failures > 0 && l.hasGoodNode() { // a quota: it must not pause a pool that works
+		// If the pool has a working node, the cause is probably a quota. That must not pause the pool.
+		wouldPause := l.failures > 0 && l.failures == l.maxFailures-1
+		if wouldPause && l.hasGoodNode() {
 			l.failures--
 		}
 		l.fail(now, round, name, err)
@@ -158,10 +171,15 @@ func (l *ledger) hasGoodNode() bool {
 
 // listDue reports whether to list the launches. A pool at rest causes no calls.
 func (l *ledger) listDue(now time.Time) bool {
-	return !now.Before(l.nextList) && (len(l.launches) > 0 || l.pool.Desired > 0 && !l.paused() || l.nextList.IsZero())
+	if now.Before(l.nextList) {
+		return false
+	}
+	isFirst := l.nextList.IsZero()
+	needsNodes := l.pool.Desired > 0 && !l.paused()
+	return isFirst || needsNodes || len(l.launches) > 0
 }
 
-// observeList takes in the result of List.
+// observeList records the result of List.
 func (l *ledger) observeList(now time.Time, list []Launch, err error) {
 	l.nextList = now.Add(min(max(now.Sub(l.changed)/2, minListInterval), maxListInterval))
 	if err != nil {
@@ -178,7 +196,9 @@ func (l *ledger) observeList(now time.Time, list []Launch, err error) {
 		l.observeLaunch(now, x)
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.launches)) {
-		if e := l.launches[name]; !listed[name] && (e.listed || !e.pending || now.Sub(e.since) > listGrace) {
+		e := l.launches[name]
+		mayAppear := e.pending && !e.listed && now.Sub(e.since) <= listGrace
+		if !listed[name] && !mayAppear {
 			l.observeLaunch(now, Launch{name, Failed, "it is no longer listed"})
 		}
 	}
@@ -208,7 +228,7 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 	}
 }
 
-// observeCancel takes in the result of Cancel. If the launch has begun to run meanwhile, the next list has it.
+// observeCancel records the result of Cancel. If the launch has begun to run meanwhile, the next list has it.
 func (l *ledger) observeCancel(now time.Time, name string, err error) {
 	l.touch(now)
 	if err != nil {
@@ -219,7 +239,7 @@ func (l *ledger) observeCancel(now time.Time, name string, err error) {
 	l.emit(Event{Kind: EventCancelled, Launch: name})
 }
 
-// supply returns the number of nodes that exist or are on their way, and how many launches have an open outcome.
+// supply returns the number of nodes that exist or are on their way, and how many launches are pending.
 func (l *ledger) supply() (total, pending int) {
 	total, pending = len(l.launches)+l.starting, l.starting
 	for _, n := range l.pool.Nodes {
@@ -254,19 +274,19 @@ func (l *ledger) toStart(now time.Time) int {
 func (l *ledger) toCancel(now time.Time) (names []string) {
 	total, _ := l.supply()
 	surplus := total - l.pool.Desired
-	if surplus <= 0 || l.surplusSince.IsZero() {
+	if surplus <= 0 {
 		l.surplusSince = time.Time{}
-		if surplus > 0 {
-			l.surplusSince = now
-			l.touch(now)
-		}
+	} else if l.surplusSince.IsZero() {
+		l.surplusSince = now
+		l.touch(now)
 	}
 	if now.Sub(l.surplusSince) < min(time.Duration(l.pool.Idle), maxSurplus) {
 		surplus = 0
 	}
 	for _, e := range l.newestFirst() {
 		if e.State == Rejected || e.State == Queued && surplus > 0 {
-			names, surplus = append(names, e.Name), surplus-1
+			names = append(names, e.Name)
+			surplus--
 		}
 	}
 	return names
@@ -283,7 +303,8 @@ func (l *ledger) report() sheaf.LauncherReport {
 	r := sheaf.LauncherReport{Starting: l.starting, Failures: l.failures, Paused: l.paused()}
 	for _, e := range l.newestFirst() {
 		if e.State == Queued {
-			r.Queued, r.Message = r.Queued+1, cmp.Or(e.Message, r.Message)
+			r.Queued++
+			r.Message = cmp.Or(e.Message, r.Message)
 		} else if e.pending {
 			r.Starting++
 		}

@@ -17,8 +17,10 @@ const (
 	pollInterval = 250 * time.Millisecond
 	// heartbeat is how often an unchanged report is repeated.
 	heartbeat = 30 * time.Second
-	// requestTimeout bounds a request to the servers, and lastReportTimeout the one that delays the exit.
-	requestTimeout, lastReportTimeout = 30 * time.Second, 2 * time.Second
+	// requestTimeout bounds a request to the servers.
+	requestTimeout = 30 * time.Second
+	// lastReportTimeout bounds the last report, which delays the exit.
+	lastReportTimeout = 2 * time.Second
 	// callTimeout bounds a call of the launcher. Clouds take minutes to create a machine.
 	callTimeout = 10 * time.Minute
 	// defaultMaxFailures rides out an outage of a minute, and bounds what a broken image costs.
@@ -59,13 +61,15 @@ func (l *Loop) Run(ctx context.Context) error {
 	defer calls.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results, tick := make(chan startResult, maxStarting), time.NewTicker(pollInterval)
+	results := make(chan startResult, maxStarting)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
 		starts, err := l.reconcile(ctx)
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the error is that of ctx
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		launcher, round := l.launcher, l.ledger.round
@@ -125,8 +129,10 @@ func (l *Loop) reconcile(ctx context.Context) (starts int, err error) {
 
 // serverError returns an error of the servers if it ends the loop, and otherwise reports it.
 func (l *Loop) serverError(ctx context.Context, err error, first bool) error {
-	switch class := sheaf.ClassOf(err); {
-	case first || class == sheaf.Denied || class == sheaf.NoIdentity || ctx.Err() != nil:
+	class := sheaf.ClassOf(err)
+	isForbidden := class == sheaf.Denied || class == sheaf.NoIdentity
+	switch {
+	case first || isForbidden || ctx.Err() != nil:
 		return err
 	case class == sheaf.NotFound:
 		call, cancel := context.WithTimeout(ctx, callTimeout)

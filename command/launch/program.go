@@ -49,9 +49,12 @@ func runProgram(ctx context.Context, stdin string, env []string, name string, ar
 		files[i] = f
 	}
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = strings.NewReader(stdin), files[0], files[1], stdinDelay
+	cmd.Stdin = strings.NewReader(stdin)
+	cmd.Stdout, cmd.Stderr = files[0], files[1]
+	cmd.WaitDelay = stdinDelay
 	cmd.Env = env
-	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+	err := cmd.Run()
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		if message := fileTail(files[1], strings.TrimSpace(stdin)); message != "" {
 			return "", fmt.Errorf("%w: %s", err, message)
 		}

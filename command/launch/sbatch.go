@@ -14,7 +14,10 @@ import (
 func SbatchOption(args []string, short, long string) (value string, found bool) {
 	for i, word := range args {
 		if word == short || word == long {
-			value, found = strings.Join(args[i+1:min(i+2, len(args))], ""), true
+			value, found = "", true
+			if i+1 < len(args) {
+				value = args[i+1]
+			}
 		} else if rest, ok := strings.CutPrefix(word, long+"="); ok {
 			value, found = rest, true
 		} else if rest, ok := strings.CutPrefix(word, short); ok && short != long {
@@ -26,7 +29,8 @@ func SbatchOption(args []string, short, long string) (value string, found bool) 
 
 // sbatchArgs returns the arguments of sbatch. Later ones override earlier ones.
 func (s *Slurm) sbatchArgs() []string {
-	args, t := []string{"--no-requeue", "--chdir=" + s.Dir}, s.Template
+	args := []string{"--no-requeue", "--chdir=" + s.Dir}
+	t := s.Template
 	if t.Cores > 0 && !s.hasOption("--cpus-per-gpu") {
 		args = append(args, fmt.Sprintf("--cpus-per-task=%d", t.Cores))
 	}

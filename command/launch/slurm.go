@@ -23,11 +23,11 @@ type Slurm struct {
 	Dir string
 	// Shared lists further paths that a compute node must see. Its client does not start otherwise.
 	Shared []string
-	// Temporary says that Dir is in a hidden directory that ends with the command. Messages then name neither.
+	// Temporary means that Dir is in a hidden directory that is removed when the command ends. Messages then name neither.
 	Temporary bool
 
 	mu    sync.Mutex
-	token string // in its file
+	token string // the one that was last written to its file
 }
 
 // writeFiles writes the files that a job reads when it begins to run, which may be days after its submission.
@@ -35,27 +35,28 @@ func (s *Slurm) writeFiles(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	token, err := s.Token(ctx)
-	if _, missing := os.Stat(filepath.Join(s.Dir, "token")); err != nil || token == s.token && missing == nil {
+	if err != nil {
 		return err
+	}
+	tokenFile := filepath.Join(s.Dir, "token")
+	if _, err := os.Stat(tokenFile); err == nil && token == s.token {
+		return nil
 	}
 	if err := os.MkdirAll(s.Dir, 0o700); err != nil {
 		return err
 	}
-	for name, content := range map[string]string{"token": token, "client.hcl": s.Config} {
-		err := userfile.Replace(filepath.Join(s.Dir, name), 0o600, name, func([]byte) bool { return true }, func(f *os.File) error {
-			_, err := f.WriteString(content)
-			return err
-		})
-		if err != nil {
-			return err
-		}
+	if err := userfile.WritePrivate(tokenFile, "token", token); err != nil {
+		return err
+	}
+	if err := userfile.WritePrivate(filepath.Join(s.Dir, "client.hcl"), "client.hcl", s.Config); err != nil {
+		return err
 	}
 	s.token = token
 	return nil
 }
 
-// script returns the script that starts a client. launch is a word of the shell. Other shells than bash drop exported functions, such as
-// module. Slurm sets SLURM_JOB_END_TIME only since 23.02.
+// script returns the script that starts a client. launch is a word that the shell expands. It is a bash script, because other shells
+// drop exported functions such as module. It sets SLURM_JOB_END_TIME, which Slurm before 23.02 does not.
 func (s *Slurm) script(launch string) string {
 	words := slices.Concat([]string{s.Binary, "pool", "join", "-token-file", filepath.Join(s.Dir, "token"), "-config",
 		filepath.Join(s.Dir, "client.hcl")}, s.Args)
@@ -63,14 +64,11 @@ func (s *Slurm) script(launch string) string {
 	for _, path := range slices.Concat([]string{s.Binary, s.Dir}, s.Shared) {
 		fmt.Fprintf(&probe, "visible %s\n", output.ShellQuote(path))
 	}
-	for i, word := range words {
-		words[i] = output.ShellQuote(word)
-	}
 	return `#!/bin/bash
 visible() { [ -e "$1" ] || { echo "node $SLURMD_NODENAME does not see $1: use a file system that the compute nodes share" >&2; exit 1; }; }
 ` + probe.String() + `end_time() { unset "${!SQUEUE_@}"; SLURM_TIME_FORMAT=%s squeue -h -j "$SLURM_JOB_ID" -o %e; }
 export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(end_time)}"
-exec ` + strings.Join(words, " ") + " -launch " + launch + "\n"
+exec ` + output.ShellJoin(words) + " -launch " + launch + "\n"
 }
 
 // jobID matches the output of sbatch --parsable. Wrappers of sites print further lines.
@@ -104,7 +102,8 @@ type job struct{ id, state, partitions, reason string }
 
 // neverStarts reports whether a pending job waits in vain. A job with several partitions shows the reason of any one of them.
 func (j job) neverStarts() bool {
-	return invalidJob.MatchString(j.reason) || invalidPartition.MatchString(j.reason) && !strings.Contains(j.partitions, ",")
+	hasOnePartition := !strings.Contains(j.partitions, ",")
+	return invalidJob.MatchString(j.reason) || (hasOnePartition && invalidPartition.MatchString(j.reason))
 }
 
 // List implements Launcher.
@@ -115,7 +114,8 @@ func (s *Slurm) List(ctx context.Context) (list []Launch, err error) {
 		return nil, err
 	}
 	for line := range strings.Lines(out) {
-		if f := strings.Fields(line); len(f) >= 4 && jobID.MatchString(f[0]) {
+		f := strings.Fields(line)
+		if len(f) >= 4 && jobID.MatchString(f[0]) {
 			list = append(list, s.describe(job{id: f[0], state: f[1], partitions: f[2], reason: strings.Join(f[3:], " ")}))
 		}
 	}
@@ -155,7 +155,8 @@ func (s *Slurm) describe(j job) Launch {
 			if !s.Temporary {
 				message += fmt.Sprintf(" (in %s)", log)
 			}
-		} else if dir := s.Dir; state == "FAILED" {
+		} else if state == "FAILED" {
+			dir := s.Dir
 			if s.Temporary {
 				dir = filepath.Dir(filepath.Dir(dir))
 			}

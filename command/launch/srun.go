@@ -107,14 +107,15 @@ func (s *Srun) Start(ctx context.Context) (string, error) {
 		"--job-name=" + s.Slurm.Group}
 	cmd := exec.CommandContext(life, "srun", slices.Concat(options, gpus, []string{"/bin/bash", "-c", s.Slurm.script(name)})...)
 	cmd.Env = srunEnv()
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = log, log, stepTimeout
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.WaitDelay = stepTimeout
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	detach(cmd)
 	if err := cmd.Start(); err != nil {
 		kill()
 		return "", errors.Join(fmt.Errorf("srun: %w", err), log.Close())
 	}
-	x := &step{Launch{Name: name, State: Running}, node, kill, make(chan struct{})}
+	x := &step{Launch: Launch{Name: name, State: Running}, node: node, kill: kill, done: make(chan struct{})}
 	s.steps = append(s.steps, x)
 	go func() {
 		defer close(x.done)

@@ -28,7 +28,12 @@ type sshLaunch struct {
 	number int
 	name   string
 	conn   *Connection // nil while it connects, and if that has failed
-	failed bool        // to connect
+	failed bool        // it could not connect
+}
+
+// hasEnded reports whether the launch's host is free again.
+func (l *sshLaunch) hasEnded() bool {
+	return l.failed || (l.conn != nil && l.describe().State != Running)
 }
 
 // describe returns the state of a launch that has connected.
@@ -64,7 +69,7 @@ func (s *SSH) reserve() (host string, l *sshLaunch, node Node) {
 		if last == nil {
 			last = &sshLaunch{failed: true}
 		}
-		if last.number < oldest && (last.failed || last.conn != nil && last.describe().State != Running) {
+		if last.number < oldest && last.hasEnded() {
 			host, oldest = h, last.number
 		}
 	}
@@ -106,7 +111,7 @@ func (s *SSH) List(context.Context) (list []Launch, _ error) {
 // Cancel implements Launcher. No launch is ever queued.
 func (s *SSH) Cancel(context.Context, string) error { return nil }
 
-// Close has all nodes leave in order, and waits for that. No call of Start may be in progress.
+// Close tells all nodes to leave gracefully, and waits for that. No call of Start may be in progress.
 func (s *SSH) Close() {
 	var stopping sync.WaitGroup
 	defer stopping.Wait()

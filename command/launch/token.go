@@ -4,12 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Tokens returns a function for [Node.Token] that creates a token when it is first called, and another one when that was revoked or half
@@ -26,7 +24,8 @@ func Tokens(client *api.Client, req api.JoinTokenRequest) func(context.Context) 
 			if err != nil {
 				return "", fmt.Errorf("create a join token: %w", err)
 			}
-			token, renewal = created, time.Now().Round(0).Add(time.Duration(req.TTL)/2) // wall time, which includes a suspend
+			token = created
+			renewal = time.Now().Round(0).Add(time.Duration(req.TTL) / 2) // Round selects wall time, which includes a suspend
 		}
 		return token.Token, nil
 	}
@@ -36,13 +35,16 @@ func Tokens(client *api.Client, req api.JoinTokenRequest) func(context.Context) 
 func TokenEnded(ctx context.Context, client *api.Client, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	for read := (api.Read{}); ; {
+	var read api.Read
+	for {
 		tokens, meta, err := client.JoinTokens(ctx, read)
 		if err != nil { // a client finds out when it joins
 			return false
 		}
-		if i := slices.IndexFunc(tokens, func(t sheaf.JoinToken) bool { return t.ID == id }); i >= 0 {
-			return time.Now().After(tokens[i].Expires)
+		for _, t := range tokens {
+			if t.ID == id {
+				return time.Now().After(t.Expires)
+			}
 		}
 		if meta.NextToken == "" {
 			return true

@@ -21,7 +21,8 @@ const (
 // that no task runs.
 func Inspect(ctx context.Context, last *statedir.Last, opts Options, use func(*api.Client) error) error {
 	dir, err := last.Open()
-	for deadline := time.Now().Add(busyTimeout); errors.Is(err, statedir.ErrLocked); dir, err = last.Open() {
+	deadline := time.Now().Add(busyTimeout)
+	for errors.Is(err, statedir.ErrLocked) {
 		if client := connect(ctx, last); client != nil {
 			defer client.Close()
 			return use(client)
@@ -32,6 +33,7 @@ func Inspect(ctx context.Context, last *statedir.Last, opts Options, use func(*a
 		if time.Now().After(deadline) {
 			return sheaf.Conflict.Errorf("another command is using the data of the local run %s", last.Run).WithHint("wait for it to end")
 		}
+		dir, err = last.Open()
 	}
 	if err != nil {
 		return err
@@ -47,7 +49,8 @@ func Inspect(ctx context.Context, last *statedir.Last, opts Options, use func(*a
 			return err
 		}
 		defer client.Close()
-		if run, _, err := client.Run(ctx, string(last.Run), api.Read{}); err == nil && !run.Status.Terminal() { // it was killed
+		run, _, err := client.Run(ctx, string(last.Run), api.Read{})
+		if err == nil && !run.Status.Terminal() { // its command was killed
 			if _, err := client.Stop(ctx, string(last.Run)); err != nil {
 				return err
 			}

@@ -25,14 +25,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// interruptGrace is how long the caller may take after Ctrl-C. It has to cancel its partitions first.
-const interruptGrace = 3 * time.Second
-
-// cleanupGrace is how long stopped tasks may take to exit. It fits into interruptGrace. cleanupPoll is how often they are checked.
-const cleanupGrace, cleanupPoll = 2 * time.Second, 5 * time.Millisecond
-
-// flushTimeout limits the wait for results before a run is stopped. It fits into interruptGrace together with cleanupGrace.
-const flushTimeout = 900 * time.Millisecond
+const (
+	// interruptGrace is how long the caller may take after Ctrl-C. It has to cancel its partitions first.
+	interruptGrace = 3 * time.Second
+	// flushTimeout limits the wait for results before a run is stopped.
+	flushTimeout = 900 * time.Millisecond
+	// cleanupGrace is how long stopped tasks may take to exit. Together with flushTimeout, it fits into interruptGrace.
+	cleanupGrace = 2 * time.Second
+	// cleanupPoll is how often stopped tasks are checked.
+	cleanupPoll = 5 * time.Millisecond
+)
 
 // maxRunAge disables the retention by age. The owner of a data directory decides when its outputs are obsolete.
 const maxRunAge = "876000h"
@@ -90,7 +92,8 @@ func (a *Agent) AwaitTasks(ctx context.Context) {
 
 // Run starts an agent for a job, calls use, and stops the agent. The agent outlives ctx, so that use can stop its run cleanly.
 func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
-	defer TerminateOnHangup()()
+	restoreSignals := TerminateOnHangup()
+	defer restoreSignals()
 	serverDir, clientDir := "", ""
 	if opts.DataDir != "" {
 		if err := filelock.Check(opts.location()); err != nil {
@@ -105,15 +108,7 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		defer func() { _ = remove() }() // otherwise the next local run removes it
 		serverDir = dir
 	}
-	log := slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError}))
-	conf := agent.DevConfig("", agent.Ports{HTTP: opts.HTTPPort})
-	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
-	if opts.NoDrivers {
-		conf.Client.Drivers = []string{}
-	}
-	a, err := agent.New(conf,
-		agent.Options{Version: opts.Version, Dev: true, Clients: 1, Logger: log, Job: job, ServerDir: serverDir, ClientDir: clientDir,
-			MoreJobs: opts.MoreJobs, Shell: opts.Shell})
+	a, err := newAgent(job, opts, serverDir, clientDir)
 	if err != nil {
 		return err
 	}
@@ -129,16 +124,8 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	case <-running.Done():
 		return cmp.Or(agentError(running, opts), errStopped)
 	}
-	client, err := api.New(api.Config{Address: a.HTTPAddress()})
-	if err == nil {
-		err = exit.WithGrace(running, 0, nil, func() error { // without its agent, use would wait for a reply
-			return exit.WithGrace(ctx, interruptGrace+saveGrace(job), nil, func() error {
-				return use(&Agent{client, a.HTTPAddress(), a.OpenOutput, a.ServePipe, a.ServeTransient, a.Checkpoints, a.GotCheckpoints,
-					a.Busy, a.Flush, saveGrace(job)})
-			})
-		})
-		client.Close()
-	}
+	// If the agent ends first, use is abandoned, because it would wait for a reply for ever.
+	err = exit.WithGrace(running, 0, nil, func() error { return useAgent(ctx, a, job, use) })
 	stoppedEarly := running.Err() != nil
 	stop()
 	<-running.Done()
@@ -149,7 +136,48 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	return err
 }
 
-// errStopped is the cause with which an agent ends in order.
+func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent.Agent, error) {
+	conf := agent.DevConfig("", agent.Ports{HTTP: opts.HTTPPort})
+	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
+	if opts.NoDrivers {
+		conf.Client.Drivers = []string{}
+	}
+	return agent.New(conf, agent.Options{
+		Version:   opts.Version,
+		Dev:       true,
+		Clients:   1,
+		Logger:    slog.New(slog.NewTextHandler(opts.Log, &slog.HandlerOptions{Level: slog.LevelError})),
+		Job:       job,
+		MoreJobs:  opts.MoreJobs,
+		ServerDir: serverDir,
+		ClientDir: clientDir,
+		Shell:     opts.Shell,
+	})
+}
+
+// useAgent calls use. After an interrupt it waits only for a grace period.
+func useAgent(ctx context.Context, a *agent.Agent, job *sheaf.Job, use func(*Agent) error) error {
+	client, err := api.New(api.Config{Address: a.HTTPAddress()})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	local := &Agent{
+		Client:         client,
+		Address:        a.HTTPAddress(),
+		OpenOutput:     a.OpenOutput,
+		ServePipe:      a.ServePipe,
+		ServeTransient: a.ServeTransient,
+		Checkpoints:    a.Checkpoints,
+		GotCheckpoints: a.GotCheckpoints,
+		busy:           a.Busy,
+		flush:          a.Flush,
+		saveGrace:      saveGrace(job),
+	}
+	return exit.WithGrace(ctx, interruptGrace+local.saveGrace, nil, func() error { return use(local) })
+}
+
+// errStopped is the cause with which an agent ends without an error.
 var errStopped = errors.New("the agent has stopped")
 
 // startAgent runs an agent until ctx is done. The context that it returns ends when the agent has, with its error as the cause.
@@ -188,7 +216,10 @@ func (o Options) location() (dir, variable string) {
 
 // saveGrace returns how much longer than others the stopped tasks of a job may take, to save their checkpoints. job may be nil.
 func saveGrace(job *sheaf.Job) time.Duration {
-	if job == nil || job.Task.Env[sheaf.CheckpointVariable] == "" && !job.Task.Checkpoint {
+	if job == nil {
+		return 0
+	}
+	if !job.Task.Checkpoint && job.Task.Env[sheaf.CheckpointVariable] == "" {
 		return 0
 	}
 	return time.Duration(job.Task.KillTimeout)

@@ -20,7 +20,8 @@ var errLongLog = errors.New("the log exceeds one record")
 // printInOrder prints the logs of partitions in order. It reads short logs in batches, because a request for each takes minutes for a large
 // run. Long logs are faster read directly, so each long one doubles the number of logs that are read that way.
 func (r *Printer) printInOrder(ctx context.Context, list []sheaf.Partition) error {
-	for streak := 0; len(list) > 0; {
+	streak := 0
+	for len(list) > 0 {
 		n, err := r.printBatch(ctx, list)
 		if err != nil {
 			return err
@@ -81,7 +82,8 @@ func (r *Printer) printBatch(ctx context.Context, list []sheaf.Partition) (done 
 	case err == nil:
 		return end, nil
 	}
-	return done, nil // reading the next log directly reports the error, unless only its record is missing
+	// The next log is read directly. That reports the error, or succeeds if only its record was missing.
+	return done, nil
 }
 
 // printLines prints a whole log, or its last lines.

@@ -45,7 +45,7 @@ type Printer struct {
 	mu      sync.Mutex     // guards the fields below, and keeps lines from interleaving
 	claimed map[int]uint32 // by partition: the latest attempt whose log is or was printed
 	lost    map[int]bool   // partitions that have an output, but whose logs no node has
-	opened  map[int]bool   // with Options.Attempt, by partition that has had it: whether a node has its log
+	opened  map[int]bool   // with Options.Attempt: whether a node has the log, for each partition that has had that attempt
 	printed bool
 }
 
@@ -64,7 +64,8 @@ func (r *Printer) PrintReduce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.Reduce == nil || s.Reduce.Node == "" && s.Reduce.State != sheaf.PartitionSucceeded {
+	hasStarted := s.Reduce != nil && (s.Reduce.Node != "" || s.Reduce.State == sheaf.PartitionSucceeded)
+	if !hasStarted {
 		return sheaf.NotFound.Errorf("the reduce of run %s has not started: the run is %s", s.ID, s.Status).WithField("job")
 	}
 	r.Run = string(s.ID)
@@ -130,7 +131,8 @@ func (r *Printer) attemptError() error {
 // Print prints the logs of all selected partitions that have one, in order. With Options.Follow, it follows them concurrently and adds
 // partitions that start in the meantime.
 func (r *Printer) Print(ctx context.Context) error {
-	r.claimed, r.lost, r.opened = map[int]uint32{}, map[int]bool{}, map[int]bool{}
+	r.claimed = map[int]uint32{}
+	r.lost, r.opened = map[int]bool{}, map[int]bool{}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(1)
 	if r.Options.Follow {
@@ -155,7 +157,8 @@ func (r *Printer) Print(ctx context.Context) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := cmp.Or(r.lostError(), r.attemptError()); err != nil || r.printed {
+	err := cmp.Or(r.lostError(), r.attemptError())
+	if err != nil || r.printed {
 		return err
 	}
 	if r.Options.Stderr {
@@ -183,9 +186,12 @@ func (r *Printer) startNew(ctx context.Context, g *errgroup.Group) error {
 		for _, p := range page {
 			r.setLost(p, p.Node == "")
 		}
-		page = slices.DeleteFunc(page, func(p sheaf.Partition) bool { return p.Node == "" || r.Options.Attempt > p.Attempt || !r.claim(p) })
 		var ended, streamed []sheaf.Partition
 		for _, p := range page {
+			hasLog := p.Node != "" && r.Options.Attempt <= p.Attempt
+			if !hasLog || !r.claim(p) {
+				continue
+			}
 			if r.Options.Attempt == 0 && (p.State.Terminal() || !r.Options.Follow) {
 				ended = append(ended, p)
 			} else {

@@ -87,9 +87,19 @@ func ShellQuote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
+// ShellJoin returns a command line with these words.
+func ShellJoin(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = ShellQuote(word)
+	}
+	return strings.Join(quoted, " ")
+}
+
 // WithHint returns the message of an error, followed by its hint.
 func WithHint(err error) string {
-	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
+	e, ok := errors.AsType[*sheaf.Error](err)
+	if ok && e.Hint != "" {
 		return err.Error() + "\n" + e.Hint
 	}
 	return err.Error()

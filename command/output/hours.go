@@ -2,7 +2,7 @@ package output
 
 import "fmt"
 
-// Hours formats reserved hours with two decimals. Only nothing is shown as 0.
+// Hours formats reserved hours with two decimals. It returns "0" only for exactly 0.
 func Hours(h float64) string {
 	switch {
 	case h == 0:

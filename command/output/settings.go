@@ -8,10 +8,20 @@ import (
 
 // settingFlags has the flags that set arguments of a jobspec.
 var settingFlags = map[string]string{
-	"resources.memory": "-memory", "resources.cores": "-cores", "retry.max_memory": "-max-memory", "retry.attempts": "-retries",
-	"parallelism.constant": "-j", "count": "-count", "name": "-name",
-	"split.glob": "-glob", "split.base_path": "-base-path", "split.batch_size": "-batch-size", "split.max_bytes": "-max-bytes",
-	"split.group_by": "-group-by", "split.records": "-records", "split.header": "-header",
+	"count":                "-count",
+	"name":                 "-name",
+	"parallelism.constant": "-j",
+	"resources.cores":      "-cores",
+	"resources.memory":     "-memory",
+	"retry.attempts":       "-retries",
+	"retry.max_memory":     "-max-memory",
+	"split.base_path":      "-base-path",
+	"split.batch_size":     "-batch-size",
+	"split.glob":           "-glob",
+	"split.group_by":       "-group-by",
+	"split.header":         "-header",
+	"split.max_bytes":      "-max-bytes",
+	"split.records":        "-records",
 }
 
 // SettingFlag returns the flag for the path of an argument in a jobspec, or "".
@@ -19,7 +29,8 @@ func SettingFlag(path string) string { return settingFlags[strings.TrimPrefix(pa
 
 // Setting returns what the user would write to set an argument of the form BLOCK.NAME: its flag if flags define the job, and otherwise HCL.
 func (ui *UI) Setting(path, value string) string {
-	if flag := SettingFlag(path); ui.JobFromFlags && flag != "" {
+	flag := SettingFlag(path)
+	if ui.JobFromFlags && flag != "" {
 		return flag + " " + value
 	}
 	if _, err := strconv.Atoi(value); err != nil {

@@ -42,7 +42,8 @@ func addOmitted(decoded any, v reflect.Value, template string) {
 	for v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface {
 		v = v.Elem()
 	}
-	if list, ok := decoded.([]any); ok && v.Kind() == reflect.Slice && v.Len() == len(list) {
+	list, isList := decoded.([]any)
+	if isList && v.Kind() == reflect.Slice && v.Len() == len(list) {
 		for i := range list {
 			addOmitted(list[i], v.Index(i), template)
 		}
@@ -125,17 +126,22 @@ var comparisons = template.FuncMap{
 
 func equalsAny(a, first any, more ...any) (bool, error) {
 	for _, b := range append([]any{first}, more...) {
-		_, aIsBool := a.(bool)
-		_, bIsBool := b.(bool)
-		if a == nil || b == nil || aIsBool && bIsBool {
-			if a == b {
-				return true, nil
-			}
-		} else if c, err := compareValues(a, b); err != nil || c == 0 {
-			return err == nil, err
+		equal, err := equals(a, b)
+		if equal || err != nil {
+			return equal, err
 		}
 	}
 	return false, nil
+}
+
+func equals(a, b any) (bool, error) {
+	_, aIsBool := a.(bool)
+	_, bIsBool := b.(bool)
+	if a == nil || b == nil || (aIsBool && bIsBool) {
+		return a == b, nil
+	}
+	c, err := compareValues(a, b)
+	return err == nil && c == 0, err
 }
 
 func comparison(test func(int) bool) func(a, b any) (bool, error) {
@@ -147,11 +153,13 @@ func comparison(test func(int) bool) func(a, b any) (bool, error) {
 
 // compareValues compares two numbers or two strings.
 func compareValues(a, b any) (int, error) {
-	x, y, float := reflect.ValueOf(a), reflect.ValueOf(b), reflect.TypeFor[float64]()
+	x, y := reflect.ValueOf(a), reflect.ValueOf(b)
+	float := reflect.TypeFor[float64]()
+	isNumber := func(v reflect.Value) bool { return v.IsValid() && v.CanConvert(float) }
 	switch {
 	case x.Kind() == reflect.String && y.Kind() == reflect.String:
 		return cmp.Compare(x.String(), y.String()), nil
-	case x.IsValid() && y.IsValid() && x.CanConvert(float) && y.CanConvert(float):
+	case isNumber(x) && isNumber(y):
 		return cmp.Compare(x.Convert(float).Float(), y.Convert(float).Float()), nil
 	}
 	return 0, fmt.Errorf("cannot compare %#v with %#v", a, b)

@@ -77,7 +77,7 @@ func (ui *UI) Rewrite(message string) string {
 	return ui.Rewriter(message)
 }
 
-// Hintf is Notef unless -q is set. It is for progress, counts, suggested commands, and what every run says whatever its files are.
+// Hintf is like Notef, but -q hides it. It is for progress, counts and suggested commands.
 func (ui *UI) Hintf(format string, args ...any) {
 	if !ui.Quiet {
 		ui.Notef(format, args...)
@@ -96,7 +96,7 @@ func (ui *UI) Warn(warnings ...string) {
 	}
 }
 
-// Progressf is Hintf for what only a person at a terminal needs.
+// Progressf is like Hintf, but prints only to a terminal.
 func (ui *UI) Progressf(format string, args ...any) {
 	if IsTerminal(ui.Stderr) {
 		ui.Hintf(format, args...)
@@ -115,7 +115,7 @@ func (ui *UI) WarnEscaped(warnings ...string) {
 	}
 }
 
-// WarnLines prints a warning with the user's names, unless it is "". Its lines stay lines.
+// WarnLines prints a warning of several lines that contains the user's text, which it escapes. It ignores an empty message.
 func (ui *UI) WarnLines(message string) {
 	if message == "" {
 		return
@@ -141,7 +141,8 @@ func (ui *UI) WarnIgnored(c *cobra.Command, condition string, flags ...string) {
 // Error prints an error and its hint to stderr, after a prefix.
 func (ui *UI) Error(prefix string, err error) {
 	message := prefix + err.Error()
-	if e, ok := errors.AsType[*sheaf.Error](err); ok && e.Hint != "" {
+	e, ok := errors.AsType[*sheaf.Error](err)
+	if ok && e.Hint != "" {
 		message += "\n  " + ui.Rewrite(e.Hint)
 	}
 	fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, message, Red))

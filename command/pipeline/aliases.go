@@ -2,44 +2,33 @@ package pipeline
 
 import (
 	"io/fs"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// maxAliasEntries bounds the directory entries of an input that are searched for a second name of its files. The nearest come first.
+// maxAliasEntries limits how many directory entries of an input the search for aliases reads. The search is breadth-first, so it finds
+// links near the root of a large input.
 const maxAliasEntries = 2000
 
-// warnAliases warns of the splits that take files both by their own names and through a link to a directory, such as "latest".
+// warnAliases warns about splits that take the same files twice: by their own names, and through a link to their directory, such as
+// "latest". Invalid jobs and inputs are skipped, because the submission reports them.
 func (l *Local) warnAliases() {
-	cwd, _ := os.Getwd() // without it, paths stay absolute
 	for _, job := range l.jobs {
-		if job.Split == nil || job.Split.Glob == "" || job.Split.Rows != nil || job.Split.Columns() != nil {
+		if !splitsByGlob(job) {
 			continue
 		}
 		rule, err := shard.Compile(job)
-		if err != nil { // the submission reports it
+		if err != nil {
 			continue
 		}
 		for _, in := range job.WithoutBroadcasts().Inputs {
-			source, err := url.Parse(in.Source)
-			if err != nil || source.Scheme != "file" {
-				continue
-			}
-			root, err := filepath.EvalSymlinks(source.Path)
-			if err != nil { // likewise
-				continue
-			}
-			s := aliasSearch{rule: rule, root: root, mount: in.Mount, budget: maxAliasEntries}
-			if name := s.find(); name != "" {
-				link := filepath.Join(source.Path, name)
-				if short, err := filepath.Rel(cwd, link); err == nil && filepath.IsLocal(short) {
-					link = short
-				}
+			link := findAlias(rule, in)
+			if link != "" {
 				l.UI.Warnf("job %q reads files twice: by their own names, and through the link %q\n"+
 					"write a glob that matches only one of the names, or move the link out of input %q", job.Name, link, in.Name)
 			}
@@ -47,59 +36,114 @@ func (l *Local) warnAliases() {
 	}
 }
 
-// aliasSearch searches an input. Its names are relative to root, which has no links.
-type aliasSearch struct {
-	rule        *shard.Rule
-	root, mount string
-	budget      int
+func splitsByGlob(job *sheaf.Job) bool {
+	split := job.Split
+	if split == nil || split.Glob == "" {
+		return false
+	}
+	return split.Rows == nil && split.Columns() == nil
 }
 
-// find returns a link to a directory of the input in which the rule reads a file under both names, or "".
-func (s *aliasSearch) find() string {
-	enter := func(dir string) bool { return s.rule.Descend(s.mounted(dir)) && !s.rule.Encloses(s.mounted(dir)) }
-	return s.walk(".", enter, func(link string, e fs.DirEntry) bool {
-		if e.Type() != fs.ModeSymlink || !s.rule.Descend(s.mounted(link)) {
-			return false
-		}
-		host, err := filepath.EvalSymlinks(filepath.Join(s.root, link))
-		if err != nil {
-			return false
-		}
-		target, err := filepath.Rel(s.root, host)
-		target = filepath.ToSlash(target)
-		if err != nil || !filepath.IsLocal(target) || target == "." ||
-			sheaf.PathWithin("/"+link, "/"+target) { // cycles are not followed
-			return false
-		}
-		return s.walk(target, func(dir string) bool { return s.rule.Descend(s.mounted(dir)) }, func(file string, _ fs.DirEntry) bool {
-			return s.rule.Reads(s.mounted(file)) && s.rule.Reads(s.mounted(link+file[len(target):]))
-		}) != ""
-	})
+// findAlias returns the path of a link through which rule reads files of the input a second time, or "" if it finds none.
+func findAlias(rule *shard.Rule, in sheaf.Input) string {
+	dir, ok := localPath(in.Source)
+	if !ok {
+		return ""
+	}
+	root, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return ""
+	}
+	s := aliasSearch{rule: rule, root: root, mount: in.Mount, budget: maxAliasEntries}
+	link := s.walk(".", s.mayHaveAlias, s.isAlias)
+	if link == "" {
+		return ""
+	}
+	return shortPath(filepath.Join(dir, link))
+}
+
+// aliasSearch searches one input for a link to one of its own directories. All names are relative to root.
+type aliasSearch struct {
+	rule   *shard.Rule
+	root   string // the input's directory, with links resolved
+	mount  string // where tasks see root
+	budget int    // how many more entries may be read
+}
+
+// mayHaveAlias reports whether the rule looks into dir. A directory that is itself one item is not searched.
+func (s *aliasSearch) mayHaveAlias(dir string) bool {
+	return s.descends(dir) && !s.rule.Encloses(s.mounted(dir))
+}
+
+func (s *aliasSearch) descends(dir string) bool { return s.rule.Descend(s.mounted(dir)) }
+
+// isAlias reports whether an entry is a link to a directory in which the rule reads a file under both names.
+func (s *aliasSearch) isAlias(link string, e fs.DirEntry) bool {
+	if e.Type() != fs.ModeSymlink || !s.descends(link) {
+		return false
+	}
+	target, ok := s.resolve(link)
+	if !ok {
+		return false
+	}
+	isReadTwice := func(file string, _ fs.DirEntry) bool {
+		throughLink := link + strings.TrimPrefix(file, target)
+		return s.rule.Reads(s.mounted(file)) && s.rule.Reads(s.mounted(throughLink))
+	}
+	return s.walk(target, s.descends, isReadTwice) != ""
+}
+
+// resolve returns the target of a link, if that is inside the input. A link to one of its own parents does not count, because a
+// listing does not follow cycles.
+func (s *aliasSearch) resolve(link string) (target string, ok bool) {
+	host, err := filepath.EvalSymlinks(filepath.Join(s.root, link))
+	if err != nil {
+		return "", false
+	}
+	target, err = filepath.Rel(s.root, host)
+	if err != nil || !filepath.IsLocal(target) {
+		return "", false
+	}
+	target = filepath.ToSlash(target)
+	isCycle := target == "." || sheaf.PathWithin("/"+link, "/"+target)
+	return target, !isCycle
 }
 
 func (s *aliasSearch) mounted(name string) string { return path.Join(s.mount, name) }
 
-// walk returns the nearest entry below dir that is no directory and that matches, or "".
+// walk searches dir breadth-first, and returns the first entry other than a directory that matches, or "".
 func (s *aliasSearch) walk(dir string, enter func(dir string) bool, matches func(name string, e fs.DirEntry) bool) string {
-	for dirs := []string{dir}; len(dirs) > 0 && s.budget > 0; dirs = dirs[1:] {
-		host := filepath.Join(s.root, dirs[0])
-		if info, err := os.Stat(host); err != nil || !info.IsDir() || !enter(dirs[0]) {
+	queue := []string{dir}
+	for len(queue) > 0 && s.budget > 0 {
+		dir, queue = queue[0], queue[1:]
+		if !enter(dir) {
 			continue
 		}
-		f, err := os.Open(host)
-		if err != nil {
-			continue
-		}
-		entries, _ := f.ReadDir(max(1, s.budget/2)) // the rest is for the target of a link; the listing reports errors
-		_ = f.Close()                               // only read
-		s.budget -= len(entries)
-		for _, e := range entries {
-			if name := path.Join(dirs[0], e.Name()); e.IsDir() {
-				dirs = append(dirs, name)
+		for _, e := range s.readDir(dir) {
+			name := path.Join(dir, e.Name())
+			if e.IsDir() {
+				queue = append(queue, name)
 			} else if matches(name, e) {
 				return name
 			}
 		}
 	}
 	return ""
+}
+
+// readDir reads a directory with up to half of the budget, so that some is left for the target of a link. It ignores errors, which the
+// listing of the input reports.
+func (s *aliasSearch) readDir(dir string) []fs.DirEntry {
+	host := filepath.Join(s.root, dir)
+	if info, err := os.Stat(host); err != nil || !info.IsDir() {
+		return nil
+	}
+	f, err := os.Open(host)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+	entries, _ := f.ReadDir(max(1, s.budget/2))
+	s.budget -= len(entries)
+	return entries
 }

@@ -3,15 +3,12 @@ package pipeline
 import (
 	"context"
 	"errors"
-	"maps"
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
-	"unicode/utf8"
+	"sync/atomic"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
@@ -20,12 +17,11 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
-	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// unfinishedFile exists in the state directory as long as its agent may have runs that have not ended.
+// unfinishedFile marks a state directory whose agent may have runs that have not ended. It stays behind if the command is killed.
 const unfinishedFile = "unfinished"
 
 // Local runs the jobs of a file on this machine, with an agent whose data stays in the state directory.
@@ -35,21 +31,24 @@ type Local struct {
 	// Start runs an agent while use runs.
 	Start func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
 
-	Dir   string // of -o
+	Dir   string // -o
 	Cores int    // 0: all that the caller may use
 	Rerun bool
-	Env   map[string]string // of -env
+	Env   map[string]string // -env
 
-	file string       // identifies the state
-	all  []*sheaf.Job // of the file
-	jobs []*sheaf.Job // to run
+	file string       // the jobspec, whose path identifies the state
+	all  []*sheaf.Job // all jobs of the file
+	jobs []*sheaf.Job // the jobs to run
 
 	builder *flagjob.Builder
 }
 
 // Load reads the file, and selects the jobs of -only.
 func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only []string) (err error) {
-	l.file, b.ResultDir, b.LinkEnvironments, b.Env = file, l.Dir, true, l.Env
+	l.file = file
+	b.ResultDir = l.Dir
+	b.LinkEnvironments = true
+	b.Env = l.Env
 	if l.all, err = b.LoadAll(ctx, file, true); err != nil {
 		return err
 	}
@@ -62,81 +61,13 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 	}
 	for _, job := range l.jobs {
 		if job.Task.Setup != nil {
-			job.Task.Setup = withSetupEnv(&job.Task, l.inheritedBySetup())
+			job.Task.Setup = withSetupEnv(&job.Task, inheritedBySetup(l.Env))
 		}
 		if len(l.Env) > 0 {
 			AddEnv(l.UI, job, l.Env)
 		}
 	}
 	return nil
-}
-
-// inheritedBySetup returns the caller's variables that a setup may read, other than those that its digest covers. Those that it
-// names become a part of its command, so they are compared.
-func (l *Local) inheritedBySetup() map[string]string {
-	env := map[string]string{}
-	for _, variable := range os.Environ() {
-		name, value, _ := strings.Cut(variable, "=")
-		if _, given := l.Env[name]; !given && len(envvar.Compared("$"+name)) > 0 && !envvar.IsAmbient(name) &&
-			!envvar.IsForInstallers(name) && utf8.ValidString(value) {
-			env[name] = value
-		}
-	}
-	return env
-}
-
-// AddEnv gives the tasks of a job those of the variables that they do not set. An image or a module has its own PATH.
-func AddEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
-	for _, task := range job.Tasks() {
-		merged := map[string]string{}
-		maps.Copy(merged, env)
-		if task.Driver != "exec" {
-			delete(merged, "PATH")
-		}
-		for _, name := range slices.Sorted(maps.Keys(merged)) {
-			if own, set := task.Env[name]; set && own != sheaf.EscapeTemplate(merged[name]) {
-				ui.Warnf("-env %s has no effect on task %q of job %q, which sets it\nuse a variable of the jobspec, and -var",
-					output.Escape(name), task.Name, job.Name)
-			}
-		}
-		AddTaskEnv(task, merged)
-		if task.Setup != nil {
-			task.Setup = withSetupEnv(task, env)
-		}
-	}
-}
-
-var shellVariable = regexp.MustCompile(`^[A-Za-z_]\w*$`)
-
-// withSetupEnv returns the setup of a task with the variables that it may read. Any other would build the environment again when it
-// changes.
-func withSetupEnv(task *sheaf.Task, env map[string]string) *sheaf.Setup {
-	s := *task.Setup
-	texts := []string{s.Command}
-	for _, f := range task.Files {
-		if s.Uses(f.Path) {
-			texts = append(texts, string(f.Data))
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if !shellVariable.MatchString(name) || name == "PATH" { // a setup has the agent's as well
-			continue
-		}
-		if envvar.IsForInstallers(name) || slices.ContainsFunc(texts, regexp.MustCompile(`\b`+name+`\b`).MatchString) {
-			s.Command = "export " + output.ShellQuote(name+"="+env[name]) + "; " + s.Command
-		}
-	}
-	return &s
-}
-
-// AddTaskEnv gives a task those of the variables that it does not set.
-func AddTaskEnv(task *sheaf.Task, env map[string]string) {
-	merged := map[string]string{}
-	for name, value := range env {
-		merged[name] = sheaf.EscapeTemplate(value)
-	}
-	maps.Copy(merged, task.Env)
-	task.Env = merged
 }
 
 // Run runs what has changed since the last time.
@@ -150,9 +81,9 @@ func (l *Local) Run(ctx context.Context) error {
 		if err := os.WriteFile(marker, nil, 0o600); err != nil {
 			return err
 		}
-		reportVariables := p.watchVariables(state.Path)
+		variables := watchVariables(l.UI, l.jobs, state.Path)
 		runs, err := p.runLocal(ctx, func(run sheaf.RunStub) { state.SaveLast(run, agent.Address) })
-		reportVariables(runs)
+		variables.report(runs)
 		if ctx.Err() != nil {
 			return p.interrupted()
 		}
@@ -160,7 +91,7 @@ func (l *Local) Run(ctx context.Context) error {
 			return err
 		}
 		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
-		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, func(job *sheaf.Job) bool { return len(job.Results()) > 0 }) {
+		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, hasResults) {
 			l.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
 		return err
@@ -173,7 +104,7 @@ func (l *Local) Plan(ctx context.Context) error {
 	return l.open(ctx, func(p *Pipeline, _ *statedir.Dir, _ *localagent.Agent) error { return p.Plan(ctx) })
 }
 
-// open locks the state of the file, and runs its agent while use runs.
+// open locks the state of the file, and runs its agent while use runs. A state that keeps the agent from starting is discarded.
 func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
 	file, err := hostpath.Abs(l.file)
 	if err != nil {
@@ -185,25 +116,15 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	}
 	defer state.Close()
 	for _, job := range l.jobs {
-		job.Namespace = sheaf.DefaultNamespace // the only one of a local agent
+		job.Namespace = sheaf.DefaultNamespace // a local agent has no other
 	}
-	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
-	opts.Shell.Environments = l.builder.Environments()
-	var once sync.Once
-	opts.Shell.OnBackground = func(note string) { // logs are printed only at the end, which may never come
-		once.Do(func() {
-			l.UI.Notef("%sif that never ends, stop it in the script, or set await_background = false in the task", note)
-		})
-	}
-	for _, job := range l.all {
-		if dir, err := hostpath.Abs(filepath.Join(l.Dir, job.Name)); err == nil && l.Dir != "" && len(job.Results()) > 0 {
-			opts.Shell.Unfollowed = append(opts.Shell.Unfollowed, dir)
-		}
-	}
-	_, statErr := os.Stat(opts.DataDir)
-	started := make(chan struct{}, 1)
+	opts := l.agentOptions(state)
+	_, err = os.Stat(opts.DataDir)
+	hadState := err == nil
+
+	var started atomic.Bool
 	run := func(agent *localagent.Agent) error {
-		started <- struct{}{}
+		started.Store(true)
 		for _, job := range l.jobs {
 			if err := upload.ResolveLocal(ctx, agent.Client, job); err != nil {
 				return err
@@ -212,16 +133,12 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder}
 		return use(p, state, agent)
 	}
-	if err = l.stopUnfinished(ctx, state); err == nil {
+	err = l.stopUnfinished(ctx, state)
+	if err == nil {
 		err = l.Start(ctx, l.jobs[0], opts, run)
 	}
-	if err == nil || len(started) > 0 || statErr != nil || ctx.Err() != nil {
-		return err
-	}
-	// The state is at fault only if an agent starts without it.
-	probe := opts
-	probe.DataDir = ""
-	if l.Start(ctx, l.jobs[0], probe, func(*localagent.Agent) error { return nil }) != nil {
+	failedToStart := err != nil && !started.Load() && ctx.Err() == nil
+	if !failedToStart || !hadState || !l.startsWithoutState(ctx, opts) {
 		return err
 	}
 	l.UI.Warnf("the state of earlier runs is corrupt and was discarded, so everything runs: %v", err)
@@ -229,6 +146,34 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		return err
 	}
 	return l.Start(ctx, l.jobs[0], opts, run)
+}
+
+func (l *Local) agentOptions(state *statedir.Dir) localagent.Options {
+	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
+	opts.Shell.Environments = l.builder.Environments()
+	// A pipeline prints its logs at the end, which never comes if a task waits for a background process for ever.
+	var once sync.Once
+	opts.Shell.OnBackground = func(note string) {
+		once.Do(func() {
+			l.UI.Notef("%sif that never ends, stop it in the script, or set await_background = false in the task", note)
+		})
+	}
+	if l.Dir == "" {
+		return opts
+	}
+	for _, job := range l.all {
+		dir, err := hostpath.Abs(filepath.Join(l.Dir, job.Name))
+		if err == nil && hasResults(job) {
+			opts.Shell.Unfollowed = append(opts.Shell.Unfollowed, dir)
+		}
+	}
+	return opts
+}
+
+// startsWithoutState reports whether an agent starts in an empty directory. If so, the state was the reason why it did not start.
+func (l *Local) startsWithoutState(ctx context.Context, opts localagent.Options) bool {
+	opts.DataDir = ""
+	return l.Start(ctx, l.jobs[0], opts, func(*localagent.Agent) error { return nil }) == nil
 }
 
 // stopUnfinished stops the runs that a killed command has left. An agent with drivers would continue them as soon as it starts.
@@ -250,10 +195,11 @@ func (l *Local) stopUnfinished(ctx context.Context, state *statedir.Dir) error {
 	})
 }
 
-// runLocal submits the jobs to a local agent and follows them. An interrupt stops the runs. It passes the run that is most worth
-// inspecting to setLast: the last one, and in the end the first that failed.
+// runLocal submits the jobs to a local agent and follows them. An interrupt stops the runs. setLast receives the run that "last" should
+// name: at first that of the last job, and at the end the first one that failed, if any.
 func (p *Pipeline) runLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([]sheaf.RunSummary, error) {
-	if err := p.Submit(ctx, false, func(req api.SubmitRequest) (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }); err != nil {
+	submit := func(req api.SubmitRequest) (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }
+	if err := p.Submit(ctx, false, submit); err != nil {
 		return nil, err
 	}
 	setLast(p.Runs[len(p.Runs)-1])
@@ -261,8 +207,11 @@ func (p *Pipeline) runLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([
 	if err != nil {
 		return nil, errors.Join(err, p.stopAll(context.WithoutCancel(ctx), p.Runs))
 	}
-	if i := slices.IndexFunc(runs, func(s sheaf.RunSummary) bool { return s.Status != sheaf.RunSucceeded }); i >= 0 {
-		setLast(runs[i].RunStub)
+	for _, s := range runs {
+		if s.Status != sheaf.RunSucceeded {
+			setLast(s.RunStub)
+			break
+		}
 	}
 	return runs, nil
 }
@@ -279,7 +228,8 @@ func (p *Pipeline) stopAll(ctx context.Context, runs []sheaf.RunStub) (err error
 // allRuns returns the runs of the agent, oldest first.
 func (p *Pipeline) allRuns(ctx context.Context) ([]sheaf.RunStub, error) {
 	var runs []sheaf.RunStub
-	for params := (url.Values{}); ; {
+	params := url.Values{}
+	for {
 		page, meta, err := p.Client.Runs(ctx, api.Read{Params: params})
 		runs = append(runs, page...)
 		if err != nil || meta.NextToken == "" {
@@ -301,10 +251,12 @@ func (l *Local) prune(ctx context.Context, p *Pipeline, latest []sheaf.RunSummar
 		superseded := slices.ContainsFunc(latest, func(s sheaf.RunSummary) bool {
 			return s.Name == run.Name && s.ID != run.ID && s.Status == sheaf.RunSucceeded
 		})
-		if !superseded && slices.ContainsFunc(l.all, func(job *sheaf.Job) bool { return job.Name == run.Name }) {
+		inFile := slices.ContainsFunc(l.all, func(job *sheaf.Job) bool { return job.Name == run.Name })
+		if inFile && !superseded {
 			continue
 		}
-		if err := p.Client.Delete(ctx, string(run.ID)); err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
+		err := p.Client.Delete(ctx, string(run.ID))
+		if err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
 			return err
 		}
 	}

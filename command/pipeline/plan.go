@@ -3,8 +3,6 @@ package pipeline
 import (
 	"context"
 	"fmt"
-	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// jobPlan is what a job would run, and an element of the JSON output of a plan.
+// jobPlan describes what a job would run. The JSON output of a plan is a list of them.
 type jobPlan struct {
 	Job   string   `json:"job"`
 	Needs []string `json:"needs,omitempty"`
@@ -25,9 +23,9 @@ type jobPlan struct {
 	WaitsFor   []string `json:"waits_for,omitempty"`
 	Partitions int      `json:"partitions"`
 	Run        int      `json:"run"`              // number of partitions that would run
-	Reason     string   `json:"reason,omitempty"` // of the first of them
+	Reason     string   `json:"reason,omitempty"` // why the first of them would run
 
-	sameResult bool // as that of the job's last run
+	sameResult bool // the job's result would equal that of its last run
 }
 
 // Plan draws the graph of the jobs, and prints what each would run.
@@ -47,7 +45,8 @@ func (p *Pipeline) Plan(ctx context.Context) error {
 				return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
 			}
 		}
-		plans, names = append(plans, r), append(names, job.Name)
+		plans = append(plans, r)
+		names = append(names, job.Name)
 	}
 	if ok, err := p.UI.Encode(plans, names...); ok {
 		return err
@@ -96,8 +95,9 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 		return err
 	}
 	// Without anything to run, the result still changes if an input was deleted.
-	if last, _, err := p.Client.Summary(ctx, job.Name, api.Read{}); err == nil {
-		r.sameResult = last.Status == sheaf.RunSucceeded && last.Partitions.Total == r.Partitions && job.Reduce == nil
+	last, _, err := p.Client.Summary(ctx, job.Name, api.Read{})
+	if err == nil && last.Status == sheaf.RunSucceeded {
+		r.sameResult = last.Partitions.Total == r.Partitions && job.Reduce == nil
 	}
 	return nil
 }
@@ -139,15 +139,16 @@ func graphNodes(jobs []*sheaf.Job) (nodes []sheaf.Standing) {
 	return nodes
 }
 
-// shortSource returns a source below the working directory as a relative path. It begins with ./, so that it is no job's name.
+// shortSource returns a source below the working directory as a relative path. That begins with ./, so that it cannot be mistaken for
+// the name of a job.
 func shortSource(source string) string {
-	u, err := url.Parse(source)
-	if err != nil || u.Scheme != "file" {
+	path, ok := localPath(source)
+	if !ok {
 		return source
 	}
-	cwd, _ := os.Getwd() // without it, no path is relative
-	if rel, err := filepath.Rel(cwd, u.Path); err == nil && filepath.IsLocal(rel) {
-		return "./" + filepath.ToSlash(rel)
+	path = shortPath(path)
+	if filepath.IsAbs(path) {
+		return path
 	}
-	return u.Path
+	return "./" + filepath.ToSlash(path)
 }

@@ -35,15 +35,12 @@ func MarkUploads(jobs []*sheaf.Job) error {
 	return nil
 }
 
-// RunAttached submits the jobs through send, follows them, and writes their outputs to dir, if it is set. An interrupt stops the runs.
-// They get no workers of earlier runs.
+// RunAttached submits the jobs through send, follows them, and writes their outputs to dir, if that is set. An interrupt stops the runs.
 func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, dir string,
 	send func(api.SubmitRequest) (api.SubmitReply, error)) error {
 	for _, job := range p.Jobs {
-		if job.Task.Worker != nil { // reuse does not compare meta
-			meta := map[string]string{}
-			maps.Copy(meta, job.Meta)
-			job.Meta, meta[launcher.InvocationMeta] = meta, rand.Text()
+		if job.Task.Worker != nil {
+			isolateWorkers(job)
 		}
 	}
 	if err := p.Submit(ctx, false, send); err != nil {
@@ -55,7 +52,8 @@ func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, d
 	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
-	if stopErr := p.stopAll(stopCtx, p.Runs); stopErr != nil || ctx.Err() == nil {
+	stopErr := p.stopAll(stopCtx, p.Runs)
+	if stopErr != nil || ctx.Err() == nil {
 		return errors.Join(err, stopErr)
 	}
 	return p.interrupted()
@@ -67,4 +65,13 @@ func (p *Pipeline) interrupted() error {
 		hint += ", without -rerun"
 	}
 	return exit.Errorf(exit.Interrupted, "interrupted: finished partitions are kept\n%s", hint)
+}
+
+// isolateWorkers keeps a job from getting the warm workers of an earlier run, by a random value in its meta. Results are still reused,
+// because reuse does not compare meta.
+func isolateWorkers(job *sheaf.Job) {
+	meta := map[string]string{}
+	maps.Copy(meta, job.Meta)
+	meta[launcher.InvocationMeta] = rand.Text()
+	job.Meta = meta
 }

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	if dir == "" {
 		return nil
 	}
-	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return len(job.Results()) == 0 })
+	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
 	if len(writers) == 0 {
 		ui.Warn("-o has no effect: no job has an output")
 	}
@@ -42,6 +43,11 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	return nil
 }
 
+func hasResults(job *sheaf.Job) bool { return len(job.Results()) > 0 }
+
+// hasOldResults reports whether an earlier run has written its outputs to dir.
+func hasOldResults(dir string) bool { return resultdir.FilesUnder(dir, dir) != nil }
+
 func outputNames(job *sheaf.Job) (names []string) {
 	for _, out := range job.Results() {
 		names = append(names, out.Name)
@@ -54,28 +60,18 @@ func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local)
 }
 
-// Finish writes the outputs of the successful runs to dir, if it is set, prints how each run ended, and returns the outcome.
+// Finish writes the outputs of the successful runs to dir, if that is set, and prints how each run ended. It returns the error of the
+// first run that did not succeed.
 func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {
-	var err, outcome error
-	var ids, unfinished []string
-	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
-	for i, s := range runs {
-		job := p.Jobs[i]
-		ids = append(ids, string(s.ID))
-		if outcome == nil {
-			outcome = exit.ForRun(s.RunStub)
-		}
-		if names := outputNames(job); dir != "" && names != nil && s.Status == sheaf.RunSucceeded {
-			opts := download.Options{BareOutputs: names, Quiet: p.Local}
-			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), opts))
-		}
-	}
+	err := p.writeOutputs(ctx, conn, runs, dir)
 	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""
-	if printsLogs {
-		ids = nil // for agent run, -q does not replace stdout
-	}
+	var outcome error
+	var ids []string // for -q, which does not replace the stdout of local tasks
 	for i, s := range runs {
-		if printsLogs && err == nil {
+		outcome = cmp.Or(outcome, exit.ForRun(s.RunStub))
+		if !printsLogs {
+			ids = append(ids, string(s.ID))
+		} else if err == nil {
 			err = p.printLogs(ctx, p.Jobs[i], s)
 		}
 		progress.FetchLogGaps(ctx, p.Client, &runs[i])
@@ -83,39 +79,68 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	if progress.IsClosedPipe(err) {
 		err = nil
 	}
-	if ok, printErr := p.UI.Encode(runs, ids...); ok {
-		for i, s := range runs {
-			if printsLogs && s.Status != sheaf.RunSucceeded {
-				progress.PrintOutcome(p.UI, p.UI.Stderr, s, "")
-			} else {
-				progress.WarnIfQuiet(p.UI, s)
-			}
-			p.explainFailure(p.Jobs[i], s, dir)
-		}
-		p.warnLeftFiles(runs)
-		return errors.Join(err, printErr, outcome)
+	encoded, printErr := p.UI.Encode(runs, ids...)
+	if encoded {
+		p.printProblems(runs, dir, printsLogs)
+	} else {
+		p.printOutcomes(conn, runs, dir)
 	}
+	p.warnLeftFiles(runs)
+	return errors.Join(err, printErr, outcome)
+}
+
+// writeOutputs writes the outputs of each successful run to the subdirectory of dir that is named after its job.
+func (p *Pipeline) writeOutputs(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) (err error) {
+	if dir == "" {
+		return nil
+	}
+	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
 	for i, s := range runs {
-		job, runArgs := p.Jobs[i], ""
-		s.LeftFiles = false // warnLeftFiles reports it
-		if !p.Local {
-			runArgs = conn.RunArgs(s.ID)
+		job := p.Jobs[i]
+		if s.Status == sheaf.RunSucceeded && hasResults(job) {
+			opts := download.Options{BareOutputs: outputNames(job), Quiet: p.Local}
+			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), opts))
+		}
+	}
+	return err
+}
+
+// printProblems prints only what went wrong, for -q, -json and templates. With failures, it prints the outcome of each failed run.
+func (p *Pipeline) printProblems(runs []sheaf.RunSummary, dir string, failures bool) {
+	for i, s := range runs {
+		if failures && s.Status != sheaf.RunSucceeded {
+			progress.PrintOutcome(p.UI, p.UI.Stderr, s, "")
 		} else {
+			progress.WarnIfQuiet(p.UI, s)
+		}
+		p.explainFailure(p.Jobs[i], s, dir)
+	}
+}
+
+// printOutcomes prints a line for each job. A job that needs a failed one names that, instead of its own failure.
+func (p *Pipeline) printOutcomes(conn *connection.Settings, runs []sheaf.RunSummary, dir string) {
+	var failed []string
+	for i, s := range runs {
+		job := p.Jobs[i]
+		s.LeftFiles = false // warnLeftFiles reports them for all jobs together
+		runArgs := ""
+		if p.Local {
 			s.Error = explainLink(job, s.Error)
+		} else {
+			runArgs = conn.RunArgs(s.ID)
 		}
 		needs := jobspec.Dependencies(job)
-		if j := slices.IndexFunc(unfinished, func(name string) bool { return slices.Contains(needs, name) }); j >= 0 {
-			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, unfinished[j])
+		cause := slices.IndexFunc(failed, func(name string) bool { return slices.Contains(needs, name) })
+		if cause >= 0 {
+			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, failed[cause])
 		} else {
 			progress.PrintOutcome(p.UI, p.UI.Stderr, s, runArgs)
 		}
 		p.explainFailure(job, s, dir)
 		if s.Status != sheaf.RunSucceeded {
-			unfinished = append(unfinished, job.Name)
+			failed = append(failed, job.Name)
 		}
 	}
-	p.warnLeftFiles(runs)
-	return errors.Join(err, outcome)
 }
 
 // warnLeftFiles names the jobs whose tasks have left files that are not kept.
@@ -131,28 +156,34 @@ func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
 	}
 }
 
-// explainFailure explains the denied access of a job that reads another's output, and names the old outputs that a failure leaves in dir.
+// explainFailure adds what the outcome of a failed run does not show: that the results of other jobs are read-only, and that dir still
+// has the outputs of an earlier run.
 func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string) {
-	isResult := func(in sheaf.Input) bool { _, _, ok := sheaf.CutResult(in.Source); return ok }
+	isResult := func(in sheaf.Input) bool {
+		_, _, ok := sheaf.CutResult(in.Source)
+		return ok
+	}
 	isDenied := func(g sheaf.ErrorGroup) bool {
 		return strings.Contains(strings.ToLower(g.Example), fs.ErrPermission.Error())
 	}
 	if slices.ContainsFunc(job.Inputs, isResult) && slices.ContainsFunc(s.Failures, isDenied) {
 		p.UI.Notef("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
 	}
-	if old := filepath.Join(dir, job.Name); s.Status != sheaf.RunSucceeded && dir != "" && resultdir.FilesUnder(old, old) != nil {
+	old := filepath.Join(dir, job.Name)
+	if s.Status != sheaf.RunSucceeded && dir != "" && hasOldResults(old) {
 		p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
 	}
 }
 
-// printLogs reports what the traces of a run show. If it has succeeded, it prints the stdout of its partitions in order, and the stderr of
-// those that were not reused.
+// printLogs prints the warnings that follow from the traces of a run. If the run has succeeded, it also prints the stdout of its
+// partitions in order, and the stderr of those that were not reused.
 func (p *Pipeline) printLogs(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) error {
 	succeeded := s.Status == sheaf.RunSucceeded
 	if !succeeded && s.Partitions.Failed == 0 {
 		return nil
 	}
-	reused, traces := make([]bool, s.Partitions.Total), traceReport{job: job, missed: p.Builder.NewMissed(job)}
+	reused := make([]bool, s.Partitions.Total)
+	traces := traceReport{job: job, missed: p.Builder.NewMissed(job)}
 	f := progress.Follower{Client: p.Client, Run: string(s.ID),
 		Ended: func(e api.Ended) error {
 			if e.Partition < len(reused) {

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// traceReport has what the traces of a job tell the user.
+// traceReport collects the warnings that follow from the traces of a job's partitions.
 type traceReport struct {
 	job    *sheaf.Job
 	missed *flagjob.Missed
@@ -19,7 +19,7 @@ type traceReport struct {
 
 func (r *traceReport) add(e api.Ended) {
 	trace, err := deps.Decode(e.Trace)
-	if err != nil { // it has none
+	if err != nil { // the partition has no trace
 		return
 	}
 	if e.State != sheaf.PartitionReused {

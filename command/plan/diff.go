@@ -23,7 +23,8 @@ func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
 	r := diffReport{Job: job.Name, Diff: []api.DiffLine{}}
 	total, err := p.Client.Diff(ctx, *job, func(line api.DiffLine) error {
 		r.Diff = append(r.Diff, line)
-		if n := line.Last - line.First + 1; line.From != "" {
+		n := line.Last - line.First + 1
+		if line.From != "" {
 			r.Reused += n
 		} else {
 			r.Run += n

@@ -36,7 +36,8 @@ func NewGraph(jobs []sheaf.Standing) *Graph {
 		}
 		for _, in := range job.Inputs {
 			source := in.Source
-			if producer, _, ok := sheaf.CutResult(in.Source); ok && g.jobs[producer].Name != "" {
+			producer, _, isResult := sheaf.CutResult(in.Source)
+			if isResult && g.jobs[producer].Name != "" {
 				source = producer
 			} else if g.consumers[source] == nil {
 				g.roots = append(g.roots, source)

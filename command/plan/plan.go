@@ -194,6 +194,7 @@ func firstRows(job *sheaf.Job, n int) (*sheaf.Job, int) {
 			break
 		}
 	}
-	split.Rows, sample.Split = &table, &split
+	split.Rows = &table
+	sample.Split = &split
 	return &sample, job.Split.Rows.Len()
 }

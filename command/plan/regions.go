@@ -134,7 +134,8 @@ func (p *Planner) previewAll(ctx context.Context, req api.PreviewRequest, each f
 }
 
 func addTotal(total *api.PreviewTotal, part api.PreviewTotal) {
-	if total.Partitions == 0 || part.Partitions > 0 && part.SmallestBytes < total.SmallestBytes {
+	isSmaller := part.Partitions > 0 && part.SmallestBytes < total.SmallestBytes
+	if total.Partitions == 0 || isSmaller {
 		total.SmallestBytes = part.SmallestBytes
 	}
 	total.LargestBytes = max(total.LargestBytes, part.LargestBytes)

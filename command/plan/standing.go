@@ -2,6 +2,7 @@ package plan
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,10 +38,10 @@ func (p *Planner) printSchedule(job *sheaf.Job, changes []string) {
 // none if they are the same, or if the cluster does not keep such a job.
 func standingChanges(ctx context.Context, client *api.Client, job *sheaf.Job) ([]string, error) {
 	stored, err := client.Standing(ctx, job.Namespace, job.Name)
-	if sheaf.ClassOf(err) == sheaf.NotFound || err == nil && stored.Job == nil { // 0.1.0 has no standing jobs
+	if sheaf.ClassOf(err) == sheaf.NotFound { // also from 0.1.0, which has no standing jobs
 		return nil, nil
 	}
-	if err != nil {
+	if err != nil || stored.Job == nil {
 		return nil, err
 	}
 	lines := func(j *sheaf.Job) []string { return strings.Split(strings.TrimSpace(string(jobspec.Write(j))), "\n") }
@@ -55,37 +56,47 @@ func diffLines(a, b []string) (changes []string) {
 	for len(a) > 0 && len(b) > 0 && a[len(a)-1] == b[len(b)-1] {
 		a, b = a[:len(a)-1], b[:len(b)-1]
 	}
-	// common[i][j] is the number of lines that a[i:] and b[j:] share in order.
-	common := make([][]int32, len(a)+1)
-	if (len(a)+1)*(len(b)+1) <= maxDiffCells {
-		for i := range common {
-			common[i] = make([]int32, len(b)+1)
-		}
-		for i := len(a) - 1; i >= 0; i-- {
-			for j := len(b) - 1; j >= 0; j-- {
-				common[i][j] = max(common[i+1][j], common[i][j+1])
-				if a[i] == b[j] {
-					common[i][j] = common[i+1][j+1] + 1
-				}
+	i, j := 0, 0
+	if (len(a)+1)*(len(b)+1) <= maxDiffCells { // otherwise all lines count as changed
+		common := commonLengths(a, b)
+		for i < len(a) && j < len(b) {
+			switch {
+			case a[i] == b[j]:
+				i, j = i+1, j+1
+			case common[i+1][j] >= common[i][j+1]:
+				changes = append(changes, "- "+strings.TrimSpace(a[i]))
+				i++
+			default:
+				changes = append(changes, "+ "+strings.TrimSpace(b[j]))
+				j++
 			}
 		}
-	} else {
-		common = nil // too large: treat all lines as changed
 	}
-	i, j := 0, 0
-	for i < len(a) || j < len(b) {
-		switch {
-		case common != nil && i < len(a) && j < len(b) && a[i] == b[j]:
-			i, j = i+1, j+1
-		case i < len(a) && (common == nil || j == len(b) || common[i+1][j] >= common[i][j+1]):
-			changes = append(changes, "- "+strings.TrimSpace(a[i]))
-			i++
-		default:
-			changes = append(changes, "+ "+strings.TrimSpace(b[j]))
-			j++
-		}
+	for _, line := range a[i:] {
+		changes = append(changes, "- "+strings.TrimSpace(line))
+	}
+	for _, line := range b[j:] {
+		changes = append(changes, "+ "+strings.TrimSpace(line))
 	}
 	return changes
+}
+
+// commonLengths returns a table whose cell [i][j] is the length of the longest common subsequence of a[i:] and b[j:].
+func commonLengths(a, b []string) [][]int32 {
+	common := make([][]int32, len(a)+1)
+	for i := range common {
+		common[i] = make([]int32, len(b)+1)
+	}
+	for i := range slices.Backward(a) {
+		for j := range slices.Backward(b) {
+			if a[i] == b[j] {
+				common[i][j] = common[i+1][j+1] + 1
+			} else {
+				common[i][j] = max(common[i+1][j], common[i][j+1])
+			}
+		}
+	}
+	return common
 }
 
 // nextStarts returns the next n starts of a schedule after now.

@@ -55,6 +55,12 @@ type Follower struct {
 	stopLive  context.CancelFunc // nil unless next is being followed
 }
 
+// The indexes of a partition's logs in arrays of two.
+const (
+	stdoutLog = iota
+	stderrLog
+)
+
 // heldPartition is a partition that waits for an earlier one. It is small, because millions may wait.
 type heldPartition struct {
 	rest      *api.Ended // only if it failed, or has logs in memory
@@ -66,6 +72,36 @@ type heldPartition struct {
 	exitCode  int16
 	state     sheaf.PartitionState
 	more      bool
+}
+
+func newHeldPartition(e api.Ended) *heldPartition {
+	return &heldPartition{
+		startedMs: e.Started.UnixMilli(),
+		peakKiB:   uint32(e.PeakMem >> 10),
+		cpuMs:     uint32(e.CPUMs),
+		duration:  uint32(e.DurationMs),
+		attempt:   e.Attempt,
+		exitCode:  int16(e.ExitCode),
+		state:     e.State,
+		more:      e.More,
+	}
+}
+
+func (h *heldPartition) ended(partition int) api.Ended {
+	if h.rest != nil {
+		return *h.rest
+	}
+	return api.Ended{
+		Partition:  partition,
+		Started:    time.UnixMilli(h.startedMs).UTC(),
+		PeakMem:    int64(h.peakKiB) << 10,
+		CPUMs:      int64(h.cpuMs),
+		DurationMs: int64(h.duration),
+		Attempt:    h.attempt,
+		ExitCode:   int(h.exitCode),
+		State:      h.state,
+		More:       h.more,
+	}
 }
 
 // Follow returns when all partitions have ended or the run was stopped, and everything is delivered.
@@ -83,15 +119,15 @@ func (f *Follower) Follow(parent context.Context) error {
 		delivered = true
 		return f.add(ctx, e)
 	}
-	secureAndAdd := func(e api.Ended) error {
-		if err := f.secure(ctx, &e); err != nil {
+	spoolAndAdd := func(e api.Ended) error {
+		if err := f.spoolOrRepeat(ctx, &e); err != nil {
 			return err
 		}
 		return add(e)
 	}
 	var err error
 	if f.Prefetch == nil {
-		err = f.ended(ctx, secureAndAdd)
+		err = f.ended(ctx, spoolAndAdd)
 	} else {
 		err = f.stream(ctx, add)
 	}
@@ -134,7 +170,7 @@ func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error 
 				batch = append(batch, <-queue)
 			}
 			for i := range batch {
-				if err := f.secure(ctx, &batch[i]); err != nil {
+				if err := f.spoolOrRepeat(ctx, &batch[i]); err != nil {
 					return err
 				}
 			}
@@ -165,7 +201,8 @@ func (f *Follower) add(ctx context.Context, e api.Ended) error {
 		f.hold(ctx, e)
 		return nil
 	}
-	if err := f.print(ctx, e); err != nil || f.Unordered {
+	err := f.print(ctx, e)
+	if err != nil || f.Unordered {
 		return err
 	}
 	f.advance()
@@ -176,12 +213,12 @@ func (f *Follower) hold(ctx context.Context, e api.Ended) {
 	size := len(e.Stdout) + len(e.Stderr)
 	if size > 0 && f.heldBytes+size > maxHeldBytes {
 		if f.Spool != nil && !e.More {
-			_ = f.spool(ctx, e) // the node has them too
+			_ = f.spool(ctx, e) // after an error, they are read from the node
 		}
-		e.Stdout, e.Stderr, e.More, size = nil, nil, true, 0
+		e.Stdout, e.Stderr, e.More = nil, nil, true
+		size = 0
 	}
-	h := &heldPartition{peakKiB: uint32(e.PeakMem >> 10), cpuMs: uint32(e.CPUMs), duration: uint32(e.DurationMs), attempt: e.Attempt,
-		exitCode: int16(e.ExitCode), state: e.State, more: e.More, startedMs: e.Started.UnixMilli()}
+	h := newHeldPartition(e)
 	if size > 0 || e.State == sheaf.PartitionFailed {
 		rest := e
 		rest.Trace = nil
@@ -194,12 +231,7 @@ func (f *Follower) hold(ctx context.Context, e api.Ended) {
 // printHeld prints the partitions whose turn has come.
 func (f *Follower) printHeld(ctx context.Context) error {
 	for h := f.held[f.next]; h != nil; h = f.held[f.next] {
-		e := api.Ended{Partition: f.next, State: h.state, Attempt: h.attempt, ExitCode: int(h.exitCode), More: h.more,
-			Started: time.UnixMilli(h.startedMs).UTC(), DurationMs: int64(h.duration), CPUMs: int64(h.cpuMs),
-			PeakMem: int64(h.peakKiB) << 10}
-		if h.rest != nil {
-			e = *h.rest
-		}
+		e := h.ended(f.next)
 		delete(f.held, f.next)
 		f.heldBytes -= len(e.Stdout) + len(e.Stderr)
 		if err := f.print(ctx, e); err != nil {
@@ -230,12 +262,12 @@ func (f *Follower) print(ctx context.Context, e api.Ended) error {
 			offset = f.live[i]
 		}
 		if offset < int64(len(data)) {
-			if err := f.Output(e.Partition, i == 1, data[offset:]); err != nil {
+			if err := f.Output(e.Partition, i == stderrLog, data[offset:]); err != nil {
 				return err
 			}
 		}
 		if e.More {
-			o := api.LogOptions{Attempt: e.Attempt, Stderr: i == 1, Offset: max(offset, int64(len(data)))}
+			o := api.LogOptions{Attempt: e.Attempt, Stderr: i == stderrLog, Offset: max(offset, int64(len(data)))}
 			if err := f.copyLog(ctx, e.Partition, o); err != nil {
 				return err
 			}
@@ -269,16 +301,17 @@ func (f *Follower) copyLog(ctx context.Context, partition int, o api.LogOptions)
 func (f *Follower) runLive(ctx context.Context, fail context.CancelCauseFunc) {
 	var followers sync.WaitGroup
 	defer followers.Wait()
-	for previous := 0; wait.Sleep(ctx, liveDelay) == nil; {
+	previous := 0
+	for wait.Sleep(ctx, liveDelay) == nil {
 		f.mu.Lock()
-		if partition := f.next; partition == previous && f.stopLive == nil {
+		partition := f.next
+		if partition == previous && f.stopLive == nil {
 			partitionCtx, stop := context.WithCancel(ctx)
 			f.stopLive = stop
-			for stream := range 2 {
-				if stream == 1 || !f.HoldStdout {
-					followers.Go(func() { f.followLive(partitionCtx, partition, stream, fail) })
-				}
+			if !f.HoldStdout {
+				followers.Go(func() { f.followLive(partitionCtx, partition, stdoutLog, fail) })
 			}
+			followers.Go(func() { f.followLive(partitionCtx, partition, stderrLog, fail) })
 		}
 		previous = f.next
 		f.mu.Unlock()
@@ -287,7 +320,7 @@ func (f *Follower) runLive(ctx context.Context, fail context.CancelCauseFunc) {
 
 // followLive delivers a log of the first attempt of a running partition. What it misses is delivered when the partition has ended.
 func (f *Follower) followLive(ctx context.Context, partition, stream int, fail context.CancelCauseFunc) {
-	o := api.LogOptions{Attempt: 1, Stderr: stream == 1, Follow: true}
+	o := api.LogOptions{Attempt: 1, Stderr: stream == stderrLog, Follow: true}
 	deliver := func(data []byte) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()

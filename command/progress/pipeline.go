@@ -21,16 +21,19 @@ const maxRunLines = 16
 const stallTime = 5 * time.Second
 
 // WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries. With quiet, a
-// redirected stderr only learns why nothing runs.
+// redirected stderr gets a line only when nothing runs, with the reason.
 func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub, quiet bool) ([]sheaf.RunSummary, error) {
 	b := &board{ui: ui, quiet: quiet, lastActive: time.Now()}
 	for _, run := range runs {
 		b.runs = append(b.runs, sheaf.RunSummary{RunStub: run})
 	}
-	refresh, terminal := lineRefresh, !ui.Structured() && output.IsTerminal(ui.Stderr)
+	refresh := lineRefresh
+	terminal := !ui.Structured() && output.IsTerminal(ui.Stderr)
 	if terminal {
 		refresh = terminalRefresh
-		defer (&terminalDisplay{ui: ui}).start(b.lines).close()
+		d := &terminalDisplay{ui: ui}
+		d.start(b.lines)
+		defer d.close()
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for i, run := range runs {
@@ -93,14 +96,16 @@ func (b *board) lines() []string {
 	first := max(0, slices.IndexFunc(b.runs, func(s sheaf.RunSummary) bool { return !s.Status.Terminal() }))
 	runs := b.runs[min(first, max(0, len(b.runs)-maxRunLines)):]
 	runs = runs[:min(len(runs), maxRunLines)]
-	nameWidth, width := 0, TerminalWidth(b.ui.Stderr)-1
+	width := TerminalWidth(b.ui.Stderr) - 1
+	columns := min(width/4, maxBar)
+	nameWidth := 0
 	for _, s := range runs {
 		nameWidth = max(nameWidth, len(s.Name))
 	}
 	var lines []string
 	for _, s := range runs {
 		name := s.Name + strings.Repeat(" ", nameWidth-len(s.Name)) + "  "
-		if columns := min(width/4, maxBar); s.Partitions.Total > 0 && len(name)+2*columns < width {
+		if s.Partitions.Total > 0 && len(name)+2*columns < width {
 			rest := output.Truncate("  "+progressLine(s), width-len(name)-columns)
 			lines = append(lines, name+Bar(b.ui, b.ui.Stderr, s.Partitions, columns)+rest)
 		} else {

@@ -28,7 +28,8 @@ type endedPoller struct {
 func pollEnded(ctx context.Context, c *api.Client, run string, each func(api.Ended) error) error {
 	p := &endedPoller{client: c, run: run, each: each}
 	var index uint64
-	for succeededAt := time.Now(); ; {
+	succeededAt := time.Now()
+	for {
 		s, meta, err := c.Summary(ctx, run, api.Read{Index: index, Wait: lineRefresh})
 		if err == nil {
 			err = p.poll(ctx)
@@ -57,10 +58,12 @@ func (p *endedPoller) poll(ctx context.Context) error {
 		return err
 	}
 	p.seen = append(p.seen, make([]bool, len(states)-len(p.seen))...)
-	for next := 0; ; {
+	next := 0
+	for {
 		var ready sheaf.Ranges
 		for ; next < len(states) && len(ready) < MaxRecordRanges; next++ {
-			if state := sheaf.PartitionState(states[next] - '0'); !p.seen[next] && state.Terminal() && state != sheaf.PartitionCancelled {
+			state := sheaf.PartitionState(states[next] - '0')
+			if !p.seen[next] && state.Terminal() && state != sheaf.PartitionCancelled {
 				ready = ready.Add(next)
 			}
 		}
@@ -72,7 +75,8 @@ func (p *endedPoller) poll(ctx context.Context) error {
 			err := p.each(api.Ended{Partition: r.Partition, State: sheaf.PartitionState(states[r.Partition] - '0'), Attempt: r.Attempt,
 				ExitCode: r.ExitCode, Stdout: r.Stdout, Stderr: r.Stderr, More: r.More})
 			if err == nil && r.More {
-				next, err = r.Partition+1, errLongLog
+				next = r.Partition + 1
+				return errLongLog
 			}
 			return err
 		})

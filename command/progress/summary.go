@@ -18,7 +18,7 @@ import (
 // maxRangesBytes limits how much of a list of partitions is shown.
 const maxRangesBytes = 60
 
-// WarnIfQuiet prints the warnings of a run if -q or -t replaces its outcome. They may say that input was skipped. JSON has them.
+// WarnIfQuiet prints the warnings of a run when -q or -t replaces its outcome, because they may report skipped input. JSON includes them.
 func WarnIfQuiet(ui *output.UI, s sheaf.RunSummary) {
 	if !ui.JSON {
 		ui.WarnEscaped(s.Warnings...)
@@ -123,7 +123,8 @@ func PrintStatus(ui *output.UI, s sheaf.RunSummary, runArgs string, nodeLabel fu
 	printTotals(w, s.RunStub)
 	PrintLogGaps(w, s)
 	printFailures(ui, w, s)
-	if u := s.Usage; u != nil && u.Killed > 0 && u.MaxMemory > u.Memory {
+	u := s.Usage
+	if u != nil && u.Killed > 0 && u.MaxMemory > u.Memory {
 		ui.Printf("%s killed for memory will get more when the others have ended\n", output.Count(u.Killed, "partition"))
 	}
 	printEach(w, "warning:", s.Warnings...)
@@ -211,7 +212,9 @@ func FetchLogGaps(ctx context.Context, c *api.Client, s *sheaf.RunSummary) {
 	case err != nil:
 		s.GapsUnknown = err.Error()
 	default:
-		s.Gaps, s.GapsUnknown, s.LeftFiles, s.Usage = withGaps.Gaps, withGaps.GapsUnknown, withGaps.LeftFiles, withGaps.Usage
+		s.Gaps, s.GapsUnknown = withGaps.Gaps, withGaps.GapsUnknown
+		s.LeftFiles = withGaps.LeftFiles
+		s.Usage = withGaps.Usage
 	}
 }
 

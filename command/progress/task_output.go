@@ -35,12 +35,18 @@ func (p *outputPrinter) follower(c *api.Client, run string) *Follower {
 }
 
 func (p *outputPrinter) write(stderr bool, data []byte, more bool) error {
-	if stderr {
-		if err := p.write(false, nil, false); err != nil { // the last line of stdout comes first
-			return err
-		}
-		_ = p.stderr.write(data, more) // a closed stderr must not cut off stdout
-	} else if err := p.stdout.write(data, more); err != nil {
+	if !stderr {
+		return p.writeStdout(data, more)
+	}
+	if err := p.writeStdout(nil, false); err != nil { // an unfinished line of stdout comes first
+		return err
+	}
+	_ = p.stderr.write(data, more) // a closed stderr must not cut off stdout
+	return nil
+}
+
+func (p *outputPrinter) writeStdout(data []byte, more bool) error {
+	if err := p.stdout.write(data, more); err != nil {
 		return stdoutError{err}
 	}
 	return nil
@@ -110,7 +116,8 @@ func (s *taskStream) write(data []byte, more bool) error {
 	}
 	data = append(s.partial, data...)
 	s.partial = nil
-	if end := bytes.LastIndexByte(data, '\n') + 1; more && len(data)-end <= MaxLineBytes {
+	end := bytes.LastIndexByte(data, '\n') + 1
+	if more && len(data)-end <= MaxLineBytes {
 		data, s.partial = data[:end], bytes.Clone(data[end:])
 	}
 	var lines strings.Builder
@@ -141,8 +148,9 @@ func PrintReduce(ctx context.Context, ui *output.UI, c *api.Client, s sheaf.RunS
 	if ui.Structured() {
 		stdout = ui.Stderr
 	}
-	f := (&outputPrinter{taskStream{out: stdout}, taskStream{out: ui.Stderr}}).follower(c, string(s.ID))
-	if err := f.print(ctx, api.Ended{Partition: s.Reduce.Index, Attempt: s.Reduce.Attempt, More: true}); err != nil && !IsClosedPipe(err) {
+	p := &outputPrinter{taskStream{out: stdout}, taskStream{out: ui.Stderr}}
+	err := p.follower(c, string(s.ID)).print(ctx, api.Ended{Partition: s.Reduce.Index, Attempt: s.Reduce.Attempt, More: true})
+	if err != nil && !IsClosedPipe(err) {
 		return fmt.Errorf("print the output of the reduce: %w", err)
 	}
 	return nil

@@ -45,11 +45,12 @@ const (
 
 func newTerminalDisplay(ui *output.UI) *terminalDisplay {
 	d := &terminalDisplay{ui: ui}
-	return d.start(d.lines)
+	d.start(d.lines)
+	return d
 }
 
-// start begins to redraw the result of lines, which has at least one.
-func (d *terminalDisplay) start(lines func() []string) *terminalDisplay {
+// start begins to redraw the display. lines must return at least one line.
+func (d *terminalDisplay) start(lines func() []string) {
 	d.progress = mpb.New(mpb.WithOutput(carriageReturnWriter{d.ui.Stderr}), mpb.WithAutoRefresh())
 	otherLines := mpb.BarFillerFunc(func(w io.Writer, _ decor.Statistics) error {
 		for _, line := range lines()[1:] {
@@ -64,7 +65,6 @@ func (d *terminalDisplay) start(lines func() []string) *terminalDisplay {
 		return err
 	})
 	d.bar = d.progress.MustAdd(1, firstLine, mpb.BarFillerTrim(), mpb.BarExtender(otherLines, false), mpb.BarRemoveOnComplete())
-	return d
 }
 
 // carriageReturnWriter moves the cursor to the first column before every frame, because an echoed ^C moves it away.
@@ -165,15 +165,19 @@ func barLine(ui *output.UI, s sheaf.RunSummary, width int) string {
 // Bar draws the fraction of partitions in each state. It is colored if w is a terminal.
 func Bar(ui *output.UI, w io.Writer, p sheaf.PartitionCounts, columns int) string {
 	var b strings.Builder
-	used, sum := 0, 0
-	for _, segment := range []struct {
+	segments := []struct {
 		n     int
 		mark  string
 		style lipgloss.Style
 	}{
-		{p.Succeeded, "█", output.Green}, {p.Reused, "▓", output.Dim}, {p.Failed + p.Cancelled, "▒", output.Red},
-		{p.Running, "░", output.Plain}, {p.Total, "·", output.Dim},
-	} {
+		{p.Succeeded, "█", output.Green},
+		{p.Reused, "▓", output.Dim},
+		{p.Failed + p.Cancelled, "▒", output.Red},
+		{p.Running, "░", output.Plain},
+		{p.Total, "·", output.Dim}, // the rest
+	}
+	used, sum := 0, 0
+	for _, segment := range segments {
 		sum = min(sum+segment.n, p.Total)
 		if n := sum*columns/max(p.Total, 1) - used; n > 0 {
 			b.WriteString(ui.Color(w, strings.Repeat(segment.mark, n), segment.style))

@@ -3,6 +3,7 @@ package progress
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"time"
 
@@ -67,12 +68,13 @@ func usageHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []stri
 	if u == nil {
 		return nil
 	}
-	peak, memory := sheaf.Size(highestPeak(s)), func(size sheaf.Size) string { return ui.Setting("resources.memory", size.String()) }
+	peak := sheaf.Size(highestPeak(s))
+	memory := func(size sheaf.Size) string { return ui.Setting("resources.memory", size.String()) }
 	switch {
 	case u.Memory == 0:
 	case u.Killed > 0:
 		return killedHints(ui, s, runArgs)
-	case s.Status != sheaf.RunSucceeded || s.Partitions.Reused > 0 || peak == 0: // the others may need more
+	case s.Status != sheaf.RunSucceeded || s.Partitions.Reused > 0 || peak == 0: // partitions that did not run may need more
 	case u.MemoryChanged:
 		hints = append(hints, fmt.Sprintf("some partitions needed more memory: %s saves their failed attempts",
 			memory(min(u.Memory, headroom(peak)))))
@@ -83,11 +85,13 @@ func usageHints(ui *output.UI, s sheaf.RunSummary, runArgs string) (hints []stri
 		hints = append(hints, fmt.Sprintf("partition %d used %s of %s, which may include cached files: %s leaves room for larger inputs",
 			u.PeakPartition, sheaf.Size(u.PeakMem).Rounded(), u.Memory.Rounded(), memory(max(2*u.Memory, headroom(peak)))))
 	}
-	if u.Cores == 0 || u.DurationMs < int64(u.Partitions)*minTaskMs || u.CPUMs == 0 || s.Status != sheaf.RunSucceeded {
+	isMeasurable := u.CPUMs > 0 && u.DurationMs >= int64(u.Partitions)*minTaskMs
+	if u.Cores == 0 || !isMeasurable || s.Status != sheaf.RunSucceeded {
 		return hints
 	}
 	used := float64(u.CPUMs) / float64(u.DurationMs)
-	if need := max(1, int(used+0.5)); u.Cores >= wasteFactor*need || need >= 2*u.Cores {
+	need := max(1, int(math.Round(used)))
+	if u.Cores >= wasteFactor*need || need >= 2*u.Cores {
 		hints = append(hints, fmt.Sprintf("tasks used %.1f cores on average and reserved %d: %s fits better",
 			used, u.Cores, ui.Setting("resources.cores", fmt.Sprint(need))))
 	}

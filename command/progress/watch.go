@@ -51,7 +51,8 @@ func poll(ctx context.Context, c *api.Client, run string, d display, refresh tim
 	var failingSince, lastPoll time.Time
 	interval := pollInterval
 	for polls := 0; ; polls++ {
-		if delay := interval - time.Since(lastPoll); polls >= fastPolls && delay > 0 {
+		delay := interval - time.Since(lastPoll)
+		if polls >= fastPolls && delay > 0 {
 			_ = wait.Sleep(ctx, delay) // the next read reports the cancellation
 		}
 		lastPoll = time.Now()
@@ -99,7 +100,8 @@ type lineDisplay struct {
 }
 
 func (d *lineDisplay) update(s sheaf.RunSummary) {
-	if d.ui.Structured() || s.Status == d.status && time.Since(d.printedAt) < lineRefresh {
+	isDue := s.Status != d.status || time.Since(d.printedAt) >= lineRefresh
+	if d.ui.Structured() || !isDue {
 		return
 	}
 	d.status, d.printedAt = s.Status, time.Now()

@@ -151,7 +151,11 @@ func WarnPublishedInput(ui *output.UI, job *sheaf.Job) {
 	}
 	rule := inputRule(job)
 	for _, in := range job.Inputs {
-		if treePath, ok := source.TreePath(in, job.Publish.To); ok && (rule == nil || in.Broadcast || rule.Encloses(treePath)) {
+		treePath, ok := source.TreePath(in, job.Publish.To)
+		if !ok {
+			continue
+		}
+		if rule == nil || in.Broadcast || rule.Encloses(treePath) {
 			ui.Warnf("publish.to is within input %q: tasks see the results of earlier runs in %s; publish outside of the input",
 				in.Name, treePath)
 		}

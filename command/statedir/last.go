@@ -14,7 +14,7 @@ import (
 // lastFile describes the last local run. It is in runsDir.
 const lastFile = "last"
 
-// maxKeptBytes is little for the quota of a home directory, and quick to copy.
+// maxKeptBytes limits the data of the last run that is kept. It fits into the quota of a home directory, and is quick to copy.
 const maxKeptBytes = 256 << 20
 
 // Last is the user's last local run.
@@ -34,7 +34,11 @@ func (d *Dir) AgentDir() string { return filepath.Join(d.Path, "agent") }
 // KeepAgentDir moves the data directory of a stopped agent to AgentDir, unless it exceeds maxKeptBytes. It ignores errors, after which
 // the run's data counts as deleted.
 func (d *Dir) KeepAgentDir(dir string) {
-	if userfile.TreeSize(dir) <= maxKeptBytes && exec.Command("mv", dir, d.AgentDir()).Run() != nil { // it may be on another file system
+	if userfile.TreeSize(dir) > maxKeptBytes {
+		return
+	}
+	// Unlike a rename, mv works across file systems.
+	if err := exec.Command("mv", dir, d.AgentDir()).Run(); err != nil {
 		_ = RemoveAll(d.AgentDir())
 	}
 }
@@ -43,13 +47,15 @@ func (d *Dir) KeepAgentDir(dir string) {
 // fail the run.
 func (d *Dir) SaveLast(run sheaf.RunStub, address string) {
 	runs := filepath.Dir(d.Path)
-	if previous := readLast(runs); previous != nil && previous.Dir != filepath.Base(d.Path) && isTemporary(previous.Dir) {
+	previous := readLast(runs)
+	if previous != nil && previous.Dir != filepath.Base(d.Path) && isTemporary(previous.Dir) {
 		// This mostly waits for the disk, so it happens while the tasks run.
 		defer d.removals.Go(func() { remove(filepath.Join(runs, previous.Dir)) })
 	}
 	data, _ := json.Marshal(Last{Run: run.ID, Namespace: run.Namespace, Address: address, Dir: filepath.Base(d.Path),
 		Submitted: time.Now()})
-	if path := filepath.Join(d.Path, lastFile); os.WriteFile(path, data, 0o600) == nil {
+	path := filepath.Join(d.Path, lastFile)
+	if err := os.WriteFile(path, data, 0o600); err == nil {
 		_ = os.Rename(path, filepath.Join(runs, lastFile))
 	}
 }
@@ -57,7 +63,10 @@ func (d *Dir) SaveLast(run sheaf.RunStub, address string) {
 func readLast(runs string) *Last {
 	last := &Last{runs: runs}
 	data, err := os.ReadFile(filepath.Join(runs, lastFile))
-	if err != nil || json.Unmarshal(data, last) != nil || !filepath.IsLocal(last.Dir) || last.Dir == "." {
+	if err != nil || json.Unmarshal(data, last) != nil {
+		return nil
+	}
+	if !filepath.IsLocal(last.Dir) || last.Dir == "." {
 		return nil
 	}
 	return last
@@ -70,7 +79,8 @@ func FindLast() *Last {
 		if checkOwner(root) != nil {
 			continue
 		}
-		if last := readLast(filepath.Join(root, runsDir)); last != nil && (newest == nil || last.Submitted.After(newest.Submitted)) {
+		last := readLast(filepath.Join(root, runsDir))
+		if last != nil && (newest == nil || last.Submitted.After(newest.Submitted)) {
 			newest = last
 		}
 	}

@@ -34,15 +34,17 @@ var defaultLimits = limits{age: 30 * 24 * time.Hour, count: 1000, bytes: 10 << 3
 func (d *Dir) prune(now time.Time, limit limits) {
 	runs := filepath.Dir(d.Path)
 	marker := filepath.Join(runs, prunedFile)
-	if info, err := os.Stat(marker); err == nil && now.Sub(info.ModTime()).Abs() < pruneInterval &&
-		userfile.TreeSize(d.Path) <= smallBytes {
+	info, err := os.Stat(marker)
+	prunedRecently := err == nil && now.Sub(info.ModTime()).Abs() < pruneInterval
+	if prunedRecently && userfile.TreeSize(d.Path) <= smallBytes {
 		return
 	}
 	_ = os.WriteFile(marker, []byte("\n"), 0o600)
 	entries, _ := os.ReadDir(runs)
 	var locks []fs.FileInfo
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && strings.HasSuffix(e.Name(), lockSuffix) {
+		info, err := e.Info()
+		if err == nil && strings.HasSuffix(e.Name(), lockSuffix) {
 			locks = append(locks, info)
 		}
 	}
@@ -51,8 +53,9 @@ func (d *Dir) prune(now time.Time, limit limits) {
 	for i, lock := range locks {
 		path := filepath.Join(runs, strings.TrimSuffix(lock.Name(), lockSuffix))
 		size := userfile.TreeSize(path)
-		exceeds := isObsolete(path) || now.Sub(lock.ModTime()) > limit.age || i >= limit.count ||
-			size > smallBytes && total+size > limit.bytes
+		tooOld := isObsolete(path) || now.Sub(lock.ModTime()) > limit.age
+		tooLarge := size > smallBytes && total+size > limit.bytes
+		exceeds := tooOld || tooLarge || i >= limit.count
 		if !exceeds || path == d.Path || !remove(path) {
 			total += size
 		}

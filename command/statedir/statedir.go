@@ -128,7 +128,8 @@ func open(path string, timeout time.Duration) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = lock.Truncate(0); err == nil {
+	err = lock.Truncate(0)
+	if err == nil {
 		_, err = lock.WriteString(strconv.Itoa(os.Getpid()))
 	}
 	if err == nil {

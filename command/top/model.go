@@ -77,7 +77,8 @@ func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
 			*m.filterInput += msg.Content
 		}
 	case tea.KeyPressMsg:
-		switch key := msg.String(); {
+		key := msg.String()
+		switch {
 		case key == "ctrl+c", key == "q" && m.filterInput == nil:
 			return m, tea.Quit
 		case key == "ctrl+z":
@@ -125,9 +126,11 @@ func (m *model) cursor() int {
 func (m *model) move(delta int) {
 	header, body := m.content()
 	bodyHeight := m.bodyHeight(header)
-	if runs := m.data.runs; m.upToDate() && len(runs) > 0 {
+	runs := m.data.runs
+	if m.upToDate() && len(runs) > 0 {
 		cursor := min(max(m.cursor()+delta, 0), len(runs)-1)
-		m.selected, m.scroll = runs[cursor].ID, min(max(m.scroll, cursor-bodyHeight+1), cursor)
+		m.selected = runs[cursor].ID
+		m.scroll = min(max(m.scroll, cursor-bodyHeight+1), cursor) // keep the cursor visible
 	} else {
 		m.scroll += delta
 	}
@@ -135,18 +138,18 @@ func (m *model) move(delta int) {
 }
 
 func (m *model) handleKey(key string) {
-	steps := map[string]int{"j": 1, "down": 1, "k": -1, "up": -1, "pgdown": m.height / 2, "pgup": -m.height / 2, "end": 1 << 24,
-		"home": -1 << 24}
-	switch q := &m.query; {
-	case steps[key] != 0:
-		m.move(steps[key])
+	if step := m.step(key); step != 0 {
+		m.move(step)
+		return
+	}
+	q := &m.query
+	switch {
 	case key == "esc" && len(m.history) == 0:
 		*q = query{}
 	case key == "esc", key == "[" && q.page != "":
-		*q, m.history = m.history[len(m.history)-1], m.history[:len(m.history)-1]
+		m.pop()
 	case q.screen == logScreen:
-		q.stderr = q.stderr != (key == "e")
-		q.partition = max(0, q.partition+map[string]int{"]": 1, "[": -1}[key])
+		m.handleLogKey(key)
 	case key == "enter" && m.upToDate():
 		m.open()
 	case key == "]" && m.upToDate() && m.data.next != "":
@@ -157,14 +160,43 @@ func (m *model) handleKey(key string) {
 	}
 }
 
+// step returns by how many lines a key moves, or 0 if it is no such key.
+func (m *model) step(key string) int {
+	const toEnd = 1 << 24
+	switch key {
+	case "j", "down":
+		return 1
+	case "k", "up":
+		return -1
+	case "pgdown":
+		return m.height / 2
+	case "pgup":
+		return -m.height / 2
+	case "end":
+		return toEnd
+	case "home":
+		return -toEnd
+	}
+	return 0
+}
+
+func (m *model) handleLogKey(key string) {
+	switch key {
+	case "e":
+		m.query.stderr = !m.query.stderr
+	case "]":
+		m.query.partition++
+	case "[":
+		m.query.partition = max(0, m.query.partition-1)
+	}
+}
+
 func (m *model) handleRunsKey(key string) {
 	switch key {
-	case "f", "u":
-		status := map[string]string{"f": "failed", "u": "unfinished"}[key]
-		if status == m.query.status {
-			status = ""
-		}
-		m.query, m.history = query{status: status, search: m.query.search}, nil
+	case "f":
+		m.toggleStatus("failed")
+	case "u":
+		m.toggleStatus("unfinished")
 	case "/":
 		m.filterInput = new(m.query.search)
 	case "n":
@@ -172,7 +204,30 @@ func (m *model) handleRunsKey(key string) {
 	}
 }
 
-func (m *model) push(q query) { m.history, m.query = append(m.history, m.query), q }
+// toggleStatus shows only the runs with a status, or all again if it does so already.
+func (m *model) toggleStatus(status string) {
+	if status == m.query.status {
+		status = ""
+	}
+	m.restart(query{status: status, search: m.query.search})
+}
+
+// restart shows the first page of a query, and forgets the history.
+func (m *model) restart(q query) {
+	m.query = q
+	m.history = nil
+}
+
+func (m *model) push(q query) {
+	m.history = append(m.history, m.query)
+	m.query = q
+}
+
+func (m *model) pop() {
+	last := len(m.history) - 1
+	m.query = m.history[last]
+	m.history = m.history[:last]
+}
 
 // open goes from a list to its run, and from a run to the log that matters most.
 func (m *model) open() {
@@ -198,7 +253,8 @@ func (m *model) open() {
 func (m *model) editFilter(key, text string) {
 	switch key {
 	case "enter":
-		m.query, m.history, m.filterInput = query{status: m.query.status, search: strings.TrimSpace(*m.filterInput)}, nil, nil
+		m.restart(query{status: m.query.status, search: strings.TrimSpace(*m.filterInput)})
+		m.filterInput = nil
 	case "esc":
 		m.filterInput = nil
 	case "ctrl+u":

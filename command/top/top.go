@@ -100,8 +100,9 @@ func (q query) fetch(ctx context.Context, c *api.Client) snapshot {
 	switch q.screen {
 	case runsScreen:
 		s.err = s.fetchRuns(ctx, c, "search", "active_first")
-		if e, ok := errors.AsType[*sheaf.Error](s.err); ok && (e.Field == "search" || e.Field == "active_first") {
-			s.err = s.fetchRuns(ctx, c, "prefix", "newest") // the leader is of version 0.2.0
+		e, ok := errors.AsType[*sheaf.Error](s.err)
+		if ok && (e.Field == "search" || e.Field == "active_first") {
+			s.err = s.fetchRuns(ctx, c, "prefix", "newest") // a leader of version 0.2.0 knows only these parameters
 		}
 	case nodesScreen:
 		s.nodes, s.nodesMeta, s.err = c.Nodes(ctx, troubledFirst(pageSize, q.page))

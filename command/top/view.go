@@ -51,6 +51,14 @@ func (m *model) wrap(text string) []string {
 	return strings.Split(ansi.Wrap(strings.ReplaceAll(text, "\t", "    "), m.width, ""), "\n")
 }
 
+// screenKeys has the keys that the footer of each screen names.
+var screenKeys = map[screen]string{
+	runsScreen:  "Enter open · f failed · u unfinished · / filter · n nodes",
+	nodesScreen: "Esc back",
+	runScreen:   "Enter log · Esc back",
+	logScreen:   "] [ partition · e stdout/stderr · Esc back",
+}
+
 func (m *model) footer() []string {
 	var lines []string
 	if m.fetchErr != nil {
@@ -66,10 +74,7 @@ func (m *model) footer() []string {
 		text := "Name or expression: " + output.Escape(*m.filterInput) + "█"
 		return append(lines, ansi.TruncateLeft(text, lipgloss.Width(text)-m.width, ""))
 	}
-	keys := [...]string{
-		runsScreen: "Enter open · f failed · u unfinished · / filter · n nodes", nodesScreen: "Esc back",
-		runScreen: "Enter log · Esc back", logScreen: "] [ partition · e stdout/stderr · Esc back",
-	}[m.query.screen]
+	keys := screenKeys[m.query.screen]
 	if m.query.page != "" || m.data.next != "" {
 		keys += " · ] [ page"
 	}
@@ -79,8 +84,11 @@ func (m *model) footer() []string {
 func (m *model) content() (header, body []string) {
 	s, q := &m.data, m.query
 	if q.screen == logScreen {
-		header = []string{fmt.Sprintf("%s/%d: the last %d lines of %s",
-			output.Escape(q.run), q.partition, maxLogLines, map[bool]string{false: "stdout", true: "stderr"}[q.stderr]), ""}
+		stream := "stdout"
+		if q.stderr {
+			stream = "stderr"
+		}
+		header = []string{fmt.Sprintf("%s/%d: the last %d lines of %s", output.Escape(q.run), q.partition, maxLogLines, stream), ""}
 	}
 	switch {
 	case !m.upToDate() && m.fetchErr != nil:
@@ -128,7 +136,8 @@ func (m *model) overview() []string {
 			output.Count(s.standingMeta.Total, "standing job")+", "+count(s.standingMeta.Troubled, "failed last time", output.Red))
 		lines = append(lines, m.standingLines()...)
 	}
-	lines = append(append(lines, m.nodesTitle()), m.nodeLines()...)
+	lines = append(lines, m.nodesTitle())
+	lines = append(lines, m.nodeLines()...)
 	title := output.Count(s.totals.Total, "run")
 	if filter := strings.TrimSpace(s.query.status + " " + s.query.search); filter != "" {
 		title = fmt.Sprintf("%s of %s: %s", output.Comma(s.matching), title, output.Escape(filter))

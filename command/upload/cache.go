@@ -42,10 +42,14 @@ func openStatCache() *statCache {
 // readIndex returns the encoded index in a file of the cache.
 func readIndex(file string) ([]byte, pack.Digest, error) {
 	b, err := os.ReadFile(file)
-	if n := len(b) - sha256.Size; err == nil && n > 0 && sha256.Sum256(b[:n]) == pack.Digest(b[n:]) {
-		return b[:n], pack.Digest(b[n:]), nil
+	if err != nil || len(b) <= sha256.Size {
+		return nil, pack.Digest{}, &changedError{file}
 	}
-	return nil, pack.Digest{}, &changedError{file}
+	index, digest := b[:len(b)-sha256.Size], pack.Digest(b[len(b)-sha256.Size:])
+	if sha256.Sum256(index) != digest {
+		return nil, pack.Digest{}, &changedError{file}
+	}
+	return index, digest, nil
 }
 
 // load fills in a group from the cache, and reports whether it is there.
@@ -65,7 +69,8 @@ func (c *statCache) load(name string, g *group) bool {
 // store writes the index of a group, and fills in the group. Unless it is cacheable, it lasts only until close.
 func (c *statCache) store(name string, cacheable bool, index *pack.Index, g *group) error {
 	b := index.Encode()
-	g.index, g.packs = pack.Ref{Digest: sha256.Sum256(b), Size: int64(len(b))}, index.Packs
+	g.index = pack.Ref{Digest: sha256.Sum256(b), Size: int64(len(b))}
+	g.packs = index.Packs
 	dir, err := c.temp()
 	if err == nil {
 		g.file = filepath.Join(dir, name)
@@ -74,7 +79,11 @@ func (c *statCache) store(name string, cacheable bool, index *pack.Index, g *gro
 	if err != nil {
 		return fmt.Errorf("write the index of the upload: %w", err)
 	}
-	if cached := filepath.Join(c.dir, name); cacheable && c.dir != "" && os.Rename(g.file, cached) == nil {
+	if !cacheable || c.dir == "" {
+		return nil
+	}
+	cached := filepath.Join(c.dir, name)
+	if os.Rename(g.file, cached) == nil {
 		g.file = cached
 	}
 	return nil
@@ -88,7 +97,8 @@ func (c *statCache) close() {
 	_ = os.RemoveAll(c.tempDir)
 	entries, _ := os.ReadDir(c.dir)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > cacheTTL {
+		info, err := e.Info()
+		if err == nil && time.Since(info.ModTime()) > cacheTTL {
 			_ = os.RemoveAll(filepath.Join(c.dir, e.Name()))
 		}
 	}

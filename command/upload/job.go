@@ -3,15 +3,12 @@ package upload
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"io"
 	"net/url"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/jobspec"
@@ -53,7 +50,8 @@ func (s jobSender) resolve(ctx context.Context, job *sheaf.Job) error {
 		if !in.Upload {
 			continue
 		}
-		if _, name, _ := sheaf.CutStartReference(in.Source); job.Templated && name != "" {
+		_, name, _ := sheaf.CutStartReference(in.Source)
+		if job.Templated && name != "" {
 			return sheaf.Invalid.Errorf("cannot upload input %q: its source depends on ${%s}", in.Name, name).WithField("upload").
 				WithHint("upload the directory above, and use the value in the glob")
 		}
@@ -76,7 +74,8 @@ func (s jobSender) resolve(ctx context.Context, job *sheaf.Job) error {
 		if err != nil {
 			return err
 		}
-		f.SHA256, f.Source, f.Data = f.Digest(), source, nil
+		f.SHA256 = f.Digest()
+		f.Source, f.Data = source, nil
 	}
 	return nil
 }
@@ -99,7 +98,8 @@ func eachProgram(job *sheaf.Job, visit func(source string, replace func(url stri
 			if argument == "image" {
 				prefix, source, _ = sheaf.CutArchive(source)
 			}
-			if err == nil && (strings.HasPrefix(source, "file://") || strings.HasPrefix(source, "/")) {
+			isLocal := strings.HasPrefix(source, "file://") || strings.HasPrefix(source, "/")
+			if err == nil && isLocal {
 				visit(source, func(url string) { t.Config[argument] = prefix + url })
 			}
 		}
@@ -147,31 +147,4 @@ func LocalPath(source string) string {
 		source = drive
 	}
 	return filepath.FromSlash(source)
-}
-
-// Printer returns a function that prints the progress of a slow upload: in place on a terminal, and otherwise rarely.
-func Printer(w io.Writer, label string) func(Progress) {
-	interval, end := 10*time.Second, "\n"
-	if f, ok := w.(*os.File); ok {
-		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
-			interval, end = time.Second/4, "\x1b[K\r"
-		}
-	}
-	next, printed := time.Now().Add(max(interval, time.Second)), false
-	return func(p Progress) {
-		switch {
-		case p.ToSend > 0 && p.Sent == p.ToSend:
-			if printed && end != "\n" {
-				_, _ = fmt.Fprint(w, end)
-			}
-			return
-		case time.Now().Before(next):
-			return
-		case p.ToSend == 0:
-			_, _ = fmt.Fprintf(w, "reading %s: %d files, %s%s", label, p.Files, sheaf.Size(p.Bytes).Rounded(), end)
-		default:
-			_, _ = fmt.Fprintf(w, "uploading %s: %s of %s%s", label, sheaf.Size(p.Sent).Rounded(), sheaf.Size(p.ToSend).Rounded(), end)
-		}
-		next, printed = time.Now().Add(interval), true
-	}
 }

@@ -89,7 +89,8 @@ func (k *Keeper) send(ctx context.Context, client *api.Client, tree Tree, onProg
 	u.gone = make([]bool, len(u.sources))
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.uploads, s.originals = append(k.uploads, u), k.originals
+	k.uploads = append(k.uploads, u)
+	s.originals = k.originals
 	for _, o := range s.origins {
 		k.sent[o.local] = true
 	}
@@ -105,7 +106,8 @@ func (k *Keeper) Preserve(name string) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if _, known := k.originals[local]; known || !k.sent[local] {
+	_, known := k.originals[local]
+	if known || !k.sent[local] {
 		return
 	}
 	info, err := os.Stat(local)
@@ -148,44 +150,58 @@ func (k *Keeper) list() []*keptUpload {
 	return k.uploads
 }
 
-// watchLoop restores the uploads whenever the set of ready nodes may have changed.
+// watchLoop restores the uploads whenever the set of ready nodes may have changed. A token that can submit jobs need not be allowed to
+// list nodes. Without a complete list, it restores them at every interval.
 func (k *Keeper) watchLoop(ctx context.Context) {
 	defer close(k.done)
 	var read api.Read
-	var checked []sheaf.NodeID
+	var checked []sheaf.NodeID // the ready nodes at the last restore that succeeded
 	warned := map[string]bool{}
 	for wait.Sleep(ctx, keepInterval) == nil {
 		if len(k.list()) == 0 {
 			continue
 		}
-		nodes, meta, err := k.client.Nodes(ctx, read) // submitting needs no permission to list nodes
-		var ready []sheaf.NodeID
-		for _, n := range nodes {
-			if n.Status == sheaf.NodeReady {
-				ready = append(ready, n.ID)
-			}
-		}
+		nodes, meta, err := k.client.Nodes(ctx, read)
+		ready := readyNodes(nodes)
 		read.Index = 0
-		if err == nil && meta.NextToken == "" {
+		if isComplete := err == nil && meta.NextToken == ""; isComplete {
 			read.Index = meta.Index
 			if slices.Equal(ready, checked) {
 				continue
 			}
 		}
 		checked = ready
-		for _, u := range k.list() {
-			err := k.restore(ctx, u)
-			if err == nil || ctx.Err() != nil {
-				continue
-			}
+		if !k.restoreAll(ctx, warned) {
 			read.Index, checked = 0, nil
-			apiErr, _ := errors.AsType[*sheaf.Error](err)
-			if apiErr != nil && !isOutage(apiErr) && !warned[err.Error()] {
-				warned[err.Error()] = true
-				k.warn(err)
-			}
 		}
 	}
+}
+
+func readyNodes(nodes []sheaf.Node) (ready []sheaf.NodeID) {
+	for _, n := range nodes {
+		if n.Status == sheaf.NodeReady {
+			ready = append(ready, n.ID)
+		}
+	}
+	return ready
+}
+
+// restoreAll restores every upload, and reports whether it has succeeded. It warns once about each permanent error.
+func (k *Keeper) restoreAll(ctx context.Context, warned map[string]bool) bool {
+	ok := true
+	for _, u := range k.list() {
+		err := k.restore(ctx, u)
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		ok = false
+		apiErr, _ := errors.AsType[*sheaf.Error](err)
+		if apiErr != nil && !isOutage(apiErr) && !warned[err.Error()] {
+			warned[err.Error()] = true
+			k.warn(err)
+		}
+	}
+	return ok
 }
 
 // restore sends the packs of an upload that are missing, as far as this machine still has their content. Nodes read each pack by itself.
@@ -210,7 +226,9 @@ func (k *Keeper) restore(ctx context.Context, u *keptUpload) error {
 				return err
 			}
 			u.gone[m.Pack] = true
-			if original, replaced := k.originals[changed.local]; !replaced || original != nil { // otherwise its task has finished
+			// A file with packs of its own that its task has replaced is not needed any more.
+			original, replaced := k.originals[changed.local]
+			if !replaced || original != nil {
 				firstChanged.CompareAndSwap(nil, changed)
 			}
 			return nil

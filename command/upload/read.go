@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
-// fileStat is what shows that a file has changed. It is zero for entries that are not local files, except for their size.
+// fileStat has the attributes that change with a file. For an entry that is not a local file, only size is set.
 type fileStat struct {
 	size, mtime  int64
 	ctime, inode int64 // ctime is mtime where the system has none
@@ -27,10 +27,11 @@ const (
 
 // settled reports whether any change after now would give the file another stat.
 func (s fileStat) settled(now time.Time) bool {
-	if s.ctime%int64(10*time.Millisecond) == 0 {
-		return now.Sub(time.Unix(0, s.ctime)) > coarseResolution
+	resolution := fineResolution
+	if isRound := s.ctime%int64(10*time.Millisecond) == 0; isRound {
+		resolution = coarseResolution
 	}
-	return now.Sub(time.Unix(0, s.ctime)) > fineResolution
+	return now.Sub(time.Unix(0, s.ctime)) > resolution
 }
 
 // looksExecutable reports whether the beginning of a file makes it executable. Only Windows needs this: it has no such permission.

@@ -75,7 +75,8 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 	var members []member
 	flush := func() {
 		next, list := &group{}, members
-		groups, members = append(groups, next), make([]member, 0, groupEntries)
+		groups = append(groups, next)
+		members = make([]member, 0, groupEntries)
 		g.Go(func() error { return sc.scanGroup(groupCtx, next, list) })
 	}
 	err := s.origins.walk(s.cache.dir, func(o *origin, name string) error {
@@ -105,8 +106,10 @@ func (s *sender) scan(ctx context.Context) ([]*group, error) {
 
 // scanGroup finds the index of a group in the stat cache, or builds it.
 func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) error {
-	key, cacheable, now := sha256.New(), true, time.Now()
-	b, bytes := fmt.Appendf(nil, "%t", sc.noTimes), int64(0)
+	key := sha256.New()
+	b := fmt.Appendf(nil, "%t", sc.noTimes)
+	cacheable, now := true, time.Now()
+	var bytes int64
 	for i := range members {
 		m := &members[i]
 		local := m.origin.localPath(m.Path)
@@ -138,7 +141,10 @@ func (sc *scanner) scanGroup(ctx context.Context, g *group, members []member) er
 	}
 	name := fmt.Sprintf("%x", key.Sum(nil))
 	if cacheable && sc.cache.load(name, g) {
-		sc.report(func(p *Progress) { p.Files, p.Bytes = p.Files+len(members), p.Bytes+bytes })
+		sc.report(func(p *Progress) {
+			p.Files += len(members)
+			p.Bytes += bytes
+		})
 		return nil
 	}
 	index, err := sc.buildIndex(ctx, members)
@@ -160,7 +166,8 @@ func (sc *scanner) reject(problem string) {
 
 // describe fills in a member from its file. problem says why it cannot be uploaded.
 func (sc *scanner) describe(m *member, local string) (problem string, err error) {
-	switch o := m.origin; {
+	o := m.origin
+	switch {
 	case len(m.Path) > maxPath:
 		return fmt.Sprintf("has a path of more than %d bytes", maxPath), nil
 	case o.Open != nil:
@@ -216,14 +223,17 @@ func (sc *scanner) buildIndex(ctx context.Context, members []member) (*pack.Inde
 	var packs [][]section
 	var small []section
 	for i := range members {
-		switch m := &members[i]; {
+		m := &members[i]
+		switch {
 		case m.stat.size >= ownPackBytes:
 			for offset := int64(0); offset < m.stat.size; offset += sheaf.MaxPackBytes {
-				packs = append(packs, []section{{m, len(m.Parts), offset, min(m.stat.size-offset, sheaf.MaxPackBytes)}})
+				size := min(m.stat.size-offset, sheaf.MaxPackBytes)
+				packs = append(packs, []section{{member: m, part: len(m.Parts), offset: offset, size: size}})
 				m.Parts = append(m.Parts, pack.Part{})
 			}
 		case m.stat.size > 0:
-			small, m.Parts = append(small, section{m, 0, 0, m.stat.size}), make([]pack.Part, 1)
+			small = append(small, section{member: m, size: m.stat.size})
+			m.Parts = make([]pack.Part, 1)
 		}
 	}
 	packs = appendPacks(packs, small)

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Tree says what to upload.
+// Tree describes what to upload.
 type Tree struct {
 	Root    string // a directory, or one file
 	Files   []File // in any order; nil means all of Root
@@ -69,14 +69,28 @@ type origins []*origin
 
 // find returns the origin that provides a path, or nil.
 func (list origins) find(name string) *origin {
-	i, found := slices.BinarySearchFunc(list, name, func(o *origin, name string) int { return strings.Compare(o.key(), name) })
-	switch {
-	case found:
+	i, found := list.search(name)
+	if found {
 		return list[i]
-	case i > 0 && list[i-1].dir && !list[i-1].Shallow && strings.HasPrefix(name, list[i-1].key()):
-		return list[i-1]
+	}
+	if i == 0 {
+		return nil
+	}
+	parent := list[i-1]
+	if parent.dir && !parent.Shallow && strings.HasPrefix(name, parent.key()) {
+		return parent
 	}
 	return nil
+}
+
+func (list origins) search(key string) (int, bool) {
+	return slices.BinarySearchFunc(list, key, func(o *origin, key string) int { return strings.Compare(o.key(), key) })
+}
+
+// hasBelow reports whether the path of any origin is below dir.
+func (list origins) hasBelow(dir string) bool {
+	i, _ := list.search(dir + "/")
+	return i < len(list) && strings.HasPrefix(list[i].key(), dir+"/")
 }
 
 // origins checks the tree's list and sorts it.
@@ -110,10 +124,11 @@ func (t Tree) origins() (origins, error) {
 			}
 			continue
 		}
-		next, _ := slices.BinarySearchFunc(all[i:], o.Path+"/", func(o *origin, name string) int { return strings.Compare(o.key(), name) })
-		if isParent := !o.dir && i+next < len(all) && strings.HasPrefix(all[i+next].key(), o.Path+"/"); !isParent {
+		isParent := !o.dir && all[i:].hasBelow(o.Path)
+		switch {
+		case !isParent:
 			list = append(list, o)
-		} else if !o.link { // a link yields to the files that are listed through it
+		case !o.link: // a link is left out in favor of the files that are listed through it
 			return nil, twoSourcesError(o.Path)
 		}
 	}
@@ -179,7 +194,8 @@ func (list origins) walk(skip string, visit func(*origin, string) error) error {
 }
 
 func (o *origin) walk(name, skip string, visit func(*origin, string) error) error {
-	if o.Shallow || name != "" && !strings.HasSuffix(name, "/") {
+	isDir := name == "" || strings.HasSuffix(name, "/")
+	if o.Shallow || !isDir {
 		return visit(o, name)
 	}
 	local := o.localPath(name)
@@ -248,11 +264,14 @@ func (list origins) linkTarget(o *origin, name string) (target, problem string, 
 		return "", fmt.Sprintf("is a link to %q, outside the directory", target), nil
 	}
 	to := path.Join(o.baseName, filepath.ToSlash(rel))
-	if info, err := os.Stat(local); err == nil && info.Mode().IsRegular() && list.find(to) == nil {
+	info, err := os.Stat(local)
+	if err == nil && info.Mode().IsRegular() && list.find(to) == nil {
 		return "", "", nil
 	}
 	next := path.Join(path.Dir(name), filepath.ToSlash(target))
-	if filepath.IsAbs(target) || !filepath.IsLocal(next) || next != to && list.find(next) == nil {
+	// The link keeps its spelling only if that also resolves in the upload.
+	resolvesInUpload := filepath.IsLocal(next) && (next == to || list.find(next) != nil)
+	if filepath.IsAbs(target) || !resolvesInUpload {
 		target, err = filepath.Rel(filepath.FromSlash(path.Dir(name)), filepath.FromSlash(to))
 		return filepath.ToSlash(target), "", err
 	}

@@ -59,7 +59,7 @@ type sender struct {
 	noTimes bool
 	cache   *statCache
 	groups  []*group
-	// originals is that of the Keeper, once the upload is complete.
+	// originals has the copies of replaced files. A Keeper sets it once the upload is complete.
 	originals map[string]*io.SectionReader
 
 	mu         sync.Mutex
@@ -84,7 +84,8 @@ func (s *sender) send(ctx context.Context, tree Tree) (Result, error) {
 		url, err := s.attempt(ctx, tree)
 		changed, ok := errors.AsType[*changedError](err)
 		if !ok {
-			return Result{url, s.progress.Files, s.progress.Bytes, s.sentPacks, s.progress.Sent}, err
+			p := s.progress
+			return Result{URL: url, Files: p.Files, Bytes: p.Bytes, SentPacks: s.sentPacks, SentBytes: p.Sent}, err
 		}
 		if reads == maxReads {
 			return Result{}, sheaf.Conflict.Errorf("cannot upload: %v, %d times", changed, reads).WithField("upload").
@@ -113,10 +114,10 @@ func (s *sender) report(change func(*Progress)) {
 	}
 }
 
-// packSource says where the bytes of a pack come from.
+// packSource is where the bytes of a pack come from.
 type packSource struct {
 	group *group
-	pack  int // in the group's index; indexItself for that
+	pack  int // its number in the group's index, or indexItself
 }
 
 const indexItself = -1
@@ -127,8 +128,8 @@ func listPacks(groups []*group) (req api.UploadRequest, sources []packSource) {
 	add := func(ref pack.Ref, from packSource) {
 		if !seen[ref.Digest] {
 			seen[ref.Digest] = true
-			req.Packs, sources = append(req.Packs, api.Pack{SHA256: hex.EncodeToString(ref.Digest[:]), Size: ref.Size}),
-				append(sources, from)
+			req.Packs = append(req.Packs, api.Pack{SHA256: hex.EncodeToString(ref.Digest[:]), Size: ref.Size})
+			sources = append(sources, from)
 		}
 	}
 	for _, g := range groups {
@@ -143,7 +144,7 @@ func listPacks(groups []*group) (req api.UploadRequest, sources []packSource) {
 	return req, sources
 }
 
-// transfer sends the missing packs until the servers have all. Once they have responded, it outlasts their outages.
+// transfer sends the missing packs until the servers have all. Once they have responded, it retries during their outages.
 func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) {
 	req, sources := listPacks(groups)
 	if len(req.Packs) > sheaf.MaxPacks {
@@ -157,7 +158,8 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 			return reply.URL, nil
 		}
 		if err == nil {
-			reached, err = true, s.sendPacks(ctx, req.Packs, sources, reply.Missing)
+			reached = true
+			err = s.sendPacks(ctx, req.Packs, sources, reply.Missing)
 		}
 		if s.sentPacks > before {
 			lastProgress, retries = time.Now(), 0
@@ -165,10 +167,7 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 		if err == nil {
 			continue
 		}
-		apiErr, _ := errors.AsType[*sheaf.Error](err)
-		_, changed := errors.AsType[*changedError](err)
-		final := changed || apiErr != nil && (!isOutage(apiErr) || apiErr.Unsent && !reached)
-		if final || time.Since(lastProgress) > outageTimeout {
+		if !isRetryable(err, reached) || time.Since(lastProgress) > outageTimeout {
 			return "", err
 		}
 		if err := wait.Sleep(ctx, wait.Backoff(minRetryDelay, maxRetryDelay, retries)); err != nil {
@@ -178,7 +177,19 @@ func (s *sender) transfer(ctx context.Context, groups []*group) (string, error) 
 	}
 }
 
-// isOutage reports whether an error passes by itself. A server may lose the leadership while it receives a pack.
+// isRetryable reports whether a transfer may succeed later. Servers that were never reached are probably at another address.
+func isRetryable(err error, reached bool) bool {
+	if _, changed := errors.AsType[*changedError](err); changed {
+		return false
+	}
+	apiErr, ok := errors.AsType[*sheaf.Error](err)
+	if !ok {
+		return true
+	}
+	return isOutage(apiErr) && (reached || !apiErr.Unsent)
+}
+
+// isOutage reports whether an error is transient. A server may lose the leadership while it receives a pack.
 func isOutage(err *sheaf.Error) bool {
 	if err.Class == sheaf.Invalid {
 		return err.Field == "node" // it was purged after the servers chose it, and they will choose another
@@ -205,7 +216,10 @@ func (s *sender) sendPacks(ctx context.Context, packs []api.Pack, sources []pack
 			if err := s.sendPack(ctx, packs[m.Pack], sources[m.Pack], m.Node); err != nil {
 				return err
 			}
-			s.report(func(p *Progress) { p.Sent, s.sentPacks = p.Sent+packs[m.Pack].Size, s.sentPacks+1 })
+			s.report(func(p *Progress) {
+				p.Sent += packs[m.Pack].Size
+				s.sentPacks++
+			})
 			return nil
 		})
 	}
@@ -247,8 +261,10 @@ func (s *sender) sendPack(ctx context.Context, p api.Pack, from packSource, node
 		first := sections[0].member
 		err = &changedError{cmp.Or(first.origin.localPath(first.Path), first.Path)}
 	}
-	if _, changed := errors.AsType[*changedError](err); changed && s.originals == nil { // a Keeper needs it for the other packs
-		_ = os.Remove(from.group.file) // the stat cache must not repeat it
+	// The stat cache must not return this index again. A Keeper still needs it, for the other packs of the group.
+	_, changed := errors.AsType[*changedError](err)
+	if changed && s.originals == nil {
+		_ = os.Remove(from.group.file)
 	}
 	return err
 }
@@ -286,7 +302,11 @@ func writeSections(ctx context.Context, to io.Writer, sections []section) error 
 		unchanged := func(now fileStat) bool {
 			return now.size == s.member.Size() && (s.member.MTime == 0 || cmp.Or(now.mtime, 1) == s.member.MTime)
 		}
-		if err := s.read(ctx, unchanged, func(b []byte) error { _, err := w.Write(b); return err }); err != nil {
+		write := func(b []byte) error {
+			_, err := w.Write(b)
+			return err
+		}
+		if err := s.read(ctx, unchanged, write); err != nil {
 			return err
 		}
 	}

@@ -13,7 +13,11 @@ import (
 // ExpandHome replaces a leading ~ with the user's home directory. Shells do not expand it after a = or in quotes.
 func ExpandHome(p string) string {
 	rest, ok := strings.CutPrefix(p, "~")
-	if home := HomeDir(); ok && home != "" && (rest == "" || os.IsPathSeparator(rest[0])) {
+	home := HomeDir()
+	if !ok || home == "" {
+		return p
+	}
+	if rest == "" || os.IsPathSeparator(rest[0]) { // not ~user
 		return home + rest
 	}
 	return p

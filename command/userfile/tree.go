@@ -11,7 +11,8 @@ func TreeSize(path string) (size int64) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return 0
-	} else if !info.IsDir() {
+	}
+	if !info.IsDir() {
 		return info.Size()
 	}
 	_ = filepath.Walk(path+"/", func(_ string, info fs.FileInfo, err error) error {

@@ -20,46 +20,76 @@ const headBytes = 64 << 10
 // recognized by its first bytes; any other was probably named by accident. A symbolic link is followed, and a pipe or device receives the
 // content.
 func Replace(name string, mode fs.FileMode, kind string, recognize func(head []byte) bool, write func(*os.File) error) error {
-	target, dir, stream := name, filepath.Dir(name), false
-	switch info, err := os.Stat(name); {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		return exit.Usagef("write the %s: %v", kind, err)
-	case info.IsDir():
-		return exit.Usagef("write the %s to %q: it is a folder\nname a file", kind, name)
-	case !info.Mode().IsRegular():
-		dir, stream = "", true
-	default:
-		head, err := ReadFile(name, headBytes)
-		if err == nil {
-			target, err = filepath.EvalSymlinks(name)
-		}
-		if err != nil {
-			return exit.Usagef("write the %s: %v", kind, err)
-		}
-		if len(head) > 0 && !recognize(head) {
-			return exit.Usagef("write the %s to %q: the file exists, and is not a %s\nname another file, or remove it first",
-				kind, name, kind)
-		}
+	target, err := replaceable(name, kind, recognize)
+	if err != nil {
+		return err
+	}
+	dir := os.TempDir()
+	if target != "" {
 		dir = filepath.Dir(target)
 	}
 	f, err := os.CreateTemp(dir, ".sheaf-*")
 	if err != nil {
 		return exit.Usagef("write the %s to %q: %v", kind, name, errors.Unwrap(err))
 	}
-	defer func() { _, _ = f.Close(), os.Remove(f.Name()) }() // both fail after the rename
+	defer func() { // after the rename, both fail harmlessly
+		_ = f.Close()
+		_ = os.Remove(f.Name())
+	}()
 	if err := write(f); err != nil {
 		return err
 	}
-	if stream {
+	if target == "" {
 		err = copyToStream(f, name)
-	} else if err = errors.Join(f.Chmod(mode), f.Sync(), f.Close()); err == nil {
-		err = durable.Rename(f.Name(), target)
+	} else {
+		err = commit(f, target, mode)
 	}
 	if err != nil {
 		return fmt.Errorf("write the %s to %q: %w", kind, name, err)
 	}
 	return nil
+}
+
+// WritePrivate atomically replaces a file, whatever it contains, by one that only the user can read.
+func WritePrivate(name, kind, content string) error {
+	return Replace(name, 0o600, kind, func([]byte) bool { return true }, func(f *os.File) error {
+		_, err := f.WriteString(content)
+		return err
+	})
+}
+
+// replaceable returns the file that Replace may rename over, or "" if name is a pipe or a device.
+func replaceable(name, kind string, recognize func(head []byte) bool) (target string, err error) {
+	info, err := os.Stat(name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return name, nil
+	case err != nil:
+		return "", exit.Usagef("write the %s: %v", kind, err)
+	case info.IsDir():
+		return "", exit.Usagef("write the %s to %q: it is a folder\nname a file", kind, name)
+	case !info.Mode().IsRegular():
+		return "", nil
+	}
+	head, err := ReadFile(name, headBytes)
+	if err == nil {
+		target, err = filepath.EvalSymlinks(name)
+	}
+	if err != nil {
+		return "", exit.Usagef("write the %s: %v", kind, err)
+	}
+	if len(head) > 0 && !recognize(head) {
+		return "", exit.Usagef("write the %s to %q: the file exists, and is not a %s\nname another file, or remove it first",
+			kind, name, kind)
+	}
+	return target, nil
+}
+
+func commit(f *os.File, target string, mode fs.FileMode) error {
+	if err := errors.Join(f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return durable.Rename(f.Name(), target)
 }
 
 func copyToStream(src *os.File, name string) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,7 +25,7 @@ import (
 const (
 	// readDirBatch is the number of directory entries in memory at a time.
 	readDirBatch = 1024
-	// maxWarnings limits the unreadable directories and the links that are named.
+	// maxWarnings limits how many unreadable directories and links the warnings name.
 	maxWarnings = 5
 )
 
@@ -43,73 +44,90 @@ type walker struct {
 	out      *outDir
 	dirsOnly bool
 
-	skipped, outside []string // links that ** has not followed, and those that have led it out of its directory
+	skipped []string // links that ** has not followed, because it had entered their targets already
+	outside []string // links that have led ** out of its directory
 
-	sawOut bool     // why there may be no match
-	dirs   []string // those that match, but are no items
+	sawOut bool     // matches below -o were left out
+	dirs   []string // directories that match, but are left out because the glob takes files
 }
 
 // expand appends the matches of a glob, in the shell's order for each alternative of its braces.
 func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 	w := &walker{list: l, out: out}
-	word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: glob}}}
-	syntax.SplitBraces(word)
-	before, prefix := len(l.values), fixedPrefix(glob)
-	bounds := []int{before}
-	for alternative, err := range expand.BracesSeq(nil, word) {
+	first := len(l.values)
+	bounds := []int{first} // of the matches of each alternative
+	for alternative, err := range expandBraces(glob) {
 		if err == nil {
 			err = w.expand(ctx, alternative.Lit())
 		}
-		if _, ok := errors.AsType[*sheaf.Error](err); ok || ctx.Err() != nil {
+		_, isExplained := errors.AsType[*sheaf.Error](err)
+		if isExplained || ctx.Err() != nil {
 			return errors.Join(err, ctx.Err())
-		} else if err != nil {
+		}
+		if err != nil {
 			return sheaf.Invalid.Errorf("invalid glob %q: %v", glob, err).WithHint(`write \[ and \{ for the characters themselves`)
 		}
 		bounds = append(bounds, len(l.values))
 	}
-	order := ShellOrder(ctx, l.values[before:])
+	if len(l.values) == first {
+		return sheaf.Invalid.Errorf("%q matches nothing", glob).WithHint(w.noMatchHint(glob))
+	}
+	order := ShellOrder(ctx, l.values[first:])
 	for i, end := range bounds[1:] {
 		slices.SortFunc(l.values[bounds[i]:end], order)
 	}
-	l.skips = slices.Grow(l.skips, len(l.values)-before)
-	for m := before; m < len(l.values); m++ {
+	prefix := fixedPrefix(glob)
+	l.skips = slices.Grow(l.skips, len(l.values)-first)
+	for m := first; m < len(l.values); m++ {
 		path := GuardDash(l.values[m])
-		l.skips = append(l.skips, uint16(len(prefix)+len(path)-len(l.values[m])))
+		guard := len(path) - len(l.values[m])
+		l.skips = append(l.skips, uint16(guard+len(prefix)))
 		l.values[m] = path
 	}
-	if len(l.values) > before {
-		l.noteDirs(glob, w.dirs)
-		w.warnLinks(glob)
-		return nil
-	}
-	e := sheaf.Invalid.Errorf("%q matches nothing", glob)
-	literal := glob // up to the end of the last name with a bracket
-	if i := strings.LastIndexByte(glob, '['); i >= 0 {
-		name, _, _ := strings.Cut(glob[i:], "/")
-		literal = glob[:i] + name
-	}
-	switch {
-	case strings.Contains(literal, "[") && exists(literal):
-		return e.WithHint("[...] matches one of the characters within; for the brackets themselves, write " +
-			output.ShellQuote(strings.ReplaceAll(literal, "[", `\[`)+glob[len(literal):]))
-	case w.sawOut:
-		return e.WithHint("globs never match below -o: choose a directory for -o that does not contain the items")
-	case len(w.dirs) > 0:
-		return e.WithHint(fmt.Sprintf("it matches only directories: write %s for them, or %s for their files",
-			output.ShellQuote(glob+"/"), output.ShellQuote(glob+"/**")))
-	case len(l.Warnings) > 0:
-		return e.WithHint(l.Warnings[len(l.Warnings)-1])
-	case prefix != "" && !exists(prefix):
-		return e.WithHint(fmt.Sprintf("there is no directory %q", prefix))
-	}
-	return e.WithHint("* matches neither a slash nor a leading dot; **/ matches any number of directories")
+	l.noteDirs(glob, w.dirs)
+	w.warnLinks(glob)
+	return nil
 }
 
-// noteDirs says that a glob has skipped directories, which a shell would pass on. With ** or another argument for them, that is meant.
+// expandBraces returns the alternatives of a word, as a shell expands {a,b} and {1..9}.
+func expandBraces(s string) iter.Seq2[*syntax.Word, error] {
+	word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: s}}}
+	syntax.SplitBraces(word)
+	return expand.BracesSeq(nil, word)
+}
+
+// noMatchHint returns the most likely reason why the walk of a glob has found nothing.
+func (w *walker) noMatchHint(glob string) string {
+	if bracket := strings.LastIndexByte(glob, '['); bracket >= 0 {
+		name, _, _ := strings.Cut(glob[bracket:], "/")
+		literal := glob[:bracket] + name
+		if exists(literal) {
+			escaped := strings.ReplaceAll(literal, "[", `\[`) + glob[len(literal):]
+			return "[...] matches one of the characters within; for the brackets themselves, write " + output.ShellQuote(escaped)
+		}
+	}
+	prefix, warnings := fixedPrefix(glob), w.list.Warnings
+	switch {
+	case w.sawOut:
+		return "globs never match below -o: choose a directory for -o that does not contain the items"
+	case len(w.dirs) > 0:
+		return fmt.Sprintf("it matches only directories: write %s for them, or %s for their files",
+			output.ShellQuote(glob+"/"), output.ShellQuote(glob+"/**"))
+	case len(warnings) > 0:
+		return warnings[len(warnings)-1]
+	case prefix != "" && !exists(prefix):
+		return fmt.Sprintf("there is no directory %q", prefix)
+	}
+	return "* matches neither a slash nor a leading dot; **/ matches any number of directories"
+}
+
+// noteDirs reports that a glob has skipped directories, which a shell would have passed on. It is silent if the glob has **, or if
+// another argument reaches into those directories.
 func (l *List) noteDirs(glob string, dirs []string) {
-	if len(dirs) == 0 || strings.Contains(glob, "**") || slices.ContainsFunc(l.options.Args, func(arg string) bool {
+	reachesDeeper := func(arg string) bool {
 		return strings.HasPrefix(arg, fixedPrefix(glob)) && strings.Count(arg, "/") > strings.Count(glob, "/")
-	}) {
+	}
+	if len(dirs) == 0 || strings.Contains(glob, "**") || slices.ContainsFunc(l.options.Args, reachesDeeper) {
 		return
 	}
 	noun := "directories, such as"
@@ -141,7 +159,8 @@ func (w *walker) expand(ctx context.Context, glob string) error {
 		if err != nil {
 			return err
 		}
-		if !s.deep || len(segments) == 0 || !segments[len(segments)-1].deep {
+		repeatsDeep := s.deep && len(segments) > 0 && segments[len(segments)-1].deep
+		if !repeatsDeep {
 			segments = append(segments, s)
 		}
 	}
@@ -164,7 +183,9 @@ func parseSegment(part string) (segment, error) {
 	if !pattern.HasMeta(part, 0) {
 		return segment{literal: escapedCharacter.ReplaceAllString(part, "$1")}, nil
 	}
-	if suffix, ok := strings.CutPrefix(part, "*"); ok && !isGlob(suffix) { // the usual case, ten times faster
+	// A pattern such as *.jpg is the usual case, and ten times faster without a regular expression.
+	suffix, ok := strings.CutPrefix(part, "*")
+	if ok && !isGlob(suffix) {
 		return segment{match: func(name string) bool { return name[0] != '.' && strings.HasSuffix(name, suffix) }}, nil
 	}
 	expr, err := pattern.Regexp(part, pattern.EntireString)
@@ -172,8 +193,8 @@ func parseSegment(part string) (segment, error) {
 		return segment{}, err
 	}
 	re, err := regexp.Compile(expr)
-	dot := strings.HasPrefix(part, ".") || strings.HasPrefix(part, `\.`)
-	return segment{match: func(name string) bool { return (dot || name[0] != '.') && re.MatchString(name) }}, err
+	matchesHidden := strings.HasPrefix(part, ".") || strings.HasPrefix(part, `\.`)
+	return segment{match: func(name string) bool { return (matchesHidden || name[0] != '.') && re.MatchString(name) }}, err
 }
 
 // walk matches segments in dir, which is empty or ends with a slash.
@@ -181,7 +202,8 @@ func (w *walker) walk(ctx context.Context, dir string, segments []segment) error
 	s := segments[0]
 	if s.deep {
 		return w.descend(ctx, dir, segments)
-	} else if s.match != nil {
+	}
+	if s.match != nil {
 		return w.scan(ctx, dir, "", segments, nil)
 	}
 	if len(segments) > 1 {
@@ -198,7 +220,8 @@ func (w *walker) walk(ctx context.Context, dir string, segments []segment) error
 	return w.add(dir, s.literal, info.Mode())
 }
 
-// scan reads a directory once, for a wildcard or, with d, for ** and the segment after it. Behind a link, resolved is its real path.
+// scan reads a directory once, and matches segments in it. Either the first segment has a wildcard, or it is ** and d is its walk. If
+// that walk has come through a link, resolved is the real path of dir.
 func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segment, d *descent) error {
 	if w.skipOut(dir + ".") {
 		return nil
@@ -206,15 +229,15 @@ func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segm
 	rest := segments
 	if d != nil {
 		if first, ok := d.roots[resolved]; ok {
-			d.again = append(d.again, [2]string{dir, first})
+			d.aliases = append(d.aliases, alias{name: dir, entered: first})
 			return nil
 		}
 		rest = segments[1:]
 	}
-	var subdirs, matched []string // entered after the directory is closed
+	var subdirs, matched []string // they are entered after the directory is closed, to keep few files open
 	err := w.eachEntry(ctx, dir, func(name string, mode fs.FileMode) error {
 		switch {
-		case d == nil || name[0] == '.':
+		case d == nil || name[0] == '.': // only ** descends, and not into hidden directories
 		case mode.IsDir():
 			subdirs = append(subdirs, name)
 		case isDir(dir, name, mode):
@@ -273,11 +296,11 @@ func (w *walker) warn(dir string, err error) {
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return
 	}
-	switch l := w.list; {
-	case len(l.Warnings) < maxWarnings:
-		l.Warnings = append(l.Warnings, fmt.Sprintf("skipped directory %q: %v", dir, cause(err)))
-	case len(l.Warnings) == maxWarnings:
-		l.Warnings = append(l.Warnings, "skipped more directories that cannot be read")
+	switch count := len(w.list.Warnings); {
+	case count < maxWarnings:
+		w.list.warnf("skipped directory %q: %v", dir, cause(err))
+	case count == maxWarnings:
+		w.list.warnf("skipped more directories that cannot be read")
 	}
 }
 

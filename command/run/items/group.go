@@ -32,15 +32,18 @@ func (l *List) group(ctx context.Context) error {
 	order := groupedOrder(keys)
 	values, position := make([]string, len(order)), make([]int32, len(order))
 	for i, m := range order {
-		values[i], position[m] = l.values[m], int32(i)
+		values[i] = l.values[m]
+		position[m] = int32(i)
 		if i == 0 || keys[m] != keys[order[i-1]] {
-			l.keys, l.starts = append(l.keys, keys[m]), append(l.starts, int32(i))
+			l.keys = append(l.keys, keys[m])
+			l.starts = append(l.starts, int32(i))
 		}
 	}
 	for name, m := range l.inOut {
 		l.inOut[name] = int(position[m])
 	}
-	l.values, l.skips, l.starts = values, nil, append(l.starts, int32(len(values)))
+	l.values, l.skips = values, nil
+	l.starts = append(l.starts, int32(len(values)))
 	for i := range l.keys {
 		if err := l.checkCaptures(re, i); err != nil {
 			return err
@@ -55,16 +58,19 @@ func (l *List) group(ctx context.Context) error {
 	return l.checkEven()
 }
 
-// groupedOrder returns the indexes of the keys, with each one moved up to the earlier ones that equal it.
+// groupedOrder returns the indexes of keys in an order in which equal keys are adjacent. Groups are in the order of their first members.
 func groupedOrder(keys []string) []int32 {
-	first, firsts, order := map[string]int32{}, make([]int32, len(keys)), make([]int32, len(keys))
+	firstByKey := map[string]int32{}
 	for m, key := range slices.Backward(keys) {
-		first[key] = int32(m)
+		firstByKey[key] = int32(m)
 	}
+	order := make([]int32, len(keys))
+	first := make([]int32, len(keys))
 	for m, key := range keys {
-		order[m], firsts[m] = int32(m), first[key]
+		order[m] = int32(m)
+		first[m] = firstByKey[key]
 	}
-	slices.SortFunc(order, func(a, b int32) int { return int(cmp.Or(firsts[a]-firsts[b], a-b)) })
+	slices.SortFunc(order, func(a, b int32) int { return int(cmp.Or(first[a]-first[b], a-b)) })
 	return order
 }
 
@@ -73,22 +79,26 @@ func (l *List) warnUnsorted(ctx context.Context) {
 	var names []string
 	var unsorted []int
 	for i := range l.keys {
-		if first, end := l.Members(i); !slices.IsSorted(l.values[first:end]) {
-			names, unsorted = append(names, l.values[first:end]...), append(unsorted, i)
+		first, end := l.Members(i)
+		if !slices.IsSorted(l.values[first:end]) {
+			names = append(names, l.values[first:end]...)
+			unsorted = append(unsorted, i)
 		}
 	}
 	byLocale, byVersion := ShellOrder(ctx, names), sortOrder(ctx, names, "-zV")
 	for _, i := range unsorted {
 		first, end := l.Members(i)
-		if group := l.values[first:end]; !slices.IsSortedFunc(group, byLocale) && !slices.IsSortedFunc(group, byVersion) {
-			l.Warnings = append(l.Warnings, fmt.Sprintf("group %q has the order of the list, which is not sorted: %q\n"+
+		group := l.values[first:end]
+		if !slices.IsSortedFunc(group, byLocale) && !slices.IsSortedFunc(group, byVersion) {
+			l.warnf("group %q has the order of the list, which is not sorted: %q\n"+
 				"if that is not meant, as with find, pipe the list through `| sort` (with -0, `| sort -z`)",
-				l.keys[i], group[:min(len(group), maxNamed)]))
+				l.keys[i], group[:min(len(group), maxNamed)])
 			return
 		}
 	}
 }
 
+// groupKey returns the captures of re in a value, joined by underscores, or the whole match if re captures nothing.
 func groupKey(re *regexp.Regexp, value string, isFile bool) (key string, ok bool) {
 	if isFile && strings.HasPrefix(value, "./-") {
 		value = value[len("./"):]
@@ -108,7 +118,8 @@ func (l *List) checkCaptures(re *regexp.Regexp, item int) error {
 	first, end := l.Members(item)
 	want := re.FindStringSubmatch(l.values[first])
 	for _, path := range l.values[first+1 : end] {
-		if got := re.FindStringSubmatch(path); got != nil && want != nil && !slices.Equal(got[1:], want[1:]) {
+		got := re.FindStringSubmatch(path)
+		if got != nil && want != nil && !slices.Equal(got[1:], want[1:]) {
 			return sheaf.Invalid.Errorf("%q and %q have different captures, but the same key %q", l.values[first], path, l.keys[item]).
 				WithHint("capture the whole key with one pair of parentheses")
 		}
@@ -116,21 +127,21 @@ func (l *List) checkCaptures(re *regexp.Regexp, item int) error {
 	return nil
 }
 
-// checkEven returns an error that names groups of each size, if they differ.
+// checkEven returns an error if the groups differ in size. It names a group of the usual size too, because either may be incomplete.
 func (l *List) checkEven() error {
 	counts, usual := map[int]int{}, 0
 	for i := range l.keys {
 		first, end := l.Members(i)
 		size := end - first
 		counts[size]++
-		if counts[size] > counts[usual] || counts[size] == counts[usual] && size > usual {
+		if cmp.Or(counts[size]-counts[usual], size-usual) > 0 { // of equally common sizes, the larger one is usual
 			usual = size
 		}
 	}
 	if len(counts) <= 1 {
 		return nil
 	}
-	var common, named []string // either kind may be the incomplete one
+	var common, named []string
 	for i := range l.keys {
 		first, end := l.Members(i)
 		list, limit := &named, maxNamed

@@ -11,13 +11,16 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 )
 
-// descent is the walk of one **. It follows links after all real directories, so that it enters each directory once, and by its own name
-// if it can.
+// descent is the walk of one **. It follows links only after all real directories, so that it enters each directory once, and by its
+// own name if possible.
 type descent struct {
-	links []string          // to directories; they have yet to be followed
-	roots map[string]string // the names of the start and of the followed links, by their real paths; nil until a link is followed
-	again [][2]string       // names that were not entered, each with the name that was
+	links   []string          // links to directories that have yet to be followed
+	roots   map[string]string // maps the real paths of the start and of the followed links to their names; nil until a link is followed
+	aliases []alias
 }
+
+// alias is a second name of a directory that a walk has entered.
+type alias struct{ name, entered string }
 
 // descend matches segments, which begin with **, in dir.
 func (w *walker) descend(ctx context.Context, dir string, segments []segment) error {
@@ -34,7 +37,7 @@ func (w *walker) descend(ctx context.Context, dir string, segments []segment) er
 		for _, link := range links {
 			target := realPath(link)
 			if first, ok := d.entered(target); ok {
-				d.again = append(d.again, [2]string{link, first})
+				d.aliases = append(d.aliases, alias{name: link, entered: first})
 				continue
 			}
 			count := len(w.list.values)
@@ -42,7 +45,8 @@ func (w *walker) descend(ctx context.Context, dir string, segments []segment) er
 				return err
 			}
 			d.roots[target] = link
-			if _, inside := below(start, target); !inside && len(w.list.values) > count {
+			_, inside := below(start, target)
+			if !inside && len(w.list.values) > count {
 				outside = append(outside, link)
 			}
 		}
@@ -50,9 +54,10 @@ func (w *walker) descend(ctx context.Context, dir string, segments []segment) er
 	w.outside = append(w.outside, outside...)
 	found := w.list.values[before:]
 	slices.Sort(found)
-	for _, names := range d.again { // only those that would have added items matter
-		if i, _ := slices.BinarySearch(found, names[1]); i < len(found) && strings.HasPrefix(found[i], names[1]) {
-			w.skipped = append(w.skipped, names[0])
+	for _, a := range d.aliases { // an alias matters only if its directory has items
+		i, _ := slices.BinarySearch(found, a.entered)
+		if i < len(found) && strings.HasPrefix(found[i], a.entered) {
+			w.skipped = append(w.skipped, a.name)
 		}
 	}
 	return nil
@@ -60,7 +65,8 @@ func (w *walker) descend(ctx context.Context, dir string, segments []segment) er
 
 // entered returns the name by which the walk has entered a real path, if it has.
 func (d *descent) entered(path string) (name string, ok bool) {
-	for rest := ""; ; {
+	rest := ""
+	for {
 		if root, ok := d.roots[path]; ok {
 			return root + rest, true
 		}
@@ -69,10 +75,10 @@ func (d *descent) entered(path string) (name string, ok bool) {
 			return "", false
 		}
 		f, err := os.Open(parent)
-		if err != nil { // so the walk has not seen what is in it
+		if err != nil { // the walk could not read it either
 			return "", false
 		}
-		_ = f.Close() // not used
+		_ = f.Close() // nothing was read
 		path, rest = parent, base+"/"+rest
 	}
 }
@@ -88,7 +94,7 @@ func realPath(dir string) string {
 	return filepath.Clean(dir)
 }
 
-// warnLinks tells where ** has not followed a link, and where one has led it elsewhere.
+// warnLinks reports the links that ** has not followed, and those that have led it out of its directory.
 func (w *walker) warnLinks(glob string) {
 	warn := func(links []string, format string) {
 		slices.Sort(links)
@@ -100,7 +106,7 @@ func (w *walker) warnLinks(glob string) {
 		if len(links) > maxWarnings {
 			names += " …"
 		}
-		w.list.Warnings = append(w.list.Warnings, fmt.Sprintf(format, output.ShellQuote(glob), output.Count(len(links), "link"), names))
+		w.list.warnf(format, output.ShellQuote(glob), output.Count(len(links), "link"), names)
 	}
 	warn(w.skipped, "%s enters each directory once, and skips %s to what it has under another name: %s")
 	warn(w.outside, "%s takes items from behind %s out of its directory, where find would not look: %s")

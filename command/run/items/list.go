@@ -5,6 +5,7 @@ package items
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strconv"
@@ -29,7 +30,7 @@ const (
 	Staged             // the job's own split finds the items, so the list is empty: URLs
 )
 
-// Options say where the items come from. At most one of Args, Stdin, Rows and Sweep may be set.
+// Options describe where the items come from. At most one of Args, Stdin, Rows and Sweep may be set.
 type Options struct {
 	Args  []string  // globs, paths and URLs
 	Stdin io.Reader // a value on each line
@@ -44,9 +45,9 @@ type Options struct {
 	OutDir    string    // -o
 	Amend     AmendFunc // optional
 
-	// Spent reports whether Amend has added a path whose task has deleted all its items. It may be nil.
+	// Spent reports whether a path that Amend has added belongs to a task that deleted all its items. It may be nil.
 	Spent   func(path string) bool
-	Streams []io.Writer // stdout and stderr, whose files are no items
+	Streams []io.Writer // stdout and stderr; files that they are redirected to are not items
 }
 
 // List holds the items of a run. An item has one member, or several if it is a group. A member has a value in each column.
@@ -62,9 +63,9 @@ type List struct {
 
 	options Options
 	arena   arena
-	numbers rows.Numbering // of rows
-	values  []string       // of all members, one after the other
-	sizes   []int64        // of each member's file, with -max-bytes
+	numbers rows.Numbering // the row numbers of a table
+	values  []string       // the values of all members, one member after the other
+	sizes   []int64        // the size of each member's file; set only with -max-bytes
 	skips   []uint16       // for each file of a glob, the length of the glob's fixed prefix; else listedPath
 	base    string         // common directory of the listed paths, absolute
 	workDir string         // absolute
@@ -73,8 +74,8 @@ type List struct {
 	piped  bool // the values are in the order of stdin
 	pieces []pieceItem
 
-	keys     []string // of each group or numbered batch
-	starts   []int32  // first member of each of them, and the end of the last
+	keys     []string // the key of each group or numbered batch
+	starts   []int32  // the first member of each of them, followed by the number of members
 	numbered bool     // the items are batches
 	ownOut   bool     // each batch has its own path below -o
 }
@@ -112,13 +113,18 @@ func Read(ctx context.Context, o Options) (*List, error) {
 
 func (o *Options) check() error {
 	var given []string
-	for name, set := range map[string]bool{"files": len(o.Args) > 0, "-rows": o.Rows != nil, "-sweep": len(o.Sweep) > 0,
-		"stdin": o.Stdin != nil} {
-		if set {
-			given = append(given, name)
-		}
+	if o.Rows != nil {
+		given = append(given, "-rows")
 	}
-	slices.Sort(given)
+	if len(o.Sweep) > 0 {
+		given = append(given, "-sweep")
+	}
+	if len(o.Args) > 0 {
+		given = append(given, "files")
+	}
+	if o.Stdin != nil {
+		given = append(given, "stdin")
+	}
 	batched := o.BatchSize != 0 || o.MaxBytes != 0
 	switch {
 	case len(given) > 1:
@@ -139,12 +145,17 @@ func (o *Options) check() error {
 	return nil
 }
 
+func (l *List) warnf(format string, args ...any) {
+	l.Warnings = append(l.Warnings, fmt.Sprintf(format, args...))
+}
+
 func (l *List) readSweep() error {
 	sweep, err := shard.NewSweep(l.options.Sweep)
 	if err != nil {
 		return err
 	}
-	l.Kind, l.Columns = Sweep, (&sheaf.Split{Sweep: l.options.Sweep}).Columns()
+	split := sheaf.Split{Sweep: l.options.Sweep}
+	l.Kind, l.Columns = Sweep, split.Columns()
 	return sweep.Each(func(row []string) error {
 		l.addRow(row)
 		return nil
@@ -178,6 +189,29 @@ func (l *List) Number(item int) int {
 		return item + 1
 	}
 	return l.numbers.Number(item)
+}
+
+// Numbered reports whether the items are batches with a number.
+func (l *List) Numbered() bool { return l.numbered }
+
+// Item returns the item that a member belongs to.
+func (l *List) Item(member int) int {
+	if l.starts == nil {
+		return member
+	}
+	item, found := slices.BinarySearch(l.starts, int32(member))
+	if !found {
+		item--
+	}
+	return item
+}
+
+// TaskName returns the name of a partition with count consecutive members.
+func (l *List) TaskName(first, count int) string {
+	if count == 1 || l.starts != nil {
+		return l.Name(l.Item(first))
+	}
+	return l.rangeName(first, count)
 }
 
 // CheckColumns returns an error if a row omits a column that the command uses.
@@ -216,15 +250,24 @@ func (l *List) Files(item int) []string {
 
 // Grouped reports whether the items are the groups of -group-by.
 func (l *List) Grouped() bool {
-	return l.options.GroupBy != "" || l.Split != nil && l.Split.GroupBy != ""
+	if l.Kind == Staged {
+		return l.Split.GroupBy != ""
+	}
+	return l.options.GroupBy != ""
 }
 
 // Batched reports whether -n or -max-bytes puts several items into a partition.
 func (l *List) Batched() bool {
-	if l.Kind == Staged {
-		return !l.Split.HasItem() && !l.Grouped() || l.Split.Each && (l.Split.BatchSize > 1 || l.Split.MaxBytes > 0)
+	if l.Kind != Staged {
+		if l.options.BatchSize == 0 {
+			return l.options.MaxBytes > 0
+		}
+		return l.options.BatchSize > 1
 	}
-	return l.options.BatchSize > 1 || l.options.BatchSize == 0 && l.options.MaxBytes > 0
+	if !l.Split.HasItem() && !l.Grouped() {
+		return true
+	}
+	return l.Split.Each && (l.Split.BatchSize > 1 || l.Split.MaxBytes > 0)
 }
 
 // OutDir returns the directory of -o.

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// ShellOrder returns a function that compares these names as the caller's shell does: by the collation of the locale. Only the C library
-// knows that, so it asks the machine's sort.
+// ShellOrder returns a function that compares these names as the caller's shell does, by the collation of the locale. Only the C library
+// implements that, so it runs the machine's sort.
 func ShellOrder(ctx context.Context, names []string) func(a, b string) int {
 	locale := cmp.Or(os.Getenv("LC_ALL"), os.Getenv("LC_COLLATE"), os.Getenv("LANG"), "C")
 	if locale == "C" || locale == "POSIX" || strings.HasPrefix(locale, "C.") {
@@ -33,7 +33,10 @@ func sortOrder(ctx context.Context, names []string, flags string) func(a, b stri
 		sort.Stdin, sort.Stdout = strings.NewReader(input), &sorted
 		return sort.Run()
 	}
-	if run(flags+"c") == nil || run(flags) != nil || strings.Count(sorted.String(), "\x00") != len(names) { // -c takes linear time
+	if run(flags+"c") == nil { // they are in that order already; this check takes linear time
+		return strings.Compare
+	}
+	if run(flags) != nil || strings.Count(sorted.String(), "\x00") != len(names) {
 		return strings.Compare
 	}
 	ranks := make(map[string]int, len(names))

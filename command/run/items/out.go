@@ -15,11 +15,12 @@ import (
 // maxName is the longest name of a file in bytes on common file systems.
 const maxName = 255
 
-// outDir is the directory of -o without links in its path. It is nil if there is none yet.
+// outDir is the directory of -o, with links resolved. A nil outDir does not exist yet, and contains nothing.
 type outDir struct {
 	path string
 
-	lastDir, lastResolved string // most paths are in the directory of the previous one
+	// The directory of the previous path, as given and with links resolved. Most paths share their directory with the one before.
+	lastDir, lastResolved string
 }
 
 func (l *List) resolveOutDir() (*outDir, error) {
@@ -28,7 +29,7 @@ func (l *List) resolveOutDir() (*outDir, error) {
 	}
 	dir, err := os.Getwd()
 	if err == nil {
-		l.workDir, err = filepath.EvalSymlinks(dir) // so that a leading .. leads where the kernel goes
+		l.workDir, err = filepath.EvalSymlinks(dir) // a leading .. then resolves as it does in the kernel
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find the working directory: %w", err)
@@ -43,21 +44,21 @@ func (l *List) resolveOutDir() (*outDir, error) {
 // contains reports whether an absolute path, or the target of its link, is the directory or is below it.
 func (o *outDir) contains(path string) bool { return len(o.locate(path)) > 0 }
 
-// locate returns where an absolute path and the target of its link are below the directory.
+// locate returns the names, relative to the directory, of an absolute path and of the target of its link, as far as they are below it.
 func (o *outDir) locate(path string) (names []string) {
 	if o == nil {
 		return nil
 	}
 	if dir := filepath.Dir(path); dir != o.lastDir {
 		o.lastDir = dir
-		o.lastResolved, _ = filepath.EvalSymlinks(dir) // a missing directory is below nothing
+		o.lastResolved, _ = filepath.EvalSymlinks(dir) // "" if it is missing, which matches nothing
 	}
 	path = filepath.Join(o.lastResolved, filepath.Base(path))
 	if name, ok := below(o.path, path); ok {
 		names = append(names, filepath.ToSlash(name))
 	}
 	if _, err := os.Readlink(path); err == nil {
-		target, _ := filepath.EvalSymlinks(path) // likewise
+		target, _ := filepath.EvalSymlinks(path) // "" if the link dangles
 		if name, ok := below(o.path, target); ok {
 			names = append(names, filepath.ToSlash(name))
 		}
@@ -68,7 +69,7 @@ func (o *outDir) locate(path string) (names []string) {
 // Out returns an item's own path below -o, with slashes. It is "" for -o itself.
 func (l *List) Out(item int) string {
 	switch {
-	case l.Kind == None || l.Batched() && !l.ownOut:
+	case l.Kind == None, l.Batched() && !l.ownOut:
 		return ""
 	case l.keys != nil:
 		return escapeName(l.keys[item])
@@ -100,10 +101,12 @@ func (l *List) Out(item int) string {
 	return strings.Join(names, "/")
 }
 
-// OutHasExtension reports whether a dot in Out begins an extension. That of a group does if all keys end like their first files.
+// OutHasExtension reports whether a dot in Out begins an extension. For groups, that holds if each key has the extension of its first
+// file.
 func (l *List) OutHasExtension() bool {
 	for item, key := range l.keys {
-		if first, _ := l.Members(item); filepath.Ext(key) != filepath.Ext(l.values[first]) {
+		first, _ := l.Members(item)
+		if filepath.Ext(key) != filepath.Ext(l.values[first]) {
 			return false
 		}
 	}
@@ -137,7 +140,8 @@ func (l *List) CheckOutputs(output func(item int) string, shared bool) error {
 			return sheaf.Invalid.Errorf("the output of %q would replace the item %q", l.Name(i), l.values[member]).
 				WithHint("choose a directory for -o that does not contain the items")
 		}
-		if name := path[strings.LastIndexByte(path, '/')+1:]; len(name) > maxName {
+		name := path[strings.LastIndexByte(path, '/')+1:]
+		if len(name) > maxName {
 			return sheaf.Invalid.Errorf("the output of %q has a name of %d bytes", l.Name(i), len(name)).WithLimitf("%d bytes", maxName).
 				WithHint("shorten the values, or write them into a table for -rows, whose outputs are numbered")
 		}

@@ -7,16 +7,16 @@ import (
 
 // Piece is a part of a file or of stdin, between two records.
 type Piece struct {
-	File int    // the item that it is a part of; -1 for stdin
+	File int    // the index of its file in the list of files; -1 for stdin
 	Name string // its own base name, as in big.000003.csv
-	ID   string // identifies its place in the file, or its content if it is from stdin
+	ID   string // identifies its range in the file, or its content if it is from stdin
 	Path string // the temporary file that stands for {}; "" if the task reads the piece from stdin
 
-	// Before and After surround the task's command when it is shown, to say where the piece comes from.
+	// Before and After surround the task's command when it is printed, and show where the piece comes from.
 	Before, After string
 }
 
-// pieceItem is a piece with what it keeps of its file.
+// pieceItem is a piece as an item of a list.
 type pieceItem struct {
 	Piece
 	files []string // the file's path; nil for stdin
@@ -31,14 +31,16 @@ func (l *List) SetPieces(pieces []Piece) {
 		item := pieceItem{Piece: p, out: p.Name}
 		values[i] = GuardDash(p.Name)
 		if p.File >= 0 {
-			item.files, item.out = l.Files(p.File), path.Join(path.Dir(l.Out(p.File)), p.Name)
+			item.files = l.Files(p.File)
+			item.out = path.Join(path.Dir(l.Out(p.File)), p.Name)
 			if dir, _ := filepath.Split(item.files[0]); dir != "" {
 				values[i] = dir + p.Name
 			}
 		}
 		l.pieces[i] = item
 	}
-	l.Kind, l.Columns, l.values, l.skips, l.inOut = Pieces, []string{"1"}, values, nil, nil
+	l.Kind, l.Columns, l.values = Pieces, []string{"1"}, values
+	l.skips, l.inOut = nil, nil
 }
 
 // Piece returns an item of a list of pieces.

@@ -20,8 +20,9 @@ type Plan struct {
 	items  []int32
 	starts []int32 // index of each partition's first item, and the end; nil if each has one item
 
-	numbers []int32 // see Add
-	total   int
+	// A plan from PlanBatches has only some of the batches.
+	numbers []int32 // the index of each partition among all batches
+	total   int     // the number of all batches
 }
 
 // Plan returns the partitions of the items that keep accepts, or of all items if it is nil.
@@ -42,15 +43,19 @@ func (l *List) Plan(keep func(item int) bool, budget Budget) *Plan {
 	return p
 }
 
-// Cut divides items among batches. together says that they were one batch, which -max-bytes does not divide although they have grown.
+// Cut divides items into batches. If together is set, the items were one batch in an earlier run, and -max-bytes does not divide them
+// even if they have grown.
 func (l *List) Cut(items []int32, budget Budget, together bool) (batches [][]int32) {
 	var start, cost int
 	var size int64
 	o := &l.options
 	for index, item := range items {
 		itemCost, itemSize := budget.Cost(int(item)), l.size(int(item))
-		cost, size = cost+itemCost, size+itemSize
-		full := o.BatchSize > 0 && index-start == o.BatchSize || o.MaxBytes > 0 && size > o.MaxBytes && !together || cost > budget.Bytes
+		cost += itemCost
+		size += itemSize
+		hasCount := o.BatchSize > 0 && index-start == o.BatchSize
+		tooLarge := o.MaxBytes > 0 && size > o.MaxBytes && !together
+		full := hasCount || tooLarge || cost > budget.Bytes
 		if full && index > start {
 			batches = append(batches, items[start:index])
 			start, cost, size = index, itemCost, itemSize
@@ -62,12 +67,13 @@ func (l *List) Cut(items []int32, budget Budget, together bool) (batches [][]int
 	return batches
 }
 
-// PlanBatches returns a plan for some of total batches, to which Add adds them.
+// PlanBatches returns an empty plan for a list of total batches. Add selects the batches to run.
 func (l *List) PlanBatches(total int) *Plan { return &Plan{List: l, starts: []int32{0}, total: total} }
 
 // Add adds a batch to the result of PlanBatches. number is its index among all batches.
 func (p *Plan) Add(number int, items []int32) {
-	p.items, p.numbers = append(p.items, items...), append(p.numbers, int32(number))
+	p.items = append(p.items, items...)
+	p.numbers = append(p.numbers, int32(number))
 	p.starts = append(p.starts, int32(len(p.items)))
 }
 
@@ -107,7 +113,8 @@ func (l *List) NumberBatches(budget Budget, ownOut bool) {
 	if !l.Batched() || l.numbered || l.Kind == Staged {
 		return
 	}
-	l.starts, l.numbered, l.ownOut = l.Plan(nil, budget).starts, true, ownOut
+	l.starts = l.Plan(nil, budget).starts
+	l.numbered, l.ownOut = true, ownOut
 	l.keys = make([]string, len(l.starts)-1)
 	for i := range l.keys {
 		l.keys[i] = strconv.Itoa(i + 1)

@@ -9,14 +9,18 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// dropStreams leaves out the files that the run prints to. A task would read the output of other tasks, or its own without end.
+// dropStreams removes the files that stdout and stderr are redirected to. A task would otherwise read the output of other tasks, or its
+// own output without end.
 func (l *List) dropStreams() error {
 	var streams []fs.FileInfo
 	for _, w := range l.options.Streams {
-		if f, ok := w.(*os.File); ok {
-			if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
-				streams = append(streams, info)
-			}
+		f, ok := w.(*os.File)
+		if !ok {
+			continue
+		}
+		info, err := f.Stat()
+		if err == nil && info.Mode().IsRegular() {
+			streams = append(streams, info)
 		}
 	}
 	if len(streams) == 0 {
@@ -26,7 +30,8 @@ func (l *List) dropStreams() error {
 	for m, path := range l.values {
 		info, err := os.Stat(path)
 		if err == nil && slices.ContainsFunc(streams, func(s fs.FileInfo) bool { return os.SameFile(s, info) }) {
-			dropped, l.Notes = path, append(l.Notes, fmt.Sprintf("skipped %q: the output of this run goes to it", path))
+			dropped = path
+			l.Notes = append(l.Notes, fmt.Sprintf("skipped %q: the output of this run goes to it", path))
 			continue
 		}
 		l.values[n], l.skips[n] = path, l.skips[m]

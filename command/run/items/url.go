@@ -7,13 +7,10 @@ import (
 	"strconv"
 	"strings"
 
-	"mvdan.cc/sh/v3/expand"
-	"mvdan.cc/sh/v3/syntax"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// urlMount is where a job has the files of its URLs.
+// urlMount is the directory in which tasks find the files of URLs.
 const urlMount = "/in"
 
 var urlScheme = regexp.MustCompile(`^[a-z][a-z0-9+.-]*://`)
@@ -34,18 +31,19 @@ func cutGlob(url string) (source, glob string) {
 	return url[:i], url[i:]
 }
 
-// skipDotfiles returns the glob of a split in which, as in a shell, a wildcard does not match the leading dot of a name. A split cannot
-// keep ** out of hidden directories.
+// skipDotfiles rewrites a glob for a split so that, as in a shell, a wildcard does not match the leading dot of a name. The exception
+// is **, which a split cannot keep out of hidden directories.
 func skipDotfiles(glob string) string {
 	if path.Base(glob) == "**" && !strings.HasSuffix(glob, "/") {
 		glob += "/*"
 	}
 	names := strings.Split(glob, "/")
 	for i, name := range names {
-		switch rest, star := strings.CutPrefix(name, "*"); {
+		rest, star := strings.CutPrefix(name, "*")
+		switch {
 		case strings.HasPrefix(name, "?"):
 			names[i] = "[!.]" + name[1:]
-		case !star, strings.HasPrefix(rest, "*"):
+		case !star, strings.HasPrefix(rest, "*"): // no leading wildcard, or **
 		case rest == "" || rest[0] == '.':
 			names[i] = "[!.]" + name
 		default:
@@ -69,9 +67,7 @@ func expandURLs(args []string) (urls []string, err error) {
 			return nil, sheaf.Invalid.Errorf("cannot expand %q: a web server does not list its files", arg).
 				WithHint("name them, as in 'https://host/part{1..9}.csv', or append #list to the URL of a list")
 		}
-		word := &syntax.Word{Parts: []syntax.WordPart{&syntax.Lit{Value: arg}}}
-		syntax.SplitBraces(word)
-		for url, err := range expand.BracesSeq(nil, word) {
+		for url, err := range expandBraces(arg) {
 			if err != nil {
 				return nil, sheaf.Invalid.Errorf("cannot expand %q: %v", arg, err)
 			}
@@ -102,7 +98,8 @@ func (l *List) setURLs() error {
 			l.Split.Glob, l.Split.Match = "/"+skipDotfiles(glob), sheaf.MatchDirs
 		case glob != "":
 			l.Split.Glob = "/" + skipDotfiles(glob)
-		case len(urls) > 1: // padded, because the split sorts the paths
+		case len(urls) > 1:
+			// Each URL gets a numbered directory. Zeros keep the numbers in order when the split sorts the paths.
 			number := fmt.Sprintf("%0*d", len(strconv.Itoa(len(urls))), i+1)
 			in.Name, in.Mount = in.Name+number, urlMount+"/"+number
 		}
@@ -118,11 +115,15 @@ func (l *List) setURLs() error {
 func (l *List) Locate(file string) (url, relative string) {
 	for _, in := range l.Inputs {
 		relative, ok := strings.CutPrefix(file, in.Mount+"/")
+		if !ok {
+			continue
+		}
+		isList := isWebURL(in.Source) && strings.Contains(in.Source, "#")
+		isFile := path.Base(in.Source) == relative && !strings.HasSuffix(in.Source, "/")
 		switch {
-		case !ok:
-		case isWebURL(in.Source) && strings.Contains(in.Source, "#"):
+		case isList:
 			return relative, relative
-		case isWebURL(in.Source), path.Base(in.Source) == relative && !strings.HasSuffix(in.Source, "/"):
+		case isFile || isWebURL(in.Source):
 			url, _, _ = strings.Cut(in.Source, "?") // a query may be secret
 			return url, relative
 		default:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
@@ -22,8 +23,8 @@ const spoolBuffer = 1 << 20
 // file is a file or stream that is cut.
 type file struct {
 	name   string
-	path   string      // absolute: the threads that start tasks have their own working directory
-	item   int         // in the list of files; -1 for stdin
+	path   string      // absolute, because the threads that start tasks have their own working directory
+	item   int         // its index in the list of files; -1 for stdin
 	info   os.FileInfo // of the file when it was first opened
 	spool  *os.File    // the content, if it is a stream or was decompressed as a whole
 	digest string      // identifies the content: a hash of a stream, or the size and time of a file
@@ -124,7 +125,7 @@ func (f *file) source(in *os.File) records.Source {
 		Range: func(from, to int64) io.ReadCloser { return io.NopCloser(io.NewSectionReader(in, from, to-from)) }}
 }
 
-// stat records the state of a file, or spools it if it is a pipe, as that of <(…).
+// stat records the size and time of a file. It spools a file that can be read only once, such as the pipe of <(…).
 func (f *file) stat(ctx context.Context) (err error) {
 	if f.info, err = os.Stat(f.name); err != nil {
 		return err
@@ -151,7 +152,8 @@ func (f *file) stat(ctx context.Context) (err error) {
 	}
 	defer func() { _ = in.Close() }() // only read
 	if f.info.Mode().IsRegular() {
-		if n, _ := in.Read(make([]byte, 1)); n == 0 { // an empty file needs no spool
+		n, _ := in.Read(make([]byte, 1))
+		if n == 0 { // an empty file needs no spool
 			return nil
 		}
 		return f.spoolStream(ctx, io.NewSectionReader(in, 0, 1<<62))
@@ -159,7 +161,7 @@ func (f *file) stat(ctx context.Context) (err error) {
 	return f.spoolStream(ctx, in)
 }
 
-// inspect finds the format of a file, one of so many.
+// inspect detects the format of a file, and decompresses it if that is needed to cut it. files is the number of files in the set.
 func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 	if f.spool == nil {
 		if err := f.stat(ctx); err != nil {
@@ -170,24 +172,32 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 	if err != nil {
 		return err
 	}
-	src := f.source(in)
 	defer func() {
-		if in != f.spool { // also a spool that its decompressed content has replaced
+		// This also closes the spool of a compressed stream, once the decompressed content has replaced it.
+		if in != f.spool {
 			_ = in.Close() // only read
 		}
 	}()
+	src := f.source(in)
+	if err := f.detectFormat(ctx, o, src); err != nil {
+		return err
+	}
+	compression, inBlocks := src.Compression()
+	f.compressed = compression != ""
+	// A file that is not compressed in blocks is one piece. That is fine if there are enough other files to keep all tasks busy.
+	enoughFiles := files > 1 && files >= o.Tasks
+	if !f.compressed || inBlocks || enoughFiles {
+		return nil
+	}
+	return f.decompress(ctx, src)
+}
+
+// detectFormat sets the kind of the records and the header, as far as the options leave them open.
+func (f *file) detectFormat(ctx context.Context, o *Options, src records.Source) (err error) {
 	f.kind = o.Kind
 	if f.kind == "" {
-		if f.kind, err = records.DetectKind(ctx, src); err != nil {
+		if err := f.detectKind(ctx, src); err != nil {
 			return err
-		}
-		if f.kind == sheaf.RecordsLines {
-			var head headWriter
-			_ = src.Decompress(ctx, &head) // other errors recur when the file is cut
-			if err := rejectBinary(head); err != nil {
-				return err
-			}
-			f.mayBeTable = looksLikeTable(head)
 		}
 	}
 	if o.Header != nil {
@@ -195,15 +205,22 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 	} else if f.header, err = records.DetectHeader(ctx, src, f.kind); err != nil {
 		return err
 	}
-	if err := f.checkOptions(o); err != nil {
+	return f.checkOptions(o)
+}
+
+func (f *file) detectKind(ctx context.Context, src records.Source) (err error) {
+	f.kind, err = records.DetectKind(ctx, src)
+	if err != nil || f.kind != sheaf.RecordsLines {
 		return err
 	}
-	compression, inBlocks := src.Compression()
-	// An ordinary compressed file is one piece. That is fine only if other files keep the other tasks busy.
-	f.compressed = compression != ""
-	if !f.compressed || inBlocks || files >= o.Tasks && files > 1 {
-		return nil
-	}
+	var head headWriter
+	_ = src.Decompress(ctx, &head) // it fails when the head is full; other errors recur when the file is cut
+	f.mayBeTable = looksLikeTable(head)
+	return rejectBinary(head)
+}
+
+// decompress replaces the content of the file by a spool with its decompressed content.
+func (f *file) decompress(ctx context.Context, src records.Source) error {
 	content, err := createTemp()
 	if err != nil {
 		return err
@@ -218,11 +235,12 @@ func (f *file) inspect(ctx context.Context, o *Options, files int) error {
 
 // checkOptions rejects the options that do not suit the kind of records.
 func (f *file) checkOptions(o *Options) error {
+	headerless := []string{sheaf.RecordsParquet, sheaf.RecordsFASTA, sheaf.RecordsFASTQ}
 	switch {
 	case f.kind == sheaf.RecordsParquet && o.Pipe:
 		return sheaf.Invalid.New("a Parquet file cannot be read from stdin, because readers begin at its end").
 			WithHint("replace -pipe by -records parquet, and write {} for the piece")
-	case f.header.Lines > 0 && (f.kind == sheaf.RecordsParquet || f.kind == sheaf.RecordsFASTA || f.kind == sheaf.RecordsFASTQ):
+	case f.header.Lines > 0 && slices.Contains(headerless, f.kind):
 		return sheaf.Invalid.Errorf("-header is set, but %s has no header lines", f.kind).WithHint("leave it out")
 	case f.kind != sheaf.RecordsCSV && (o.Separator != "" || o.Quotes != ""):
 		return sheaf.Invalid.Errorf("-separator and -quotes are for CSV, but its records are %s", f.kind).WithHint("add -records csv")

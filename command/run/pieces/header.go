@@ -13,8 +13,8 @@ const (
 	tableRows = 5
 )
 
-// DoubtfulHeader returns a file whose pieces repeat a line that may be a record instead of the names of its columns, that line,
-// and its number.
+// DoubtfulHeader finds a file whose pieces all begin with a line that may be a record, not a header. It returns the file's name, that
+// line, and the number of header lines.
 func (s *Set) DoubtfulHeader() (name, line string, lines int) {
 	for _, f := range s.files {
 		if f.header.DoubtfulNames != "" && len(f.pieces) > 1 {
@@ -24,10 +24,13 @@ func (s *Set) DoubtfulHeader() (name, line string, lines int) {
 	return "", "", 0
 }
 
-// TableCutAsLines returns a file or stream that begins like a table, but is cut as lines because no name tells its kind.
+// TableCutAsLines returns the name of a file that begins like a table, but is cut as lines because it has no extension such as .csv.
 func (s *Set) TableCutAsLines() (name string) {
+	if s.options.Header != nil {
+		return ""
+	}
 	for _, f := range s.files {
-		if f.mayBeTable && f.header.Lines == 0 && s.options.Header == nil && len(f.pieces) > 1 {
+		if f.mayBeTable && f.header.Lines == 0 && len(f.pieces) > 1 {
 			return f.name
 		}
 	}
@@ -35,15 +38,20 @@ func (s *Set) TableCutAsLines() (name string) {
 }
 
 func looksLikeTable(head []byte) bool {
-	return len(head) > 0 && head[0] != '{' && head[0] != '[' && (isTable(head, ',') || isTable(head, '\t')) // JSON has commas too
+	if len(head) == 0 || head[0] == '{' || head[0] == '[' { // JSON has commas too
+		return false
+	}
+	return isTable(head, ',') || isTable(head, '\t')
 }
 
 func isTable(head []byte, separator rune) bool {
 	r := csv.NewReader(bytes.NewReader(head))
 	r.Comma, r.LazyQuotes = separator, true
 	for row := range tableRows {
-		if fields, err := r.Read(); err != nil || len(fields) < 2 {
-			return row >= 2 && r.InputOffset() == int64(len(head)) // wide rows fill the head
+		fields, err := r.Read()
+		if err != nil || len(fields) < 2 {
+			// With very wide rows, the head ends before tableRows. Two whole rows are enough then.
+			return row >= 2 && r.InputOffset() == int64(len(head))
 		}
 	}
 	return true

@@ -28,8 +28,10 @@ import (
 const (
 	// piecesPerTask is how many pieces the default size gives each task that runs at a time, so that all end at about the same time.
 	piecesPerTask = 4
-	// minDefaultBytes is the smallest default size: a few lines stay together. With a header it is minTableBytes, so that the header fits.
-	minDefaultBytes, minTableBytes = 4 << 10, 64 << 10
+	// minDefaultBytes is the smallest default size of a piece, so that a few lines stay together.
+	minDefaultBytes = 4 << 10
+	// minTableBytes replaces minDefaultBytes for a file with a header, which each piece repeats.
+	minTableBytes = 64 << 10
 	// compressionRatio estimates the content of a compressed file for the default size. It is typical of sequences and tables.
 	compressionRatio = 4
 	// cutConcurrency is how many files are read concurrently to find their records.
@@ -40,7 +42,7 @@ const (
 	maxEarlierPieces = 10_000
 )
 
-// Options say how to cut.
+// Options describe how to cut.
 type Options struct {
 	Pipe     bool   // tasks read their piece from stdin; otherwise {} is a file
 	Shared   bool   // tasks run on other machines, so all pieces have files, which are in the working directory
@@ -53,7 +55,7 @@ type Options struct {
 
 	EarlierBytes int64 // the size of the pieces of the run that this one continues, or 0
 
-	OnTemp func(*outdir.Dir) // if set, it gets the temporary directory of shared pieces
+	OnTemp func(*outdir.Dir) // if set, it is called with the temporary directory of shared pieces
 }
 
 // Set holds the pieces of a run. Its methods may be called concurrently for different items.
@@ -65,8 +67,8 @@ type Set struct {
 	list    *items.List
 	files   []*file
 	pieces  []*sheaf.Piece // by item
-	temp    *outdir.Dir    // has dir; the next run removes that of a killed one
-	dir     string         // for the files of {}; "" with Pipe
+	temp    *outdir.Dir    // contains dir; if the run is killed, the next one removes it
+	dir     string         // has the files that {} stands for; "" with Pipe
 }
 
 // Cut replaces the files of a list by their pieces. The caller must close the set.
@@ -156,11 +158,14 @@ func (s *Set) defaultSize() int64 {
 			smallest = max(smallest, minTableBytes, 2*f.header.Bytes)
 		}
 	}
-	if earlier := s.options.EarlierBytes; earlier >= smallest && total/earlier <= maxEarlierPieces {
+	earlier := s.options.EarlierBytes
+	if earlier >= smallest && total/earlier <= maxEarlierPieces {
 		return earlier
 	}
 	size := total / int64(piecesPerTask*max(s.options.Tasks, 1))
-	return min(max(size+size/64, smallest), records.DefaultMaxBytes) // pieces are not quite full, and the rest should not be one more
+	// Pieces end at a record, so they are not quite full. A margin keeps the remainder from becoming one more piece.
+	size += size / 64
+	return min(max(size, smallest), records.DefaultMaxBytes)
 }
 
 // listPieces puts the pieces into the list.
@@ -168,14 +173,15 @@ func (s *Set) listPieces(maxBytes int64) error {
 	var list []items.Piece
 	var pieces []*sheaf.Piece
 	var report records.Report
-	owners := map[string]string{} // the file whose pieces have a name
+	owners := map[[2]string]string{} // maps the stem and extension of pieces to their file
 	for _, f := range s.files {
 		stem, ext := records.PieceName(filepath.ToSlash(f.name))
-		if other, taken := owners[stem+"\x00"+ext]; taken && other != f.name {
+		other, taken := owners[[2]string{stem, ext}]
+		if taken && other != f.name {
 			return sheaf.Invalid.Errorf("the pieces of %q and %q would have the same names", other, f.name).
 				WithHint("leave one of them out")
 		}
-		owners[stem+"\x00"+ext] = f.name
+		owners[[2]string{stem, ext}] = f.name
 		report.NoteDialect(f.name, f.warnings)
 		stem, ext = records.PieceName(filepath.Base(f.name))
 		for n := range f.pieces {
@@ -192,7 +198,8 @@ func (s *Set) listPieces(maxBytes int64) error {
 				item.Path = filepath.Join(s.dir, strconv.Itoa(len(list)), item.Name)
 			}
 			item.Before, item.After = s.describe(f, p)
-			list, pieces = append(list, item), append(pieces, p)
+			list = append(list, item)
+			pieces = append(pieces, p)
 		}
 	}
 	s.list.SetPieces(list)
@@ -203,10 +210,11 @@ func (s *Set) listPieces(maxBytes int64) error {
 // describe returns the text around a command that shows where its piece comes from: a pipe that works when pasted, or else a comment.
 func (s *Set) describe(f *file, p *sheaf.Piece) (before, after string) {
 	name := output.ShellQuote(f.name)
+	isPlainFile := f.spool == nil && !f.compressed
 	switch {
 	case p.IsParquet():
 		return "", fmt.Sprintf(" # %d rows from row %d of %q", p.RowGroups.Rows, p.RowGroups.FirstRow, f.name)
-	case !s.options.Pipe || f.spool != nil || f.compressed || !isPrintable(f.name):
+	case !s.options.Pipe || !isPlainFile || !isPrintable(f.name):
 		return "", fmt.Sprintf(" # %d bytes from byte %d of %q", p.Length, p.Offset, f.name)
 	case p.Offset == p.Header:
 		return fmt.Sprintf("head -c %d %s | ", p.Size(), name), ""
@@ -269,7 +277,8 @@ func (s *Set) Stage(ctx context.Context, item int) error {
 // Finish removes the file of an item whose task has ended. Whatever else the task wrote there stays, and Close reports it.
 func (s *Set) Finish(item int) {
 	if path := s.list.Piece(item).Path; path != "" {
-		_, _ = os.Remove(path), os.Remove(filepath.Dir(path)) // the task may have removed it
+		_ = os.Remove(path)               // the task may have removed it
+		_ = os.Remove(filepath.Dir(path)) // fails if the task has left files there
 	}
 }
 
@@ -289,14 +298,15 @@ func (s *Set) Close() error {
 	for item := range s.pieces {
 		s.Finish(item)
 	}
-	if err := os.Remove(s.dir); err == nil || errors.Is(err, os.ErrNotExist) {
+	err := os.Remove(s.dir)
+	if err == nil || errors.Is(err, os.ErrNotExist) {
 		return s.temp.Close()
 	}
 	kept := filepath.Join(os.TempDir(), "sheaf-pieces-"+rand.Text())
 	if os.Rename(s.dir, kept) != nil {
 		kept = s.dir
 	} else {
-		_ = s.temp.Close() // the next run removes it
+		_ = s.temp.Close() // if this fails, the next run removes the directory
 	}
 	return fmt.Errorf("the command wrote files next to its temporary pieces, in %s", kept)
 }

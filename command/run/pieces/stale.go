@@ -10,7 +10,8 @@ import (
 	"github.com/sheaf-run/agent/data/records"
 )
 
-// StaleOutput returns a file below outDir that is named after the piece behind a file's last one, or "" if there is none.
+// StaleOutput finds an output of an earlier run that had more pieces: a file below outDir that is named after the piece that would
+// follow a file's last one. It returns "" if there is none.
 func (s *Set) StaleOutput(outDir string) string {
 	var dir string
 	var entries []os.DirEntry // of dir
@@ -19,7 +20,8 @@ func (s *Set) StaleOutput(outDir string) string {
 		if len(f.pieces) == 0 {
 			continue
 		}
-		if next := filepath.Join(outDir, filepath.Dir(s.list.Out(item))); next != dir {
+		next := filepath.Join(outDir, filepath.Dir(s.list.Out(item)))
+		if next != dir {
 			dir = next
 			entries, _ = os.ReadDir(dir) // a missing directory has none
 		}

@@ -13,8 +13,9 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 )
 
-// condaScript creates an environment. Files are copied, because they are made read-only. A temporary home has only the settings of the
-// real one, where micromamba would cache packages and list the environment. With --quiet it would print no errors.
+// condaScript creates an environment. It copies files instead of linking them, because they are made read-only afterwards. It uses a
+// temporary home that has only the user's settings, so that micromamba neither caches packages in the real one nor lists the environment
+// there. It discards stdout instead of passing --quiet, which would hide errors too.
 //
 // If the activation does more than set conda's own variables, each task runs it, with bash as under micromamba run. It also runs once
 // here, because some scripts create files at their first use.
@@ -62,7 +63,8 @@ func Conda(file string) (*Preset, error) {
 	name := filepath.Base(file)
 	p := &Preset{Installer: "micromamba", dir: filepath.Dir(file), script: fmt.Sprintf(condaScript, output.ShellQuote("./"+name))}
 	text, _ := p.read(name) // addList reports the error
-	p.List, p.Locked = file, condaLock.MatchString(name) || strings.Contains(text, "@EXPLICIT")
+	p.List = file
+	p.Locked = condaLock.MatchString(name) || strings.Contains(text, "@EXPLICIT")
 	var environment struct{ Channels []string }
 	_ = yaml.Unmarshal([]byte(text), &environment) // other formats have no channels, and micromamba reports errors
 	p.channels = environment.Channels
@@ -92,10 +94,16 @@ func (p *Preset) addChannel(channel string) error {
 		return nil
 	}
 	platforms, err := os.ReadDir(filepath.Join(p.dir, dir))
+	if err != nil {
+		return err
+	}
 	for _, platform := range platforms {
-		if err == nil && exists(filepath.Join(p.dir, dir, platform.Name(), "repodata.json")) {
-			_, err = p.add(path.Join(dir, platform.Name()))
+		if !exists(filepath.Join(p.dir, dir, platform.Name(), "repodata.json")) {
+			continue
+		}
+		if _, err := p.add(path.Join(dir, platform.Name())); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }

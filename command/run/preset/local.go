@@ -59,6 +59,14 @@ type localMetadata struct {
 	}
 }
 
+// needsBuild reports whether only the build backend knows the package's name or entry points.
+func (m *localMetadata) needsBuild() bool {
+	isEntryPoint := func(field string) bool {
+		return field == "scripts" || field == "gui-scripts" || field == "entry-points"
+	}
+	return m.Project.Name == "" || slices.ContainsFunc(m.Project.Dynamic, isEntryPoint)
+}
+
 // moduleDir returns the directory with the modules of a package in dir.
 func (p *Preset) moduleDir(m *localMetadata, dir string) string {
 	root := cmp.Or(m.Tool.Setuptools.Dirs[""], m.Tool.Maturin.Source)
@@ -74,15 +82,15 @@ func (p *Preset) moduleDir(m *localMetadata, dir string) string {
 // addLocal adds the wheel of a local package, and returns its branch for installLocal. version is "" if it is dynamic.
 func (p *Preset) addLocal(name, version, dir string) (branch string, err error) {
 	var m localMetadata
-	if file := path.Join(dir, "pyproject.toml"); p.decodeFile(file, &m) && !p.has(file) {
-		p.addCopy(filepath.Join(p.dir, file)) // so that it counts as code
+	project := path.Join(dir, "pyproject.toml")
+	if p.decodeFile(project, &m) && !p.has(project) {
+		p.addCopy(filepath.Join(p.dir, project)) // an edit of it then builds the environment again
 	}
-	if version == "" || m.Project.Name == "" || slices.ContainsFunc(m.Project.Dynamic, func(field string) bool {
-		return field == "scripts" || field == "gui-scripts" || field == "entry-points"
-	}) {
+	if version == "" || m.needsBuild() {
 		p.Unbuilt = append(p.Unbuilt, name)
 	}
-	if version == "" { // an invented one must not pass for the package's
+	if version == "" {
+		// A wheel needs a version. It gets another name too, so that nobody takes the invented version for that of the package.
 		name, version = "sheaf-path-"+name, "0"
 	}
 	modules := p.moduleDir(&m, dir)
@@ -120,14 +128,15 @@ func (m *localMetadata) entryPoints() string {
 func zipFiles(files map[string]string) ([]byte, error) {
 	var archive bytes.Buffer
 	z := zip.NewWriter(&archive)
-	var failed error
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		w, err := z.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Store})
-		if err == nil {
-			_, err = io.WriteString(w, files[name])
+		if err != nil {
+			return nil, err
 		}
-		failed = cmp.Or(failed, err)
+		if _, err := io.WriteString(w, files[name]); err != nil {
+			return nil, err
+		}
 	}
-	failed = cmp.Or(failed, z.Close())
-	return archive.Bytes(), failed
+	err := z.Close()
+	return archive.Bytes(), err
 }

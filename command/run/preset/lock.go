@@ -15,6 +15,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,14 +29,18 @@ const lockCheckTimeout = 30 * time.Second
 // lockFile is the part of uv.lock that records what was locked.
 type lockFile struct {
 	Manifest struct{ Requirements, Constraints, Overrides []requirement }
-	Package  []struct {
-		Source       struct{ Virtual, Editable, Directory string }
-		Dependencies []any
-		Metadata     *struct {
-			Dist   []requirement            `toml:"requires-dist"`
-			Groups map[string][]requirement `toml:"requires-dev"`
-		}
-	}
+	Package  []lockedPackage
+}
+
+type lockedPackage struct {
+	Source       struct{ Virtual, Editable, Directory string }
+	Dependencies []any
+	Metadata     *lockedMetadata
+}
+
+type lockedMetadata struct {
+	Dist   []requirement            `toml:"requires-dist"`
+	Groups map[string][]requirement `toml:"requires-dev"`
 }
 
 // requirement is a requirement as a lock file has it.
@@ -77,25 +82,30 @@ func (p *Preset) checkProjectLock(text string) error {
 		return nil
 	}
 	file, changed := "pyproject.toml", root.changedSetting(&lock)
-	for _, pkg := range lock.Package {
-		var d declaration
-		dir := cmp.Or(pkg.Source.Virtual, pkg.Source.Editable, pkg.Source.Directory)
-		name := path.Join(dir, "pyproject.toml")
-		if changed != "" || dir == "" || !p.decodeFile(name, &d) || d.Project.Name == "" ||
-			pkg.Metadata == nil && len(pkg.Dependencies) > 0 { // early versions of uv recorded nothing
-			continue
-		}
-		var dist []requirement
-		var groups map[string][]requirement
-		if pkg.Metadata != nil {
-			dist, groups = pkg.Metadata.Dist, pkg.Metadata.Groups
-		}
-		file, changed = name, d.changedDependency(dist)
-		if changed == "" && dir == "." {
-			changed = d.changedGroup(groups)
-		}
+	for i := 0; changed == "" && i < len(lock.Package); i++ {
+		file, changed = p.changedInPackage(&lock.Package[i])
 	}
 	return p.outdated("uv.lock", file, changed)
+}
+
+// changedInPackage compares a locked package that is a local directory with its pyproject.toml. It returns the path of that file, and
+// the name of a requirement that has changed, or "".
+func (p *Preset) changedInPackage(pkg *lockedPackage) (file, changed string) {
+	dir := cmp.Or(pkg.Source.Virtual, pkg.Source.Editable, pkg.Source.Directory)
+	file = path.Join(dir, "pyproject.toml")
+	var d declaration
+	if dir == "" || !p.decodeFile(file, &d) || d.Project.Name == "" {
+		return file, ""
+	}
+	if pkg.Metadata == nil && len(pkg.Dependencies) > 0 { // early versions of uv did not record the requirements
+		return file, ""
+	}
+	metadata := cmp.Or(pkg.Metadata, &lockedMetadata{})
+	changed = d.changedDependency(metadata.Dist)
+	if changed == "" && dir == "." {
+		changed = d.changedGroup(metadata.Groups)
+	}
+	return file, changed
 }
 
 // checkScriptLock is like checkProjectLock, for the lock file of a script.
@@ -110,19 +120,22 @@ func (p *Preset) checkScriptLock(script, header string) error {
 	return p.outdated(script+".lock", script, changed, "--script", script)
 }
 
-// outdated returns the error for a changed requirement, if there is one. If this machine has uv, that may overrule the comparison, or
-// find another change. That only sets Stale, because uv may also fail for lack of a network or an interpreter.
+// outdated returns the error for a changed requirement, or nil if changed is "". If this machine has uv, it has the last word: a lock
+// that it accepts is current. If it rejects a lock in which no change was found, that only sets Stale, because uv also fails without a
+// network or an interpreter.
 func (p *Preset) outdated(lock, file, changed string, args ...string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), lockCheckTimeout)
 	defer cancel()
 	check := exec.CommandContext(ctx, "uv", append([]string{"lock", "--check", "--offline"}, args...)...)
 	check.Dir = p.dir
-	if err := check.Run(); err == nil || changed == "" {
-		p.Stale = err != nil && check.Err == nil
+	err := check.Run()
+	if err == nil || changed == "" {
+		isInstalled := check.Err == nil
+		p.Stale = err != nil && isInstalled
 		return nil
 	}
 	return sheaf.Invalid.Errorf("%s is out of date: the requirement of %q in %s has changed", lock, changed, file).
-		WithHint("run: " + shellWords(append([]string{"uv", "lock"}, args...)))
+		WithHint("run: " + output.ShellJoin(append([]string{"uv", "lock"}, args...)))
 }
 
 func decode(text string, v any) bool { return toml.Unmarshal([]byte(text), v) == nil }
@@ -150,14 +163,22 @@ func (d *declaration) changedDependency(locked []requirement) string {
 	if slices.Contains(d.Project.Dynamic, "dependencies") || slices.Contains(d.Project.Dynamic, "optional-dependencies") {
 		return ""
 	}
-	for _, line := range d.Project.Dependencies { // it may have been optional
-		if r := parseRequirement(line); r.Marker == "" && !slices.ContainsFunc(locked, func(l requirement) bool {
-			return l.Name == r.Name && (!strings.Contains(l.Marker, "extra ==") || d.source(r.Name) != nil)
-		}) {
+	// The comparison below ignores markers, so it would miss an optional dependency that has become a required one.
+	for _, line := range d.Project.Dependencies {
+		r := parseRequirement(line)
+		isRequired := func(l requirement) bool {
+			isOptional := strings.Contains(l.Marker, "extra ==") && d.source(r.Name) == nil
+			return l.Name == r.Name && !isOptional
+		}
+		if r.Marker == "" && !slices.ContainsFunc(locked, isRequired) {
 			return r.Name
 		}
 	}
-	return d.changed(slices.Concat(append(slices.Collect(maps.Values(d.Project.Optional)), d.Project.Dependencies)...), locked)
+	var lines []string
+	for _, optional := range d.Project.Optional {
+		lines = append(lines, optional...)
+	}
+	return d.changed(append(lines, d.Project.Dependencies...), locked)
 }
 
 // changedGroup is like changedSetting, for the dependency groups of a project.
@@ -166,26 +187,36 @@ func (d *declaration) changedGroup(locked map[string][]requirement) string {
 	for name, entries := range d.Groups {
 		groups[normalName(name)] = entries
 	}
-	for _, name := range slices.Concat(slices.Sorted(maps.Keys(groups)), slices.Sorted(maps.Keys(locked)), []string{"dev"}) {
-		var lines []string
+	names := slices.Concat(slices.Sorted(maps.Keys(groups)), slices.Sorted(maps.Keys(locked)), []string{"dev"})
+	for _, name := range names {
+		lines := groupRequirements(groups, name)
 		if name == "dev" {
-			lines = slices.Clone(d.Tool.UV.Dev)
-		}
-		for i, included := 0, []string{name}; i < len(included); i++ {
-			for _, entry := range groups[included[i]] {
-				table, _ := entry.(map[string]any)
-				if line, ok := entry.(string); ok {
-					lines = append(lines, line)
-				} else if other, ok := table["include-group"].(string); ok && !slices.Contains(included, normalName(other)) {
-					included = append(included, normalName(other))
-				}
-			}
+			lines = slices.Concat(d.Tool.UV.Dev, lines)
 		}
 		if changed := d.changed(lines, locked[name]); changed != "" {
 			return changed
 		}
 	}
 	return ""
+}
+
+// groupRequirements returns the requirements of a dependency group, and of the groups that it includes.
+func groupRequirements(groups map[string][]any, name string) (lines []string) {
+	included := []string{name}
+	for i := 0; i < len(included); i++ {
+		for _, entry := range groups[included[i]] {
+			switch entry := entry.(type) {
+			case string:
+				lines = append(lines, entry)
+			case map[string]any:
+				other, ok := entry["include-group"].(string)
+				if ok && !slices.Contains(included, normalName(other)) {
+					included = append(included, normalName(other))
+				}
+			}
+		}
+	}
+	return lines
 }
 
 // changed returns the name of a package that a list of requirements and its locked form require differently, or "".
@@ -195,14 +226,15 @@ func (d *declaration) changed(lines []string, locked []requirement) string {
 		locations[r.Name] += r.location()
 	}
 	const inLock, inList = 1, 2
-	found := map[[2]string]int{}
+	type normalForm struct{ name, extras, versions string }
+	found := map[normalForm]int{}
 	note := func(r requirement, where int) {
 		if locations[r.Name] != "" { // uv drops the versions of such a package
 			r.Specifier = ""
 		}
 		if r.Name != normalName(d.Project.Name) { // some versions of uv expand a project's references to its own extras
 			versions := normalList(strings.Split(r.Specifier, ","), normalClause)
-			found[[2]string{r.Name, normalList(r.Extras, normalName) + " " + versions}] |= where
+			found[normalForm{r.Name, normalList(r.Extras, normalName), versions}] |= where
 		}
 	}
 	for _, r := range locked {
@@ -220,7 +252,7 @@ func (d *declaration) changed(lines []string, locked []requirement) string {
 	var names []string
 	for key, where := range found {
 		if where != inLock|inList {
-			names = append(names, key[0])
+			names = append(names, key.name)
 		}
 	}
 	slices.Sort(names)
@@ -237,7 +269,7 @@ func (d *declaration) source(name string) any {
 	return nil
 }
 
-// pins returns strings that the locked location of a package has, however uv spells it: names of files, repositories and revisions.
+// pins returns the file names, repositories and revisions of a requirement. Its locked location contains them, however uv spells it.
 func (d *declaration) pins(r requirement) (pins []string) {
 	source, _ := d.source(r.Name).(map[string]any)
 	location, _, _ := strings.Cut(r.URL, "#")

@@ -46,8 +46,8 @@ func (p *Preset) addCopy(from string) string {
 	return name
 }
 
-// addPackage adds the package file that a requirement in dir names, if any, and returns the requirement by which the installer finds it.
-// An absolute path that this machine lacks is the node's.
+// addPackage adds the package file that a requirement in dir names, if any. It returns the requirement, rewritten if the file is sent
+// under another path. An absolute path that does not exist on this machine is assumed to exist on the node.
 func (p *Preset) addPackage(dir, requirement string) (string, error) {
 	m := packageRequirement.FindStringSubmatch(requirement)
 	if m == nil {

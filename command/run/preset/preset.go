@@ -76,11 +76,13 @@ func (p *Preset) Command(installer string, inPlace bool) (string, error) {
 `, p.Installer) + p.script, nil
 }
 
-// Reads reports whether a variable, or a file with an absolute path, may have settings of the installer.
-// That of conda runs pip or uv.
+// Reads reports whether a variable, or a file with an absolute path, may have settings of the installer. The settings of pip and uv
+// count for micromamba too, which runs them.
 func (p *Preset) Reads(name string) bool {
-	return strings.HasPrefix(name, "UV_") || filepath.Base(filepath.Dir(name)) == "uv" ||
-		p.Installer != "uv" && (condaVariable.MatchString(name) || filepath.IsAbs(name))
+	if strings.HasPrefix(name, "UV_") || filepath.Base(filepath.Dir(name)) == "uv" {
+		return true
+	}
+	return p.Installer != "uv" && (condaVariable.MatchString(name) || filepath.IsAbs(name))
 }
 
 var condaVariable = regexp.MustCompile(`^(PIP_|CONDA|MAMBA)`)
@@ -105,13 +107,6 @@ func (p *Preset) noteUnused(names ...string) {
 
 func (p *Preset) has(name string) bool {
 	return slices.ContainsFunc(p.Files, func(f File) bool { return f.Path == name })
-}
-
-func shellWords(words []string) string {
-	for i, word := range words {
-		words[i] = output.ShellQuote(word)
-	}
-	return strings.Join(words, " ")
 }
 
 // add adds a file of p.dir, or the files of a directory. It reports false if it was added before.
@@ -148,25 +143,32 @@ func IsPackage(name string) bool { return packageFile.MatchString(filepath.Base(
 // addPackages adds the packages in a directory.
 func (p *Preset) addPackages(name, from string) error {
 	entries, err := os.ReadDir(from)
-	for _, e := range entries {
-		if err == nil && !e.IsDir() && packageFile.MatchString(e.Name()) {
-			_, err = p.add(path.Join(name, e.Name()))
-		}
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-// addOptional adds those of the files that exist.
-func (p *Preset) addOptional(names ...string) error {
-	for _, name := range names {
-		if _, err := p.add(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for _, e := range entries {
+		if e.IsDir() || !packageFile.MatchString(e.Name()) {
+			continue
+		}
+		if _, err := p.add(path.Join(name, e.Name())); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// read returns the text of a package list.
+// addOptional adds those of the files that exist.
+func (p *Preset) addOptional(names ...string) error {
+	for _, name := range names {
+		_, err := p.add(name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// read returns the text of a package list, and notes the variables that it refers to.
 func (p *Preset) read(name string) (string, error) {
 	from := filepath.FromSlash(name)
 	if !filepath.IsAbs(from) {
@@ -201,21 +203,18 @@ var (
 
 // addList adds a list of requirements, and the files that it names. In YAML, requirements are items of a list.
 func (p *Preset) addList(name string, yaml bool) error {
-	if added, err := p.add(name); !added || err != nil {
+	added, err := p.add(name)
+	if !added || err != nil {
 		return err
 	}
+	index := len(p.Files) - 1
 	text, err := p.read(name)
 	if err != nil {
 		return err
 	}
-	own, lines := len(p.Files)-1, strings.Split(text, "\n")
+	lines := strings.Split(text, "\n")
 	for i, line := range lines {
-		line, ok := strings.TrimSpace(comment.ReplaceAllString(line, "")), true
-		if yaml {
-			line, ok = strings.CutPrefix(line, "- ")
-			line = strings.Trim(line, ` "'`)
-			ok = ok && !slices.Contains(p.channels, line)
-		}
+		line, ok := p.requirementOnLine(line, yaml)
 		if !ok {
 			continue
 		}
@@ -231,17 +230,30 @@ func (p *Preset) addList(name string, yaml bool) error {
 		lines[i] = strings.Replace(lines[i], line, sent, 1)
 	}
 	if sent := strings.Join(lines, "\n"); sent != text {
-		p.addCopy(p.Files[own].From) // so that it counts as code
-		p.Files[own].From, p.Files[own].Content = "", []byte(sent)
+		p.addCopy(p.Files[index].From) // the original goes too, so that an edit of it builds the environment again
+		p.Files[index].From = ""
+		p.Files[index].Content = []byte(sent)
 	}
 	return nil
 }
 
-// addRequirement adds the files of a line of a list in dir that names no package file.
+// requirementOnLine returns a line of a list without its comment. In YAML, only list items other than channels are requirements.
+func (p *Preset) requirementOnLine(line string, yaml bool) (requirement string, ok bool) {
+	line = strings.TrimSpace(comment.ReplaceAllString(line, ""))
+	if !yaml {
+		return line, true
+	}
+	line, isItem := strings.CutPrefix(line, "- ")
+	line = strings.Trim(line, ` "'`)
+	return line, isItem && !slices.Contains(p.channels, line)
+}
+
+// addRequirement adds the files that a line of a list in dir refers to: other lists, and directories of packages.
 func (p *Preset) addRequirement(dir, line string) (err error) {
 	option, value := "", line
 	if m := requirementOption.FindStringSubmatch(line); m != nil {
-		option, value = "-"+strings.TrimLeft(m[1], "-")[:1], strings.Trim(m[2], `"'`)
+		option = "-" + strings.TrimLeft(m[1], "-")[:1] // the short form
+		value = strings.Trim(m[2], `"'`)
 	} else if _, location, ok := strings.Cut(line, " @ "); ok {
 		value = location
 	}

@@ -40,14 +40,16 @@ var (
 func Python(dir string, command []string) (*Preset, error) {
 	p := &Preset{Installer: "uv", dir: dir}
 	var err error
-	switch script, header := findScript(dir, command); {
+	script, header := findScript(dir, command)
+	switch {
 	case script != "":
 		err = p.useScript(script, header)
 	case exists(filepath.Join(dir, "uv.lock")):
 		err = p.useLock()
 	case exists(filepath.Join(dir, "requirements.txt")):
 		p.script = "uv venv --quiet \"$SHEAF_SETUP_DIR\"\nuv pip install --quiet --python \"$SHEAF_SETUP_DIR\" -r requirements.txt\n"
-		p.List, err = "requirements.txt", p.addList("requirements.txt", false)
+		p.List = "requirements.txt"
+		err = p.addList(p.List, false)
 	case exists(filepath.Join(dir, "pyproject.toml")):
 		err = sheaf.Invalid.New("pyproject.toml has no uv.lock").WithHint("run: uv lock; in a workspace of uv, run the command in its root")
 	default:
@@ -61,7 +63,8 @@ func Python(dir string, command []string) (*Preset, error) {
 		return nil, err
 	}
 	var d declaration
-	if p.List != "uv.lock" && p.decodeFile("pyproject.toml", &d) && len(d.Project.Dependencies) > 0 { // many have only settings
+	// Many projects have a pyproject.toml with only the settings of tools. That is no unused list.
+	if p.List != "uv.lock" && p.decodeFile("pyproject.toml", &d) && len(d.Project.Dependencies) > 0 {
 		p.Unused = append(p.Unused, "pyproject.toml")
 	}
 	p.noteUnused("uv.lock", "requirements.txt", "poetry.lock", "pdm.lock", "Pipfile.lock", "pylock.toml", "pixi.lock")
@@ -77,10 +80,12 @@ func (p *Preset) addSettings() error {
 		name = "pyproject.toml"
 	}
 	text, _ := p.read(name) // neither has to exist
-	if dirs := linkedDirs(text); len(dirs) > 0 || uvTable.MatchString(text) {
-		if err := cmp.Or(p.addOptional(name), p.addLinkedDirs(p.dir, dirs)); err != nil {
-			return fmt.Errorf("find-links of %s: %w", filepath.Join(p.dir, name), err)
-		}
+	dirs := linkedDirs(text)
+	if len(dirs) == 0 && !uvTable.MatchString(text) {
+		return nil
+	}
+	if err := cmp.Or(p.addOptional(name), p.addLinkedDirs(p.dir, dirs)); err != nil {
+		return fmt.Errorf("find-links of %s: %w", filepath.Join(p.dir, name), err)
 	}
 	return nil
 }
@@ -136,14 +141,16 @@ func (p *Preset) useScript(script, header string) (err error) {
 		}
 		return quoted[:1] + sent + quoted[:1]
 	})
-	if addErr := p.addLinkedDirs(filepath.Dir(script), linkedDirs(headerPrefix.ReplaceAllString(original, ""))); addErr != nil {
+	settings := headerPrefix.ReplaceAllString(original, "")
+	if addErr := p.addLinkedDirs(filepath.Dir(script), linkedDirs(settings)); addErr != nil {
 		err = fmt.Errorf("find-links of %s: %w", script, addErr)
 	}
 	p.Files = append(p.Files, File{Path: "script.py", Content: []byte(header)})
 	p.script = "uv sync --quiet --active --script script.py"
 	p.List = "the header of " + script
 	if exists(script + ".lock") {
-		p.List, p.Locked, err = script+".lock", true, cmp.Or(err, p.checkScriptLock(script, original))
+		p.List, p.Locked = script+".lock", true
+		err = cmp.Or(err, p.checkScriptLock(script, original))
 		p.Files = append(p.Files, File{Path: "script.py.lock", From: script + ".lock"})
 		p.script += " --frozen"
 	}
@@ -165,10 +172,12 @@ func (p *Preset) useLock() error {
 	if err := p.checkProjectLock(lock); err != nil {
 		return err
 	}
-	p.List, p.Locked, p.script = "uv.lock", true, "uv sync --quiet --frozen"
+	p.List, p.Locked = "uv.lock", true
+	p.script = "uv sync --quiet --frozen"
 	var branches string
 	for _, m := range lockedSource.FindAllStringSubmatch(lock, -1) {
-		switch name, version, kind, location := m[1], m[2], m[3], m[4]; {
+		name, version, kind, location := m[1], m[2], m[3], m[4]
+		switch {
 		case path.IsAbs(location) && (kind == "path" || kind == "registry"):
 			p.watch(location)
 		case path.IsAbs(location): // the node's directory

@@ -1,80 +1,20 @@
 package command
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/progress"
-	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// resubmitTimeout is how long a submission is retried after its first failure. An election takes at most 3 s.
-const resubmitTimeout = 10 * time.Second
-
-// submit sends a job until an agent accepts or rejects it.
-func (r *runner) submit(ctx context.Context, client *api.Client, job *sheaf.Job) (api.SubmitReply, error) {
-	req := api.SubmitRequest{ID: r.runID(job.Name), Hold: r.hold, Rerun: r.rerun, Job: *job}
-	return r.createRun(ctx, req.ID, func() (api.SubmitReply, error) { return client.Submit(ctx, req) })
-}
-
-// runID returns the value of -id, or a new ID for a run of the job.
-func (r *runner) runID(job string) sheaf.RunID { return cmp.Or(sheaf.RunID(r.id), sheaf.NewRunID(job)) }
-
-// createRun sends a request that creates the run id, and repeats it while its outcome is unknown, for example because the
-// leader was lost. The ID makes the request idempotent.
-func (r *runner) createRun(ctx context.Context, id sheaf.RunID, send func() (api.SubmitReply, error)) (api.SubmitReply, error) {
-	return r.resubmit(ctx, send, func(err error) error { return r.warnMaybeCreated(id, err) })
-}
-
-// resubmit repeats send while its outcome is unknown. If it stays unknown, the error passes through onUnknown.
-func (r *runner) resubmit(ctx context.Context, send func() (api.SubmitReply, error), onUnknown func(error) error) (api.SubmitReply, error) {
-	delays := backoff.NewExponentialBackOff()
-	var deadline time.Time
-	for {
-		reply, err := send()
-		var apiErr *sheaf.Error
-		errors.As(err, &apiErr)
-		transient := apiErr != nil && (apiErr.Class == sheaf.Unavailable || apiErr.Class == sheaf.TimedOut)
-		switch {
-		case err == nil:
-			reply.Created = reply.Created || !deadline.IsZero() // by an earlier attempt
-			return reply, nil
-		case ctx.Err() != nil:
-			return reply, onUnknown(err)
-		case !transient, apiErr.Unsent && deadline.IsZero():
-			return reply, err
-		case deadline.IsZero():
-			deadline = time.Now().Add(resubmitTimeout)
-			r.ui.Hintf("%v; submitting again", err)
-		case time.Now().After(deadline):
-			return reply, onUnknown(err)
-		}
-		if err := wait.Sleep(ctx, delays.NextBackOff()); err != nil {
-			return reply, onUnknown(err)
-		}
-	}
-}
-
-// warnMaybeCreated warns that a failed submission may have created its run, and returns err.
-func (r *runner) warnMaybeCreated(id sheaf.RunID, err error) error {
-	if !r.local {
-		r.ui.Warnf("run %s may have been created; to submit the job again without running it twice, add -id %s", id, id)
-	}
-	return err
-}
-
 // submitStanding stores a job with a schedule or trigger in the cluster. With -now it also starts a run and follows it.
-func (r *runner) submitStanding(c *cobra.Command, job *sheaf.Job) error {
+func (r *submitter) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if r.local {
 		return exit.Usagef("-local ends with its run, so nobody could keep the job's schedule\n" +
 			"submit it to a cluster, or leave periodic and trigger out")
@@ -124,7 +64,7 @@ func (r *runner) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 }
 
 // warnDuplicateStanding warns if the agent's own region also has a standing job that was just submitted to another region.
-func (r *runner) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
+func (r *submitter) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
 	local, err := r.conn.RegionClient("")
 	if err != nil {
 		return
@@ -140,7 +80,7 @@ func (r *runner) warnDuplicateStanding(ctx context.Context, job *sheaf.Job) {
 }
 
 // startStanding starts a run of a standing job, and follows it.
-func (r *runner) startStanding(ctx context.Context, client *api.Client, standing sheaf.Standing) error {
+func (r *submitter) startStanding(ctx context.Context, client *api.Client, standing sheaf.Standing) error {
 	params, err := r.builder.Params.Values()
 	if err != nil {
 		return err
@@ -156,7 +96,8 @@ func (r *runner) startStanding(ctx context.Context, client *api.Client, standing
 	if !reply.Created {
 		r.ui.Hintf("run %s exists, so nothing new starts; for a new run, choose another -id", id)
 	}
-	if run, _, err := client.Run(ctx, string(id), api.Read{}); err == nil { // following the run reports errors
+	run, _, err := client.Run(ctx, string(id), api.Read{})
+	if err == nil { // follow reports errors
 		r.hintStartValues(&run.Job)
 		if !r.now {
 			r.warnUploads(&run.Job)
@@ -166,14 +107,14 @@ func (r *runner) startStanding(ctx context.Context, client *api.Client, standing
 }
 
 // warnUploads warns if a standing job has uploads.
-func (r *runner) warnUploads(job *sheaf.Job) {
+func (r *submitter) warnUploads(job *sheaf.Job) {
 	if warning := describeUploads(job); warning != "" {
 		r.ui.Warn(warning)
 	}
 }
 
 // hintStartValues shows the values of a start that its user has not typed.
-func (r *runner) hintStartValues(job *sheaf.Job) {
+func (r *submitter) hintStartValues(job *sheaf.Job) {
 	if slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.SetBy == sheaf.SetByDefault }) {
 		r.ui.Hintf("parameters: %s", progress.FormatParameters(job.Parameters))
 	}

@@ -81,38 +81,67 @@ func ParsePools(filename string, src []byte) ([]sheaf.Pool, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: pool %q: %w", filename, block.Range.Start.Line, block.Name, err)
 		}
-		pools, seen[pool.Name] = append(pools, pool), true
+		pools = append(pools, pool)
+		seen[pool.Name] = true
 	}
 	return pools, nil
 }
 
-func (b poolBlock) pool() (_ sheaf.Pool, err error) {
-	duration := func(field, value string) sheaf.Duration {
-		d, invalid := time.ParseDuration(value)
-		if value != "" && (invalid != nil || d <= 0) && err == nil {
-			err = sheaf.Invalid.Errorf("invalid %s %q", field, value).WithField(field).WithHint(`write a duration, such as "2h"`)
-		}
-		return sheaf.Duration(d)
+func (b poolBlock) pool() (sheaf.Pool, error) {
+	var p fieldParser
+	pool := sheaf.Pool{
+		Name:       b.Name,
+		Max:        b.Max,
+		Namespaces: b.Namespaces,
+		Lifetime:   p.duration("lifetime", b.Lifetime),
+		Idle:       p.duration("idle", b.Idle),
+		Launcher:   (*sheaf.PoolLauncher)(b.Launcher),
+		Node: sheaf.PoolNode{
+			Cores:      b.Node.Cores,
+			Memory:     p.size("memory", b.Node.Memory),
+			Disk:       p.size("disk", b.Node.Disk),
+			Drivers:    b.Node.Drivers,
+			Datacenter: b.Node.Datacenter,
+			Class:      b.Node.Class,
+			Attributes: b.Node.Attributes,
+			Sources:    b.Node.Sources,
+		},
 	}
-	size := func(field, value string) sheaf.Size {
-		if value == "" {
-			return 0
-		}
-		s, invalid := sheaf.ParseSize(value)
-		if (invalid != nil || strings.Trim(value, "0123456789.") == "") && err == nil {
-			err = sheaf.Invalid.Errorf("invalid %s %q", field, value).WithField(field).
-				WithHint(`write a size with its unit, such as "16GiB"`)
-		}
-		return s
+	for _, d := range b.Node.Devices {
+		device := sheaf.PoolDevice{Kind: d.Kind, Count: d.Count, Model: d.Model, Memory: p.size("memory", d.Memory)}
+		pool.Node.Devices = append(pool.Node.Devices, device)
 	}
-	n := b.Node
-	pool := sheaf.Pool{Name: b.Name, Max: b.Max, Namespaces: b.Namespaces, Lifetime: duration("lifetime", b.Lifetime),
-		Idle: duration("idle", b.Idle), Launcher: (*sheaf.PoolLauncher)(b.Launcher),
-		Node: sheaf.PoolNode{Cores: n.Cores, Memory: size("memory", n.Memory), Disk: size("disk", n.Disk), Drivers: n.Drivers,
-			Datacenter: n.Datacenter, Class: n.Class, Attributes: n.Attributes, Sources: n.Sources}}
-	for _, d := range n.Devices {
-		pool.Node.Devices = append(pool.Node.Devices,
-			sheaf.PoolDevice{Kind: d.Kind, Count: d.Count, Model: d.Model, Memory: size("memory", d.Memory)})
+	return pool, cmp.Or(p.err, pool.WithDefaults().Validate())
+}
+
+// fieldParser parses optional values, and keeps the first error.
+type fieldParser struct{ err error }
+
+func (p *fieldParser) duration(field, value string) sheaf.Duration {
+	if value == "" {
+		return 0
 	}
-	return pool, cmp.Or(err, pool.WithDefaults().Validate())
+	d, err := time.ParseDuration(value)
+	if err != nil || d <= 0 {
+		p.reject(field, value, `write a duration, such as "2h"`)
+	}
+	return sheaf.Duration(d)
+}
+
+func (p *fieldParser) size(field, value string) sheaf.Size {
+	if value == "" {
+		return 0
+	}
+	size, err := sheaf.ParseSize(value)
+	hasUnit := strings.Trim(value, "0123456789.") != ""
+	if err != nil || !hasUnit {
+		p.reject(field, value, `write a size with its unit, such as "16GiB"`)
+	}
+	return size
+}
+
+func (p *fieldParser) reject(field, value, hint string) {
+	if p.err == nil {
+		p.err = sheaf.Invalid.Errorf("invalid %s %q", field, value).WithField(field).WithHint(hint)
+	}
 }

@@ -1,9 +1,9 @@
 package items
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"math"
 	"os"
@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// listedPath is the value of List.skips for a path that no glob found.
+// listedPath marks, in List.skips, a path that the user has listed instead of a glob.
 const listedPath = math.MaxUint16
 
 // readArgs lists the files of globs and paths. A path that several arguments name is one item.
@@ -25,7 +25,8 @@ func (l *List) readArgs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	args, unmatched := slices.Clone(l.options.Args), map[int]error{}
+	args := slices.Clone(l.options.Args)
+	unmatched := map[int]error{}
 	for i, arg := range args {
 		if _, err := os.Lstat(arg); err != nil {
 			arg = userfile.ExpandHome(arg)
@@ -34,18 +35,21 @@ func (l *List) readArgs(ctx context.Context) error {
 		_, err := os.Lstat(arg)
 		switch {
 		case err == nil && !l.meansGlob(ctx, arg, args, out):
-			l.values, l.skips = append(l.values, GuardDash(arg)), append(l.skips, listedPath)
+			l.values = append(l.values, GuardDash(arg))
+			l.skips = append(l.skips, listedPath)
 		case !isGlob(arg):
 			unmatched[i] = sheaf.Invalid.Errorf("cannot use %q as an item: %v", arg, cause(err)).
 				WithHint("name files or quoted globs before --, and the command after it; for other values use -sweep NAME=A,B")
 		default:
 			unmatched[i] = l.expand(ctx, arg, out)
 		}
-		if err := unmatched[i]; err != nil && (l.options.Amend == nil || sheaf.ClassOf(err) != sheaf.Invalid) {
-			return err
+		// In a resumed run, an argument may match nothing because tasks have deleted its files. amendFiles decides that.
+		mayBeDeleted := l.options.Amend != nil && sheaf.ClassOf(unmatched[i]) == sheaf.Invalid
+		if unmatched[i] != nil && !mayBeDeleted {
+			return unmatched[i]
 		}
 	}
-	if len(l.options.Args) > 1 || strings.Contains(l.options.Args[0], "{") || strings.Count(l.options.Args[0], "**") > 1 {
+	if mayRepeatPaths(l.options.Args) {
 		l.dropDuplicates()
 	}
 	if err := l.dropStreams(); err != nil {
@@ -57,6 +61,11 @@ func (l *List) readArgs(ctx context.Context) error {
 		}
 	}
 	return l.inspectFiles(ctx, out)
+}
+
+// mayRepeatPaths reports whether the arguments can match a path twice. A single glob does so only through braces or a second **.
+func mayRepeatPaths(args []string) bool {
+	return len(args) > 1 || strings.Contains(args[0], "{") || strings.Count(args[0], "**") > 1
 }
 
 // cause returns an error without the operation and the path.
@@ -77,10 +86,11 @@ func GuardDash(path string) string {
 
 // dropDuplicates keeps the first of equal paths. Sorting needs a tenth of the memory of a map.
 func (l *List) dropDuplicates() {
-	order := l.sortedMembers(func(m int32) string { return strings.TrimPrefix(l.values[m], "./") })
+	key := func(m int32) string { return strings.TrimPrefix(l.values[m], "./") }
+	order := l.sortedMembers(key)
 	duplicate := make([]bool, len(order))
 	for i := 1; i < len(order); i++ {
-		duplicate[order[i]] = strings.TrimPrefix(l.values[order[i]], "./") == strings.TrimPrefix(l.values[order[i-1]], "./")
+		duplicate[order[i]] = key(order[i]) == key(order[i-1])
 	}
 	n, warned := 0, false
 	for m := range l.values {
@@ -89,7 +99,7 @@ func (l *List) dropDuplicates() {
 			n++
 		} else if l.skips[m] == listedPath && !warned {
 			warned = true
-			l.Warnings = append(l.Warnings, fmt.Sprintf("%q is named more than once, but each path is one item", l.values[m]))
+			l.warnf("%q is named more than once, but each path is one item", l.values[m])
 		}
 	}
 	l.values, l.skips = l.values[:n], l.skips[:n]
@@ -121,15 +131,17 @@ func (l *List) detectFiles(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	missing := slices.IndexFunc(l.values, func(path string) bool { return ctx.Err() != nil || !gone[path] && !exists(path) })
+	missing := slices.IndexFunc(l.values, func(path string) bool {
+		return ctx.Err() != nil || (!gone[path] && !exists(path))
+	})
 	if missing > 0 && l.options.OutDir != "" {
-		l.Warnings = append(l.Warnings, fmt.Sprintf("%q is not a file, so the items are lines and {out} is the number of the line",
-			l.values[missing]))
+		l.warnf("%q is not a file, so the items are lines and {out} is the number of the line", l.values[missing])
 	}
 	if missing >= 0 || len(l.values) == 0 {
 		return ctx.Err()
 	}
-	l.Kind, l.skips = Files, slices.Repeat([]uint16{listedPath}, len(l.values))
+	l.Kind = Files
+	l.skips = slices.Repeat([]uint16{listedPath}, len(l.values))
 	for m, path := range l.values {
 		l.values[m] = GuardDash(path)
 	}
@@ -156,12 +168,7 @@ func (l *List) inspectFiles(ctx context.Context, out *outDir) error {
 			continue
 		}
 		dir := filepath.Dir(l.absolute(path))
-		if l.base == "" {
-			l.base = dir
-		}
-		for _, ok := below(l.base, dir); !ok && l.base != filepath.Dir(l.base); _, ok = below(l.base, dir) {
-			l.base = filepath.Dir(l.base)
-		}
+		l.base = commonDir(cmp.Or(l.base, dir), dir)
 		for _, name := range out.locate(l.absolute(path)) {
 			l.inOut[name] = m
 		}
@@ -182,4 +189,15 @@ func below(dir, path string) (string, bool) {
 		return "", true
 	}
 	return strings.CutPrefix(path, strings.TrimSuffix(dir, string(filepath.Separator))+string(filepath.Separator))
+}
+
+// commonDir returns the deepest directory that contains both a and b, which are absolute and clean.
+func commonDir(a, b string) string {
+	for a != filepath.Dir(a) {
+		if _, ok := below(a, b); ok {
+			break
+		}
+		a = filepath.Dir(a)
+	}
+	return a
 }

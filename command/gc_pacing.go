@@ -28,7 +28,8 @@ func paceCollector(percent int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	debug.SetGCPercent(gcPercent(live[0].Value.Uint64(), percent))
-	runtime.AddCleanup(new(*int), paceCollector, percent) // again after the next collection
+	// The next collection frees this object, and so calls this function again.
+	runtime.AddCleanup(new(*int), paceCollector, percent)
 }
 
 // gcPercent returns the GOGC value that lets a heap with these live bytes grow to smallHeap, and at least by percent.

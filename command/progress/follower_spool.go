@@ -34,7 +34,7 @@ func (f *Follower) spool(ctx context.Context, e api.Ended) (err error) {
 		}
 	}
 	for i, head := range [2][]byte{e.Stdout, e.Stderr} {
-		if err := f.spoolLog(ctx, e, i == 1, head); err != nil {
+		if err := f.spoolLog(ctx, e, i == stderrLog, head); err != nil {
 			f.unspool(e.Partition)
 			return err
 		}
@@ -62,9 +62,11 @@ func (f *Follower) unspool(partition int) {
 	}
 }
 
-// secure spools long logs. If their node is lost first, it replaces e by the attempt that repeats the partition.
-func (f *Follower) secure(ctx context.Context, e *api.Ended) error {
-	for since := time.Now(); f.Spool != nil && e.More; {
+// spoolOrRepeat spools the long logs of a partition. If their node is lost before that, the partition runs again, and e is replaced by
+// the new attempt. Other errors are ignored, because the logs can still be read from the node when they are printed.
+func (f *Follower) spoolOrRepeat(ctx context.Context, e *api.Ended) error {
+	lastRunning := time.Now()
+	for f.Spool != nil && e.More {
 		err := f.spool(ctx, *e)
 		_, isLocal := errors.AsType[*fs.PathError](err)
 		isLost := sheaf.ClassOf(err) == sheaf.Unavailable || sheaf.ClassOf(err) == sheaf.NotFound
@@ -72,33 +74,38 @@ func (f *Follower) secure(ctx context.Context, e *api.Ended) error {
 			return nil
 		}
 		if e.State == sheaf.PartitionFailed { // it does not run again
-			e.More, e.Stderr = false, fmt.Appendf(e.Stderr, "\n[the rest of the logs of this failed task is missing: %v]\n", err)
+			e.More = false
+			e.Stderr = fmt.Appendf(e.Stderr, "\n[the rest of the logs of this failed task is missing: %v]\n", err)
 			return nil
 		}
 		s, running := RepeatLost(ctx, f.Client, f.Run)
 		if running {
-			since = time.Now()
-		} else if s.Status == sheaf.RunCancelled || time.Since(since) > RetryTimeout {
+			lastRunning = time.Now()
+		} else if s.Status == sheaf.RunCancelled || time.Since(lastRunning) > RetryTimeout {
 			return err
 		}
 		if err := wait.Sleep(ctx, RetryDelay); err != nil {
 			return err
 		}
-		others := sheaf.Ranges{{First: 0, Last: e.Partition - 1}, {First: e.Partition + 1, Last: s.Partitions.Total - 1}} // or empty
-		// The next round reports an error.
-		_ = f.Client.Ended(ctx, f.Run, api.EndedOptions{Skip: others}, func(latest api.Ended) error {
-			if latest.Partition == e.Partition && latest.Attempt != e.Attempt {
-				*e = latest
-				e.More = true
-			}
-			return nil
-		})
+		f.updateAttempt(ctx, e, s.Partitions.Total)
 	}
 	return nil
 }
 
-// RepeatLost has the partitions whose outputs are lost run again, and reports whether the run continues. By itself a run would wait
-// minutes for their node, and one that has ended would not repeat them. A run that was stopped, or is being stopped, stays so.
+// updateAttempt replaces e if a later attempt of its partition has ended. After an error e stays, and reading its logs fails again.
+func (f *Follower) updateAttempt(ctx context.Context, e *api.Ended, partitions int) {
+	others := sheaf.Ranges{{First: 0, Last: e.Partition - 1}, {First: e.Partition + 1, Last: partitions - 1}} // either may be empty
+	_ = f.Client.Ended(ctx, f.Run, api.EndedOptions{Skip: others}, func(latest api.Ended) error {
+		if latest.Partition == e.Partition && latest.Attempt != e.Attempt {
+			*e = latest
+			e.More = true
+		}
+		return nil
+	})
+}
+
+// RepeatLost retries the partitions whose outputs are lost, and reports whether the run continues. Without it, a run would wait minutes
+// for their node, and one that has ended would not repeat them. A run that was stopped, or is being stopped, is left alone.
 func RepeatLost(ctx context.Context, client *api.Client, run string) (s sheaf.RunSummary, running bool) {
 	s, _, err := client.Summary(ctx, run, api.Read{})
 	if err != nil {
@@ -117,9 +124,9 @@ func countEnded(s sheaf.RunSummary) int {
 	return s.Partitions.Succeeded + s.Partitions.Failed + s.Partitions.Reused
 }
 
-// ended streams the partitions with their logs. That stalls at one whose node is lost, so with Spool such a partition runs again.
+// ended streams the partitions with their logs. The stream stalls at a partition whose node is lost. With Spool, a watchdog retries it.
 func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error {
-	var steps atomic.Int64 // two for each partition: it is odd during each
+	var steps atomic.Int64 // incremented before and after each partition, so it is odd while one is handled
 	var watchdog sync.WaitGroup
 	defer watchdog.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -134,7 +141,7 @@ func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error 
 	})
 }
 
-// watchStalls has lost partitions repeated if the stream stays idle although the run has more ended ones.
+// watchStalls retries lost partitions if the stream is idle although more partitions have ended than it has delivered.
 func (f *Follower) watchStalls(ctx context.Context, steps *atomic.Int64) {
 	for {
 		before := steps.Load()

@@ -6,11 +6,12 @@ import (
 	"strings"
 )
 
-// AmendFunc corrects the paths or lines that were found, for a run that continues an earlier one. gone has those of the returned paths
-// that count as files although they no longer exist.
+// AmendFunc corrects the paths or lines that were found, for a run that continues an earlier one: the tasks of that run may have deleted
+// items or created files. gone is the set of returned paths that no longer exist, but still count as files.
 type AmendFunc func(found []string) (amended []string, gone map[string]bool, err error)
 
-// amend applies Options.Amend. A group whose task has deleted all its files begins anew if it has others now.
+// amend applies Options.Amend. If the task of a group has deleted all its files and new files now have its key, the group consists of
+// the new files alone.
 func (l *List) amend() (amended []string, gone map[string]bool, err error) {
 	re, _ := regexp.Compile(l.options.GroupBy) // group reports the error
 	if l.options.GroupBy == "" || re == nil {
@@ -20,7 +21,7 @@ func (l *List) amend() (amended []string, gone map[string]bool, err error) {
 	for m, path := range l.values {
 		keys[m], _ = groupKey(re, path, true)
 	}
-	for i, m := range groupedOrder(keys) { // as in the earlier list, which gives deleted files their places
+	for i, m := range groupedOrder(keys) { // the earlier list had this order, which decides where deleted files are inserted
 		found[i] = l.values[m]
 	}
 	amended, gone, err = l.options.Amend(found)
@@ -29,7 +30,8 @@ func (l *List) amend() (amended []string, gone map[string]bool, err error) {
 	}
 	renewed := map[string]bool{}
 	for _, path := range amended {
-		if key, ok := groupKey(re, path, true); ok && !l.options.Spent(path) {
+		key, ok := groupKey(re, path, true)
+		if ok && !l.options.Spent(path) {
 			renewed[key] = true
 		}
 	}
@@ -50,7 +52,8 @@ func (l *List) amendFiles(args []string, unmatched map[int]error) error {
 		if unmatched[i] == nil || gone[GuardDash(arg)] {
 			continue
 		}
-		if !isGlob(arg) || !slices.ContainsFunc(amended, func(path string) bool { return gone[path] && prefixLength(arg, path) >= 0 }) {
+		wasMatch := func(path string) bool { return gone[path] && prefixLength(arg, path) >= 0 }
+		if !isGlob(arg) || !slices.ContainsFunc(amended, wasMatch) {
 			return unmatched[i]
 		}
 	}
@@ -69,18 +72,26 @@ func (l *List) amendFiles(args []string, unmatched map[int]error) error {
 			known[GuardDash(arg)] = listedPath
 		}
 	}
-	l.values, l.skips = amended, make([]uint16, len(amended))
+	l.values = amended
+	l.skips = make([]uint16, len(amended))
 	for m, path := range amended {
 		skip, ok := known[path]
 		if !ok {
-			skip = listedPath
-			if i := slices.IndexFunc(globs, func(glob string) bool { return prefixLength(glob, path) >= 0 }); i >= 0 {
-				skip = uint16(prefixLength(globs[i], path))
-			}
+			skip = globSkip(globs, path)
 		}
 		l.skips[m] = skip
 	}
 	return nil
+}
+
+// globSkip returns the entry of List.skips for a path that no longer exists: that of the first glob which may have matched it.
+func globSkip(globs []string, path string) uint16 {
+	for _, glob := range globs {
+		if n := prefixLength(glob, path); n >= 0 {
+			return uint16(n)
+		}
+	}
+	return listedPath
 }
 
 // prefixLength returns the length of a glob's fixed prefix in a path, or -1 if the path does not begin with it.
@@ -100,35 +111,13 @@ func (l *List) amendLines() (gone map[string]bool, err error) {
 	if l.options.Amend == nil {
 		return nil, nil
 	}
-	if slices.ContainsFunc(l.values, func(line string) bool { return strings.HasPrefix(line, "-") && exists(line) }) &&
-		!slices.ContainsFunc(l.values, func(line string) bool { return !exists(line) }) {
-		for m, path := range l.values { // as the earlier run has named them
+	// If the lines are files, the earlier run has recorded those that begin with a dash under their guarded names.
+	hasDash := slices.ContainsFunc(l.values, func(line string) bool { return strings.HasPrefix(line, "-") })
+	if hasDash && !slices.ContainsFunc(l.values, func(line string) bool { return !exists(line) }) {
+		for m, path := range l.values {
 			l.values[m] = GuardDash(path)
 		}
 	}
 	l.values, gone, err = l.amend()
 	return gone, err
-}
-
-// Numbered reports whether the items are batches with a number.
-func (l *List) Numbered() bool { return l.numbered }
-
-// Item returns the item that has a member.
-func (l *List) Item(member int) int {
-	if l.starts == nil {
-		return member
-	}
-	item, found := slices.BinarySearch(l.starts, int32(member))
-	if !found {
-		item--
-	}
-	return item
-}
-
-// TaskName returns the name of a partition with count consecutive members.
-func (l *List) TaskName(first, count int) string {
-	if count == 1 || l.starts != nil {
-		return l.Name(l.Item(first))
-	}
-	return l.rangeName(first, count)
 }

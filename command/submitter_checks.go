@@ -14,7 +14,7 @@ import (
 )
 
 // checkFlags warns about flags that have no effect on how a run is followed, and checks early that -o can be written.
-func (r *runner) checkFlags(c *cobra.Command) error {
+func (r *submitter) checkFlags(c *cobra.Command) error {
 	r.detach = r.detach || r.hold
 	if r.timeout < 0 {
 		return exit.Usagef("-timeout %s: must not be negative", r.timeout)
@@ -47,7 +47,7 @@ func (r *runner) checkFlags(c *cobra.Command) error {
 }
 
 // warnLocal warns about settings that need a cluster, and about outputs that end with the temporary agent.
-func (r *runner) warnLocal(c *cobra.Command, job *sheaf.Job) {
+func (r *submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
 	r.ui.WarnIgnored(c, "with -local", "namespace", "rerun")
 	r.ui.WarnIgnored(c, "with -local", connection.AgentFlags...)
 	if job.Reuse {
@@ -56,14 +56,14 @@ func (r *runner) warnLocal(c *cobra.Command, job *sheaf.Job) {
 	}
 	var defaults sheaf.Job
 	jobspec.Defaults(&defaults)
-	for _, setting := range []struct {
-		name string
-		set  bool
-	}{{"keep", job.Keep != 0}, {"region", job.Region != ""}, {"priority", job.Priority != defaults.Priority}} {
-		if setting.set {
-			r.ui.Warn(setting.name + " in the jobspec has no effect with -local")
+	warnIfSet := func(name string, set bool) {
+		if set {
+			r.ui.Warn(name + " in the jobspec has no effect with -local")
 		}
 	}
+	warnIfSet("keep", job.Keep != 0)
+	warnIfSet("region", job.Region != "")
+	warnIfSet("priority", job.Priority != defaults.Priority)
 	if r.dir != "" || job.Publish != nil {
 		return
 	}
@@ -84,7 +84,7 @@ func (r *runner) warnLocal(c *cobra.Command, job *sheaf.Job) {
 }
 
 // warnJobFlags warns about flags that have no effect on this job.
-func (r *runner) warnJobFlags(c *cobra.Command, job *sheaf.Job) {
+func (r *submitter) warnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	if r.local && !r.printOnly {
 		r.warnLocal(c, job)
 	}
@@ -94,13 +94,13 @@ func (r *runner) warnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	case !r.now:
 		r.ui.WarnIgnored(c, "without -now: no run starts", "unordered", "stale")
 	}
-	if !job.Reuse && job.Task.Worker == nil { // workers of earlier runs are replaced
+	if !job.Reuse && job.Task.Worker == nil { // with workers, -rerun replaces those of earlier runs
 		r.ui.WarnIgnored(c, "without reuse = true in the jobspec: all partitions run anyway", "rerun")
 	}
 }
 
 // checkResultDir checks that the job's result can be written to the directory of -o.
-func (r *runner) checkResultDir(job *sheaf.Job) error {
+func (r *submitter) checkResultDir(job *sheaf.Job) error {
 	if r.dir == "" || r.detach {
 		return nil
 	}

@@ -26,8 +26,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// runner submits a run, follows it and fetches its result.
-type runner struct {
+// submitter submits a run, follows it and fetches its result.
+type submitter struct {
 	ui      *output.UI
 	conn    *connection.Settings
 	builder *flagjob.Builder
@@ -44,7 +44,7 @@ type runner struct {
 }
 
 // bind adds the flags of all commands that start a run.
-func (r *runner) bind(f *pflag.FlagSet) {
+func (r *submitter) bind(f *pflag.FlagSet) {
 	f.BoolVar(&r.detach, "detach", false, "start the run, print its ID, and exit")
 	f.BoolVar(&r.hold, "hold", false, "create the run paused; agent job release starts it; implies -detach")
 	f.BoolVar(&r.rerun, "rerun", false, "reuse no outputs of earlier runs")
@@ -54,7 +54,7 @@ func (r *runner) bind(f *pflag.FlagSet) {
 }
 
 // withTimeout applies -timeout.
-func (r *runner) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+func (r *submitter) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.timeout > 0 {
 		return context.WithTimeout(ctx, r.timeout)
 	}
@@ -67,7 +67,7 @@ func timedOut(ctx context.Context) bool {
 }
 
 // runOnCluster submits a job to its home region, and follows the run.
-func (r *runner) runOnCluster(ctx context.Context, job *sheaf.Job) error {
+func (r *submitter) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 	client, err := r.conn.HomeClient(ctx, job)
 	if err != nil {
 		return err
@@ -75,8 +75,9 @@ func (r *runner) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 	if err := r.upload(ctx, client, job); err != nil {
 		return err
 	}
-	if len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0 || r.detach && readsResults(job) {
-		if placement, err := client.Plan(ctx, *job); err == nil { // the submission reports errors
+	if r.needsPlan(job) {
+		placement, err := client.Plan(ctx, *job)
+		if err == nil { // the submission reports errors
 			r.ui.WarnEscaped(placement.Warnings...)
 		}
 	}
@@ -87,8 +88,14 @@ func (r *runner) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 	return r.follow(ctx, client, reply)
 }
 
+// needsPlan reports whether the agent may have warnings about a job that following its run would not show.
+func (r *submitter) needsPlan(job *sheaf.Job) bool {
+	dependsOnNodes := len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0
+	return dependsOnNodes || (r.detach && readsResults(job))
+}
+
 // upload sends the files that a job needs from this machine.
-func (r *runner) upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
+func (r *submitter) upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
 	if r.builder.Uploads() {
 		if err := upload.ResolvePrograms(ctx, client, job, uploadProgress(r.ui)); err != nil {
 			return err
@@ -106,7 +113,7 @@ func readsResults(job *sheaf.Job) bool {
 }
 
 // follow shows the progress of a submitted run, and returns its outcome. With -detach it only prints the run's ID.
-func (r *runner) follow(ctx context.Context, client *api.Client, reply api.SubmitReply) error {
+func (r *submitter) follow(ctx context.Context, client *api.Client, reply api.SubmitReply) error {
 	id := string(reply.Run.ID)
 	runArgs := r.conn.RunArgs(reply.Run.ID)
 	r.conn.SaveLastRun(reply.Run)
@@ -145,10 +152,11 @@ func (r *runner) follow(ctx context.Context, client *api.Client, reply api.Submi
 }
 
 // runLocal runs a job on an agent that exists only for it. An interrupt cancels the run.
-func (r *runner) runLocal(ctx context.Context, agent *localagent.Agent, job *sheaf.Job) error {
+func (r *submitter) runLocal(ctx context.Context, agent *localagent.Agent, job *sheaf.Job) error {
 	client := agent.Client
-	r.agent, r.ui.Rewriter = agent, nil // -region has no effect
-	if p := job.Parallelism; p != nil && p.Constant > 0 {
+	r.agent = agent
+	r.ui.Rewriter = nil // hints need no -region
+	if job.Parallelism != nil && job.Parallelism.Constant > 0 {
 		// The agent's only client enforces this limit. That way it has further partitions queued, and starts the next immediately.
 		unlimited := *job
 		unlimited.Parallelism = nil
@@ -174,7 +182,8 @@ func (r *runner) runLocal(ctx context.Context, agent *localagent.Agent, job *she
 	defer cancel()
 	s, err := r.watch(watchCtx, client, string(reply.Run.ID))
 	ended := s.Status.Terminal()
-	if ended { // writing the result waits for the disk
+	if ended {
+		// The tuning is for starting programs. It slows down the writing of the result, which waits for the disk.
 		r.untune()
 	}
 	if err != nil && !ended {
@@ -198,12 +207,17 @@ func (r *runner) runLocal(ctx context.Context, agent *localagent.Agent, job *she
 }
 
 // printsTaskOutput reports whether the flags request the output of tasks on stdout.
-func (r *runner) printsTaskOutput() bool {
-	return !r.ui.Structured() && (r.unordered || r.local && r.dir == "")
+func (r *submitter) printsTaskOutput() bool {
+	return !r.ui.Structured() && (r.unordered || r.discardsResult())
+}
+
+// discardsResult reports whether the result ends with the temporary agent.
+func (r *submitter) discardsResult() bool {
+	return r.local && r.dir == ""
 }
 
 // watch follows a run until it ends.
-func (r *runner) watch(ctx context.Context, client *api.Client, run string) (sheaf.RunSummary, error) {
+func (r *submitter) watch(ctx context.Context, client *api.Client, run string) (sheaf.RunSummary, error) {
 	if !r.printsTaskOutput() {
 		return progress.Watch(ctx, r.ui, client, run)
 	}
@@ -212,7 +226,7 @@ func (r *runner) watch(ctx context.Context, client *api.Client, run string) (she
 }
 
 // finish downloads the result if -o is set, prints how the run ended, and returns its outcome.
-func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSummary) (err error) {
+func (r *submitter) finish(ctx context.Context, client *api.Client, s sheaf.RunSummary) (err error) {
 	id := string(s.ID)
 	d := download.Downloader{UI: r.ui, Conn: r.conn, Client: client}
 	runArgs := r.conn.RunArgs(s.ID)
@@ -220,8 +234,9 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 		d.OpenLocal, runArgs = r.agent.OpenOutput, ""
 	}
 	if r.dir != "" && s.Status != sheaf.RunCancelled {
-		err = d.Write(ctx, id, r.dir, download.Options{Partial: s.Status == sheaf.RunFailed && s.ResultSHA == "", Flat: r.flat})
-		if r.local && s.KeepOutput { // they are deleted with the agent
+		isMerged := s.Status != sheaf.RunFailed || s.ResultSHA != ""
+		err = d.Write(ctx, id, r.dir, download.Options{Partial: !isMerged, Flat: r.flat})
+		if r.local && s.KeepOutput { // the outputs of failed attempts would be deleted with the agent
 			dir := filepath.Join(r.dir, result.FailedDir)
 			sum, failedErr := d.WriteFailed(ctx, id, dir, nil)
 			err = errors.Join(err, failedErr)
@@ -230,7 +245,7 @@ func (r *runner) finish(ctx context.Context, client *api.Client, s sheaf.RunSumm
 			}
 		}
 	}
-	if r.printsTaskOutput() || r.local && r.dir == "" {
+	if r.printsTaskOutput() || r.discardsResult() {
 		err = errors.Join(err, progress.PrintReduce(ctx, r.ui, client, s))
 	}
 	progress.FetchLogGaps(ctx, client, &s)
