@@ -55,9 +55,9 @@ type FileRoot struct {
 
 // Config configures a client. Zero fields take the defaults named.
 type Config struct {
-	Name       string // of the node; the host's name
-	Region     string // "global"
-	Datacenter string // "dc1"
+	Name       string // default: the host's name
+	Region     string // default: "global"
+	Datacenter string // default: "dc1"
 	Class      string
 
 	// Address is host:port of the agent's RPC listener, on which the agent
@@ -94,7 +94,7 @@ type Config struct {
 	// Isolate hides the client's directory and Private from jobs, as far as the machine allows.
 	Isolate bool
 	Private []string // absolute paths of the agent's files and directories
-	// HideFiles says whether Isolate applies to exec tasks. If nil it does, unless they could then no longer write to some directory.
+	// HideFiles decides whether Isolate applies to exec tasks. If nil it does, unless they could then no longer write to some directory.
 	HideFiles *bool
 	// Users are the IDs from which each namespace gets a user for its exec tasks. They imply Isolate.
 	Users users.Range
@@ -133,7 +133,7 @@ type Config struct {
 	Joined func(cluster string)
 	// Dialer connects to servers and other clients; its zero value speaks plain text.
 	Dialer wire.Dialer
-	Logger *slog.Logger // discards
+	Logger *slog.Logger // default: none
 }
 
 // DefaultCache is the default size of the cache of fetched files: enough for a day's inputs, and small compared with current disks.
@@ -181,8 +181,8 @@ func (c Config) withDefaults() (Config, error) {
 		}
 	}
 	c.CacheBytes = cmp.Or(c.CacheBytes, DefaultCache)
-	c.DiskLimits.Disk, c.DiskLimits.Inodes = cmp.Or(c.DiskLimits.Disk, DefaultDiskLimits.Disk),
-		cmp.Or(c.DiskLimits.Inodes, DefaultDiskLimits.Inodes)
+	c.DiskLimits.Disk = cmp.Or(c.DiskLimits.Disk, DefaultDiskLimits.Disk)
+	c.DiskLimits.Inodes = cmp.Or(c.DiskLimits.Inodes, DefaultDiskLimits.Inodes)
 	c.GCInterval = cmp.Or(c.GCInterval, DefaultGCInterval)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

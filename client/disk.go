@@ -5,41 +5,42 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/diskgc"
-	"github.com/sheaf-run/agent/client/executor"
-	"github.com/sheaf-run/agent/client/setup"
-	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
-// newDiskGC returns the garbage collector for the data directory's disk. fileCache may be nil.
-func (c *Client) newDiskGC(st *store.Store, fileCache *cache.Cache, environments *setup.Store, e *executor.Executor) *diskgc.Collector {
-	k := &diskgc.Collector{
-		Limits: c.cfg.DiskLimits, Interval: c.cfg.GCInterval, Logger: c.cfg.Logger,
-		Measure: func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
-		Shrink: func(ctx context.Context, bytes int64) (int64, error) {
-			freed, err := st.DropFailed(ctx, time.Time{}, bytes)
-			if err == nil && freed < bytes && fileCache != nil {
-				var fetched int64
-				fetched, err = fileCache.Shrink(bytes - freed)
-				freed += fetched
-			}
-			if err != nil || freed >= bytes || c.cfg.SetupDir != "" { // that may be on another disk
-				return freed, err
-			}
-			built, err := environments.Shrink(bytes - freed)
-			return freed + built, err
-		},
-		Sizes: func(ctx context.Context) ([]diskgc.RunUsage, error) { return runSizes(ctx, st) },
+// newDiskGC returns the garbage collector for the data directory's disk.
+func (c *Client) newDiskGC(p *components) *diskgc.Collector {
+	return &diskgc.Collector{
+		Limits:   c.cfg.DiskLimits,
+		Interval: c.cfg.GCInterval,
+		Logger:   c.cfg.Logger,
+		Measure:  func() (diskgc.Usage, error) { return diskgc.Measure(c.dir) },
+		Shrink:   func(ctx context.Context, bytes int64) (int64, error) { return c.shrink(ctx, p, bytes) },
+		Sizes:    func(ctx context.Context) ([]diskgc.RunUsage, error) { return runSizes(ctx, p.store) },
 		RequestDeletion: func(bytes, files int64, runs []diskgc.RunUsage) {
 			m := &wire.Crowded{Bytes: uint64(bytes), Files: uint64(files)}
 			for _, r := range runs {
 				m.Runs = append(m.Runs, &wire.Kept{Run: string(r.Run), Bytes: uint64(r.Bytes), Files: uint64(r.Files)})
 			}
-			e.Deleter.ReportDiskPressure(m)
+			p.executor.Deleter.ReportDiskPressure(m)
 		},
 	}
-	return k
+}
+
+// shrink frees up to bytes: first the outputs of failed attempts, then fetched files, then the environments of setups.
+func (c *Client) shrink(ctx context.Context, p *components, bytes int64) (int64, error) {
+	freed, err := p.store.DropFailed(ctx, time.Time{}, bytes)
+	if err != nil || freed >= bytes {
+		return freed, err
+	}
+	fetched, err := p.cache.Shrink(bytes - freed)
+	freed += fetched
+	if err != nil || freed >= bytes || c.cfg.SetupDir != "" { // SetupDir may be on another disk
+		return freed, err
+	}
+	built, err := p.environments.Shrink(bytes - freed)
+	return freed + built, err
 }
 
 // freeSpace returns how many bytes the data directory can take within the limit of its disk.

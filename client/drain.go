@@ -53,7 +53,8 @@ func (d selfDrain) call(ctx context.Context, step wire.DrainSelfRequest_Step) (*
 
 // resume makes the node eligible again if its last process has drained it. It returns when that is done, or ctx is.
 func (d selfDrain) resume(ctx context.Context) {
-	if drained, err := d.state.Value(drainedKey); err != nil || drained == "" {
+	drained, err := d.state.Value(drainedKey)
+	if err != nil || drained == "" {
 		return
 	}
 	for {
@@ -94,14 +95,16 @@ func (d selfDrain) drain(ctx context.Context) error {
 		return err
 	}
 	deadline := time.Now().Add(d.cfg.DrainOnShutdown)
-	for progressed := deadline; ; {
+	progressed := deadline
+	for {
 		p, err := d.call(ctx, wire.DrainSelfRequest_STEP_POLL)
+		hasMoved := p.GetExecutions() != last.Executions || p.GetOutputs() != last.Outputs
 		switch {
 		case err != nil || !p.Draining:
 			return err
 		case p.Executions == 0 && p.Outputs > 0 && !p.Targets:
 			return sheaf.Unavailable.Errorf("no other lasting client can take its %d outputs", p.Outputs)
-		case (p.Executions != last.Executions || p.Outputs != last.Outputs) && time.Now().After(deadline):
+		case hasMoved && time.Now().After(deadline):
 			progressed = time.Now()
 		case time.Since(progressed) > drainStallTimeout:
 			return sheaf.TimedOut.Errorf("%d outputs have not moved for %v", p.Outputs, drainStallTimeout)

@@ -12,9 +12,13 @@ import (
 
 // environments returns the store of what setups build, for a node with these attributes.
 func (c *Client) environments(attributes map[string]string) *setup.Store {
-	return &setup.Store{Dir: cmp.Or(c.cfg.SetupDir, filepath.Join(c.dir, "setup")), MaxBytes: c.cfg.CacheBytes, Logger: c.cfg.Logger,
+	return &setup.Store{
+		Dir:      cmp.Or(c.cfg.SetupDir, filepath.Join(c.dir, "setup")),
 		Shared:   c.cfg.SetupDir != "",
-		Platform: attributes["cpu.arch"] + " " + attributes["os.distribution"] + " " + attributes["os.version"]}
+		MaxBytes: c.cfg.CacheBytes,
+		Platform: attributes["cpu.arch"] + " " + attributes["os.distribution"] + " " + attributes["os.version"],
+		Logger:   c.cfg.Logger,
+	}
 }
 
 func (c *Client) setupHost() setup.Host {
@@ -22,7 +26,8 @@ func (c *Client) setupHost() setup.Host {
 	if shell := c.cfg.Shell; shell != nil {
 		h.OnBuild = shell.OnSetup
 		for _, v := range shell.Env {
-			if path, ok := strings.CutPrefix(v, "PATH="); ok && path != "" {
+			path, ok := strings.CutPrefix(v, "PATH=")
+			if ok && path != "" {
 				h.TaskPath = path
 			}
 		}

@@ -20,7 +20,8 @@ func runFailedOutputGC(ctx context.Context, st *store.Store, log *slog.Logger) {
 	tick := time.NewTicker(failedOutputGCInterval)
 	defer tick.Stop()
 	for {
-		if _, err := st.DropFailed(ctx, time.Now().Add(-failedOutputTTL), 0); err != nil && ctx.Err() == nil {
+		_, err := st.DropFailed(ctx, time.Now().Add(-failedOutputTTL), 0)
+		if err != nil && ctx.Err() == nil {
 			log.Warn("cannot delete expired outputs of failed attempts", "error", err)
 		}
 		select {

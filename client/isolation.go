@@ -46,7 +46,9 @@ func (c *Client) hidden() []string {
 	}
 	paths := append([]string{c.dir}, c.cfg.Private...)
 	// With Landlock, hiding a directory in /dev/shm would keep programs from creating shared memory.
-	if dir := secret.NewFiles(string(c.id)).Dir(); dir != "" && (os.Geteuid() == 0 || !strings.HasPrefix(dir, "/dev/shm/")) {
+	dir := secret.NewFiles(string(c.id)).Dir()
+	breaksSharedMemory := os.Geteuid() != 0 && strings.HasPrefix(dir, "/dev/shm/")
+	if dir != "" && !breaksSharedMemory {
 		paths = append(paths, dir)
 	}
 	return paths
@@ -78,15 +80,21 @@ func (c *Client) isolation() (i executor.Isolation, err error) {
 // reasonNotToHide returns why exec tasks keep their access to the agent's files, or "". Unless it is configured, hiding must not break
 // the jobs that a cluster ran before its upgrade.
 func (c *Client) reasonNotToHide() string {
-	switch hide := c.cfg.HideFiles; {
+	hide := c.cfg.HideFiles
+	switch {
 	case hide != nil && !*hide:
 		return "hide_files is false"
 	case hide == nil && os.Geteuid() != 0:
-		if dirs := (exec.Isolation{Hidden: c.hidden()}).ClosedDirs(); len(dirs) > 0 {
+		if dirs := c.closedDirs(); len(dirs) > 0 {
 			return "without root, hiding them keeps tasks from creating files in " + strings.Join(dirs, ", ")
 		}
 	}
 	return ""
+}
+
+// closedDirs returns the directories in which tasks cannot create files, if Landlock hides the agent's.
+func (c *Client) closedDirs() []string {
+	return exec.Isolation{Hidden: c.hidden()}.ClosedDirs()
 }
 
 // warnExposed logs what the drivers cannot hide.
@@ -97,7 +105,7 @@ func (c *Client) warnExposed(drivers []sheaf.NodeDriver) {
 				"remedy", `run the agent as root with exec { users = "200000-200999" }, or set exec = "deny" in policies`)
 		}
 		if d.Attributes["driver.exec.isolation"] == "landlock" {
-			if dirs := (exec.Isolation{Hidden: c.hidden()}).ClosedDirs(); len(dirs) > 0 {
+			if dirs := c.closedDirs(); len(dirs) > 0 {
 				c.cfg.Logger.Warn("exec tasks cannot list these directories or create files directly in them", "directories", dirs,
 					"reason", "they contain files of the agent, which Landlock hides", "hidden", c.hidden(),
 					"remedy", "move the hidden files elsewhere, create what tasks need beforehand, or run the agent as root")

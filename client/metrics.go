@@ -5,11 +5,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/sheaf-run/agent/client/execution"
-	"github.com/sheaf-run/agent/client/executor"
-	"github.com/sheaf-run/agent/data/cache"
-	"github.com/sheaf-run/agent/data/output/store"
 )
 
 // Metrics of a client. A dev agent may run several clients, which the label node distinguishes.
@@ -33,13 +28,6 @@ func nodeMetric(name, help string, labels ...string) *prometheus.Desc {
 // usageTimeout bounds how long a scrape waits for a busy client.
 const usageTimeout = time.Second
 
-// components are the parts of a running client that other goroutines may use.
-type components struct {
-	executor *executor.Executor
-	cache    *cache.Cache
-	store    *store.Store
-}
-
 // Metrics collects the metrics of this client. There are none unless it runs.
 func (c *Client) Metrics() prometheus.Collector { return collector{c} }
 
@@ -60,18 +48,13 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), usageTimeout)
 	defer cancel()
 	if u, err := w.executor.Usage(ctx); err == nil {
-		const mega = 1e6
-		for _, x := range []struct {
-			offered, reserved *prometheus.Desc
-			value             func(execution.Need) float64
-		}{
-			{metricCPU, metricCPUReserved, func(n execution.Need) float64 { return float64(n.CPU) * mega }},
-			{metricMemory, metricMemoryReserved, func(n execution.Need) float64 { return float64(n.Memory) }},
-			{metricDisk, metricDiskReserved, func(n execution.Need) float64 { return float64(n.Disk) }},
-		} {
-			value(x.offered, prometheus.GaugeValue, x.value(u.Total))
-			value(x.reserved, prometheus.GaugeValue, x.value(u.Reserved))
-		}
+		const hertzPerMHz = 1e6
+		value(metricCPU, prometheus.GaugeValue, float64(u.Total.CPU)*hertzPerMHz)
+		value(metricCPUReserved, prometheus.GaugeValue, float64(u.Reserved.CPU)*hertzPerMHz)
+		value(metricMemory, prometheus.GaugeValue, float64(u.Total.Memory))
+		value(metricMemoryReserved, prometheus.GaugeValue, float64(u.Reserved.Memory))
+		value(metricDisk, prometheus.GaugeValue, float64(u.Total.Disk))
+		value(metricDiskReserved, prometheus.GaugeValue, float64(u.Reserved.Disk))
 		value(metricExecutions, prometheus.GaugeValue, float64(u.Running), "running")
 		value(metricExecutions, prometheus.GaugeValue, float64(u.Waiting), "waiting")
 	}
@@ -80,21 +63,4 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	value(metricCacheLimit, prometheus.GaugeValue, float64(c.client.cfg.CacheBytes))
 	value(metricCacheRequest, prometheus.CounterValue, float64(s.Hits), "hit")
 	value(metricCacheRequest, prometheus.CounterValue, float64(s.Misses), "miss")
-}
-
-// Busy reports whether an execution holds a reservation, for example because it was cancelled and has not exited yet.
-func (c *Client) Busy(ctx context.Context) bool {
-	running := c.running.Load()
-	if running == nil {
-		return false
-	}
-	usage, err := running.executor.Usage(ctx)
-	return err == nil && usage.Running > 0
-}
-
-// Flush makes the client start no more tasks, and waits until the servers have the results of those that have exited, or ctx is done.
-func (c *Client) Flush(ctx context.Context) {
-	if running := c.running.Load(); running != nil {
-		running.executor.Flush(ctx)
-	}
 }

@@ -35,8 +35,12 @@ func (h *handler) Registration() (*wire.RegisterRequest, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read whether the data directory was adopted: %w", err)
 	}
-	return &wire.RegisterRequest{NodeJson: node, ClusterId: h.client.Cluster(), LastSession: h.client.lastSession, Adopted: adopted != ""},
-		nil
+	return &wire.RegisterRequest{
+		NodeJson:    node,
+		ClusterId:   h.client.Cluster(),
+		LastSession: h.client.lastSession,
+		Adopted:     adopted != "",
+	}, nil
 }
 
 // describe encodes the node's description for the servers.
@@ -68,8 +72,8 @@ func (h *handler) Registered(r *wire.RegisterResponse) error {
 		return sheaf.Conflict.Errorf("the data directory %s belongs to cluster %s, and the servers are of cluster %s", c.dir, old, id).
 			WithHint("use the servers of its cluster, or an empty data directory")
 	}
-	if err := c.state.SetValues(map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10),
-		adoptedKey: ""}); err != nil {
+	values := map[string]string{clusterKey: id, sessionKey: strconv.FormatUint(r.GetSession(), 10), adoptedKey: ""}
+	if err := c.state.SetValues(values); err != nil {
 		return fmt.Errorf("record the number of the session: %w", err)
 	}
 	c.lastSession = r.GetSession()
@@ -99,7 +103,8 @@ func (c *Client) loadLastSession() error {
 	if err != nil {
 		return fmt.Errorf("read the number of the last session: %w", err)
 	}
-	if marker, err := os.ReadFile(c.markerPath()); number == "" || err != nil || string(marker) != number {
+	marker, _ := os.ReadFile(c.markerPath()) // it is missing after an older agent has run
+	if number == "" || string(marker) != number {
 		return nil
 	}
 	c.lastSession, err = strconv.ParseUint(number, 10, 64)

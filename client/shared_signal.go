@@ -36,7 +36,8 @@ func (t *Transient) watchSignals(log *slog.Logger) *signalWatch {
 
 func (w *signalWatch) startCanary() (err error) {
 	cmd := exec.Command("cat")
-	cmd.Dir, cmd.SysProcAttr = "/", &syscall.SysProcAttr{Setsid: true} // like a task, it gets no signal from the terminal
+	cmd.Dir = "/"
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // like a task, it gets no signal from the terminal
 	if w.canaryStdin, err = cmd.StdinPipe(); err != nil {
 		return err
 	}

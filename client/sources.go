@@ -70,7 +70,9 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle, tab
 	all := c.offer(throttle)
 	s, roots, err := c.provide(all, results, throttle)
 	c.nodeSources = roots
-	if err != nil || all.except == nil && !slices.ContainsFunc(roots, func(r sheaf.NodeSource) bool { return r.Namespaces != "" }) {
+	isRestricted := func(r sheaf.NodeSource) bool { return r.Namespaces != "" }
+	differsByNamespace := all.except != nil || slices.ContainsFunc(roots, isRestricted)
+	if err != nil || !differsByNamespace {
 		return s, fileCache, err
 	}
 	var configs sync.Map // by namespace; they keep connections
@@ -92,9 +94,11 @@ func (c *Client) cacheDir() string { return filepath.Join(c.dir, "cache") }
 
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
-	s.StagingDir, s.User, s.Hidden = c.dir, o.user, c.hidden()
+	s = source.Config{StagingDir: c.dir, User: o.user, Hidden: c.hidden()}
 	if c.cfg.Shell != nil {
-		s.TaskEnv, s.FollowLinks, s.FollowDirLinks = c.cfg.Shell.Env, true, c.cfg.Shell.FollowDirLinks
+		s.TaskEnv = c.cfg.Shell.Env
+		s.FollowLinks = true
+		s.FollowDirLinks = c.cfg.Shell.FollowDirLinks
 		s.Unfollowed = c.cfg.Shell.Unfollowed
 	}
 	for _, r := range o.roots {
@@ -119,7 +123,8 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 			if err != nil {
 				return s, nil, err
 			}
-			s.Others[scheme.Name], all = withCache(results.Cache, o.scope, open), append(all, roots...)
+			s.Others[scheme.Name] = withCache(results.Cache, o.scope, open)
+			all = append(all, roots...)
 		}
 	}
 	return s, append(all, sheaf.NodeSource{Scheme: "job", Shared: true}, sheaf.NodeSource{Scheme: "upload", Shared: true}), nil

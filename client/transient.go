@@ -36,7 +36,7 @@ const (
 )
 
 // Transient configures a client that has joined with a token and expects to disappear. When the context of [Client.Run] is done, it
-// leaves in order: it returns its queue, lets its tasks finish within Grace, and has its node forgotten.
+// leaves gracefully: it returns its queue, lets its tasks finish within Grace, and has its node forgotten.
 type Transient struct {
 	Dialer *tunnel.Dialer
 	Node   sheaf.NodeID // as the leader has chosen it
@@ -47,10 +47,10 @@ type Transient struct {
 	Grace time.Duration
 	// ServerTimeout is how long it may be without a lease. Then it kills its tasks and fails.
 	ServerTimeout time.Duration
-	// SharedSignal says that SIGTERM reaches its tasks too, as under Slurm. They then get no grace: whatever their exit code, they were
+	// SharedSignal means that SIGTERM reaches its tasks too, as under Slurm. They then get no grace: whatever their exit code, they were
 	// stopped and have not succeeded.
 	SharedSignal bool
-	// Supervised says that SIGTERM may or may not reach its tasks, as under systemd, where KillMode decides.
+	// Supervised means that SIGTERM may or may not reach its tasks, as under systemd, where KillMode decides.
 	Supervised bool
 	// Abort makes it kill its tasks and stop when it is closed. It may be nil.
 	Abort <-chan struct{}
@@ -58,7 +58,7 @@ type Transient struct {
 	AbortGrace time.Duration
 
 	assigned atomic.Pointer[time.Time] // when work last arrived
-	leaving  atomic.Bool               // it has stopped in order
+	leaving  atomic.Bool               // it has stopped gracefully
 }
 
 // Servers implements Discovery.
@@ -154,14 +154,22 @@ func (c *Client) serveLeader(ctx context.Context) error {
 	return nil
 }
 
+// departure is the state of a transient client on its way out.
+type departure struct {
+	lastBusy  time.Time     // when it last had work
+	signalled bool          // it was told to leave
+	grace     time.Duration // how long its tasks may take to finish
+	graceEnd  time.Time     // zero until it begins to leave
+	evicted   bool          // the tasks were stopped at the end of the grace period
+}
+
 // awaitLeave waits for a reason to leave, and then for the node's work to end.
 func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, e *executor.Executor) error {
-	t, log, started := c.cfg.Transient, c.cfg.Logger, time.Now()
+	t, started := c.cfg.Transient, time.Now()
+	d := departure{lastBusy: started, grace: t.Grace}
 	tick := time.NewTicker(activityInterval)
 	defer tick.Stop()
-	var graceEnd time.Time // zero until it leaves
-	busy, grace, evicted, signalled := started, t.Grace, false, false
-	watch := t.watchSignals(log)
+	watch := t.watchSignals(c.cfg.Logger)
 	defer watch.close()
 	for {
 		select {
@@ -169,13 +177,15 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, e 
 		case <-watch.continued:
 			e.ExpectSignal()
 		case <-watch.canaryExited:
-			watch.canaryExited, signalled, grace = nil, true, 0
+			watch.canaryExited = nil
+			d.signalled, d.grace = true, 0
 			e.Evict()
 		case <-interrupted:
-			interrupted, signalled = nil, true
+			interrupted = nil
+			d.signalled = true
 			if t.SharedSignal {
 				e.Evict()
-				grace = 0
+				d.grace = 0
 			} else if t.Supervised { // systemd signals the main process first
 				e.ExpectSignal()
 			}
@@ -189,35 +199,46 @@ func (c *Client) awaitLeave(ctx context.Context, interrupted <-chan struct{}, e 
 		if err != nil {
 			return nil //nolint:nilerr // the executor has stopped, and reports why
 		}
-		now := time.Now()
-		if a.Unfinished || a.Waiting || a.Lease.IsZero() { // without a first lease it could not get work
-			busy = now
-		} else if assigned := t.assigned.Load(); assigned != nil && assigned.After(busy) {
-			busy = *assigned
-		}
-		if now.Sub(started) > t.ServerTimeout && now.Sub(a.Lease) > t.ServerTimeout {
+		if time.Since(started) > t.ServerTimeout && time.Since(a.Lease) > t.ServerTimeout {
 			return sheaf.Unavailable.Errorf("no contact with the servers for %v", t.ServerTimeout).
 				WithHint("check the network and the servers; -server-timeout sets how long to wait")
 		}
-		switch {
-		case graceEnd.IsZero():
-			if reason := t.leaveReason(signalled, busy, now); reason != "" {
-				log.Info("leaving", "reason", reason, "grace", grace)
-				graceEnd = now.Add(grace)
-				e.Link.ReturnQueue(ctx)
-			}
-		case !a.Unfinished || evicted && evictionFailed(a, graceEnd, now):
+		if c.advance(ctx, &d, a, e) {
 			t.leaving.Store(true)
 			return nil
-		case !evicted && (grace == 0 || now.After(graceEnd)):
-			log.Info("stopping the tasks that have not finished within the grace period")
-			evicted = true
-			e.Evict()
 		}
 	}
 }
 
-// stopTasks stops the running tasks in order, and waits for at most grace until they have exited.
+// advance takes the next step of a departure, if one is due, and reports whether the client may stop.
+func (c *Client) advance(ctx context.Context, d *departure, a execution.Activity, e *executor.Executor) bool {
+	t, now := c.cfg.Transient, time.Now()
+	assigned := t.assigned.Load()
+	if a.Unfinished || a.Waiting || a.Lease.IsZero() { // before its first lease it cannot get work, so it is not idle
+		d.lastBusy = now
+	} else if assigned != nil && assigned.After(d.lastBusy) {
+		d.lastBusy = *assigned
+	}
+	switch {
+	case d.graceEnd.IsZero():
+		if reason := t.leaveReason(d.signalled, d.lastBusy, now); reason != "" {
+			c.cfg.Logger.Info("leaving", "reason", reason, "grace", d.grace)
+			d.graceEnd = now.Add(d.grace)
+			e.Link.ReturnQueue(ctx)
+		}
+	case !a.Unfinished:
+		return true
+	case d.evicted:
+		return evictionFailed(a, d.graceEnd, now)
+	case d.grace == 0 || now.After(d.graceEnd):
+		c.cfg.Logger.Info("stopping the tasks that have not finished within the grace period")
+		d.evicted = true
+		e.Evict()
+	}
+	return false
+}
+
+// stopTasks stops the running tasks gracefully, and waits for at most grace until they have exited.
 func stopTasks(ctx context.Context, e *executor.Executor, grace time.Duration) {
 	if grace == 0 {
 		return
@@ -227,7 +248,11 @@ func stopTasks(ctx context.Context, e *executor.Executor, grace time.Duration) {
 	e.Link.ReturnQueue(ctx)
 	e.Evict()
 	for {
-		if a, err := e.Activity(ctx); err != nil || !a.Running || wait.Sleep(ctx, activityInterval) != nil {
+		a, err := e.Activity(ctx)
+		if err != nil || !a.Running {
+			return
+		}
+		if wait.Sleep(ctx, activityInterval) != nil {
 			return
 		}
 	}
@@ -251,7 +276,7 @@ func evictionFailed(a execution.Activity, graceEnd, now time.Time) bool {
 	return now.After(a.Lease) || now.Sub(graceEnd) > evictTimeout
 }
 
-// leave has the leader forget the node, if it has stopped in order. The session must have ended, or it would register again.
+// leave tells the leader to forget the node, if it has stopped gracefully. The session must have ended, or it would register again.
 func (c *Client) leave(ctx context.Context) {
 	t := c.cfg.Transient
 	if t == nil || !t.leaving.Load() {

@@ -65,7 +65,8 @@ func (a *archive) addTree(m stage.Mount) error {
 	defer func() { _ = root.Close() }() // only read
 	return beneath.Walk(host, func(e beneath.Entry, kind fs.FileMode) error {
 		rel := path.Join(".", e.Path[len(host):])
-		switch entry := path.Join(name, rel); kind {
+		entry := path.Join(name, rel)
+		switch kind {
 		case fs.ModeDir:
 			return a.addDir(entry)
 		case fs.ModeSymlink:

@@ -91,8 +91,16 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *she
 	if err != nil {
 		return nil, nil, err
 	}
-	m := &checkout.Manifest{Run: req.Run, Partition: req.Partition, Submitted: req.Submitted, Driver: job.Task.Driver, Digest: req.Digest,
-		Network: job.Task.Network, Secrets: job.Task.Secrets, HostPaths: node.Attributes["driver."+job.Task.Driver+".mounts"] == "none"}
+	m := &checkout.Manifest{
+		Run:       req.Run,
+		Partition: req.Partition,
+		Submitted: req.Submitted,
+		Driver:    job.Task.Driver,
+		Digest:    req.Digest,
+		Network:   job.Task.Network,
+		Secrets:   job.Task.Secrets,
+		HostPaths: node.Attributes["driver."+job.Task.Driver+".mounts"] == "none",
+	}
 	addMounts(m, job)
 	var mounts []*driverpb.Mount
 	for _, mount := range m.Mounts {
@@ -120,7 +128,9 @@ func describe(req *checkout.Request, own *sheaf.Shard) (*checkout.Manifest, *she
 	if job.Task.Worker != nil {
 		request := task.WorkerRequest(uint32(req.Partition), req.Attempt, id, item, own, mounts)
 		request.AddEnv(env, task.Varies)
-		m.Request = []byte(strings.NewReplacer(`\\`, `\\`, `\u0000`, checkout.Root).Replace(string(request.AppendLine(nil))))
+		// JSON has escaped the marker of the root. An escaped backslash before "u0000" is not one.
+		unescapeRoot := strings.NewReplacer(`\\`, `\\`, `\u0000`, checkout.Root)
+		m.Request = []byte(unescapeRoot.Replace(string(request.AppendLine(nil))))
 		env = append(slices.DeleteFunc(env, task.Varies), sheaf.WorkerInVariable+"=/dev/stdin", sheaf.WorkerOutVariable+"=/dev/stderr")
 	}
 	m.Env = toBytes(env)
@@ -185,7 +195,8 @@ func openInputs(list []sheaf.Input, sources source.Config) (inputs []stage.Input
 			closeAll()
 			return nil, nil, fmt.Errorf("open input %q: %w", in.Name, err)
 		}
-		opened, inputs = append(opened, src), append(inputs, stage.Input{Name: in.Name, Mount: in.Mount, Source: src})
+		opened = append(opened, src)
+		inputs = append(inputs, stage.Input{Name: in.Name, Mount: in.Mount, Source: src})
 	}
 	return inputs, closeAll, nil
 }
@@ -202,7 +213,7 @@ func stageModule(ctx context.Context, m *checkout.Manifest, sources source.Confi
 		return stage.Mount{}, err
 	}
 	defer closeInputs()
-	tree, err := (&stage.Stager{}).Stage(ctx, dir, shard.Whole(module), inputs)
+	tree, err := new(stage.Stager).Stage(ctx, dir, shard.Whole(module), inputs)
 	if err != nil {
 		return stage.Mount{}, err
 	}

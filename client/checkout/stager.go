@@ -81,12 +81,14 @@ func (s *stager) refresh(ctx context.Context, atoms []sheaf.Atom) (current []she
 		if !isChanged(err) {
 			return nil, err
 		}
-		outcome, isPiece := "it is gone, and missing from the checkout", sheaf.IsPiece(a.Identity)
+		outcome := "it is gone, and missing from the checkout"
+		isPiece := sheaf.IsPiece(a.Identity)
 		a.Identity = ""
 		if isPiece { // its offsets mean nothing in the new file
 			outcome = "it cannot be cut from its file again, and is missing from the checkout"
 		} else if s.probe(ctx, a) == nil {
-			outcome, current = "the checkout has its current content", append(current, a)
+			outcome = "the checkout has its current content"
+			current = append(current, a)
 		}
 		s.warnings = append(s.warnings, fmt.Sprintf("%q changed since the split: %s", a.Path, outcome))
 	}
@@ -104,7 +106,8 @@ func (s *stager) warnIfNewer(m stage.Mount) {
 		if err != nil {
 			return err
 		}
-		if info, err := d.Info(); err == nil && !d.IsDir() && info.ModTime().After(s.submitted) {
+		info, err := d.Info()
+		if err == nil && !d.IsDir() && info.ModTime().After(s.submitted) {
 			s.warnings = append(s.warnings, fmt.Sprintf("%q changed since the run began: the checkout has its current content",
 				path.Join(m.Target, file[len(m.Host):])))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"path"
 	"path/filepath"
+	"slices"
 
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/stage"
@@ -32,7 +33,8 @@ func stageWorkspace(ctx context.Context, dir string, q sandbox.Request, m *check
 	for _, mount := range space.Mounts {
 		mounts = append(mounts, stage.Mount{Host: mount.GetSource(), Target: checkout.RootDir + mount.GetTarget()})
 	}
-	if stdin := string(space.Stdin.GetPath()); stdin != "" && m.Stdin == nil {
+	stdin := string(space.Stdin.GetPath())
+	if stdin != "" && m.Stdin == nil {
 		m.Stdin = []byte(path.Join(stdinDir, filepath.Base(stdin)))
 		mounts = append(mounts, stage.Mount{Host: filepath.Dir(stdin), Target: checkout.RootDir + stdinDir})
 	}
@@ -43,5 +45,5 @@ func stageWorkspace(ctx context.Context, dir string, q sandbox.Request, m *check
 // isMounted reports whether a task sees an input at its mount, and not in its workspace.
 func isMounted(job *sheaf.Job, input string) bool {
 	w := job.Task.Workspace
-	return w == nil || input != w.Project && input != w.Shared && input != w.Items
+	return w == nil || !slices.Contains([]string{w.Project, w.Shared, w.Items}, input)
 }

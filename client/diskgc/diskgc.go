@@ -70,7 +70,8 @@ func (c *Collector) Run(ctx context.Context) error {
 	tick := time.NewTicker(c.Interval)
 	defer tick.Stop()
 	for {
-		if err := c.collect(ctx); ctx.Err() == nil && err != nil {
+		err := c.collect(ctx)
+		if err != nil && ctx.Err() == nil {
 			c.Logger.Warn("cannot free disk space", "error", err)
 		}
 		select {
@@ -110,7 +111,8 @@ func (c *Collector) collect(ctx context.Context) error {
 	runs = runs[:min(len(runs), maxRuns)]
 	var all RunUsage
 	for _, r := range runs {
-		all.Bytes, all.Files = all.Bytes+r.Bytes, all.Files+r.Files
+		all.Bytes += r.Bytes
+		all.Files += r.Files
 	}
 	if all.Bytes < bytes {
 		bytes = 0

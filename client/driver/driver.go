@@ -49,7 +49,7 @@ type Driver struct {
 	onStreamEnd func(StreamEnd)
 
 	started chan struct{}   // closed when Run begins
-	runCtx  context.Context // the context of Run; read after begun
+	runCtx  context.Context // the context of Run; set before started is closed
 
 	mu     sync.Mutex
 	queue  []*driverpb.Command
@@ -210,7 +210,7 @@ func (d *Driver) Release(ctx context.Context, handle string) error {
 	return d.host.Release(ctx, handle)
 }
 
-// Rest closes the stream gracefully and stops the process. No execution may be running.
+// Rest closes the stream gracefully and stops the idle process. No execution may be running.
 func (d *Driver) Rest() {
 	d.mu.Lock()
 	s := d.stream

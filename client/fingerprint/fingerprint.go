@@ -4,7 +4,6 @@
 package fingerprint
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
 	"maps"
@@ -55,7 +54,8 @@ func Measure(o Options) (Fingerprint, error) {
 	if cores := float64(o.Allocation.Cores); cores > 0 {
 		allowed.CPUs = min(usableCPUs(allowed.CPUs), cores)
 	}
-	if memory := int64(o.Allocation.Memory); memory > 0 && (allowed.Memory <= 0 || memory < allowed.Memory) {
+	memory := int64(o.Allocation.Memory)
+	if memory > 0 && (allowed.Memory <= 0 || memory < allowed.Memory) {
 		allowed.Memory = memory
 	}
 	mhz := machineMHz()
@@ -67,7 +67,10 @@ func Measure(o Options) (Fingerprint, error) {
 	attrs["cpu.cores"] = strconv.Itoa(int(math.Ceil(usableCPUs(allowed.CPUs))))
 	attrs[sheaf.CoreMHzAttribute] = strconv.Itoa(min(mhz/runtime.NumCPU(), r.CPU)) // less if a quota leaves less than one core
 	attrs["memory.bytes"] = strconv.FormatInt(int64(r.Memory), 10)
-	attrs["cgroup.limits"] = map[bool]string{true: "enforced", false: "none"}[o.Limits]
+	attrs["cgroup.limits"] = "none"
+	if o.Limits {
+		attrs["cgroup.limits"] = "enforced"
+	}
 	maps.Copy(attrs, o.Extra)
 	return Fingerprint{Resources: r, Attributes: attrs}, nil
 }
@@ -113,16 +116,17 @@ func machineMHz() int {
 // cpuMHz returns the sum of the frequencies of n CPUs: n times the first one's maximum if the kernel
 // reports it, else the frequencies in /proc/cpuinfo.
 func cpuMHz(cpuinfo, maxKHz []byte, n int) int {
-	if khz, err := strconv.Atoi(string(bytes.TrimSpace(maxKHz))); err == nil && khz > 0 {
+	if khz := parseNumber(maxKHz); khz > 0 {
 		return khz / 1000 * n
 	}
 	sum, seen := 0.0, 0
-	for sc := bufio.NewScanner(bytes.NewReader(cpuinfo)); sc.Scan() && seen < n; {
-		name, value, ok := strings.Cut(sc.Text(), ":")
+	for line := range strings.Lines(string(cpuinfo)) {
+		name, value, ok := strings.Cut(line, ":")
 		if !ok || strings.TrimSpace(name) != "cpu MHz" {
 			continue
 		}
-		if mhz, err := strconv.ParseFloat(strings.TrimSpace(value), 64); err == nil && mhz > 0 {
+		mhz, err := strconv.ParseFloat(strings.TrimSpace(value), 64)
+		if err == nil && mhz > 0 && seen < n {
 			sum += mhz
 			seen++
 		}
@@ -141,8 +145,9 @@ func usableCPUs(quota float64) float64 {
 
 // memoryBytes returns the machine's memory, from /proc/meminfo.
 func memoryBytes(meminfo []byte) sheaf.Size {
-	for sc := bufio.NewScanner(bytes.NewReader(meminfo)); sc.Scan(); {
-		if f := strings.Fields(sc.Text()); len(f) >= 2 && f[0] == "MemTotal:" {
+	for line := range strings.Lines(string(meminfo)) {
+		f := strings.Fields(line)
+		if len(f) >= 2 && f[0] == "MemTotal:" {
 			if kib, err := strconv.ParseInt(f[1], 10, 64); err == nil {
 				return sheaf.Size(kib << 10)
 			}
@@ -155,7 +160,8 @@ func memoryBytes(meminfo []byte) sheaf.Size {
 func pids(pidMax, threadsMax []byte, allowed int64) int {
 	n := int(allowed)
 	for _, b := range [][]byte{pidMax, threadsMax} {
-		if v, err := strconv.Atoi(string(bytes.TrimSpace(b))); err == nil && v > 0 && (n == 0 || v < n) {
+		v := parseNumber(b)
+		if v > 0 && (n == 0 || v < n) {
 			n = v
 		}
 	}
@@ -211,4 +217,13 @@ func readFile(path string) []byte {
 		return nil
 	}
 	return b
+}
+
+// parseNumber returns the number in a file of the kernel, or 0.
+func parseNumber(content []byte) int {
+	n, err := strconv.Atoi(string(bytes.TrimSpace(content)))
+	if err != nil {
+		return 0
+	}
+	return n
 }

@@ -100,7 +100,8 @@ func (r *Reader) put(key cacheKey, p *piece) {
 	for len(r.cache) > maxCached {
 		var oldest cacheKey
 		for k, q := range r.cache {
-			if o := r.cache[oldest]; o == nil || q.lastUsed < o.lastUsed {
+			o := r.cache[oldest]
+			if o == nil || q.lastUsed < o.lastUsed {
 				oldest = k
 			}
 		}

@@ -45,6 +45,18 @@ type page struct {
 	outs        *wire.Outputs
 }
 
+func (p page) contains(partition int) bool { return p.first <= partition && partition <= p.last }
+
+// hasEvenColumns reports whether a list of outputs is well formed. The columns about reuse are optional.
+func hasEvenColumns(outs *wire.Outputs) bool {
+	n := len(outs.Partition)
+	if len(outs.Attempt) != n || len(outs.Node) != n || len(outs.Tokens) != len(outs.Runs) {
+		return false
+	}
+	reused := len(outs.MadeBy)
+	return len(outs.MadeAs) == reused && (reused == 0 || reused == n)
+}
+
 // pageCache has the most recently read lists.
 type pageCache struct {
 	mu   sync.Mutex
@@ -56,10 +68,10 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 	x.pages.mu.Lock()
 	defer x.pages.mu.Unlock()
 	x.pages.list = slices.DeleteFunc(x.pages.list, func(p page) bool {
-		return time.Since(p.fetchedAt) > pageTTL || refresh && p.first <= partition && partition <= p.last
+		return time.Since(p.fetchedAt) > pageTTL || (refresh && p.contains(partition))
 	})
 	for _, p := range x.pages.list {
-		if p.first <= partition && partition <= p.last {
+		if p.contains(partition) {
 			return x.locateInPage(p, partition)
 		}
 	}
@@ -68,8 +80,7 @@ func (x *result) locate(ctx context.Context, partition int, refresh bool) (locat
 		return location{}, err
 	}
 	n := len(outs.Partition)
-	if len(outs.Attempt) != n || len(outs.Node) != n || len(outs.MadeBy) != len(outs.MadeAs) ||
-		len(outs.MadeBy) != 0 && len(outs.MadeBy) != n || len(outs.Tokens) != len(outs.Runs) {
+	if !hasEvenColumns(outs) {
 		return location{}, fmt.Errorf("the servers' list of outputs of run %s has columns of different lengths", x.run)
 	}
 	if n == 0 {
@@ -104,7 +115,9 @@ func (x *result) locateInPage(p page, partition int) (location, error) {
 		if producer >= len(outs.Runs) {
 			return location{}, x.lostError(partition)
 		}
-		loc.run, loc.partition, loc.token = sheaf.RunID(outs.Runs[producer]), int(outs.MadeAs[i]), outs.Tokens[producer]
+		loc.run = sheaf.RunID(outs.Runs[producer])
+		loc.partition = int(outs.MadeAs[i])
+		loc.token = outs.Tokens[producer]
 	}
 	return loc, nil
 }
@@ -160,7 +173,10 @@ func (x *result) readFromPeer(ctx context.Context, loc location, output, name st
 		return nil, unreachableError{err}
 	}
 	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, loc.token))
-	r := &remoteFile{node: loc.node, release: func() { cancel(); done() }}
+	r := &remoteFile{node: loc.node, release: func() {
+		cancel()
+		done()
+	}}
 	stream, err := peer.ReadFile(ctx, &wire.ReadFileRequest{Run: string(loc.run), Partition: uint32(loc.partition), Attempt: loc.attempt,
 		Output: output, Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
 	if err != nil {
@@ -218,7 +234,8 @@ func (r *remoteFile) Read(b []byte) (int, error) {
 		return r.next.Read(b)
 	}
 	n := copy(b, r.rest)
-	r.rest, r.offset = r.rest[n:], r.offset+int64(n)
+	r.rest = r.rest[n:]
+	r.offset += int64(n)
 	return n, nil
 }
 

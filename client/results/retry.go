@@ -47,7 +47,8 @@ func withRetry[T any](ctx context.Context, read func(refresh bool) (T, error)) (
 
 func retryFor[T any](ctx context.Context, timeout time.Duration, read func(refresh bool) (T, error)) (T, error) {
 	got, err := read(false)
-	for deadline := time.Now().Add(timeout); err != nil && ctx.Err() == nil; {
+	deadline := time.Now().Add(timeout)
+	for err != nil && ctx.Err() == nil {
 		got, err = read(true)
 		if !isUnreachable(err) || time.Now().After(deadline) {
 			break

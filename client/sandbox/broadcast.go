@@ -42,6 +42,11 @@ type sharedTree struct {
 	workspaces workspacePool // unused if the task has none
 }
 
+// isStale reports whether a task or somebody else has changed the files.
+func (t *sharedTree) isStale() bool {
+	return t.workspaces.spoiled.Load() || t.watch.Check() != nil
+}
+
 func (t *sharedTree) release() error {
 	if t == nil || t.users.Add(-1) > 0 {
 		return nil
@@ -82,7 +87,8 @@ func (b *broadcasts) acquire(ctx context.Context, create func() (*sharedTree, er
 	if b.dropped {
 		return nil, context.Canceled
 	}
-	if stale := b.current; stale != nil && (stale.workspaces.spoiled.Load() || stale.watch.Check() != nil) {
+	if b.current != nil && b.current.isStale() {
+		stale := b.current
 		b.current = nil
 		if err := stale.release(); err != nil {
 			return nil, err
@@ -93,7 +99,8 @@ func (b *broadcasts) acquire(ctx context.Context, create func() (*sharedTree, er
 		if start.Before(b.retryAt) {
 			return nil, b.err
 		}
-		if b.current, b.err = create(); b.err != nil {
+		b.current, b.err = create()
+		if b.err != nil {
 			if sheaf.ClassOf(b.err) == sheaf.Conflict {
 				b.retryAt = start.Add(restageFactor * time.Since(start))
 			}
@@ -128,7 +135,8 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 			return err
 		}
 	}
-	tree, err := (&stage.Stager{Links: q.Stager.Links, Unprivileged: q.Stager.Unprivileged}).Stage(ctx, t.dir, q.Broadcasts, inputs)
+	stager := &stage.Stager{Links: q.Stager.Links, Unprivileged: q.Stager.Unprivileged}
+	tree, err := stager.Stage(ctx, t.dir, q.Broadcasts, inputs)
 	if err != nil {
 		return err
 	}

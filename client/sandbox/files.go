@@ -112,9 +112,13 @@ func unchanged(root *os.Root, f sheaf.JobFile) bool {
 	if info.Size() == 0 {
 		return true
 	}
-	if f.Source == "" && info.Size() != int64(len(f.Data)) || info.Size() > sheaf.MaxTaskFileBytes {
+	isUploaded := f.Source != "" // then the job has only its digest
+	if info.Size() > sheaf.MaxTaskFileBytes || (!isUploaded && info.Size() != int64(len(f.Data))) {
 		return false
 	}
 	current, err := root.ReadFile(f.Path)
-	return err == nil && (bytes.Equal(current, f.Data) || f.Source != "" && sheaf.JobFile{Data: current}.Digest() == f.SHA256)
+	if err != nil {
+		return false
+	}
+	return bytes.Equal(current, f.Data) || (isUploaded && sheaf.JobFile{Data: current}.Digest() == f.SHA256)
 }

@@ -82,7 +82,8 @@ func addItem(vars map[string]string, split *sheaf.Split) {
 	}
 	shared := sheaf.SharedVariables(split.Columns())
 	for _, c := range split.Columns() {
-		if v := sheaf.RowVariable(c); shared[v] == nil {
+		v := sheaf.RowVariable(c)
+		if shared[v] == nil {
 			vars[v] = "${" + sheaf.RowReference(c) + "}"
 		}
 	}
@@ -92,8 +93,10 @@ func addItem(vars map[string]string, split *sheaf.Split) {
 func hostPath(p string, mounts []*driverpb.Mount) string {
 	host, longest := p, -1
 	for _, m := range mounts {
-		if target := m.GetTarget(); len(target) > longest && sheaf.PathWithin(p, target) {
-			host, longest = path.Join(m.GetSource(), strings.TrimPrefix(p, target)), len(target)
+		target := m.GetTarget()
+		if len(target) > longest && sheaf.PathWithin(p, target) {
+			host = path.Join(m.GetSource(), strings.TrimPrefix(p, target))
+			longest = len(target)
 		}
 	}
 	return host

@@ -33,10 +33,21 @@ func (s *Space) DropLinks(inputs []sheaf.Input, files []sheaf.JobFile) (clean bo
 			err = errors.Join(err, dropOutputLink(filepath.Join(dir, o.Name), o))
 		}
 	}
-	entries, readErr := os.ReadDir(dir)
-	return readErr == nil && !changedCopy(dir, files) && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
-		return !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path+"/", e.Name()+"/") })
-	}), err
+	return hasOnlyJobFiles(dir, files) && !changedCopy(dir, files), err
+}
+
+// hasOnlyJobFiles reports whether every entry of dir is one of the job's files, or a directory of one.
+func hasOnlyJobFiles(dir string, files []sheaf.JobFile) bool {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return false
+	}
+	for _, e := range entries {
+		if !slices.ContainsFunc(files, func(f sheaf.JobFile) bool { return strings.HasPrefix(f.Path+"/", e.Name()+"/") }) {
+			return false
+		}
+	}
+	return true
 }
 
 // changedCopy reports whether a task has changed its copy of one of the job's files.
@@ -56,7 +67,8 @@ func changedCopy(dir string, files []sheaf.JobFile) bool {
 }
 
 func dropOutputLink(link string, o output.Dir) error {
-	switch info, err := os.Lstat(link); {
+	info, err := os.Lstat(link)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
@@ -67,7 +79,7 @@ func dropOutputLink(link string, o output.Dir) error {
 		return sheaf.Invalid.Errorf("the task has replaced output %q with a file or a link", o.Name).
 			WithHintf("an output is a directory: write to %s/NAME", o.Name)
 	}
-	err := rmtree.Tree(o.Host)
+	err = rmtree.Tree(o.Host)
 	if err == nil {
 		err = os.Rename(link, o.Host)
 	}

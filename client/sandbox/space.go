@@ -137,7 +137,7 @@ type Space struct {
 // gatheredDir is the directory of a space for [Request.Gather].
 const gatheredDir = "merged"
 
-// ErrOutputs marks a Make that failed at the output directories, and not at the inputs.
+// ErrOutputs marks an error of Create at the output directories, and not at the inputs.
 var ErrOutputs = errors.New("create the output directories")
 
 // Create creates the directories. After an error none of them are left.
@@ -161,7 +161,7 @@ func (r *Root) Create(ctx context.Context, q Request) (*Space, error) {
 	return s, nil
 }
 
-func (r *Root) create(ctx context.Context, s *Space, q Request) error {
+func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 	s.Scratch = filepath.Join(s.dir, "scratch")
 	if s.skeleton == nil {
 		if err := os.MkdirAll(s.Scratch, 0o755); err != nil {
@@ -169,19 +169,15 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 		}
 	}
 	if q.Gather != nil {
-		var err error
 		if q.Inputs, err = q.Gather(ctx, filepath.Join(s.dir, gatheredDir)); err != nil {
 			return err
 		}
 	}
 	if len(q.Broadcasts.Data) > 0 || q.Workspace != nil {
-		var err error
 		if q.Inputs, err = r.addBroadcasts(ctx, s, q); err != nil {
 			return err
 		}
-		for _, m := range s.shared.mounts {
-			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks})
-		}
+		s.mountInputs(s.shared.mounts)
 	}
 	if q.Workspace != nil {
 		if err := r.addWorkspace(ctx, s, q); err != nil {
@@ -189,48 +185,70 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) error {
 		}
 		q.Shard, q.Inputs = withoutWorkspace(q.Workspace, q.Shard, q.Inputs)
 	}
-	if len(q.Inputs) > 0 {
-		var err error
-		if q.Whole {
-			s.tree, err = q.Stager.Whole(ctx, q.Inputs)
-		}
-		if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
-			s.tree, err = q.Stager.Stage(ctx, s.dir, q.Shard, q.Inputs)
-		}
-		if err != nil {
-			s.tree = nil
-			return err
-		}
-		for _, m := range s.tree.Mounts {
-			s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks})
-		}
-		if in := s.tree.Stdin; in != nil {
-			s.Stdin = &driverpb.Stdin{Path: []byte(in.Host), Header: in.Header, Offset: in.Offset, Length: in.Length}
-		}
-		if !q.Stager.Links {
-			s.copies = inputState(s.tree.Mounts)
-		}
+	if err := s.addInputs(ctx, q); err != nil {
+		return err
 	}
-	if len(q.Outputs) > 0 {
-		names := make([]string, len(q.Outputs))
-		for i, o := range q.Outputs {
-			names[i] = o.Name
-		}
-		dirs, err := q.Store.OutputDirs(store.Key{Partition: int(q.Partition), Attempt: q.Attempt}, names)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrOutputs, err)
-		}
-		for i := range dirs {
-			dirs[i].Target, dirs[i].Header = q.Outputs[i].Path, q.Outputs[i].Header
-			m := &driverpb.Mount{Source: dirs[i].Host, Target: dirs[i].Target}
-			if m.Target == sheaf.WorkingDir && q.Workspace != nil {
-				m.Source = filepath.Join(s.workspaceDir, q.Workspace.Dir)
-			}
-			s.Mounts = append(s.Mounts, m)
-		}
-		s.Outputs = dirs
+	if err := s.addOutputs(q); err != nil {
+		return err
 	}
 	return s.chown(q.User)
+}
+
+func (s *Space) mountInputs(mounts []stage.Mount) {
+	for _, m := range mounts {
+		s.Mounts = append(s.Mounts, &driverpb.Mount{Source: m.Host, Target: m.Target, ReadOnly: true, NoSymlinks: m.NoSymlinks})
+	}
+}
+
+// addInputs stages the inputs of the partition, or mounts them in place if it reads all of them and their source allows that.
+func (s *Space) addInputs(ctx context.Context, q Request) (err error) {
+	if len(q.Inputs) == 0 {
+		return nil
+	}
+	var tree *stage.Tree
+	if q.Whole {
+		tree, err = q.Stager.Whole(ctx, q.Inputs)
+	}
+	if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
+		tree, err = q.Stager.Stage(ctx, s.dir, q.Shard, q.Inputs)
+	}
+	if err != nil {
+		return err
+	}
+	s.tree = tree
+	s.mountInputs(tree.Mounts)
+	if in := tree.Stdin; in != nil {
+		s.Stdin = &driverpb.Stdin{Path: []byte(in.Host), Header: in.Header, Offset: in.Offset, Length: in.Length}
+	}
+	if !q.Stager.Links {
+		s.copies = inputState(tree.Mounts)
+	}
+	return nil
+}
+
+// addOutputs creates the output directories in the store.
+func (s *Space) addOutputs(q Request) error {
+	if len(q.Outputs) == 0 {
+		return nil
+	}
+	names := make([]string, len(q.Outputs))
+	for i, o := range q.Outputs {
+		names[i] = o.Name
+	}
+	dirs, err := q.Store.OutputDirs(store.Key{Partition: int(q.Partition), Attempt: q.Attempt}, names)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrOutputs, err)
+	}
+	for i := range dirs {
+		dirs[i].Target, dirs[i].Header = q.Outputs[i].Path, q.Outputs[i].Header
+		m := &driverpb.Mount{Source: dirs[i].Host, Target: dirs[i].Target}
+		if m.Target == sheaf.WorkingDir && q.Workspace != nil {
+			m.Source = filepath.Join(s.workspaceDir, q.Workspace.Dir)
+		}
+		s.Mounts = append(s.Mounts, m)
+	}
+	s.Outputs = dirs
+	return nil
 }
 
 // Reattach returns the space of an execution that an earlier process started.

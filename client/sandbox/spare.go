@@ -80,8 +80,11 @@ func (r *Root) reuse(s *Space) error {
 // DropSpares removes the spare spaces of a run, and its broadcast inputs.
 func (r *Root) DropSpares(run sheaf.RunID) error {
 	err := r.dropBroadcasts(run)
-	for x, ok := r.takeSpare(run); ok; x, ok = r.takeSpare(run) {
+	for {
+		x, ok := r.takeSpare(run)
+		if !ok {
+			return err
+		}
 		err = errors.Join(err, rmtree.Tree(x.dir))
 	}
-	return err
 }

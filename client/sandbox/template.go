@@ -57,12 +57,22 @@ const (
 	refRepeat // an element of a JSON list, once for each item
 )
 
-var references = map[string]reference{"partition.index": refIndex, "execution.id": refExecution, "attempt": refAttempt,
-	workdir.Reference: refWorkDir}
+var references = map[string]reference{
+	"partition.index": refIndex,
+	"execution.id":    refExecution,
+	"attempt":         refAttempt,
+	workdir.Reference: refWorkDir,
+}
 
 var itemReferences = map[string]reference{
-	"item.number": refNumber, "item.path": refPath, "item.name": refName, "item.dir": refDir, "item.stem": refStem,
-	"item.name_stem": refNameStem, "item.key": refKey, "item.paths": refPath,
+	"item.number":    refNumber,
+	"item.path":      refPath,
+	"item.paths":     refPath,
+	"item.name":      refName,
+	"item.dir":       refDir,
+	"item.stem":      refStem,
+	"item.name_stem": refNameStem,
+	"item.key":       refKey,
 }
 
 // resolver finds the values of references.
@@ -174,7 +184,11 @@ func listElements(s string) iter.Seq2[int, int] {
 						i++
 					}
 				}
-				if open[len(open)-1] == '[' && strings.Contains(s[start:i], mark) && !yield(start, i+1) {
+				inList := open[len(open)-1] == '['
+				if !inList || !strings.Contains(s[start:i], mark) {
+					continue
+				}
+				if !yield(start, i+1) {
 					return
 				}
 			}

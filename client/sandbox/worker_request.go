@@ -83,7 +83,8 @@ func (t *Task) Varies(variable string) bool {
 // of Item.
 func (t *Task) WorkerRequest(partition, attempt uint32, id string, item Item, shard *sheaf.Shard,
 	mounts []*driverpb.Mount) *workerproc.Request {
-	r, q := t.request, &workerproc.Request{ID: id}
+	r := t.request
+	q := &workerproc.Request{ID: id}
 	v := new(t.values(partition, attempt, id, item))
 	expand := func(c template) string { return string(c.appendTo(nil, v)) }
 	for i := range max(len(v.item.all), 1) {
@@ -104,7 +105,8 @@ func (t *Task) WorkerRequest(partition, attempt uint32, id string, item Item, sh
 		}
 	}
 	v.current = nil
-	if r.items == nil && shard != nil && r.job.Split != nil && t.columns == 0 {
+	itemsAreFiles := r.job.Split != nil && t.columns == 0
+	if r.items == nil && shard != nil && itemsAreFiles {
 		for _, a := range shard.Atoms() {
 			q.Items = append(q.Items, hostPath(a.Path, mounts))
 		}

@@ -66,7 +66,8 @@ func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
 	for _, m := range s.boundMoves() {
 		err = errors.Join(err, os.Mkdir(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))
 		for _, nested := range m.nested(mounts) {
-			if info, statErr := os.Lstat(filepath.Join(m.own, nested)); statErr == nil && info.IsDir() { // a staged mount point
+			info, statErr := os.Lstat(filepath.Join(m.own, nested))
+			if statErr == nil && info.IsDir() { // a staged mount point
 				err = errors.Join(err, os.MkdirAll(filepath.Join(m.fixed, nested), 0o755))
 			}
 		}
@@ -178,14 +179,19 @@ func moveBelow(fromParent int, from string, toParent int, to string, keep []stri
 
 func moveEntry(src, dst int, name string) error {
 	err := unix.Renameat(src, name, dst, name)
-	var st unix.Stat_t
-	if errors.Is(err, unix.EACCES) && unix.Fstatat(src, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		// Only root can move a read-only directory.
-		mode := st.Mode &^ unix.S_IFMT
-		err = errors.Join(unix.Fchmodat(src, name, mode|0o200, 0), unix.Renameat(src, name, dst, name), unix.Fchmodat(dst, name, mode, 0))
+	if errors.Is(err, unix.EACCES) {
+		var st unix.Stat_t
+		if unix.Fstatat(src, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
+			err = moveReadOnlyDir(src, dst, name, st.Mode&^unix.S_IFMT)
+		}
 	}
 	if err != nil {
 		return &fs.PathError{Op: "rename", Path: name, Err: err}
 	}
 	return nil
+}
+
+// moveReadOnlyDir makes a directory writable while it is renamed. Only root can move a read-only one.
+func moveReadOnlyDir(src, dst int, name string, mode uint32) error {
+	return errors.Join(unix.Fchmodat(src, name, mode|0o200, 0), unix.Renameat(src, name, dst, name), unix.Fchmodat(dst, name, mode, 0))
 }

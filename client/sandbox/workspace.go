@@ -28,11 +28,14 @@ func (t *Task) compileWorkspace(w *sheaf.Workspace, refs *resolver) (err error) 
 	compile := func(texts ...string) (list []template) {
 		for _, s := range texts {
 			c, compileErr := refs.compile(s)
-			list, err = append(list, c), errors.Join(err, compileErr)
+			list = append(list, c)
+			err = errors.Join(err, compileErr)
 		}
 		return list
 	}
-	t.files, t.dirs, t.stdin = compile(w.Files...), compile(w.Dirs...), compile(w.Stdin)
+	t.files = compile(w.Files...)
+	t.dirs = compile(w.Dirs...)
+	t.stdin = compile(w.Stdin)
 	return err
 }
 
@@ -57,7 +60,9 @@ func (t *Task) Workspace(partition, attempt uint32, id string, shard *sheaf.Shar
 		return list
 	}
 	w := *t.workspace
-	w.Files, w.Dirs, w.Stdin = expand(t.files), expand(t.dirs), expand(t.stdin)[0]
+	w.Files = expand(t.files)
+	w.Dirs = expand(t.dirs)
+	w.Stdin = expand(t.stdin)[0]
 	return &w
 }
 
@@ -100,7 +105,8 @@ func (t *sharedTree) stageWorkspace(ctx context.Context, q Request, inputs []sta
 		err = stage.Protect(hosts[w.Shared])
 	}
 	if err == nil {
-		t.workspaces.dir, t.workspaces.owned = filepath.Join(t.dir, workdir.Name), map[string]*workspace.Tree{}
+		t.workspaces.dir = filepath.Join(t.dir, workdir.Name)
+		t.workspaces.owned = map[string]*workspace.Tree{}
 		err = os.Mkdir(t.workspaces.dir, 0o755)
 	}
 	if err == nil {
@@ -137,8 +143,9 @@ func (p *workspacePool) take(ctx context.Context, owner string) (*workspace.Tree
 	if owner != "" {
 		p.owned[owner] = nil
 	}
-	if n := len(p.idle) - 1; tree == nil && n >= 0 {
-		tree, p.idle = p.idle[n], p.idle[:n]
+	if tree == nil && len(p.idle) > 0 {
+		last := len(p.idle) - 1
+		tree, p.idle = p.idle[last], p.idle[:last]
 	}
 	p.mu.Unlock()
 	if tree != nil {

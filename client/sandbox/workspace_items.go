@@ -49,7 +49,8 @@ func findItems(ctx context.Context, w *sheaf.Workspace, inputs []stage.Input, pa
 	if !ok {
 		return nil, sheaf.Unsupported.Errorf("input %q cannot provide items", in.Name)
 	}
-	set, atoms := &itemSet{inputs: []stage.Input{in}}, make([]sheaf.Atom, len(paths))
+	set := &itemSet{inputs: []stage.Input{in}}
+	atoms := make([]sheaf.Atom, len(paths))
 	for i, p := range paths {
 		e := sheaf.Entry{Kind: sheaf.EntryDir}
 		if p != "." {
@@ -58,12 +59,13 @@ func findItems(ctx context.Context, w *sheaf.Workspace, inputs []stage.Input, pa
 				return nil, fmt.Errorf("find item %q: %w", p, err)
 			}
 		}
-		atoms[i] = (sheaf.Atom{Path: path.Join(in.Mount, p), Input: in.Name, Dir: true})
+		atoms[i] = sheaf.Atom{Path: path.Join(in.Mount, p), Input: in.Name, Dir: e.Kind != sheaf.EntryFile}
 		switch {
 		case e.Kind == sheaf.EntryFile:
-			atoms[i].Dir, atoms[i].Size, atoms[i].Identity = false, e.Size, e.Identity()
+			atoms[i].Size, atoms[i].Identity = e.Size, e.Identity()
 		case e.Kind == sheaf.EntryDirLink && e.Link != "":
-			atoms[i].Path, set.links = path.Join(in.Mount, e.Link), append(set.links, e)
+			atoms[i].Path = path.Join(in.Mount, e.Link)
+			set.links = append(set.links, e)
 		case e.Kind != sheaf.EntryDir:
 			return nil, sheaf.Invalid.Errorf("item %q is a %s", p, e.Kind).WithField("task.workspace").
 				WithHint("name a file or a directory")

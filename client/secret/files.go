@@ -30,8 +30,7 @@ var errOnDisk = errors.New("it is not in memory")
 func NewFiles(owner string) *Files {
 	sum := sha256.Sum256([]byte(owner))
 	name := "sheaf-secrets-" + hex.EncodeToString(sum[:8])
-	places := []string{"/run", os.Getenv("XDG_RUNTIME_DIR"), "/dev/shm"}
-	for _, p := range places {
+	for _, p := range []string{"/run", os.Getenv("XDG_RUNTIME_DIR"), "/dev/shm"} {
 		if p != "" && inMemory(p) == nil && unix.Access(p, unix.W_OK) == nil {
 			return &Files{dir: filepath.Join(p, name)}
 		}
@@ -88,7 +87,8 @@ func (f *Files) Write(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.
 
 // ensure creates the directory, and rejects one that belongs to somebody else.
 func (f *Files) ensure() error {
-	if err := os.Mkdir(f.dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	err := os.Mkdir(f.dir, 0o700)
+	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	info, err := os.Lstat(f.dir)
@@ -108,7 +108,8 @@ func (f *Files) ensure() error {
 
 // writeFile writes a file that only its user can read.
 func writeFile(name string, value []byte) error {
-	if old, err := os.ReadFile(name); err == nil && bytes.Equal(old, value) {
+	old, err := os.ReadFile(name)
+	if err == nil && bytes.Equal(old, value) {
 		return nil
 	}
 	temp := name + ".new"

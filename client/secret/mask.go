@@ -135,7 +135,8 @@ func (k *Masker) hide(s span) {
 		if last.last <= s.first {
 			break
 		}
-		s.first, s.replaced = min(s.first, last.first), s.replaced || last.replaced
+		s.first = min(s.first, last.first)
+		s.replaced = s.replaced || last.replaced
 		k.hidden = k.hidden[:len(k.hidden)-1]
 	}
 	k.hidden = append(k.hidden, s)

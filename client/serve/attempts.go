@@ -12,14 +12,11 @@ import (
 
 // ReadTries implements the service.
 func (n *Nodes) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wire.ReadTriesReply, error) {
-	ctx, s, done, err := n.gate.enter(ctx)
+	ctx, s, done, err := n.enterFromServer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	if err := s.serversOnly(ctx); err != nil {
-		return nil, toStatus(err)
-	}
 	st, err := s.run(sheaf.RunID(req.GetRun()))
 	if err != nil {
 		return nil, toStatus(err)
@@ -31,9 +28,15 @@ func (n *Nodes) ReadTries(ctx context.Context, req *wire.ReadTriesRequest) (*wir
 	reply := &wire.ReadTriesReply{}
 	for _, rec := range records {
 		t := &wire.Try{
-			Attempt: rec.Attempt, Generation: rec.Generation, Outcome: uint32(rec.Outcome), Failure: uint32(rec.Failure),
-			ExitCode: rec.ExitCode, Executor: rec.Executor,
-			StartedMs: rec.Started.UnixMilli(), DurationMs: uint32(rec.Duration.Milliseconds()), Message: rec.Message,
+			Attempt:    rec.Attempt,
+			Generation: rec.Generation,
+			Outcome:    uint32(rec.Outcome),
+			Failure:    uint32(rec.Failure),
+			ExitCode:   rec.ExitCode,
+			Executor:   rec.Executor,
+			StartedMs:  rec.Started.UnixMilli(),
+			DurationMs: uint32(rec.Duration.Milliseconds()),
+			Message:    rec.Message,
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {
 			end, err := st.StderrTail(ctx, rec, 2*execution.MaxStderr)

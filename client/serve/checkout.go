@@ -14,16 +14,14 @@ import (
 
 // Checkout implements the service.
 func (n *Nodes) Checkout(req *wire.CheckoutRequest, stream grpc.ServerStreamingServer[wire.ResultPiece]) error {
-	ctx, s, done, err := n.gate.enter(stream.Context())
+	ctx, s, done, err := n.enterFromServer(stream.Context())
 	if err != nil {
 		return err
 	}
 	defer done()
-	if err := s.serversOnly(stream.Context()); err != nil {
-		return toStatus(err)
-	}
 	var partition checkout.Request
-	if err := json.Unmarshal(req.GetPartitionJson(), &partition); err != nil || partition.Job == nil {
+	err = json.Unmarshal(req.GetPartitionJson(), &partition)
+	if err != nil || partition.Job == nil {
 		return toStatus(sheaf.Invalid.New("the partition cannot be read").WithCause(err))
 	}
 	w := bufio.NewWriterSize(pieceWriter{stream}, pieceLen)

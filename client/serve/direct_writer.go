@@ -38,7 +38,8 @@ func (w *directWriter) setFlags(flags int) error {
 func (w *directWriter) Write(b []byte) (written int, err error) {
 	for written < len(b) && err == nil {
 		n := copy(w.buffer[w.used:], b[written:])
-		w.used, written = w.used+n, written+n
+		w.used += n
+		written += n
 		if w.used == directBlock {
 			err = w.flush()
 		}

@@ -11,14 +11,11 @@ import (
 
 // ReadFailed implements the service.
 func (n *Nodes) ReadFailed(req *wire.ReadFailedRequest, stream grpc.ServerStreamingServer[wire.FailedOutput]) error {
-	ctx, s, done, err := n.gate.enter(stream.Context())
+	ctx, s, done, err := n.enterFromServer(stream.Context())
 	if err != nil {
 		return err
 	}
 	defer done()
-	if err := s.serversOnly(stream.Context()); err != nil {
-		return toStatus(err)
-	}
 	st, err := s.run(sheaf.RunID(req.GetRun()))
 	if err != nil {
 		return toStatus(err)
@@ -54,8 +51,8 @@ func (n *Nodes) ReadFailed(req *wire.ReadFailedRequest, stream grpc.ServerStream
 			if end > manifestPiece {
 				end = bytes.LastIndexByte(rest[:manifestPiece], '\n') + 1 // a line is shorter
 			}
-			if err := stream.Send(&wire.FailedOutput{Partition: uint32(k.Partition), Attempt: k.Attempt,
-				ManifestJson: rest[:end]}); err != nil {
+			m := &wire.FailedOutput{Partition: uint32(k.Partition), Attempt: k.Attempt, ManifestJson: rest[:end]}
+			if err := stream.Send(m); err != nil {
 				return err
 			}
 			rest = rest[end:]

@@ -12,14 +12,11 @@ const maxGapsPerMessage = 4096
 
 // ReadGaps implements the service.
 func (n *Nodes) ReadGaps(req *wire.ReadGapsRequest, stream grpc.ServerStreamingServer[wire.Gaps]) error {
-	ctx, s, done, err := n.gate.enter(stream.Context())
+	ctx, s, done, err := n.enterFromServer(stream.Context())
 	if err != nil {
 		return err
 	}
 	defer done()
-	if err := s.serversOnly(stream.Context()); err != nil {
-		return toStatus(err)
-	}
 	st, err := s.run(sheaf.RunID(req.GetRun()))
 	if err != nil {
 		return toStatus(err)
@@ -32,8 +29,10 @@ func (n *Nodes) ReadGaps(req *wire.ReadGapsRequest, stream grpc.ServerStreamingS
 		if err != nil {
 			return toStatus(err)
 		}
-		m.Partition, m.Attempt = append(m.Partition, uint32(rec.Partition)), append(m.Attempt, rec.Attempt)
-		m.Stdout, m.Stderr = append(m.Stdout, uint64(rec.Stdout.Dropped)), append(m.Stderr, uint64(rec.Stderr.Dropped))
+		m.Partition = append(m.Partition, uint32(rec.Partition))
+		m.Attempt = append(m.Attempt, rec.Attempt)
+		m.Stdout = append(m.Stdout, uint64(rec.Stdout.Dropped))
+		m.Stderr = append(m.Stderr, uint64(rec.Stderr.Dropped))
 		if len(m.Partition) >= maxGapsPerMessage {
 			if err := stream.Send(m); err != nil {
 				return err

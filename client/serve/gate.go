@@ -9,6 +9,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+// closeTimeout bounds the wait for cancelled calls.
+const closeTimeout = 5 * time.Second
+
 // gate admits calls while there is a source, and cancels them when the source closes.
 type gate struct {
 	mu     sync.Mutex
@@ -55,5 +58,10 @@ func (g *gate) enter(ctx context.Context) (context.Context, *Source, func(), err
 	g.calls.Add(1)
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(g.ctx, cancel)
-	return ctx, g.source, func() { stop(); cancel(); g.calls.Done() }, nil
+	done := func() {
+		stop()
+		cancel()
+		g.calls.Done()
+	}
+	return ctx, g.source, done, nil
 }

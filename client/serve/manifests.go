@@ -50,8 +50,8 @@ func (m *manifestCache) find(run sheaf.RunID, st *store.Run, k store.Key, output
 func (m *manifestCache) get(run sheaf.RunID, k store.Key) ([]byte, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for i := len(m.entries) - 1; i >= 0; i-- {
-		if l := m.entries[i]; l.run == run && l.key == k {
+	for i, l := range slices.Backward(m.entries) {
+		if l.run == run && l.key == k {
 			m.entries = append(slices.Delete(m.entries, i, i+1), l)
 			return l.manifest, true
 		}

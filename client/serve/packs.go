@@ -103,7 +103,8 @@ func receivePack(stream packStream, first *wire.PackPiece, name string) error {
 
 func copyPack(w io.Writer, stream packStream, first *wire.PackPiece) error {
 	sum, size := sha256.New(), uint64(0)
-	for piece := first; ; {
+	piece := first
+	for {
 		size += uint64(len(piece.GetData()))
 		if size > min(first.GetSize(), sheaf.MaxPackBytes) {
 			break
@@ -116,11 +117,13 @@ func copyPack(w io.Writer, stream packStream, first *wire.PackPiece) error {
 		piece, err = stream.Recv()
 		if errors.Is(err, io.EOF) {
 			break
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}
-	if got := sum.Sum(nil); size != first.GetSize() || !bytes.Equal(got, first.GetSha256()) {
+	got := sum.Sum(nil)
+	if size != first.GetSize() || !bytes.Equal(got, first.GetSha256()) {
 		return sheaf.Conflict.Errorf("the pack has %d bytes with the digest %x, not %d with %x",
 			size, got, first.GetSize(), first.GetSha256())
 	}

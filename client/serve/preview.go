@@ -1,7 +1,10 @@
 package serve
 
 import (
+	"context"
 	"encoding/json"
+
+	"github.com/sheaf-run/agent/data/source"
 
 	"google.golang.org/grpc"
 
@@ -14,38 +17,63 @@ import (
 // previewPiece bounds the part of a partition's JSON in one message.
 const previewPiece = 1 << 20
 
+type previewStream = grpc.ServerStreamingServer[wire.PreviewReply]
+
 // Preview implements the service. It runs the split of a job here with the same code as a run, but without
 // the servers.
-func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingServer[wire.PreviewReply]) error {
-	ctx, s, done, err := n.gate.enter(stream.Context())
+func (n *Nodes) Preview(req *wire.PreviewRequest, stream previewStream) error {
+	ctx, s, done, err := n.enterFromServer(stream.Context())
 	if err != nil {
 		return err
 	}
 	defer done()
-	if err := s.serversOnly(stream.Context()); err != nil {
-		return toStatus(err)
-	}
 	job := &sheaf.Job{}
 	if err := json.Unmarshal(req.GetJobJson(), job); err != nil {
 		return toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
-	ctx = withGrants(ctx, req)
+	preview := previewPartitions
+	if req.GetManifest() {
+		preview = previewManifest
+	}
+	stats, err := preview(withGrants(ctx, req), req, job, s.Sources.For(job.Namespace), stream)
+	if err != nil {
+		return toStatus(err)
+	}
+	total := &wire.PreviewTotal{
+		Partitions:    uint32(stats.Partitions),
+		Atoms:         uint64(stats.Atoms),
+		Bytes:         uint64(stats.Bytes),
+		SmallestBytes: uint64(max(stats.Smallest, 0)),
+		LargestBytes:  uint64(stats.Largest),
+		Listed:        uint64(stats.Listed),
+		Warnings:      stats.Warnings,
+	}
+	return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Total{Total: total}})
+}
+
+// previewManifest sends the shard manifest that a run would get, with its fingerprints.
+func previewManifest(ctx context.Context, req *wire.PreviewRequest, job *sheaf.Job, sources source.Config,
+	stream previewStream) (stats shard.Stats, err error) {
+	manifest := shard.NewWriter(func(c shard.Chunk) error {
+		return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Chunk{Chunk: c.Data}})
+	})
+	if manifest.Prints, err = split.Fingerprinter(ctx, job, sources, false); err != nil {
+		return stats, err
+	}
+	if stats, err = split.List(ctx, job, split.InlineRows(job, req.GetRows()), sources, manifest.Add); err != nil {
+		return stats, err
+	}
+	_, _, err = manifest.Close()
+	return stats, err
+}
+
+// previewPartitions sends the first partitions as JSON.
+func previewPartitions(ctx context.Context, req *wire.PreviewRequest, job *sheaf.Job, sources source.Config,
+	stream previewStream) (shard.Stats, error) {
 	var sent uint32
 	var line []byte
-	var manifest *shard.Writer
-	if req.GetManifest() {
-		manifest = shard.NewWriter(func(c shard.Chunk) error {
-			return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Chunk{Chunk: c.Data}})
-		})
-		if manifest.Prints, err = split.Fingerprinter(ctx, job, s.Sources.For(job.Namespace), false); err != nil {
-			return toStatus(err)
-		}
-	}
-	stats, err := split.List(ctx, job, split.InlineRows(job, req.GetRows()), s.Sources.For(job.Namespace), func(v *shard.View) error {
-		if manifest != nil {
-			return manifest.Add(v)
-		}
-		if limit := req.GetLimit(); limit > 0 && sent >= limit {
+	return split.List(ctx, job, split.InlineRows(job, req.GetRows()), sources, func(v *shard.View) error {
+		if req.GetLimit() > 0 && sent >= req.GetLimit() {
 			return nil
 		}
 		sent++
@@ -53,14 +81,14 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 		if req.GetBrief() {
 			line = shard.AppendBrief(line[:0], v)
 		} else {
-			sh := v.Shard()
-			line = shard.AppendJSON(line[:0], &sh)
+			line = shard.AppendJSON(line[:0], new(v.Shard()))
 		}
 		rest := line
-		for ; req.GetPieces() && len(rest) > previewPiece; rest = rest[previewPiece:] {
+		for req.GetPieces() && len(rest) > previewPiece {
 			if err := stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Piece{Piece: rest[:previewPiece]}}); err != nil {
 				return err
 			}
+			rest = rest[previewPiece:]
 		}
 		if len(rest) > wire.MaxMessage-(1<<10) { // for a server that does not accept pieces
 			return sheaf.TooLarge.Errorf("the list of partition %d has %d bytes", v.Index, len(line)).
@@ -68,17 +96,4 @@ func (n *Nodes) Preview(req *wire.PreviewRequest, stream grpc.ServerStreamingSer
 		}
 		return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_PartitionJson{PartitionJson: rest}})
 	})
-	if err != nil {
-		return toStatus(err)
-	}
-	if manifest != nil {
-		if _, _, err := manifest.Close(); err != nil {
-			return toStatus(err)
-		}
-	}
-	return stream.Send(&wire.PreviewReply{Body: &wire.PreviewReply_Total{Total: &wire.PreviewTotal{
-		Partitions: uint32(stats.Partitions), Atoms: uint64(stats.Atoms), Bytes: uint64(stats.Bytes),
-		SmallestBytes: uint64(max(stats.Smallest, 0)), LargestBytes: uint64(stats.Largest), Listed: uint64(stats.Listed),
-		Warnings: stats.Warnings,
-	}}})
 }

@@ -24,7 +24,8 @@ func (n *Nodes) Push(stream grpc.ClientStreamingServer[wire.PushRequest, wire.Pu
 	if err != nil {
 		return toStatus(err)
 	}
-	if id, authenticated := wire.PeerIdentity(ctx); authenticated && id.Name != claims.HolderName {
+	id, authenticated := wire.PeerIdentity(ctx)
+	if authenticated && id.Name != claims.HolderName {
 		return toStatus(sheaf.Denied.Errorf("the data token is for node %s, not for %s", claims.HolderName, id))
 	}
 	if err := checkPush(claims, first); err != nil {
@@ -52,7 +53,8 @@ func checkPush(c *wire.DataClaims, first *wire.PushRequest) error {
 			return sheaf.Invalid.New("the texts of a push are not in order")
 		}
 	}
-	if !c.Push || c.Run != r.Run || c.Run != first.Run || c.Holder != r.Node || c.Outputs.GetKind() != r.Kind {
+	coversResults := c.Run == r.Run && c.Holder == r.Node && c.Outputs.GetKind() == r.Kind
+	if !c.Push || !coversResults || c.Run != first.Run {
 		return sheaf.Denied.Errorf("the data token does not allow node %s to push results of run %s", r.Node, r.Run)
 	}
 	seen := map[[2]uint32]bool{}

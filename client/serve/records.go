@@ -56,93 +56,111 @@ func (n *Nodes) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStre
 		if ctx.Err() != nil {
 			return toStatus(ctx.Err())
 		}
-		if len(rec.Manifest) > maxManifest && !req.GetPieces() {
-			return status.Errorf(codes.OutOfRange,
-				"the manifest of partition %d has %d bytes, more than one message holds; update the agent that asks for it",
-				rec.Partition, len(rec.Manifest))
-		}
-		m := &wire.ReadRecordsReply{Partition: uint32(rec.Partition), Attempt: rec.Attempt, ExitCode: rec.ExitCode,
-			Generation: rec.Generation, Outcome: uint32(rec.Outcome), Failure: uint32(rec.Failure), StartedMs: rec.Started.UnixMilli(),
-			DurationMs: uint32(rec.Duration.Milliseconds()), CpuMs: uint32(rec.CPU.Milliseconds()), PeakMemory: uint64(rec.PeakMemory),
-			Message:       rec.Message,
-			StdoutMissing: rec.Stdout.Dropped, StderrMissing: rec.Stderr.Dropped}
-		if req.GetLogs() && req.GetPieces() { // a whole manifest may leave no space for it
-			if m.Trace, err = st.Trace(store.Key{Partition: rec.Partition, Attempt: rec.Attempt}); err != nil {
-				return toStatus(err)
-			}
-		}
-		if req.GetPieces() {
-			m, err = sendManifest(stream, rec.Manifest, m)
-		} else {
-			m.ManifestJson = rec.Manifest
-		}
-		switch {
-		case err != nil:
-		case req.GetLogs() && (rec.Stdout.Size > 0 || rec.Stderr.Size > 0):
-			err = s.sendLogs(stream, st, rec, m)
-		default:
-			err = stream.Send(m)
-		}
-		if err != nil {
+		if err := sendRecord(stream, req, st, rec); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+type recordStream = grpc.ServerStreamingServer[wire.ReadRecordsReply]
+
+// sendRecord sends a record with its manifest and, if they are requested, its logs and its trace.
+func sendRecord(stream recordStream, req *wire.ReadRecordsRequest, st *store.Run, rec store.Record) (err error) {
+	if len(rec.Manifest) > maxManifest && !req.GetPieces() {
+		return status.Errorf(codes.OutOfRange,
+			"the manifest of partition %d has %d bytes, more than one message holds; update the agent that asks for it",
+			rec.Partition, len(rec.Manifest))
+	}
+	m := &wire.ReadRecordsReply{
+		Partition:     uint32(rec.Partition),
+		Attempt:       rec.Attempt,
+		ExitCode:      rec.ExitCode,
+		Generation:    rec.Generation,
+		Outcome:       uint32(rec.Outcome),
+		Failure:       uint32(rec.Failure),
+		StartedMs:     rec.Started.UnixMilli(),
+		DurationMs:    uint32(rec.Duration.Milliseconds()),
+		CpuMs:         uint32(rec.CPU.Milliseconds()),
+		PeakMemory:    uint64(rec.PeakMemory),
+		Message:       rec.Message,
+		StdoutMissing: rec.Stdout.Dropped,
+		StderrMissing: rec.Stderr.Dropped,
+		ManifestJson:  rec.Manifest,
+	}
+	if req.GetLogs() && req.GetPieces() { // a whole manifest may leave no space for the trace
+		if m.Trace, err = st.Trace(store.Key{Partition: rec.Partition, Attempt: rec.Attempt}); err != nil {
+			return toStatus(err)
+		}
+	}
+	if req.GetPieces() {
+		if m, err = sendManifest(stream, rec.Manifest, m); err != nil {
+			return err
+		}
+	}
+	if req.GetLogs() && rec.Stdout.Size > 0 {
+		if m, err = sendLog(stream, st, m, false); err != nil {
+			return err
+		}
+	}
+	if req.GetLogs() && rec.Stderr.Size > 0 {
+		if m, err = sendLog(stream, st, m, true); err != nil {
+			return err
+		}
+	}
+	return stream.Send(m)
+}
+
+// sendManifest sends all pieces of a manifest except the last, and returns the message with the last one. m
 // sendManifest sends all pieces of a manifest except the last, and returns the message with the last one. m
 // is the first message.
-func sendManifest(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], manifest []byte,
-	m *wire.ReadRecordsReply) (*wire.ReadRecordsReply, error) {
+func sendManifest(stream recordStream, manifest []byte, m *wire.ReadRecordsReply) (*wire.ReadRecordsReply, error) {
 	for len(manifest) > manifestPiece {
 		end := bytes.LastIndexByte(manifest[:manifestPiece], '\n') + 1 // a line is far shorter
 		m.ManifestJson, m.ManifestMore = manifest[:end], true
 		if err := stream.Send(m); err != nil {
 			return nil, err
 		}
-		m, manifest = &wire.ReadRecordsReply{Partition: m.Partition, Attempt: m.Attempt, ExitCode: m.ExitCode}, manifest[end:]
+		m = continuation(m)
+		manifest = manifest[end:]
 	}
 	m.ManifestJson = manifest
 	return m, nil
 }
 
-// sendLogs sends a record with its logs, one piece a message. Each message but the last says that more
-// follow.
-func (s *Source) sendLogs(stream grpc.ServerStreamingServer[wire.ReadRecordsReply], st *store.Run, rec store.Record,
-	m *wire.ReadRecordsReply) error {
-	for _, stderr := range []bool{false, true} {
-		if rec.Stdout.Size == 0 && !stderr || rec.Stderr.Size == 0 && stderr {
-			continue
+// continuation returns an empty message for the same record.
+func continuation(m *wire.ReadRecordsReply) *wire.ReadRecordsReply {
+	return &wire.ReadRecordsReply{Partition: m.Partition, Attempt: m.Attempt, ExitCode: m.ExitCode}
+}
+
+// sendLog is like sendManifest, for a log. Each message has one piece, and all but the last have More set.
+func sendLog(stream recordStream, st *store.Run, m *wire.ReadRecordsReply, stderr bool) (*wire.ReadRecordsReply, error) {
+	l, err := st.OpenLog(stream.Context(), int(m.Partition), m.Attempt, stderr, false)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	defer func() { _ = l.Close() }() // only read
+	for {
+		p, err := l.Next()
+		if errors.Is(err, io.EOF) {
+			return m, nil
 		}
-		l, err := st.OpenLog(stream.Context(), rec.Partition, rec.Attempt, stderr, false)
 		if err != nil {
-			return toStatus(err)
+			return nil, toStatus(err)
 		}
-		for {
-			p, err := l.Next()
-			if err != nil {
-				_ = l.Close()
-				if errors.Is(err, io.EOF) {
-					break
-				}
-				return toStatus(err)
+		if len(m.Stdout)+len(m.Stderr) > 0 {
+			m.More = true
+			if err := stream.Send(m); err != nil {
+				return nil, err
 			}
-			if len(m.Stdout)+len(m.Stderr) > 0 {
-				m.More = true
-				if err := stream.Send(m); err != nil {
-					_ = l.Close()
-					return err
-				}
-				m = &wire.ReadRecordsReply{Partition: m.Partition, Attempt: m.Attempt, ExitCode: m.ExitCode}
-			}
-			if stderr {
-				m.Stderr = append(gapMarker(p), p.Data...)
-			} else {
-				m.Stdout = append(gapMarker(p), p.Data...)
-			}
+			m = continuation(m)
+		}
+		if stderr {
+			m.Stderr = append(gapMarker(p), p.Data...)
+		} else {
+			m.Stdout = append(gapMarker(p), p.Data...)
 		}
 	}
-	return stream.Send(m)
 }
 
 // gapMarker returns the text that replaces bytes dropped by rotation.

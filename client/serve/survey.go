@@ -13,15 +13,11 @@ import (
 
 // Survey implements the service. It lists inputs of a job and returns their digests.
 func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.SurveyReply, error) {
-	caller := ctx
-	ctx, s, done, err := n.gate.enter(ctx)
+	ctx, s, done, err := n.enterFromServer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	if err := s.serversOnly(caller); err != nil {
-		return nil, toStatus(err)
-	}
 	job := &sheaf.Job{}
 	if err := json.Unmarshal(req.GetJobJson(), job); err != nil {
 		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
@@ -34,7 +30,8 @@ func (n *Nodes) Survey(ctx context.Context, req *wire.SurveyRequest) (*wire.Surv
 			return nil, toStatus(err)
 		}
 		n := min(len(digest), sha256.Size)
-		reply.Digest, reply.Stamp = append(reply.Digest, digest[:n]), append(reply.Stamp, digest[n:])
+		reply.Digest = append(reply.Digest, digest[:n])
+		reply.Stamp = append(reply.Stamp, digest[n:])
 		reply.Matched = append(reply.Matched, uint64(matched))
 	}
 	return reply, nil

@@ -10,15 +10,12 @@ import (
 )
 
 // CheckTraces implements the service.
-func (n *Nodes) CheckTraces(caller context.Context, req *wire.CheckTracesRequest) (*wire.CheckTracesReply, error) {
-	ctx, s, done, err := n.gate.enter(caller)
+func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (*wire.CheckTracesReply, error) {
+	ctx, s, done, err := n.enterFromServer(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	if err := s.serversOnly(caller); err != nil {
-		return nil, toStatus(err)
-	}
 	var job sheaf.Job
 	if err := json.Unmarshal(req.GetJobJson(), &job); err != nil {
 		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))

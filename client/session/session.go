@@ -113,7 +113,7 @@ func (s *Session) set(leader wire.ServersClient, number uint64) {
 // errRenewed is why a stream ends after Renew.
 var errRenewed = errors.New("the node's description changed")
 
-// Renew has the node registered again with its present description. Its executions continue.
+// Renew registers the node again with its current description. Its executions continue.
 func (s *Session) Renew() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,8 +129,13 @@ var errRejected = errors.New("refused")
 // that was welcomed once has running work and keeps trying: the rejection may come from a server of another cluster, and may be
 // corrected there.
 func (s *Session) Run(ctx context.Context) error {
-	backoff, redirects, hint, next := baseBackoff, 0, "", 0
-	joined := false
+	var (
+		backoff   = baseBackoff
+		hint      string // the leader's address, according to the last server
+		redirects int    // hints that were followed in a row
+		next      int    // the known server to try without a hint
+		joined    bool   // a leader has welcomed the node before
+	)
 	for {
 		address := hint
 		if address == "" {
@@ -165,14 +170,8 @@ func (s *Session) Run(ctx context.Context) error {
 				redirects = 0
 				next, jitter = s.afterLoss(address)
 				s.cfg.Logger.Info("session ended", "server", address, "error", err)
-			} else if status.Code(err) == codes.AlreadyExists || errors.Is(err, errRejected) {
-				s.cfg.Logger.Error("the servers rejected this node; retrying", "server", address, "error", err)
 			} else {
-				level := slog.LevelDebug
-				if isTLSError(err) {
-					level = slog.LevelWarn // a later attempt will not succeed by itself
-				}
-				s.cfg.Logger.Log(ctx, level, "cannot open a session", "server", address, "error", err)
+				s.logFailure(ctx, address, err)
 			}
 		}
 		if hint != "" && hint != address && redirects < maxRedirects {
@@ -185,6 +184,19 @@ func (s *Session) Run(ctx context.Context) error {
 		}
 		backoff = min(backoff*3/2, maxBackoff)
 	}
+}
+
+// logFailure logs why no session was opened. Errors that a later attempt may not have are only for debugging.
+func (s *Session) logFailure(ctx context.Context, address string, err error) {
+	if status.Code(err) == codes.AlreadyExists || errors.Is(err, errRejected) {
+		s.cfg.Logger.Error("the servers rejected this node; retrying", "server", address, "error", err)
+		return
+	}
+	level := slog.LevelDebug
+	if isTLSError(err) {
+		level = slog.LevelWarn
+	}
+	s.cfg.Logger.Log(ctx, level, "cannot open a session", "server", address, "error", err)
 }
 
 // isTLSError reports whether a TLS handshake failed. gRPC flattens that error into the message of a status, so there is only its text to go

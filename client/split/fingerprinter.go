@@ -11,14 +11,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Fingerprinter returns the fingerprinter of a job on this node. oldLeader says that the leader may compare nothing but the manifests.
+// Fingerprinter returns the fingerprinter of a job on this node. oldLeader means that the leader may compare only the manifests.
 func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config, oldLeader bool) (*shard.Fingerprinter, error) {
 	f := shard.NewFingerprinter(job)
 	if job.Task.Driver != "exec" {
 		return f, nil
 	}
 	c, err := nodefiles.Task{Task: &job.Task, Sources: sources}.ReadCommand(ctx)
-	f.Programs, f.ProgramsReadIndex, f.ProgramsModifiedMs = c.Digest, c.ReadsIndex, max(c.ProgramChangedMs, c.ArgumentsChangedMs)
+	f.Programs = c.Digest
+	f.ProgramsReadIndex = c.ReadsIndex
+	f.ProgramsModifiedMs = max(c.ProgramChangedMs, c.ArgumentsChangedMs)
 	if oldLeader && c.ArgumentsChangedMs > 0 {
 		f.Programs = sha256.Sum256(binary.BigEndian.AppendUint64(c.Digest[:], uint64(c.ArgumentsChangedMs)))
 	}

@@ -34,10 +34,8 @@ type journalSearch struct {
 func newJournalSearch(job *sheaf.Job, sources source.Config) *journalSearch {
 	s := &journalSearch{sources: sources, inputs: job.Inputs, roots: map[string]string{}, uploads: map[string]source.Source{}}
 	for _, in := range job.Inputs {
-		if path.IsAbs(in.Source) {
-			s.roots[in.Name] = in.Source
-		} else if u, err := url.Parse(in.Source); err == nil && u.Scheme == "file" && u.Fragment == "" {
-			s.roots[in.Name] = u.Path
+		if root := localRoot(in.Source); root != "" {
+			s.roots[in.Name] = root
 		}
 		if root := s.roots[in.Name]; root != "" {
 			s.check(in, root, func(string) bool { return false })
@@ -48,25 +46,40 @@ func newJournalSearch(job *sheaf.Job, sources source.Config) *journalSearch {
 	return s
 }
 
+// localRoot returns the path of a source on this machine, or "" if it is something else, or a part of an archive.
+func localRoot(source string) string {
+	if path.IsAbs(source) {
+		return source
+	}
+	u, err := url.Parse(source)
+	if err != nil || u.Scheme != "file" || u.Fragment != "" {
+		return ""
+	}
+	return u.Path
+}
+
 // add checks the files that a shard has without their directory.
 func (s *journalSearch) add(ctx context.Context, v *shard.View) {
 	for _, a := range v.Atoms {
 		root := s.roots[a.Input]
 		_, uploaded := s.uploads[a.Input]
-		if a.Dir || root == "" && !uploaded || s.warnings != nil {
+		if a.Dir || s.warnings != nil || (root == "" && !uploaded) {
 			continue
 		}
 		s.probes++
-		if s.probes <= maxJournalProbes || databaseName.MatchString(a.Path[max(len(a.Path)-len(".mbtiles"), 0):]) {
-			in := s.inputs[slices.IndexFunc(s.inputs, func(in sheaf.Input) bool { return in.Name == a.Input })]
-			has := func(suffix string) bool {
-				return slices.ContainsFunc(v.Atoms, func(other shard.Atom) bool { return other.Path == a.Path+suffix })
-			}
-			if name := strings.TrimPrefix(a.Path, in.Mount); uploaded {
-				s.checkUpload(ctx, in, strings.TrimPrefix(name, "/"), has)
-			} else {
-				s.check(in, path.Join(root, name), has)
-			}
+		ending := a.Path[max(len(a.Path)-len(".mbtiles"), 0):] // matching only the end is much faster
+		if s.probes > maxJournalProbes && !databaseName.MatchString(ending) {
+			continue
+		}
+		in := s.inputs[slices.IndexFunc(s.inputs, func(in sheaf.Input) bool { return in.Name == a.Input })]
+		has := func(suffix string) bool {
+			return slices.ContainsFunc(v.Atoms, func(other shard.Atom) bool { return other.Path == a.Path+suffix })
+		}
+		name := strings.TrimPrefix(a.Path, in.Mount)
+		if uploaded {
+			s.checkUpload(ctx, in, strings.TrimPrefix(name, "/"), has)
+		} else {
+			s.check(in, path.Join(root, name), has)
 		}
 	}
 }
@@ -83,7 +96,8 @@ func (s *journalSearch) checkUpload(ctx context.Context, in sheaf.Input, name st
 		if suffix == "-shm" {
 			continue
 		}
-		if e, err := s.uploads[in.Name].Stat(ctx, name+suffix); err == nil && e.Size > 0 && !has(suffix) {
+		e, err := s.uploads[in.Name].Stat(ctx, name+suffix)
+		if err == nil && e.Size > 0 && !has(suffix) {
 			s.warn(in, name+suffix)
 		}
 	}
@@ -107,13 +121,15 @@ func (s *journalSearch) check(in sheaf.Input, name string, has func(suffix strin
 		name = target
 	}
 	for _, suffix := range sheaf.JournalSuffixes {
-		if suffix == "-shm" || s.warnings != nil { // only an index
+		if suffix == "-shm" || s.warnings != nil { // a -shm file is only an index
 			continue
 		}
-		if info, err := s.sources.StatHost(name + suffix); err != nil || !info.Mode().IsRegular() || info.Size() == 0 || has(suffix) {
+		info, err := s.sources.StatHost(name + suffix)
+		hasContent := err == nil && info.Mode().IsRegular() && info.Size() > 0
+		if !hasContent || has(suffix) {
 			continue
 		}
-		if tree, err := source.OpenTree([]sheaf.Input{in}, s.sources); err == nil { // else the job may not read it
+		if tree, err := source.OpenTree([]sheaf.Input{in}, s.sources); err == nil { // an input that the job may not read is not named
 			_ = tree.Close() // only opened
 			s.warn(in, name+suffix)
 		}

@@ -45,9 +45,13 @@ func newPublishedFilter(job *sheaf.Job, enclosed func(dir string) bool) *publish
 // excludes reports whether a directory of the tree is left out. It is safe for concurrent use.
 func (f *publishedFilter) excludes(dir string) bool {
 	parent := path.Dir(dir)
-	return isRunOf(f.job, path.Base(dir)) &&
-		slices.ContainsFunc(f.mounts, func(mount string) bool { return sheaf.PathWithin(parent, mount) }) &&
-		(f.enclosed == nil || !f.enclosed(parent))
+	if !isRunOf(f.job, path.Base(dir)) {
+		return false
+	}
+	if f.enclosed != nil && f.enclosed(parent) {
+		return false
+	}
+	return slices.ContainsFunc(f.mounts, func(mount string) bool { return sheaf.PathWithin(parent, mount) })
 }
 
 // isRunOf reports whether [sheaf.NewRunID] may have generated an ID for a job.
@@ -69,7 +73,8 @@ func (f *publishedFilter) wrap(descend func(string) bool, yield func([]sheaf.Ent
 		return yield(slices.DeleteFunc(entries, func(e sheaf.Entry) bool {
 			excluded := e.Kind == sheaf.EntryDir && f.excludes(e.Path)
 			if excluded {
-				f.skipped, f.example = f.skipped+1, e.Path
+				f.skipped++
+				f.example = e.Path
 			}
 			return excluded
 		}))

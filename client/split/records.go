@@ -1,12 +1,14 @@
 package split
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/records"
@@ -26,29 +28,25 @@ const (
 
 // listRecords lists the files of a job and cuts the large ones, and the compressed ones, between records.
 func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink func(*shard.View) error) (shard.Stats, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	files, s := *job, *job.Split
-	p := &recordSplitter{ctx: ctx, tree: tree, sink: sink, batch: max(s.BatchSize, 1), pieceNames: map[uint64]bool{},
-		seed: maphash.MakeSeed()}
-	p.rule = records.Rule{Kind: s.Records, Header: s.Header, MaxBytes: int64(s.MaxBytes), Digests: job.Reuse}
-	p.rule.Separator, p.rule.Quotes, p.rule.MaxPieces = s.Separator, s.Quotes, sheaf.MaxPartitions
-	if p.rule.MaxBytes == 0 {
-		p.rule.MaxBytes = records.DefaultMaxBytes
-	}
-	s.Records, s.Header, s.BatchSize, s.MaxBytes, s.Separator, s.Quotes = "", 0, 1, 0, "", ""
-	if s.Match == "" {
-		s.Match = sheaf.MatchFiles
-	}
-	files.Split = &s
-	rule, err := shard.Compile(&files)
+	files := fileByFile(job)
+	rule, err := shard.Compile(files)
 	if err != nil {
-		cancel()
 		return shard.Stats{}, err
 	}
 	if job.Split.Match == "" {
 		rule.WarnOfSkippedDirs()
 	}
-	stats, err := listByRule(ctx, &files, rule, tree, newPublishedFilter(&files, rule.Encloses), p.add)
+	ctx, cancel := context.WithCancel(ctx)
+	p := &recordSplitter{
+		ctx:        ctx,
+		tree:       tree,
+		rule:       recordRule(job),
+		batch:      max(job.Split.BatchSize, 1),
+		sink:       sink,
+		pieceNames: map[uint64]bool{},
+		seed:       maphash.MakeSeed(),
+	}
+	stats, err := listByRule(ctx, files, rule, tree, newPublishedFilter(files, rule.Encloses), p.add)
 	for err == nil && len(p.queue) > 0 {
 		err = p.emitNext()
 	}
@@ -63,8 +61,34 @@ func listRecords(ctx context.Context, job *sheaf.Job, tree *source.Tree, sink fu
 	if err != nil {
 		return shard.Stats{}, err
 	}
-	p.stats.Listed, p.stats.Warnings = stats.Listed, append(stats.Warnings, p.report.Warnings()...)
+	p.stats.Listed = stats.Listed
+	p.stats.Warnings = slices.Concat(stats.Warnings, p.report.Warnings())
 	return p.stats, nil
+}
+
+// fileByFile returns a job that matches the same files, each whole and in a partition of its own.
+func fileByFile(job *sheaf.Job) *sheaf.Job {
+	s := *job.Split
+	s.Records, s.Header = "", 0
+	s.Separator, s.Quotes = "", ""
+	s.BatchSize, s.MaxBytes = 1, 0
+	s.Match = cmp.Or(s.Match, sheaf.MatchFiles)
+	files := *job
+	files.Split = &s
+	return &files
+}
+
+func recordRule(job *sheaf.Job) records.Rule {
+	s := job.Split
+	rule := records.Rule{
+		Kind:      s.Records,
+		Header:    s.Header,
+		MaxBytes:  cmp.Or(int64(s.MaxBytes), records.DefaultMaxBytes),
+		MaxPieces: sheaf.MaxPartitions,
+		Digests:   job.Reuse,
+	}
+	rule.Separator, rule.Quotes = s.Separator, s.Quotes
+	return rule
 }
 
 // recordSplitter emits the pieces of files, in the order of the files.
@@ -146,7 +170,8 @@ func (p *recordSplitter) checkText(a *shard.Atom) {
 		return
 	}
 	format := records.FormatByName(a.Path)
-	if identity := a.Identity(); format == "" && strings.HasPrefix(identity, "stat:") {
+	identity := a.Identity()
+	if format == "" && strings.HasPrefix(identity, "stat:") {
 		if in, err := p.tree.Open(p.ctx, a.Path, identity); err == nil { // staging reports an unreadable file
 			format = records.FormatByContent(in)
 			_ = in.Close() // only read
@@ -232,7 +257,8 @@ func (p *recordSplitter) cutFile(f *queuedFile) error {
 		return err
 	}
 	f.in = in
-	if r, ok := in.(interface{ Ranges() bool }); ok && !r.Ranges() && f.atom.Size > p.rule.MaxBytes {
+	r, ok := in.(interface{ Ranges() bool })
+	if ok && !r.Ranges() && f.atom.Size > p.rule.MaxBytes {
 		return sheaf.Unsupported.New("its server sends only whole files, and each piece would transfer it again").
 			WithField("split.records").WithHint("copy it to a directory or a bucket, or leave records out")
 	}
@@ -250,7 +276,8 @@ func (p *recordSplitter) reserveNames(f *queuedFile) error {
 	stem, ext := records.PieceName(f.atom.Path)
 	if !f.needsCut {
 		i := strings.LastIndexByte(stem, '.')
-		if i < 0 || len(stem)-i <= 6 || strings.Trim(stem[i+1:], "0123456789") != "" {
+		looksLikePiece := i >= 0 && len(stem)-i > 6 && strings.Trim(stem[i+1:], "0123456789") == ""
+		if !looksLikePiece {
 			return nil
 		}
 		stem = stem[:i]

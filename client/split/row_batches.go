@@ -35,8 +35,13 @@ type rowBatcher struct {
 
 func newRowBatcher(s *sheaf.Split, whole *shard.View, sink func(*shard.View) error) *rowBatcher {
 	return &rowBatcher{
-		split: s, sink: sink, view: shard.View{Atoms: slices.Clone(whole.Atoms), Bytes: whole.Bytes}, inputs: len(whole.Atoms),
-		column: slices.Index(s.Columns(), s.GroupBy), seed: maphash.MakeSeed(), groups: map[uint64]struct{}{},
+		split:  s,
+		sink:   sink,
+		view:   shard.View{Atoms: slices.Clone(whole.Atoms), Bytes: whole.Bytes},
+		inputs: len(whole.Atoms),
+		column: slices.Index(s.Columns(), s.GroupBy),
+		seed:   maphash.MakeSeed(),
+		groups: map[uint64]struct{}{},
 	}
 }
 
@@ -63,8 +68,10 @@ func (b *rowBatcher) add(row []string, key string) error {
 	} else if err := b.beginGroup(row); err != nil {
 		return err
 	}
-	v.Keys, v.Ends = append(v.Keys, key), append(v.Ends, int32(len(v.Atoms)))
-	b.valueBytes, b.keyBytes = b.valueBytes+size, b.keyBytes+int64(len(key))+rowOverhead
+	v.Keys = append(v.Keys, key)
+	v.Ends = append(v.Ends, int32(len(v.Atoms)))
+	b.valueBytes += size
+	b.keyBytes += int64(len(key)) + rowOverhead
 	if b.keyBytes > maxBatchBytes {
 		return sheaf.TooLarge.Errorf("the rows of partition %d are too long for a command line", b.partitions).WithField("split.rows").
 			WithLimit(sheaf.Size(maxBatchBytes).String()).WithHint("use smaller batches or groups")
@@ -78,7 +85,9 @@ func (b *rowBatcher) endsBefore(row []string, size int64) bool {
 		return row[b.column] != b.group
 	}
 	s := b.split
-	return s.BatchSize > 0 && len(b.view.Keys) >= s.BatchSize || s.MaxBytes > 0 && b.valueBytes+size > int64(s.MaxBytes)
+	isFull := s.BatchSize > 0 && len(b.view.Keys) >= s.BatchSize
+	tooLarge := s.MaxBytes > 0 && b.valueBytes+size > int64(s.MaxBytes)
+	return isFull || tooLarge
 }
 
 // beginGroup rejects a group that has appeared before: its tasks would each see a part, and take it for the whole.
@@ -105,6 +114,7 @@ func (b *rowBatcher) flush() error {
 	v.Index, v.Key = b.partitions, v.Keys[0]
 	b.partitions++
 	err := b.sink(v)
-	v.Atoms, v.Keys, v.Ends, b.valueBytes, b.keyBytes = v.Atoms[:b.inputs], v.Keys[:0], v.Ends[:0], 0, 0
+	v.Atoms, v.Keys, v.Ends = v.Atoms[:b.inputs], v.Keys[:0], v.Ends[:0]
+	b.valueBytes, b.keyBytes = 0, 0
 	return err
 }

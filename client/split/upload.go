@@ -92,8 +92,13 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	if err != nil {
 		return err
 	}
-	seal.Chunks, seal.Partitions, seal.Root = uint32(chunks), uint32(stats.Partitions), root[:]
-	seal.Bytes, seal.Warnings, seal.ImageDigest, seal.Largest = uint64(stats.Bytes), stats.Warnings, u.Image, large.Partitions()
+	seal.Chunks = uint32(chunks)
+	seal.Partitions = uint32(stats.Partitions)
+	seal.Root = root[:]
+	seal.Bytes = uint64(stats.Bytes)
+	seal.Warnings = stats.Warnings
+	seal.ImageDigest = u.Image
+	seal.Largest = large.Partitions()
 	sp.finish()
 	return nil
 }
@@ -170,9 +175,7 @@ func (u *Upload) sendOnce(ctx context.Context, sp *spool, seal *wire.ManifestSea
 			}
 		}
 		seal.Session = session
-		if err := stream.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: seal}}); err != nil {
-			return nil
-		}
+		_ = stream.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: seal}}) // the receiving side reports errors
 		return nil
 	})
 	err = g.Wait()

@@ -16,7 +16,8 @@ const readAheadBatches = 4
 func walkAhead(ctx context.Context, tree *source.Tree, descend func(dir string) bool, yield func([]sheaf.Entry) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	listed, free := make(chan []sheaf.Entry, readAheadBatches), make(chan []sheaf.Entry, readAheadBatches)
+	listed := make(chan []sheaf.Entry, readAheadBatches)
+	free := make(chan []sheaf.Entry, readAheadBatches)
 	for range readAheadBatches {
 		free <- nil
 	}

@@ -64,7 +64,7 @@ func openOrReplace(path string, sync bool) (corruption error, f *DB, err error) 
 	if err == nil || sheaf.ClassOf(err) == sheaf.Conflict {
 		return nil, f, err
 	}
-	if !errors.Is(err, bolterrors.ErrInvalid) && !errors.Is(err, bolterrors.ErrChecksum) && !errors.Is(err, bolterrors.ErrVersionMismatch) {
+	if !isCorruption(err) {
 		return nil, nil, err
 	}
 	corruption = err
@@ -73,6 +73,10 @@ func openOrReplace(path string, sync bool) (corruption error, f *DB, err error) 
 	}
 	f, err = open(path, sync)
 	return corruption, f, err
+}
+
+func isCorruption(err error) bool {
+	return errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) || errors.Is(err, bolterrors.ErrVersionMismatch)
 }
 
 func open(path string, sync bool) (*DB, error) {
@@ -116,7 +120,8 @@ func initialize(db *bbolt.DB) (*DB, error) {
 	initialized := false
 	err := db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(metaBucket)
-		initialized = tx.Bucket(executionsBucket) != nil && tx.Bucket(runsBucket) != nil && b != nil && b.Get(formatKey) != nil
+		hasBuckets := b != nil && tx.Bucket(executionsBucket) != nil && tx.Bucket(runsBucket) != nil
+		initialized = hasBuckets && b.Get(formatKey) != nil
 		return checkFormat(b)
 	})
 	if err != nil {
@@ -150,7 +155,8 @@ func checkFormat(b *bbolt.Bucket) error {
 		return nil // just created
 	}
 	version := string(b.Get(formatKey))
-	if n, err := strconv.Atoi(version); version != "" && (err != nil || n > format) {
+	n, err := strconv.Atoi(version)
+	if version != "" && (err != nil || n > format) {
 		return sheaf.Conflict.Errorf("the client's data directory was written by a newer version (format %s, this one reads %d)",
 			version, format).WithField("data_dir").WithHint("start that version, or give this one a data directory of its own")
 	}

@@ -33,7 +33,8 @@ func ParseRange(s string) (Range, error) {
 	first, last, _ := strings.Cut(s, "-")
 	a, errFirst := strconv.ParseUint(first, 10, 32)
 	b, errLast := strconv.ParseUint(last, 10, 32)
-	if errFirst != nil || errLast != nil || a < minID || a > b || b > maxID {
+	inRange := minID <= a && a <= b && b <= maxID
+	if errFirst != nil || errLast != nil || !inRange {
 		return Range{}, sheaf.Invalid.Errorf("invalid range of user IDs %q", s).WithField("client.exec.users").
 			WithLimitf("%d to %d", minID, maxID).WithHint(`write the first and the last ID, as in "200000-200999"`)
 	}
@@ -78,11 +79,13 @@ func (t *Table) ID(namespace string) (uint32, error) {
 	if known != 0 {
 		return known, nil
 	}
-	sum, size := sha256.Sum256([]byte(namespace)), t.ids.Last-t.ids.First+1
+	sum := sha256.Sum256([]byte(namespace))
+	size := t.ids.Last - t.ids.First + 1
 	start := binary.BigEndian.Uint32(sum[:]) % size
 	for i := range size {
 		id := t.ids.First + (start+i)%size
-		if _, taken := t.owners[id]; taken || hasAccount(id) {
+		_, taken := t.owners[id]
+		if taken || hasAccount(id) {
 			continue
 		}
 		t.owners[id] = namespace

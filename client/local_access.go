@@ -43,3 +43,20 @@ func (c *Client) storedRun(run sheaf.RunID) (*store.Run, error) {
 	}
 	return w.store.Run(run)
 }
+
+// Busy reports whether an execution holds a reservation, for example because it was cancelled and has not exited yet.
+func (c *Client) Busy(ctx context.Context) bool {
+	running := c.running.Load()
+	if running == nil {
+		return false
+	}
+	usage, err := running.executor.Usage(ctx)
+	return err == nil && usage.Running > 0
+}
+
+// Flush makes the client start no more tasks, and waits until the servers have the results of those that have exited, or ctx is done.
+func (c *Client) Flush(ctx context.Context) {
+	if running := c.running.Load(); running != nil {
+		running.executor.Flush(ctx)
+	}
+}
