@@ -57,10 +57,11 @@ func (l smiList) hasError(c card) bool {
 
 // problem returns why a device does not work, or "". c is the device's card or MIG instance.
 func (l smiList) problem(cards []card, d *device, c card) string {
-	if i := slices.IndexFunc(cards, func(x card) bool {
-		return l.hasError(x) && (x.bus == c.bus || x.minor != "" && x.minor == minorNumber(d))
-	}); i >= 0 {
-		return "nvidia-smi cannot reach the GPU at " + cards[i].bus
+	for _, x := range cards {
+		hasSameFile := x.minor != "" && x.minor == minorNumber(d)
+		if l.hasError(x) && (x.bus == c.bus || hasSameFile) {
+			return "nvidia-smi cannot reach the GPU at " + x.bus
+		}
 	}
 	if c.index != "" || l.code == 0 || slices.ContainsFunc(cards, l.hasError) {
 		return "" // it is listed, or the failure is another card's

@@ -57,7 +57,9 @@ func (r *Reader) Read(ctx context.Context) *Inventory {
 		names[d.GetSpec().Kind]++
 	}
 	for _, name := range slices.SortedFunc(maps.Keys(found), naturalOrder) {
-		if d := found[name]; d.Name != allDevices || names[d.GetSpec().Kind] == 1 && len(d.GetSpec().Devices) == 1 {
+		d := found[name]
+		isOnlyOfKind := names[d.GetSpec().Kind] == 1 && len(d.GetSpec().Devices) == 1
+		if d.Name != allDevices || isOnlyOfKind {
 			v.add(name, d)
 		}
 	}
@@ -76,12 +78,12 @@ func (v *Inventory) add(name string, d *cdi.Device) {
 	spec := d.GetSpec()
 	x := &device{Device: execution.Device{Names: []string{name}, NodeDevice: sheaf.NodeDevice{Kind: spec.Kind, Count: 1}}, spec: spec,
 		edits: &d.ContainerEdits}
-	if i := slices.IndexFunc(v.devices, func(y *device) bool {
-		return y.Kind == x.Kind && (reflect.DeepEqual(*y.edits, *x.edits) || sameCard(x, y))
-	}); i >= 0 {
-		v.devices[i].Names = append(v.devices[i].Names, name)
-		v.byName[name] = v.devices[i]
-		return
+	for _, known := range v.devices {
+		if known.Kind == x.Kind && (reflect.DeepEqual(*known.edits, *x.edits) || sameCard(x, known)) {
+			known.Names = append(known.Names, name)
+			v.byName[name] = known
+			return
+		}
 	}
 	v.devices = append(v.devices, x)
 	v.byName[name] = x

@@ -21,7 +21,7 @@ func (r *Reader) readSpecs() (all map[string]*cdi.Device, ignored []string) {
 		if err != nil && !os.IsNotExist(err) {
 			r.warn("cannot read a directory of device specifications", "error", err)
 		}
-		fileByDevice := map[string]string{} // file by device
+		fileByDevice := map[string]string{}
 		for _, f := range files {
 			path := filepath.Join(dir, f.Name())
 			if ext := filepath.Ext(path); ext != ".json" && ext != ".yaml" {
@@ -42,7 +42,8 @@ func (r *Reader) readSpecs() (all map[string]*cdi.Device, ignored []string) {
 					delete(all, name)
 					continue
 				}
-				fileByDevice[name], all[name] = path, d
+				fileByDevice[name] = path
+				all[name] = d
 			}
 		}
 	}

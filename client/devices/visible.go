@@ -21,7 +21,8 @@ func (r *Reader) addDiscovered(ctx context.Context, v *Inventory) {
 	if !r.discover || slices.ContainsFunc(v.devices, isNVIDIA) {
 		return
 	}
-	spec, cards := &cdi.Spec{Spec: &specs.Spec{Kind: "nvidia.com/gpu"}}, r.nvidiaCards(ctx)
+	spec := &cdi.Spec{Spec: &specs.Spec{Kind: "nvidia.com/gpu"}}
+	cards := r.nvidiaCards(ctx)
 	slices.SortFunc(cards, func(a, b card) int { return naturalOrder(a.index, b.index) })
 	for _, c := range cards {
 		if c.index == "" { // the kernel knows it, but a cgroup hides it
@@ -30,7 +31,10 @@ func (r *Reader) addDiscovered(ctx context.Context, v *Inventory) {
 		d := &device{spec: spec, edits: &specs.ContainerEdits{}, Device: execution.Device{
 			Names: []string{spec.Kind + "=" + c.index, spec.Kind + "=" + c.uuid}, NodeDevice: sheaf.NodeDevice{Kind: spec.Kind, Count: 1},
 		}}
-		v.devices, v.byName[d.Names[0]], v.byName[d.Names[1]] = append(v.devices, d), d, d
+		v.devices = append(v.devices, d)
+		for _, name := range d.Names {
+			v.byName[name] = d
+		}
 	}
 }
 
@@ -53,7 +57,10 @@ func (r *Reader) isHidden(d *device, c card) bool {
 	if !restricted {
 		return false
 	}
-	return isAll(d) || !slices.ContainsFunc(visible, func(name string) bool {
+	if isAll(d) {
+		return true
+	}
+	return !slices.ContainsFunc(visible, func(name string) bool {
 		if strings.HasPrefix(name, "GPU-") || strings.HasPrefix(name, "MIG-") {
 			return strings.HasPrefix(d.visible, name)
 		}
@@ -70,7 +77,8 @@ func (r *Reader) isHiddenAMD(d *device, index string) bool {
 	if !restricted {
 		return false
 	}
-	return index == "" || !slices.Contains(visible, index) && !slices.Contains(visible, d.visible)
+	isListed := slices.Contains(visible, index) || slices.Contains(visible, d.visible)
+	return index == "" || !isListed
 }
 
 // remove takes devices out of the inventory.

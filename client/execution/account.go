@@ -121,5 +121,6 @@ func (a *Accountant) Release(n Need) {
 
 // Full reports whether no execution at all can begin.
 func (a *Accountant) Full() bool {
-	return a.slots > 0 && a.reservations >= a.slots || a.maxConcurrent > 0 && a.reservations >= a.maxConcurrent
+	reached := func(limit int) bool { return limit > 0 && a.reservations >= limit }
+	return reached(a.slots) || reached(a.maxConcurrent)
 }

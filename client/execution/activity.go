@@ -17,7 +17,7 @@ func (c *Core) Activity() Activity {
 		a.Unfinished = a.Unfinished || len(r.unacked) > 0
 	}
 	for e := range c.live {
-		a.Running = a.Running || e.Phase == Running && !e.Exited
+		a.Running = a.Running || e.taskRuns()
 	}
 	return a
 }

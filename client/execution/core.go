@@ -223,7 +223,9 @@ func (c *Core) Fetched(r *Run, s Shards) {
 	r.fetching = false
 	for i := range r.window {
 		w := &r.window[i]
-		if index := int(w.partition) - int(s.First); w.shard == nil && index >= 0 && index < len(s.Shards) && s.Shards[index] != nil {
+		index := int(w.partition) - int(s.First)
+		wasFetched := index >= 0 && index < len(s.Shards) && s.Shards[index] != nil
+		if w.shard == nil && wasFetched {
 			w.shard = s.Shards[index]
 			w.bytes = w.shard.Bytes()
 		}
@@ -260,7 +262,8 @@ func (c *Core) RunEnd(id sheaf.RunID, deleted bool, now time.Time) {
 	if r.Kind() == wire.Kind_KIND_PARTITION {
 		c.RunEnd(RunKey(id, wire.Kind_KIND_REDUCE), deleted, now)
 	}
-	r.finished, r.deleted = true, r.deleted || deleted
+	r.finished = true
+	r.deleted = r.deleted || deleted
 	for _, w := range r.window {
 		c.cancelPrefetch(w)
 	}
@@ -290,13 +293,19 @@ func (r *Run) Deleted() bool { return r.deleted }
 
 // forget drops a run that is over and has nothing left to do and no unacked result.
 func (c *Core) forget(r *Run) {
-	if r.finished && r.idle() && c.runs[r.ID] == r && r.gate != gatePreparing && !c.hasReduce(r) {
-		delete(c.runs, r.ID)
-		c.fx.Forget = append(c.fx.Forget, r)
-		if base := c.runs[r.BaseID()]; base != nil {
-			c.forget(base)
-		}
+	if !r.finished || c.runs[r.ID] != r || c.isInUse(r) {
+		return
 	}
+	delete(c.runs, r.ID)
+	c.fx.Forget = append(c.fx.Forget, r)
+	if base := c.runs[r.BaseID()]; base != nil {
+		c.forget(base)
+	}
+}
+
+// isInUse reports whether an execution, the driver or the run's reduce still needs the run.
+func (c *Core) isInUse(r *Run) bool {
+	return !r.idle() || r.gate == gatePreparing || c.hasReduce(r)
 }
 
 // hasReduce reports whether the run's reduce is here. The reduce needs the run's data.
@@ -304,9 +313,9 @@ func (c *Core) hasReduce(r *Run) bool {
 	return r.Kind() == wire.Kind_KIND_PARTITION && c.runs[RunKey(r.ID, wire.Kind_KIND_REDUCE)] != nil
 }
 
-func (c *Core) expectPhase(e *Execution, want Phase) bool {
+// expectPhase panics if e is in another phase, which is a bug of the caller.
+func (c *Core) expectPhase(e *Execution, want Phase) {
 	if e.Phase != want {
 		panic(fmt.Sprintf("execution: %s is in phase %v, want %v", e.ID, e.Phase, want))
 	}
-	return e.Stop != StopKilled
 }

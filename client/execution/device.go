@@ -70,6 +70,11 @@ func sameModel(list []*Device, n int) []*Device {
 	return nil
 }
 
+// hasFree reports whether the devices for an execution of r are free.
+func (s *deviceAllocator) hasFree(r *Run) bool {
+	return len(r.Limits.Devices) == 0 || s.pick(r.Limits.Devices, r.DeviceRule, false) != nil
+}
+
 func (s *deviceAllocator) reserve(names []string) {
 	if s.held == nil {
 		s.held = map[string]int{}
@@ -125,7 +130,7 @@ func (c *Core) devicesAvailable(r *Run, now time.Time) bool {
 	if len(need) == 0 {
 		return true
 	}
-	if c.devices.pick(need, r.DeviceRule, false) == nil {
+	if !c.devices.hasFree(r) {
 		if r.noDevicesSince.IsZero() {
 			r.noDevicesSince = now
 		}
@@ -134,10 +139,21 @@ func (c *Core) devicesAvailable(r *Run, now time.Time) bool {
 		}
 		return false
 	}
-	return !slices.ContainsFunc(c.active, func(o *Run) bool {
-		return o != r && o.gate == gateOpen && !o.noDevicesSince.IsZero() && now.Sub(o.noDevicesSince) > starvationTimeout &&
-			(r.noDevicesSince.IsZero() || o.noDevicesSince.Before(r.noDevicesSince)) && slices.ContainsFunc(need, o.needsKind)
-	})
+	for _, other := range c.active {
+		if other == r || other.gate != gateOpen || !isStarving(other.noDevicesSince, now) {
+			continue
+		}
+		waitsLonger := r.noDevicesSince.IsZero() || other.noDevicesSince.Before(r.noDevicesSince)
+		if waitsLonger && slices.ContainsFunc(need, other.needsKind) {
+			return false
+		}
+	}
+	return true
+}
+
+// isStarving reports whether a wait that began at since, which is zero if there is none, has outlasted starvationTimeout.
+func isStarving(since, now time.Time) bool {
+	return !since.IsZero() && now.Sub(since) > starvationTimeout
 }
 
 // needsKind reports whether the run's tasks use devices of the kind of d.

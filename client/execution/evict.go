@@ -6,7 +6,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Evict stops all executions in order, because the node is going away. Unlike [Core.EvictRun], it includes held ones.
+// Evict stops all executions gracefully, because the node is going away. Unlike [Core.EvictRun], it includes held ones.
 func (c *Core) Evict(now time.Time) {
 	for _, r := range c.runs {
 		for _, e := range r.live {
@@ -15,7 +15,7 @@ func (c *Core) Evict(now time.Time) {
 	}
 }
 
-// EvictRun stops the executions of a run in order. Each is reported as stopped however its task exits, with its checkpoint if it has one.
+// EvictRun stops the executions of a run gracefully. Each is reported as stopped however its task exits, with its checkpoint if it has one.
 // Held ones have exited by themselves, and keep their results.
 func (c *Core) EvictRun(r *Run, now time.Time) {
 	for _, e := range r.live {
@@ -27,12 +27,12 @@ func (c *Core) EvictRun(r *Run, now time.Time) {
 
 // EvictExecution is like [Core.Evict], for one execution.
 func (c *Core) EvictExecution(e *Execution, now time.Time) {
-	if e.Phase == Staging || e.Phase == Running && !e.Exited {
+	if e.Phase == Staging || e.taskRuns() {
 		c.stop(e, StopEvicted, now)
 	}
 }
 
-// evict makes r the result of e's stop in order. The servers recognize it as a loss by a signal, or by preemption.
+// evict makes r the result of e's graceful stop. The servers recognize it as a loss by a signal, or by preemption.
 func (r *Result) evict(e *Execution) {
 	if e.preempted {
 		r.fail(sheaf.OutcomeLost, sheaf.FailPreempted, "its capacity is guaranteed to other work")
@@ -41,7 +41,7 @@ func (r *Result) evict(e *Execution) {
 	r.fail(sheaf.OutcomeLost, sheaf.FailSignal, "stopped before it had finished")
 }
 
-// Stopped reports whether r is the result of a stop in order.
+// Stopped reports whether r is the result of a graceful stop.
 func (r *Result) Stopped() bool {
 	return r.Outcome == sheaf.OutcomeLost && (r.Failure == sheaf.FailSignal || r.Failure == sheaf.FailPreempted)
 }

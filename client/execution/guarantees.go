@@ -14,7 +14,7 @@ import (
 const guaranteeTimeout = 3 * time.Second
 
 // Guarantee makes space for the waiting executions that g covers, and begins them before all others. Executions beyond the numbers in g
-// are borrowed. The youngest of them are stopped in order, and only if that lets a guaranteed one begin. Repeating g stops no more.
+// are borrowed. The youngest of them are stopped gracefully, and only if that lets a guaranteed one begin. Repeating g stops no more.
 func (c *Core) Guarantee(g *wire.Guarantees, now time.Time) {
 	covered := map[*Run]int{}
 	var owners []*Run
@@ -77,8 +77,9 @@ func (c *Core) projectCapacity() (*capacity, []*Execution) {
 	free := &capacity{c.account, deviceAllocator{c.devices.all, maps.Clone(c.devices.held)}}
 	var staying []*Execution
 	for e := range c.live {
+		isEnding := e.Phase > Running || e.Stop != StopNone || e.Exited || e.Held
 		switch {
-		case e.holdsCompute && e.Phase <= Running && e.Stop == StopNone && !e.Exited && !e.Held:
+		case e.holdsCompute && !isEnding:
 			staying = append(staying, e)
 		case e.holdsCompute:
 			free.release(e.Need, e.Devices)
@@ -110,8 +111,7 @@ func (f *capacity) release(n Need, devices []string) {
 // admit reserves one execution of r, in place of the first of the borrowed ones that it needs gone. If all of them are not enough, it
 // changes nothing.
 func (f *capacity) admit(r *Run, need Need, borrowed []*Execution) (victims []*Execution, ok bool) {
-	devices := func() []string { return f.devices.pick(r.Limits.Devices, r.DeviceRule, false) }
-	fits := func() bool { return f.account.Fits(need) && (len(r.Limits.Devices) == 0 || devices() != nil) }
+	fits := func() bool { return f.account.Fits(need) && f.devices.hasFree(r) }
 	n := 0
 	for ; n < len(borrowed) && !fits(); n++ {
 		f.release(borrowed[n].Need, borrowed[n].Devices)
@@ -125,7 +125,7 @@ func (f *capacity) admit(r *Run, need Need, borrowed []*Execution) (victims []*E
 		}
 	}
 	if ok {
-		f.reserve(need, devices())
+		f.reserve(need, f.devices.pick(r.Limits.Devices, r.DeviceRule, false))
 	}
 	return victims, ok
 }
@@ -146,8 +146,13 @@ func (c *Core) chooseGuaranteed(now time.Time) (next *Run, waits bool) {
 			continue
 		}
 		waits = true
-		if need := c.nextNeed(r); r.nextIsReady() && (c.idleWorker(r) != nil && c.account.fitsDisk(need) ||
-			c.account.Fits(need) && (len(r.Limits.Devices) == 0 || c.devices.pick(r.Limits.Devices, r.DeviceRule, false) != nil)) {
+		need := c.nextNeed(r)
+		if !r.nextIsReady() {
+			continue
+		}
+		hasWorker := c.idleWorker(r) != nil && c.account.fitsDisk(need)
+		hasSpace := c.account.Fits(need) && c.devices.hasFree(r)
+		if hasWorker || hasSpace {
 			return r, true
 		}
 	}

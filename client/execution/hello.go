@@ -97,7 +97,7 @@ func (c *Core) Welcome(w *wire.Welcome, now time.Time) {
 				c.fx.Send = append(c.fx.Send, e.Result)
 			}
 		}
-		if r.idle() && r.gate != gatePreparing && !c.hasReduce(r) {
+		if !c.isInUse(r) {
 			delete(c.runs, r.ID)
 			c.fx.Forget = append(c.fx.Forget, r)
 		}

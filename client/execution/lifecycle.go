@@ -15,8 +15,9 @@ var emptyDigest = sha256.Sum256(nil)
 
 // Staged reports that the directories of e exist.
 func (c *Core) Staged(e *Execution, now time.Time) {
+	c.expectPhase(e, Staging)
 	switch {
-	case !c.expectPhase(e, Staging), e.Stop == StopEvicted:
+	case e.Stop == StopKilled, e.Stop == StopEvicted:
 		c.cancelUnstarted(e)
 	case e.Run.gate != gateOpen: // the driver died meanwhile
 		e.Run.ready = append(e.Run.ready, e)
@@ -123,8 +124,10 @@ func (c *Core) store(e *Execution) {
 	e.transition(Storing)
 	c.storing++
 	// The servers want the checkpoint of a killed execution, and its time if its run was stopped.
-	wanted := e.Result.Digest != [32]byte{} || e.Run.finished && !e.Run.deleted && e.Result.DurationMs > 0
-	e.Result.Unwanted = e.Stop == StopKilled && !(e.Result.Stopped() && wanted)
+	hasCheckpoint := e.Result.Digest != [32]byte{}
+	timeCounts := e.Run.finished && !e.Run.deleted && e.Result.DurationMs > 0
+	wanted := e.Result.Stopped() && (hasCheckpoint || timeCounts)
+	e.Result.Unwanted = e.Stop == StopKilled && !wanted
 	e.Shard = nil
 	c.release(e, false)
 	c.fx.Store = append(c.fx.Store, e)
@@ -178,8 +181,9 @@ func (c *Core) Acked(a *wire.Answers) {
 			c.fx.Keep = append(c.fx.Keep, res)
 		case wire.Verdict_VERDICT_RECORDED:
 			delete(r.unacked, k)
-			// the outputs of an ignored failure, or a checkpoint
-			if res.Orphan || res.Outcome != sheaf.OutcomeSucceeded && res.Digest != [32]byte{} {
+			// A failure has files if it was ignored or has left a checkpoint.
+			failedWithFiles := res.Outcome != sheaf.OutcomeSucceeded && res.Digest != [32]byte{}
+			if res.Orphan || failedWithFiles {
 				c.fx.Drop = append(c.fx.Drop, res)
 			} else {
 				c.fx.Keep = append(c.fx.Keep, res)
@@ -196,10 +200,11 @@ func (c *Core) Acked(a *wire.Answers) {
 
 // stop stops e for the given reason, unless it is already stopping for another one.
 func (c *Core) stop(e *Execution, reason Stop, now time.Time) {
-	if e.Stop == StopKilled || e.Stop != StopNone && reason != StopKilled {
+	first := e.Stop == StopNone
+	becomesKilled := reason == StopKilled && e.Stop != StopKilled
+	if !first && !becomesKilled {
 		return
 	}
-	first := e.Stop == StopNone
 	e.Stop = reason
 	if e.Phase == Storing && !e.Result.Stopped() {
 		e.Result.Unwanted = true
@@ -229,7 +234,7 @@ func (c *Core) StdoutFailed(e *Execution, reason string, now time.Time) {
 
 // OverDisk reports that e has written more than its disk limit.
 func (c *Core) OverDisk(e *Execution, now time.Time) {
-	if e.Phase == Running && !e.Exited {
+	if e.taskRuns() {
 		c.stop(e, StopDisk, now)
 	}
 }

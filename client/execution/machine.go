@@ -149,5 +149,8 @@ func (e *Execution) Deadline() time.Time {
 	return e.Started.Add(e.Run.Timeout)
 }
 
+// taskRuns reports whether the task of e has started and has not exited.
+func (e *Execution) taskRuns() bool { return e.Phase == Running && !e.Exited }
+
 // Recoverable reports whether a restarted driver can find the execution by its state.
 func (e *Execution) Recoverable() bool { return len(e.State) > 0 }

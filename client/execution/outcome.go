@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
@@ -24,13 +25,15 @@ func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 		r.StartedMs = e.Started.UnixMilli()
 	}
 	restartsUntraced := x.TraceAbort != "" && x.Error == "" && e.Stop == StopNone
-	if restartsUntraced || e.Stop == StopEvicted || e.Stop == StopKilled && (e.Run.Checkpoint || e.Run.finished) {
+	killedButWanted := e.Stop == StopKilled && (e.Run.Checkpoint || e.Run.finished) // for its checkpoint or its time
+	if restartsUntraced || e.Stop == StopEvicted || killedButWanted {
 		r.evict(e)
 		return
 	}
 	kind, msg := failureCause(e, x)
-	selfInflicted := kind == sheaf.FailSignal || kind == sheaf.FailMemory && x.ExitCode == 0
-	if selfInflicted && slices.Contains(e.Run.OnExit, int(x.ExitCode)) {
+	childRanOutOfMemory := kind == sheaf.FailMemory && x.ExitCode == 0
+	hasOwnExitCode := kind == sheaf.FailSignal || childRanOutOfMemory
+	if hasOwnExitCode && slices.Contains(e.Run.OnExit, int(x.ExitCode)) {
 		kind = sheaf.FailExit // the one kind whose code the servers look up in on_exit
 	}
 	if kind == sheaf.FailNone {
@@ -43,6 +46,7 @@ func fillResult(e *Execution, x *driverpb.Exited, r *Result) {
 
 func failureCause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) {
 	l := e.Run.Limits
+	exitedCleanly := x.ExitCode == 0 && x.Signal == "" && x.Error == ""
 	switch {
 	case e.Stop == StopTimeout:
 		return sheaf.FailTimeout, fmt.Sprintf("killed: over its timeout of %v", e.Run.Timeout)
@@ -52,11 +56,11 @@ func failureCause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) 
 		return sheaf.FailDisk, "killed: its stdout cannot be kept: " + e.stdoutErr
 	case x.NotStarted:
 		return sheaf.FailDriver, "could not be started: " + cmp.Or(x.Error, "the driver gives no reason")
-	case x.ExitCode == 0 && x.Signal == "" && x.Error == "" && x.OutOfMemory:
+	case exitedCleanly && x.OutOfMemory:
 		// For example one step of a pipeline, so that the rest of its output is missing.
 		return sheaf.FailMemory,
 			fmt.Sprintf("exit code 0, but one of its processes was killed over the memory limit of %v (raise resources.memory)", l.Memory)
-	case x.ExitCode == 0 && x.Signal == "" && x.Error == "":
+	case exitedCleanly:
 		return sheaf.FailNone, ""
 	case x.OutOfMemory:
 		return sheaf.FailMemory, fmt.Sprintf("killed: over its memory limit of %v (raise resources.memory)", l.Memory)
@@ -100,7 +104,7 @@ func Clip(s string, limit int) string {
 	}
 	const mark = "…"
 	cut := limit - len(mark)
-	for cut > 0 && s[cut]&0xC0 == 0x80 {
+	for cut > 0 && !utf8.RuneStart(s[cut]) {
 		cut--
 	}
 	return s[:cut] + mark
@@ -113,7 +117,7 @@ func LastLines(log []byte) string {
 		return s
 	}
 	s = s[max(0, len(s)-MaxStderr):]
-	for len(s) > 0 && s[0]&0xC0 == 0x80 {
+	for len(s) > 0 && !utf8.RuneStart(s[0]) {
 		s = s[1:]
 	}
 	if i := strings.IndexByte(s, '\n'); i >= 0 && i+1 < len(s) {

@@ -12,6 +12,10 @@ type span struct {
 // end returns the partition after the last.
 func (s span) end() uint32 { return s.first + s.count }
 
+func (s span) contains(partition, attempt uint32) bool {
+	return attempt == s.attempt && partition >= s.first && partition < s.end()
+}
+
 // queue holds the assigned executions of a run that have not begun, in order of arrival. Its size is its
 // number of spans.
 type queue struct {

@@ -46,7 +46,7 @@ func matching[T any](m map[uint64]*T, s span) []*T {
 		return found
 	}
 	for k, v := range m {
-		if p := uint32(k >> 32); uint32(k) == s.attempt && p >= s.first && p-s.first < s.count {
+		if s.contains(uint32(k>>32), uint32(k)) {
 			found = append(found, v)
 		}
 	}
@@ -56,7 +56,7 @@ func matching[T any](m map[uint64]*T, s span) []*T {
 func (c *Core) dropFrom(w []candidate, s span) []candidate {
 	keep := w[:0]
 	for _, x := range w {
-		if x.attempt == s.attempt && x.partition >= s.first && x.partition < s.end() {
+		if s.contains(x.partition, x.attempt) {
 			c.cancelPrefetch(x)
 			continue
 		}

@@ -108,7 +108,13 @@ func (r *Run) remove(e *Execution) {
 
 // nextIsReady reports whether a waiting partition can begin once it fits.
 func (r *Run) nextIsReady() bool {
-	return r.bringForward() && (len(r.window) > 0 && r.window[0].shard != nil || len(r.window) == 0 && !r.Shards)
+	if !r.bringForward() {
+		return false
+	}
+	if len(r.window) > 0 {
+		return r.window[0].shard != nil
+	}
+	return !r.Shards
 }
 
 // bringForward moves a partition without a running attempt to the front, and reports whether there is one: two attempts at a
@@ -146,7 +152,7 @@ func (r *Run) enqueue(s span) {
 		present[res.Partition] = true
 	}
 	for _, w := range r.window {
-		if w.attempt == s.attempt && w.partition >= s.first && w.partition < s.end() {
+		if s.contains(w.partition, w.attempt) {
 			present[w.partition] = true
 		}
 	}

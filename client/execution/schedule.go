@@ -16,7 +16,8 @@ func (c *Core) schedule(now time.Time) {
 		c.openGate(r)
 		c.fillWindow(r, now)
 	}
-	if (!c.account.Full() || len(c.workers) > 0) && c.storing < maxStoring && !c.backlogged {
+	mayHaveSpace := !c.account.Full() || len(c.workers) > 0
+	if mayHaveSpace && c.storing < maxStoring && !c.backlogged {
 		c.evictWorker(now)
 		c.beginWaiting(now)
 	}
@@ -52,7 +53,8 @@ func (c *Core) choose(now time.Time) *Run {
 	if r, waits := c.chooseGuaranteed(now); waits {
 		return r
 	}
-	var best, starved *Run
+	var best *Run
+	starved := false
 	for _, r := range c.active {
 		if r.gate != gateOpen || r.waiting() == 0 || !r.nextIsReady() {
 			continue
@@ -68,9 +70,7 @@ func (c *Core) choose(now time.Time) *Run {
 			if r.blockedSince.IsZero() {
 				r.blockedSince = now
 			}
-			if now.Sub(r.blockedSince) > starvationTimeout && (starved == nil || r.blockedSince.Before(starved.blockedSince)) {
-				starved = r
-			}
+			starved = starved || isStarving(r.blockedSince, now)
 			continue
 		}
 		if c.account.Fits(need) && !c.leavesKeptSpace(r, need, now) {
@@ -80,7 +80,7 @@ func (c *Core) choose(now time.Time) *Run {
 			best = r
 		}
 	}
-	if starved != nil {
+	if starved {
 		return nil
 	}
 	return best

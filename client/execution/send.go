@@ -51,13 +51,17 @@ func (c *Core) sendSoon(r *Run, res *Result) {
 func (c *Core) sendDue(now time.Time) {
 	keep, sent := c.unsent[:0], false
 	for _, r := range c.unsent {
+		sentRecently := now.Sub(r.lastSent) < c.batchDelay
+		awaitsAcks := len(r.unacked) > len(r.unsent)
+		canWait := r.waiting() > 0 || awaitsAcks
 		switch {
 		case len(r.unsent) == 0: // they were sent another way
-		case !c.flushing && now.Sub(r.lastSent) < c.batchDelay && (r.waiting() > 0 || len(r.unacked) > len(r.unsent)):
+		case sentRecently && canWait && !c.flushing:
 			keep = append(keep, r)
 		default:
 			c.fx.Send = append(c.fx.Send, r.unsent...)
-			r.unsent, r.lastSent, sent = nil, now, true
+			r.unsent, r.lastSent = nil, now
+			sent = true
 		}
 	}
 	clear(c.unsent[len(keep):])

@@ -94,10 +94,12 @@ func (c *Core) expireWorkers(now time.Time) {
 	for _, w := range c.workers {
 		switch {
 		case !w.idle():
-		case w.run.finished && !w.OutlivesRun, !w.idleSince.IsZero() && now.Sub(w.idleSince) >= workerIdleTimeout:
+		case w.run.finished && !w.OutlivesRun:
 			c.stopWorker(w)
 		case w.idleSince.IsZero():
 			w.idleSince = now
+		case now.Sub(w.idleSince) >= workerIdleTimeout:
+			c.stopWorker(w)
 		}
 	}
 }
@@ -112,9 +114,11 @@ func (c *Core) evictWorker(now time.Time) {
 		if r.gate != gateOpen || r.waiting() == 0 || c.idleWorker(r) != nil || !c.account.CanEverFit(need) {
 			continue
 		}
-		needsDevices := len(r.Limits.Devices) > 0 && c.devices.pick(r.Limits.Devices, r.DeviceRule, false) == nil
+		needsDevices := !c.devices.hasFree(r)
 		for _, w := range c.workers {
-			if w.idle() && (!c.account.Fits(need) || needsDevices && len(w.devices) > 0) && c.isOwed(r, w, now) {
+			holdsNeededDevices := needsDevices && len(w.devices) > 0
+			isInTheWay := !c.account.Fits(need) || holdsNeededDevices
+			if w.idle() && isInTheWay && c.isOwed(r, w, now) {
 				c.stopWorker(w)
 				return
 			}
@@ -131,9 +135,14 @@ func (c *Core) isOwed(r *Run, w *Worker, now time.Time) bool {
 	if w.run.waiting() == 0 || w.run.WorkerKey != w.key || c.hasGuarantee(r, now) {
 		return true
 	}
-	withOneMore := func(r *Run) float64 { return (r.used + c.dominantShare(r, r.Need)) / float64(r.Weight) }
-	starves := func(since time.Time) bool { return !since.IsZero() && now.Sub(since) > starvationTimeout }
+	if !hasPrecedence(r, w.run) {
+		return false
+	}
 	const rounding = 1e-9
-	return hasPrecedence(r, w.run) && (withOneMore(r) < withOneMore(w.run)-rounding ||
-		now.After(w.turnEnd) && (starves(r.blockedSince) || starves(r.noDevicesSince)))
+	withOneMore := func(r *Run) float64 { return (r.used + c.dominantShare(r, r.Need)) / float64(r.Weight) }
+	if withOneMore(r) < withOneMore(w.run)-rounding {
+		return true
+	}
+	starves := isStarving(r.blockedSince, now) || isStarving(r.noDevicesSince, now)
+	return starves && now.After(w.turnEnd)
 }

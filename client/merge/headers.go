@@ -68,7 +68,8 @@ func (m *Merge) readHeaders(ctx context.Context, headers map[string]int, partiti
 		for i := range p.Files {
 			f := &p.Files[i]
 			lines := headers[f.Output]
-			if recorded := *f; lines == 0 || output.TrimHeader(&recorded, lines) {
+			recorded := *f // a copy, because TrimHeader changes it
+			if lines == 0 || output.TrimHeader(&recorded, lines) {
 				continue
 			}
 			g.Go(func() error {
@@ -107,7 +108,7 @@ func (m *Merge) readHeader(ctx context.Context, f *sheaf.File, p sheaf.Part, lin
 				return nil
 			}
 		}
-		if u := (&unavailableError{err}); ctx.Err() != nil || !u.shouldRetry(&since) {
+		if ctx.Err() != nil || !mayBecomeAvailable(&since) {
 			return err
 		}
 		if err := wait.Sleep(ctx, retryDelay); err != nil {

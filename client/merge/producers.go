@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
+	"time"
 
+	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -23,8 +26,10 @@ type producerRange struct {
 // add records a partition. Partitions are added in ascending order.
 func (d *producers) add(partition, sourcePartition int, run sheaf.RunID) {
 	if n := len(d.ranges) - 1; n >= 0 {
-		if x := &d.ranges[n]; x.run == run && x.first+x.count == partition && x.sourceFirst+x.count == sourcePartition {
-			x.count++
+		last := &d.ranges[n]
+		continuesLast := last.run == run && last.first+last.count == partition && last.sourceFirst+last.count == sourcePartition
+		if continuesLast {
+			last.count++
 			return
 		}
 	}
@@ -70,4 +75,25 @@ func (m *Merge) token(ctx context.Context, run sheaf.RunID, partition int) ([]by
 		}
 		return &wire.Outputs{Token: outs.Tokens[index]}, nil
 	})
+}
+
+// tokenCache caches the latest data token.
+type tokenCache struct {
+	mu        sync.Mutex
+	token     []byte
+	fetchedAt time.Time
+}
+
+// get returns a token that stays valid for a while.
+func (t *tokenCache) get(ctx context.Context, fetch func(context.Context) (*wire.Outputs, error)) ([]byte, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.fetchedAt.IsZero() || time.Since(t.fetchedAt) > datatoken.Lifetime/3 {
+		head, err := fetch(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("get a data token: %w", err)
+		}
+		t.token, t.fetchedAt = head.GetToken(), time.Now()
+	}
+	return t.token, nil
 }

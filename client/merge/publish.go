@@ -1,21 +1,17 @@
 package merge
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
-	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -147,97 +143,4 @@ func (m *Merge) discard(ctx context.Context, dest publish.Destination) {
 	if err := publish.Discard(ctx, dest, m.Run, m.Attempt); err != nil {
 		m.Logger.Warn("cannot delete the files of an abandoned merge", "run", m.Run, "attempt", m.Attempt, "error", err)
 	}
-}
-
-// open opens a part of a merged file at its beginning, here or on the node that has it.
-func (m *Merge) open(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
-	return m.openAt(ctx, f, p, 0)
-}
-
-func (m *Merge) openAt(ctx context.Context, f *sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
-	return p.Open(offset, 0, func(offset, length int64) (io.ReadCloser, error) { return m.openFile(ctx, f, p, offset, length) })
-}
-
-// openFile opens a partition's file, here or on the node that has it; length 0 reads to its end.
-func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
-	name := cmp.Or(p.Path, f.Path)
-	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
-	if p.Node == m.Node {
-		st := m.Store
-		if run != m.Run {
-			var err error
-			if st, err = m.Stores(run); err != nil {
-				return nil, err
-			}
-		}
-		r, err := st.OpenFile(store.Key{Partition: sourcePartition, Attempt: p.Attempt}, f.Output, name, offset, length)
-		if sheaf.ClassOf(err) == sheaf.NotFound {
-			m.ReportMissing(run, sourcePartition, p.Attempt, "a file of its output is gone")
-		}
-		return r, err
-	}
-	token, err := m.token(ctx, run, p.Partition)
-	if err != nil {
-		return nil, err
-	}
-	peer, done, err := m.Peer(p.Node)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, token))
-	stream, err := peer.ReadFile(ctx,
-		&wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
-			Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
-	if err != nil {
-		cancel()
-		done()
-		return nil, err
-	}
-	return &remoteFile{recv: stream.Recv, release: func() { cancel(); done() }}, nil
-}
-
-// remoteFile reads a file from another node.
-type remoteFile struct {
-	recv    func() (*wire.FilePiece, error)
-	release func()
-	rest    []byte
-}
-
-func (r *remoteFile) Read(b []byte) (int, error) {
-	for len(r.rest) == 0 {
-		p, err := r.recv()
-		if err != nil {
-			return 0, err
-		}
-		r.rest = p.GetData()
-	}
-	n := copy(b, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
-}
-
-func (r *remoteFile) Close() error {
-	r.release()
-	return nil
-}
-
-// tokenCache caches the latest data token.
-type tokenCache struct {
-	mu        sync.Mutex
-	token     []byte
-	fetchedAt time.Time
-}
-
-// get returns a token that stays valid for a while.
-func (t *tokenCache) get(ctx context.Context, fetch func(context.Context) (*wire.Outputs, error)) ([]byte, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.fetchedAt.IsZero() || time.Since(t.fetchedAt) > datatoken.Lifetime/3 {
-		head, err := fetch(ctx)
-		if err != nil {
-			return nil, fmt.Errorf("get a data token: %w", err)
-		}
-		t.token, t.fetchedAt = head.GetToken(), time.Now()
-	}
-	return t.token, nil
 }

@@ -2,6 +2,7 @@ package merge
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -54,7 +55,7 @@ func (m *Merge) recordedPartitions(ctx context.Context) iter.Seq2[merge.Partitio
 			switch {
 			case ctx.Err() != nil:
 				err = ctx.Err()
-			case errors.As(err, &u) && u.shouldRetry(&since):
+			case errors.As(err, &u) && mayBecomeAvailable(&since):
 				if err = wait.Sleep(ctx, retryDelay); err == nil {
 					continue
 				}
@@ -93,7 +94,8 @@ func (m *Merge) readFrom(ctx context.Context, from *uint32, yield func(merge.Par
 		if err != nil {
 			return false, err
 		}
-		if len(outs.Attempt) != len(outs.Partition) || len(outs.Node) != len(outs.Partition) || len(outs.Digest) != 32*len(outs.Partition) {
+		rows := len(outs.Partition)
+		if len(outs.Attempt) != rows || len(outs.Node) != rows || len(outs.Digest) != sha256.Size*rows {
 			return false, status.Error(codes.InvalidArgument, "the servers' list of outputs has columns of different lengths")
 		}
 		if done, err := m.readBatch(ctx, outs, from, yield); done || err != nil {
@@ -123,9 +125,12 @@ func (m *Merge) readBatch(ctx context.Context, outs *wire.Outputs, from *uint32,
 			continue
 		}
 		list := spans[o]
-		if k := len(list) - 1; k >= 0 && list[k].Attempt == outs.Attempt[i] && list[k].First+list[k].Count == sourcePartition {
-			list[k].Count++
-			continue
+		if len(list) > 0 {
+			last := &list[len(list)-1]
+			if last.Attempt == outs.Attempt[i] && last.First+last.Count == sourcePartition {
+				last.Count++
+				continue
+			}
 		}
 		if list == nil {
 			order = append(order, o)
@@ -203,8 +208,8 @@ func (m *Merge) records(ctx context.Context, outs *wire.Outputs, o origin, spans
 // longer than the servers wait before they schedule it again.
 const unavailableTimeout = 10 * time.Minute
 
-// shouldRetry reports whether unavailableTimeout has not passed yet. It sets *since at the first failure.
-func (u *unavailableError) shouldRetry(since *time.Time) bool {
+// mayBecomeAvailable reports whether unavailableTimeout has not passed yet. It sets *since at the first failure.
+func mayBecomeAvailable(since *time.Time) bool {
 	if since.IsZero() {
 		*since = time.Now()
 	}
@@ -227,7 +232,8 @@ func (m *Merge) readManifest(next func() (store.Record, error, bool), want merge
 	}
 	local := want.Node == m.Node
 	rec, err, ok := next()
-	if err == nil && (!ok || rec.Partition != sourcePartition || rec.Attempt != want.Attempt) {
+	found := ok && rec.Partition == sourcePartition && rec.Attempt == want.Attempt
+	if err == nil && !found {
 		err = errors.New("its node no longer has it")
 	}
 	reason := store.MissingReason(err)
@@ -264,8 +270,9 @@ func (m *Merge) remoteRecords(ctx context.Context, id sheaf.NodeID, run sheaf.Ru
 		defer cancel()
 		req := &wire.ReadRecordsRequest{Run: string(run)}
 		for _, s := range spans {
-			req.First, req.Count, req.Attempt = append(req.First, uint32(s.First)), append(req.Count, uint32(s.Count)),
-				append(req.Attempt, s.Attempt)
+			req.First = append(req.First, uint32(s.First))
+			req.Count = append(req.Count, uint32(s.Count))
+			req.Attempt = append(req.Attempt, s.Attempt)
 		}
 		recv, err := wire.Records(ctx, peer, req, wire.MaxManifest)
 		if err != nil {

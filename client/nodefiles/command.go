@@ -38,24 +38,36 @@ type Command struct {
 func (t Task) ReadCommand(ctx context.Context) (c Command, err error) {
 	sum := sha256.New()
 	program := t.program()
-	if info := t.statFile(program); info != nil && info.Size() > 0 && !slices.Contains(shells, path.Base(program)) {
-		_, _ = fmt.Fprintf(sum, "%q %d %t\n", program, info.Size(), info.Mode()&0o111 != 0) // never fails
-		if digest, err := t.hash(ctx, program); err == nil {
-			sum.Write(digest)
-		} else { // others may be allowed to run a file that the agent cannot read
-			_, _ = fmt.Fprintln(sum, info.ModTime().UnixNano()) // never fails
-		}
-		c.ProgramChangedMs, c.ReadsIndex = info.ModTime().UnixMilli(), t.mentionsIndex(program)
+	isShell := slices.Contains(shells, path.Base(program))
+	if info := t.statFile(program); info != nil && info.Size() > 0 && !isShell {
+		t.writeProgram(ctx, sum, program, info)
+		c.ProgramChangedMs = info.ModTime().UnixMilli()
+		c.ReadsIndex = t.mentionsIndex(program)
 	}
 	for _, name := range t.namedPaths() {
-		if info := t.statFile(name); info != nil && !isSystemProgram(name, info) && !deps.IsVirtual(name) {
-			_, changed := deps.InodeState(info)
-			c.ArgumentsChangedMs, c.ReadsIndex = max(c.ArgumentsChangedMs, changed/1e6), c.ReadsIndex || t.mentionsIndex(name)
+		info := t.statFile(name)
+		if info == nil || isSystemProgram(name, info) || deps.IsVirtual(name) {
+			continue
 		}
+		_, changedNs := deps.InodeState(info)
+		c.ArgumentsChangedMs = max(c.ArgumentsChangedMs, changedNs/1e6)
+		c.ReadsIndex = c.ReadsIndex || t.mentionsIndex(name)
 	}
 	t.writeInherited(sum)
 	c.Digest = [sha256.Size]byte(sum.Sum(nil))
 	return c, ctx.Err()
+}
+
+// writeProgram writes the name, size, mode and contents of the program to a hash.
+func (t Task) writeProgram(ctx context.Context, sum io.Writer, program string, info fs.FileInfo) {
+	_, _ = fmt.Fprintf(sum, "%q %d %t\n", program, info.Size(), isExecutable(info))
+	digest, err := t.hash(ctx, program)
+	if err != nil {
+		// The task's user may be allowed to run a file that the agent cannot read.
+		_, _ = fmt.Fprintln(sum, info.ModTime().UnixNano())
+		return
+	}
+	_, _ = sum.Write(digest)
 }
 
 // statFile returns nil for anything but a regular file.
@@ -66,8 +78,14 @@ func (t Task) statFile(name string) fs.FileInfo {
 	return nil
 }
 
+func isExecutable(info fs.FileInfo) bool {
+	return info.Mode().IsRegular() && info.Mode()&0o111 != 0
+}
+
+// isSystemProgram reports whether a file is a program in one of the system's directories, which traces leave out.
 func isSystemProgram(name string, info fs.FileInfo) bool {
-	return info.Mode().IsRegular() && info.Mode()&0o111 != 0 && !new(deps.Scope).Counts(name, 0) && !deps.IsVirtual(name)
+	var emptyScope deps.Scope
+	return isExecutable(info) && !emptyScope.Counts(name, 0) && !deps.IsVirtual(name)
 }
 
 func (t Task) hash(ctx context.Context, name string) ([]byte, error) {

@@ -18,14 +18,17 @@ func (t Task) writeInherited(w io.Writer) {
 		lines = append(lines, t.Env[name])
 	}
 	texts := []string{strings.Join(slices.Concat(lines, []string{t.command()}, t.args()), "\n")}
-	assignments, written := slices.Sorted(slices.Values(t.Sources.TaskEnv)), map[string]bool{}
+	assignments := slices.Sorted(slices.Values(t.Sources.TaskEnv))
+	written := map[string]bool{}
+	// The body of each function that is called joins the texts, because it may call others.
 	for ; len(texts) > 0; texts = texts[1:] {
 		named := words(texts[0])
 		for _, assignment := range assignments {
 			variable, body, _ := strings.Cut(assignment, "=")
 			name, isFunction := strings.CutPrefix(strings.TrimSuffix(variable, "%%"), "BASH_FUNC_")
 			if isFunction && !written[variable] && slices.Contains(named, name) {
-				written[variable], texts = true, append(texts, body)
+				written[variable] = true
+				texts = append(texts, body)
 				_, _ = fmt.Fprintf(w, "%q\n", assignment) // w is a hash
 			}
 		}

@@ -80,8 +80,9 @@ func (t Task) program() string {
 		return path.Join("/", command)
 	}
 	for dir := range strings.SplitSeq(t.SearchPath(), ":") {
-		if info, err := t.Sources.StatHost(path.Join("/", dir, command)); err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0 {
-			return path.Join("/", dir, command)
+		candidate := path.Join("/", dir, command)
+		if info := t.statFile(candidate); info != nil && isExecutable(info) {
+			return candidate
 		}
 	}
 	return ""
@@ -111,7 +112,8 @@ func words(script string) (split []string) {
 	for _, word := range wordPattern.FindAllString(script, -1) {
 		word = unescaper.Replace(word)
 		if m := attachedPath.FindStringSubmatch(word); m != nil {
-			split, word = append(split, m[1]), m[2]
+			split = append(split, m[1])
+			word = m[2]
 		}
 		split = append(split, word)
 	}
@@ -132,8 +134,10 @@ func (t Task) Scope(clientDir string) *deps.Scope {
 	virtualEnv, _ := t.getenv("VIRTUAL_ENV")
 	condaEnv, _ := t.getenv("CONDA_PREFIX")
 	for _, name := range append(t.namedPaths(), workDir, virtualEnv, condaEnv) {
-		// "/" is in many scripts, as a separator.
-		if info, err := t.Sources.StatHost(name); err == nil && path.IsAbs(name) && name != "/" && !isSystemProgram(name, info) {
+		if !path.IsAbs(name) || name == "/" { // many scripts have "/" as a separator
+			continue
+		}
+		if info, err := t.Sources.StatHost(name); err == nil && !isSystemProgram(name, info) {
 			scope.AddRoot(resolver.ResolveDir(name))
 		}
 	}

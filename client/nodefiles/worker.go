@@ -31,7 +31,7 @@ func (t Task) WorkerVersion() [sha256.Size]byte {
 		switch {
 		case previous == "cd":
 			dir = name
-		case previous == ">" || previous == "tee" || outputOption.MatchString(previous) || !path.IsAbs(name):
+		case precedesOutput(previous), !path.IsAbs(name):
 		default:
 			if info := t.statFile(name); info != nil {
 				_, _ = fmt.Fprintf(sum, "%q %d %d\n", name, info.Size(), info.ModTime().UnixNano()) // never fails
@@ -42,4 +42,9 @@ func (t Task) WorkerVersion() [sha256.Size]byte {
 		}
 	}
 	return [sha256.Size]byte(sum.Sum(nil))
+}
+
+// precedesOutput reports whether the word after this one is likely a file that the task writes.
+func precedesOutput(word string) bool {
+	return word == ">" || word == "tee" || outputOption.MatchString(word)
 }

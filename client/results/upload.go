@@ -89,7 +89,8 @@ func (u *upload) writeManifest(ctx context.Context, to io.Writer) error {
 	var digests []pack.Digest
 	numbers := map[pack.Digest]int{}
 	for b := list.GetDigest(); len(b) >= sha256.Size; b = b[sha256.Size:] {
-		numbers[pack.Digest(b)], digests = len(digests), append(digests, pack.Digest(b))
+		numbers[pack.Digest(b)] = len(digests)
+		digests = append(digests, pack.Digest(b))
 	}
 	w := bufio.NewWriter(to)
 	for n, digest := range digests[:min(list.GetFiles(), uint64(len(digests)))] {

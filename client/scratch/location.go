@@ -31,11 +31,10 @@ func measure(path string) (location, error) {
 // program has locked the directory, or deleted it before the lock.
 func lockDir(path string) (*os.File, error) {
 	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if slices.ContainsFunc([]error{unix.ENOENT, unix.EACCES, unix.ENOTDIR, unix.ELOOP}, func(other error) bool {
-		return errors.Is(err, other)
-	}) {
-		return nil, errInUse // of another user, or not one of these directories
-	} else if err != nil {
+	switch {
+	case errors.Is(err, unix.ENOENT), errors.Is(err, unix.EACCES), errors.Is(err, unix.ENOTDIR), errors.Is(err, unix.ELOOP):
+		return nil, errInUse // it is gone, belongs to another user, or is not one of these directories
+	case err != nil:
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	f := os.NewFile(uintptr(fd), path)
@@ -53,7 +52,8 @@ func lockDir(path string) (*os.File, error) {
 	}
 	if inUse {
 		return nil, errInUse
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	return f, nil

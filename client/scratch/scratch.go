@@ -111,16 +111,19 @@ func (p location) create() (*Dir, error) {
 		if err != nil {
 			return nil, err
 		}
-		if lock, err := lockDir(path); err == nil {
-			d := &Dir{Path: path, InRAM: p.inRAM, lock: lock}
-			// TMPDIR may be within a project, whose files travel.
-			if err := os.WriteFile(filepath.Join(path, ".sheafignore"), []byte("*\n"), 0o600); err != nil {
-				return nil, errors.Join(err, d.Remove())
-			}
-			return d, nil
-		} else if !errors.Is(err, errInUse) {
+		lock, err := lockDir(path)
+		if errors.Is(err, errInUse) {
+			continue
+		}
+		if err != nil {
 			return nil, errors.Join(err, os.Remove(path))
 		}
+		d := &Dir{Path: path, InRAM: p.inRAM, lock: lock}
+		// TMPDIR may be within a project, whose files travel.
+		if err := os.WriteFile(filepath.Join(path, ".sheafignore"), []byte("*\n"), 0o600); err != nil {
+			return nil, errors.Join(err, d.Remove())
+		}
+		return d, nil
 	}
 	return nil, fmt.Errorf("%s: other programs delete new directories", dir)
 }

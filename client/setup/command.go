@@ -64,7 +64,8 @@ func (h Host) Start(id string, task *sheaf.Task, files []*driverpb.Mount, dir, s
 	}
 	path := h.TaskPath
 	for _, v := range h.Environ {
-		if name, value, _ := strings.Cut(v, "="); name == "PATH" && value != "" {
+		name, value, _ := strings.Cut(v, "=")
+		if name == "PATH" && value != "" {
 			path = value + ":" + h.TaskPath
 		} else if envvar.IsForInstallers(name) {
 			s.Env = append(s.Env, v)

@@ -63,7 +63,8 @@ func readVariables(dir string) (variables []string, err error) {
 	f, err := root.OpenFile(variablesFile, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }() // read-only
@@ -107,9 +108,15 @@ var (
 
 // needsExpansion reports whether a value of a file was written for a shell. Other dollar signs may be meant, as in $ORIGIN.
 func needsExpansion(value, file string) bool {
-	return commonExpansion.MatchString(value) || slices.ContainsFunc(variableUse.FindAllStringSubmatch(value, -1), func(m []string) bool {
-		return strings.HasPrefix(file, m[1]+"=") || strings.Contains(file, "\n"+m[1]+"=")
-	})
+	if commonExpansion.MatchString(value) {
+		return true
+	}
+	for _, use := range variableUse.FindAllStringSubmatch(value, -1) {
+		if strings.Contains("\n"+file, "\n"+use[1]+"=") { // the file itself sets this variable
+			return true
+		}
+	}
+	return false
 }
 
 func hasName(name string) func(variable string) bool {

@@ -41,12 +41,16 @@ func (s *Store) evict(more func(total, freed int64) bool) (freed int64, err erro
 		if info, err := f.Info(); err == nil { // otherwise another agent has removed it
 			home := filepath.Join(s.Dir, key)
 			m, built := readMarker(home)
-			entries, total = append(entries, entry{home, m.Bytes, built, info.ModTime()}), total+m.Bytes
+			entries = append(entries, entry{home: home, bytes: m.Bytes, built: built, lastUsed: info.ModTime()})
+			total += m.Bytes
 		}
 	}
 	slices.SortFunc(entries, func(a, b entry) int { return a.lastUsed.Compare(b.lastUsed) })
 	for _, e := range entries {
-		if s.inGrace(e.lastUsed) || e.built && !more(total-freed, freed) {
+		if s.inGrace(e.lastUsed) {
+			continue
+		}
+		if e.built && !more(total-freed, freed) {
 			continue
 		}
 		removed, removeErr := s.removeUnused(e)
@@ -62,7 +66,8 @@ func (s *Store) removeUnused(e entry) (bool, error) {
 	lock, err := os.OpenFile(e.home+lockSuffix, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return false, err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written

@@ -124,6 +124,7 @@ func (s *Store) tryLock(f *os.File, how int) (bool, error) {
 	case errors.Is(err, unix.EWOULDBLOCK):
 		return false, nil
 	case s.Shared && filelock.IsUnsupported(err):
+		// A shared store works without locks; see the comment of the package.
 	case err != nil:
 		return false, fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
@@ -282,9 +283,11 @@ func seal(dir string) (bytes int64, err error) {
 
 // removeMarker durably marks an environment as not built.
 func removeMarker(home string) error {
-	if err := os.Remove(filepath.Join(home, markerName)); errors.Is(err, fs.ErrNotExist) {
+	err := os.Remove(filepath.Join(home, markerName))
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	return durable.SyncDir(home)

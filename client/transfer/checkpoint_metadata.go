@@ -86,10 +86,12 @@ func (w *metadataWriter) addDir(ctx context.Context, dir string, depth int) erro
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		if name := path.Join(dir, name); name != metadataFile {
-			if err := w.add(ctx, name, depth); err != nil {
-				return err
-			}
+		name = path.Join(dir, name)
+		if name == metadataFile {
+			continue
+		}
+		if err := w.add(ctx, name, depth); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -148,11 +150,13 @@ func applyMetadata(root *os.Root) error {
 	file, err := root.Open(metadataFile)
 	if errors.Is(err, fs.ErrNotExist) { // the checkpoint is empty
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	for decoder := json.NewDecoder(io.LimitReader(file, maxMetadata)); decoder.More(); {
+	decoder := json.NewDecoder(io.LimitReader(file, maxMetadata))
+	for decoder.More() {
 		var m metadata
 		if err := decoder.Decode(&m); err != nil {
 			return sheaf.Invalid.New("its metadata is corrupt").WithCause(err)
@@ -166,9 +170,10 @@ func applyMetadata(root *os.Root) error {
 
 func (m metadata) apply(root *os.Root) error {
 	name, mode := string(m.Path), m.Mode.Perm()
-	// The copy belongs to this client's user. The task ran as another if it did not own the entry, and may do so now if only this client
-	// is root.
-	if m.Owner < 0 || m.Owner != 0 && os.Geteuid() == 0 {
+	// The copy belongs to this client's user. If the task may run as another user, everybody gets the owner's permissions.
+	ranAsOtherUser := m.Owner < 0
+	onlyThisClientIsRoot := m.Owner != 0 && os.Geteuid() == 0
+	if ranAsOtherUser || onlyThisClientIsRoot {
 		owner := mode >> 6
 		mode |= owner<<3 | owner
 	}

@@ -145,7 +145,8 @@ func (r *Receiver) outputs(k store.Key, digest [32]byte, write, keepFailed bool)
 	if err != nil {
 		return nil, err
 	}
-	if got := output.Digest(encoded); got != digest && (len(encoded) > 0 || digest != [32]byte{}) {
+	hasNoOutput := len(encoded) == 0 && digest == [32]byte{}
+	if got := output.Digest(encoded); got != digest && !hasNoOutput {
 		return nil, sheaf.Invalid.Errorf("its manifest has the digest %x, not %x", got, digest)
 	}
 	return encoded, r.files(k, m, write)
@@ -233,7 +234,8 @@ func (r *Receiver) log(logs *store.Logs, stderr bool) error {
 				return err
 			}
 		}
-		left, kept = left-gap-n, kept-n
+		left -= gap + n
+		kept -= n
 		_, err = io.CopyBuffer(to, io.LimitReader(r.in, n), buf[:])
 	}
 	return err

@@ -166,8 +166,9 @@ func (t *Transfer) copyRecords(ctx context.Context, st *store.Run, peer wire.Nod
 			continue
 		}
 		requested = append(requested, w)
-		req.First, req.Count, req.Attempt = append(req.First, uint32(w.key.Partition)), append(req.Count, 1),
-			append(req.Attempt, w.key.Attempt)
+		req.First = append(req.First, uint32(w.key.Partition))
+		req.Count = append(req.Count, 1)
+		req.Attempt = append(req.Attempt, w.key.Attempt)
 	}
 	if len(requested) == 0 {
 		return stored, nil

@@ -161,7 +161,8 @@ func (c *Conn) Exchange(r *Request, log LogFunc) (Reply, error) {
 	return reply, err
 }
 
-// Finish ends the requests, and reads the worker's output until it has closed it, or until Interrupt. It reports the former.
+// Finish ends the requests, and reads the worker's output until the worker closes it or Interrupt is called. It reports whether the
+// worker closed it.
 func (c *Conn) Finish(log LogFunc) (closed bool) {
 	c.closeFIFO(requests)
 	for c.fds[stdout] >= 0 || c.fds[stderr] >= 0 {
@@ -186,7 +187,8 @@ func (c *Conn) watchRequests(events uint32) {
 }
 
 func (c *Conn) readLine(log LogFunc) ([]byte, error) {
-	for running := true; ; {
+	running := true
+	for {
 		line, err := c.lines.next()
 		if line == nil && err == nil && !running {
 			err = ErrExited
@@ -206,10 +208,11 @@ func (c *Conn) readLine(log LogFunc) ([]byte, error) {
 func (c *Conn) wait(log LogFunc) bool {
 	var events [4]unix.EpollEvent
 	var n int
-	if c.raw.Read(func(uintptr) bool {
+	err := c.raw.Read(func(uintptr) bool {
 		n, _ = unix.EpollWait(c.epoll, events[:], 0)
 		return n != 0 // after a signal, the caller waits again
-	}) != nil {
+	})
+	if err != nil {
 		return false
 	}
 	for _, e := range events[:max(n, 0)] {
@@ -225,8 +228,12 @@ func (c *Conn) wait(log LogFunc) bool {
 // drain reads what FIFOs have now. It ends although a thread of the worker may continue to print.
 func (c *Conn) drain(log LogFunc, fifos ...int) {
 	for _, i := range fifos {
-		for left, n := c.queued(i), 1; left > 0 && n > 0; left -= n {
-			n = c.read(i, log)
+		for left := c.queued(i); left > 0; {
+			n := c.read(i, log)
+			if n <= 0 {
+				break
+			}
+			left -= n
 		}
 	}
 }

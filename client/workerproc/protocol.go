@@ -123,8 +123,10 @@ func parseReply(line []byte, id string) (Reply, error) {
 		ExitCode *uint8 `json:"exit_code"`
 		Error    string
 	}
+	err := json.Unmarshal(line, &m)
+	hasOutcome := m.ExitCode != nil || m.Error != ""
 	switch {
-	case json.Unmarshal(line, &m) != nil || m.ExitCode == nil && m.Error == "":
+	case err != nil || !hasOutcome:
 		return Reply{}, protocolErrorf(line, `a reply must be like {"id":%q,"exit_code":0}, with a code from 0 to 255`, id)
 	case m.ID != id:
 		return Reply{}, protocolErrorf(line, "the id of the request is %q", id)

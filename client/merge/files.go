@@ -1,0 +1,84 @@
+package merge
+
+import (
+	"cmp"
+	"context"
+	"io"
+
+	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// open opens a part of a merged file at its beginning, here or on the node that has it.
+func (m *Merge) open(ctx context.Context, f *sheaf.File, p sheaf.Part) (io.ReadCloser, error) {
+	return m.openAt(ctx, f, p, 0)
+}
+
+func (m *Merge) openAt(ctx context.Context, f *sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
+	return p.Open(offset, 0, func(offset, length int64) (io.ReadCloser, error) { return m.openFile(ctx, f, p, offset, length) })
+}
+
+// openFile opens a partition's file, here or on the node that has it; length 0 reads to its end.
+func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error) {
+	name := cmp.Or(p.Path, f.Path)
+	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
+	if p.Node == m.Node {
+		st := m.Store
+		if run != m.Run {
+			var err error
+			if st, err = m.Stores(run); err != nil {
+				return nil, err
+			}
+		}
+		r, err := st.OpenFile(store.Key{Partition: sourcePartition, Attempt: p.Attempt}, f.Output, name, offset, length)
+		if sheaf.ClassOf(err) == sheaf.NotFound {
+			m.ReportMissing(run, sourcePartition, p.Attempt, "a file of its output is gone")
+		}
+		return r, err
+	}
+	token, err := m.token(ctx, run, p.Partition)
+	if err != nil {
+		return nil, err
+	}
+	peer, done, err := m.Peer(p.Node)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, token))
+	stream, err := peer.ReadFile(ctx,
+		&wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
+			Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	if err != nil {
+		cancel()
+		done()
+		return nil, err
+	}
+	return &remoteFile{recv: stream.Recv, release: func() { cancel(); done() }}, nil
+}
+
+// remoteFile reads a file from another node.
+type remoteFile struct {
+	recv    func() (*wire.FilePiece, error)
+	release func()
+	rest    []byte
+}
+
+func (r *remoteFile) Read(b []byte) (int, error) {
+	for len(r.rest) == 0 {
+		p, err := r.recv()
+		if err != nil {
+			return 0, err
+		}
+		r.rest = p.GetData()
+	}
+	n := copy(b, r.rest)
+	r.rest = r.rest[n:]
+	return n, nil
+}
+
+func (r *remoteFile) Close() error {
+	r.release()
+	return nil
+}
