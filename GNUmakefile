@@ -75,7 +75,7 @@ NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/st
               e2e/isolation e2e/remote \
               e2e/upload
 NEED_TOOLS := data/publish e2e/parallel
-SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/run e2e/resume e2e/pipelines
+SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/resume e2e/pipelines
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
 	@tools/private-tmp $(GO) test $(TEST_FLAGS) -tags $(TAGS),quick -p $$((2 * $$(nproc))) \
 	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e $(MODULE)/$(p)))

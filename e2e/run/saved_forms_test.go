@@ -1,12 +1,21 @@
+//go:build !quick
+
 package run
 
 import (
+	"bytes"
+	"compress/gzip"
+	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // savedForm is one way in which a person or a program saves a text.
@@ -29,21 +38,21 @@ func savedForms(random *rand.Rand) []savedForm {
 		}
 		return picks
 	}
-	ends, encodings, preambles, blank, unended, gzip := pick(4), pick(3), pick(3), pick(2), pick(2), pick(2)
+	ends, encodings, preambles, blank, unended, compressed := pick(4), pick(3), pick(3), pick(2), pick(2), pick(2)
 	forms := make([]savedForm, count)
 	for i := range forms {
 		forms[i] = savedForm{
 			lineEnd:    []string{"\n", "\r\n", "\r", "\r\r\n"}[ends[i]],
 			encoding:   []string{"", "UTF-8 with a mark", "UTF-16"}[encodings[i]],
 			preamble:   []string{"", "sep=,", "# exported today"}[preambles[i]],
-			blankLines: blank[i] == 1, unended: unended[i] == 1, gzip: gzip[i] == 1,
+			blankLines: blank[i] == 1, unended: unended[i] == 1, gzip: compressed[i] == 1,
 		}
 	}
 	return forms
 }
 
-// save returns a script that writes lines to a file.
-func (f savedForm) save(t *testing.T, random *rand.Rand, name string, lines []string) string {
+// encode returns the content of a file with these lines.
+func (f savedForm) encode(t *testing.T, random *rand.Rand, lines []string) []byte {
 	var text string
 	for i, line := range lines {
 		if f.blankLines && i > 1 && random.IntN(4) == 0 {
@@ -63,24 +72,24 @@ func (f savedForm) save(t *testing.T, random *rand.Rand, name string, lines []st
 			t.Fatal(err)
 		}
 	}
-	filter := "cat"
-	if f.gzip {
-		filter = "gzip"
+	if !f.gzip {
+		return []byte(text)
 	}
-	return fmt.Sprintf("printf '%s' | %s > %s\n", octal([]byte(text)), filter, name)
+	var compressed bytes.Buffer
+	writer := gzip.NewWriter(&compressed)
+	_, err := writer.Write([]byte(text))
+	if err := errors.Join(err, writer.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return compressed.Bytes()
 }
 
-// readPiece prints the rows of a piece as a program would that skips what precedes the column names, and takes the next line for them.
-// With the argument 1 it expects no names.
-const readPiece = `tr '\r' '\n' | sed '1s/^\xef\xbb\xbf//' | awk -v n="$1" 'NF && !/^(sep=|#)/ && n++'`
-
 // TestSavedForms sends the same list and table, saved in many ways, through each way of reading them. No row may be lost or invented.
-// Pieces are bytes of the file, so UTF-16 must be rejected there.
+// The scripts in testdata/saved_forms find the files in $FORM.
 func TestSavedForms(t *testing.T) {
+	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
-	var scenarios []scenario
 	for n, form := range savedForms(random) {
-		t.Logf("form %d: %#v", n, form)
 		var names, rows []string
 		for i := range 8 + random.IntN(8) {
 			names = append(names, fmt.Sprintf("näme %d", i))
@@ -90,20 +99,26 @@ func TestSavedForms(t *testing.T) {
 		if form.preamble != "" {
 			table = append([]string{form.preamble}, table...)
 		}
-		files := form.save(t, random, "list", names) + form.save(t, random, "t.csv", table) + "cat > read <<'END'\n" + readPiece + "\nEND\n"
-		wantNames, wantRows := strings.Join(names, "\n")+"\n", strings.Join(rows, "\n")+"\n"
-		add := func(how, command, want string) {
-			scenarios = append(scenarios, scenario{fmt.Sprintf("%s %d", how, n), files + command + " || echo exit $?", want})
+		dir := harness.TempDir(t)
+		err := errors.Join(
+			os.WriteFile(filepath.Join(dir, "list"), form.encode(t, random, names), 0o644),
+			os.WriteFile(filepath.Join(dir, "table.csv"), form.encode(t, random, table), 0o644),
+			os.WriteFile(filepath.Join(dir, "want-names"), []byte(joinLines(names)), 0o644),
+			os.WriteFile(filepath.Join(dir, "want-rows"), []byte(joinLines(rows)), 0o644),
+		)
+		if err != nil {
+			t.Fatal(err)
 		}
-		add("stdin", `agent run -- echo {} < list`, wantNames)
-		add("rows of a list", `agent run -rows list -- echo {}`, wantNames)
-		add("rows of a table", `agent run -rows t.csv -- echo {id},{name}`, wantRows)
+		scripts := []string{"items", "pieces"}
 		if form.encoding == "UTF-16" {
-			wantNames, wantRows = "exit 2\n", "exit 2\n"
+			scripts = []string{"items", "pieces_rejected"}
 		}
-		add("pipe of a list", `agent run -pipe -max-bytes 40 -- sh read 1 < list`, wantNames)
-		add("pipe of a table", `agent run t.csv -pipe -max-bytes 70 -- sh read`, wantRows)
-		add("records of a table", `agent run t.csv -records csv -max-bytes 70 -- 'sh read < {}'`, wantRows)
+		for _, script := range scripts {
+			t.Run(fmt.Sprintf("%s %d", script, n), func(t *testing.T) {
+				t.Parallel()
+				t.Logf("%#v", form)
+				runScript(t, filepath.Join("testdata/saved_forms", script+".txtar"), "FORM="+dir)
+			})
+		}
 	}
-	runScenarios(t, scenarios)
 }
