@@ -51,7 +51,7 @@ func (r *recovery) run() error {
 	if err := r.findOrphans(); err != nil {
 		return err
 	}
-	r.acked(nil, nil)
+	r.settleIfDecided()
 	return nil
 }
 
@@ -67,7 +67,7 @@ func (r *recovery) recoverResults() error {
 			Outcome: rec.Outcome, Failure: rec.Failure, ExitCode: rec.ExitCode,
 			StartedMs: rec.Started.UnixMilli(), DurationMs: uint32(rec.Duration.Milliseconds()),
 			CPUMs: uint32(rec.CPU.Milliseconds()), PeakKiB: uint32(rec.PeakMemory >> 10), Digest: rec.Digest,
-			Ignored: rec.Outcome == sheaf.OutcomeFailed && rec.Digest != [32]byte{}, Recovered: true,
+			Recovered: true,
 		}
 		if rec.Outcome != sheaf.OutcomeSucceeded {
 			tail, err := runState(run).store.StderrTail(r.loop.Context(), rec, 2*execution.MaxStderr)
@@ -112,7 +112,8 @@ func (r *recovery) recoverExecutions(saved []statedb.Execution, specs map[sheaf.
 			r.loop.Log.Info("re-attached", "execution", id)
 		}
 		if found.Err != nil && len(list) > 0 && !r.loop.Stopping() {
-			r.drivers.Use(found.Driver) // it checks again
+			// Reopening the driver repeats Recover for the executions that were adopted unchecked.
+			r.drivers.Use(found.Driver)
 		}
 	}
 	return adopted
@@ -197,7 +198,12 @@ func (r *recovery) acked(keep, drop []*execution.Result) {
 			r.undecided--
 		}
 	}
-	if r.undecided == 0 && r.orphans.inFlight == 0 {
+	r.settleIfDecided()
+}
+
+// settleIfDecided calls onSettled once all recovered results and orphans have their verdicts.
+func (r *recovery) settleIfDecided() {
+	if r.onSettled != nil && r.undecided == 0 && r.orphans.inFlight == 0 {
 		r.onSettled()
 		r.onSettled = nil
 	}

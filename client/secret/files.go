@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -20,7 +21,10 @@ import (
 
 // Files manages the files of secrets, in memory: a directory for each run, with a subdirectory for each
 // directory that its task sees. On the host only the agent's user can enter it.
-type Files struct{ dir string }
+type Files struct {
+	dir string
+	mu  sync.Mutex // keeps the end of one run from removing dir while another run writes into it
+}
 
 // errOnDisk means that a directory is not on a memory file system.
 var errOnDisk = errors.New("it is not in memory")
@@ -63,6 +67,8 @@ func (f *Files) Write(run sheaf.RunID, task *sheaf.Task, set *Set) ([]*driverpb.
 		return nil, sheaf.Unavailable.New("this node has no memory file system for the files of secrets").WithField("task.secrets").
 			WithHint("mount a tmpfs at /run, or use the secrets as variables")
 	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	if err := f.ensure(); err != nil {
 		return nil, fmt.Errorf("create the directory of secrets: %w", err)
 	}
@@ -91,19 +97,24 @@ func (f *Files) ensure() error {
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	info, err := os.Lstat(f.dir)
-	if err != nil {
+	if err := f.checkPrivate(); err != nil {
 		return err
 	}
-	// If everybody may write to the parent directory, somebody else may have been first.
+	return inMemory(f.dir)
+}
+
+// checkPrivate returns an error unless the directory is this user's alone. Everybody may write to its parent, so somebody else may have
+// created it first, or a link in its place.
+func (f *Files) checkPrivate() error {
 	var st unix.Stat_t
 	if err := unix.Lstat(f.dir, &st); err != nil {
 		return err
 	}
-	if !info.IsDir() || int(st.Uid) != os.Geteuid() || info.Mode().Perm()&0o077 != 0 {
+	isDir := st.Mode&unix.S_IFMT == unix.S_IFDIR
+	if !isDir || int(st.Uid) != os.Geteuid() || st.Mode&0o077 != 0 {
 		return fmt.Errorf("%s is not a private directory of this user", f.dir)
 	}
-	return inMemory(f.dir)
+	return nil
 }
 
 // writeFile writes a file that only its user can read.
@@ -112,7 +123,8 @@ func writeFile(name string, value []byte) error {
 	if err == nil && bytes.Equal(old, value) {
 		return nil
 	}
-	temp := name + ".new"
+	// The directory of the run has only numbered directories, so no secret has this name.
+	temp := filepath.Join(filepath.Dir(filepath.Dir(name)), "new")
 	_ = os.Remove(temp) // left by a killed process
 	w, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
 	if err != nil {
@@ -127,7 +139,9 @@ func writeFile(name string, value []byte) error {
 
 // Remove removes the files of a run that has ended here.
 func (f *Files) Remove(run sheaf.RunID) error {
-	if f.dir == "" {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.checkPrivate() != nil { // then Write has put nothing there
 		return nil
 	}
 	err := os.RemoveAll(filepath.Join(f.dir, string(run)))
@@ -137,13 +151,12 @@ func (f *Files) Remove(run sheaf.RunID) error {
 
 // Clean removes the files of earlier processes, except for the runs for which keep reports true.
 func (f *Files) Clean(keep func(run sheaf.RunID) bool) error {
-	if f.dir == "" {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.checkPrivate() != nil { // then Write has put nothing there
 		return nil
 	}
 	entries, err := os.ReadDir(f.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
 		return fmt.Errorf("list the files of secrets: %w", err)
 	}

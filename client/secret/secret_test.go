@@ -2,6 +2,7 @@ package secret
 
 import (
 	"bytes"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -247,5 +248,34 @@ func TestForeignDirectoryIsRejected(t *testing.T) {
 	}
 	if _, err := (&Files{}).Write("r", task, s); sheaf.ClassOf(err) != sheaf.Unavailable {
 		t.Errorf("no memory file system: got %v, want unavailable", err)
+	}
+}
+
+func TestFileNamedLikeATemporaryOne(t *testing.T) {
+	f := NewFiles(t.TempDir())
+	t.Cleanup(func() { os.RemoveAll(f.dir) })
+	task := &sheaf.Task{Secrets: []sheaf.TaskSecret{{Name: "a", File: "/secrets/key.new"}, {Name: "a", File: "/secrets/key"}}}
+	s, err := NewSet(&sheaf.Job{Task: *task}, []*wire.SecretValue{{Name: "a", Value: []byte("one")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	mounts, err := f.Write("run", task, s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if entries, err := os.ReadDir(mounts[0].Source); len(entries) != 2 {
+		t.Errorf("got %v, %v, want both files", entries, err)
+	}
+}
+
+func TestCleanFollowsNoLink(t *testing.T) {
+	target := t.TempDir()
+	f := &Files{dir: filepath.Join(t.TempDir(), "link")}
+	if err := errors.Join(os.Mkdir(target+"/run", 0o700), os.Symlink(target, f.dir)); err != nil {
+		t.Fatal(err)
+	}
+	err := errors.Join(f.Clean(func(sheaf.RunID) bool { return false }), f.Remove("run"))
+	if _, statErr := os.Stat(target + "/run"); err != nil || statErr != nil {
+		t.Errorf("got %v, %v, want the link's target unchanged", err, statErr)
 	}
 }

@@ -133,6 +133,8 @@ func (r *Printer) attemptError() error {
 func (r *Printer) Print(ctx context.Context) error {
 	r.claimed = map[int]uint32{}
 	r.lost, r.opened = map[int]bool{}, map[int]bool{}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(1)
 	if r.Options.Follow {
@@ -145,6 +147,9 @@ func (r *Printer) Print(ctx context.Context) error {
 			err = r.startNew(ctx, g)
 		}
 		if err != nil {
+			if r.Options.Follow {
+				cancel() // the streams would last as long as their tasks
+			}
 			return errors.Join(err, g.Wait())
 		}
 		if !r.Options.Follow || s.Status.Terminal() {
@@ -211,14 +216,17 @@ func (r *Printer) startNew(ctx context.Context, g *errgroup.Group) error {
 	}
 }
 
+// attempt returns the attempt whose log is printed: the requested one, or the latest.
+func (r *Printer) attempt(p sheaf.Partition) uint32 { return cmp.Or(r.Options.Attempt, p.Attempt) }
+
 // claim reports whether an attempt's log has yet to be printed, and marks it as claimed.
 func (r *Printer) claim(p sheaf.Partition) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.claimed[p.Index] == p.Attempt {
+	if r.claimed[p.Index] == r.attempt(p) {
 		return false
 	}
-	r.claimed[p.Index] = p.Attempt
+	r.claimed[p.Index] = r.attempt(p)
 	return true
 }
 
@@ -226,7 +234,7 @@ func (r *Printer) claim(p sheaf.Partition) bool {
 func (r *Printer) unclaim(p sheaf.Partition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.claimed[p.Index] == p.Attempt {
+	if r.claimed[p.Index] == r.attempt(p) {
 		delete(r.claimed, p.Index)
 	}
 }

@@ -48,16 +48,26 @@ func (d *Dir) KeepAgentDir(dir string) {
 func (d *Dir) SaveLast(run sheaf.RunStub, address string) {
 	runs := filepath.Dir(d.Path)
 	previous := readLast(runs)
-	if previous != nil && previous.Dir != filepath.Base(d.Path) && isTemporary(previous.Dir) {
+	name := filepath.Base(d.Path)
+	if err := d.writeLast(Last{Run: run.ID, Namespace: run.Namespace, Address: address, Dir: name, Submitted: time.Now()}); err != nil {
+		return
+	}
+	if previous != nil && previous.Dir != name && isTemporary(previous.Dir) {
 		// This mostly waits for the disk, so it happens while the tasks run.
-		defer d.removals.Go(func() { remove(filepath.Join(runs, previous.Dir)) })
+		d.removals.Go(func() { remove(filepath.Join(runs, previous.Dir)) })
 	}
-	data, _ := json.Marshal(Last{Run: run.ID, Namespace: run.Namespace, Address: address, Dir: filepath.Base(d.Path),
-		Submitted: time.Now()})
+}
+
+func (d *Dir) writeLast(last Last) error {
+	data, err := json.Marshal(last)
+	if err != nil {
+		return err
+	}
 	path := filepath.Join(d.Path, lastFile)
-	if err := os.WriteFile(path, data, 0o600); err == nil {
-		_ = os.Rename(path, filepath.Join(runs, lastFile))
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		return err
 	}
+	return os.Rename(path, filepath.Join(filepath.Dir(d.Path), lastFile))
 }
 
 func readLast(runs string) *Last {

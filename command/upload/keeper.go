@@ -36,7 +36,8 @@ type Keeper struct {
 	mu        sync.RWMutex
 	uploads   []*keptUpload
 	sent      map[string]bool              // the local files of the uploads
-	originals map[string]*io.SectionReader // by local file; nil for one that shares no pack with others
+	originals map[string]*io.SectionReader // copies of small files that tasks have replaced, by local file
+	obsolete  map[string]bool              // replaced files that share no pack with others, so that no task needs them
 	spool     *os.File                     // has the originals; nil before the first
 	spooled   int64
 }
@@ -52,7 +53,7 @@ type keptUpload struct {
 // NewKeeper returns a keeper that watches the nodes until ctx is done or Close is called. warn gets the reasons why lost packs
 // cannot be sent.
 func NewKeeper(ctx context.Context, client *api.Client, warn func(error)) *Keeper {
-	k := &Keeper{client: client, warn: warn, done: make(chan struct{}), sent: map[string]bool{}, originals: map[string]*io.SectionReader{}}
+	k := &Keeper{client: client, warn: warn, done: make(chan struct{}), sent: map[string]bool{}, obsolete: map[string]bool{}, originals: map[string]*io.SectionReader{}}
 	ctx, k.stop = context.WithCancel(ctx)
 	go k.watchLoop(ctx)
 	return k
@@ -106,8 +107,7 @@ func (k *Keeper) Preserve(name string) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	_, known := k.originals[local]
-	if known || !k.sent[local] {
+	if !k.sent[local] || k.obsolete[local] || k.originals[local] != nil {
 		return
 	}
 	info, err := os.Stat(local)
@@ -115,7 +115,7 @@ func (k *Keeper) Preserve(name string) {
 		return
 	}
 	if info.Size() >= ownPackBytes {
-		k.originals[local] = nil
+		k.obsolete[local] = true
 	} else if k.spooled+info.Size() <= maxPreservedBytes {
 		if original, err := k.copyToSpool(local); err == nil {
 			k.originals[local] = original
@@ -154,27 +154,32 @@ func (k *Keeper) list() []*keptUpload {
 // list nodes. Without a complete list, it restores them at every interval.
 func (k *Keeper) watchLoop(ctx context.Context) {
 	defer close(k.done)
-	var read api.Read
+	var index uint64           // of the last list of nodes; with 0 the next query returns at once
 	var checked []sheaf.NodeID // the ready nodes at the last restore that succeeded
 	warned := map[string]bool{}
 	for wait.Sleep(ctx, keepInterval) == nil {
 		if len(k.list()) == 0 {
 			continue
 		}
-		nodes, meta, err := k.client.Nodes(ctx, read)
-		ready := readyNodes(nodes)
-		read.Index = 0
-		if isComplete := err == nil && meta.NextToken == ""; isComplete {
-			read.Index = meta.Index
-			if slices.Equal(ready, checked) {
-				continue
-			}
+		ready, next, isComplete := k.pollNodes(ctx, index)
+		index = next
+		if isComplete && slices.Equal(ready, checked) {
+			continue
 		}
 		checked = ready
-		if !k.restoreAll(ctx, warned) {
-			read.Index, checked = 0, nil
+		if !k.restoreAll(ctx, warned) { // try again at the next interval
+			index, checked = 0, nil
 		}
 	}
+}
+
+// pollNodes waits until the nodes have changed since index, and returns the ready ones. Without a complete list, the next index is 0.
+func (k *Keeper) pollNodes(ctx context.Context, index uint64) (ready []sheaf.NodeID, next uint64, isComplete bool) {
+	nodes, meta, err := k.client.Nodes(ctx, api.Read{Index: index})
+	if err != nil || meta.NextToken != "" {
+		return readyNodes(nodes), 0, false
+	}
+	return readyNodes(nodes), meta.Index, true
 }
 
 func readyNodes(nodes []sheaf.Node) (ready []sheaf.NodeID) {
@@ -226,9 +231,7 @@ func (k *Keeper) restore(ctx context.Context, u *keptUpload) error {
 				return err
 			}
 			u.gone[m.Pack] = true
-			// A file with packs of its own that its task has replaced is not needed any more.
-			original, replaced := k.originals[changed.local]
-			if !replaced || original != nil {
+			if !k.obsolete[changed.local] {
 				firstChanged.CompareAndSwap(nil, changed)
 			}
 			return nil

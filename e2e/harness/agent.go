@@ -265,8 +265,8 @@ func ReadRun(c *api.Client, run string) (sheaf.RunSummary, error) {
 	})
 }
 
-// Checkpoint returns the executions that the agent's client has saved for its successor, or nil while it writes them.
-func (a *Agent) Checkpoint() []statedb.Execution {
+// SavedExecutions returns the executions that the agent's client has saved for its successor, or nil while it writes them.
+func (a *Agent) SavedExecutions() []statedb.Execution {
 	a.T.Helper()
 	path, copied := filepath.Join(a.DataDir, "client", "client.db"), filepath.Join(a.dir, "client.db")
 	content := ReadFile(a.T, path)

@@ -51,6 +51,14 @@ func IsLogin(name string) bool { return volatile().MatchString(name) || session(
 // IsAmbient reports whether a variable describes the place where a task runs, and is no parameter even if a script reads it.
 func IsAmbient(name string) bool { return volatile().MatchString(name) || machine().MatchString(name) }
 
+// IsVolatile reports whether Sheaf or the shell sets a variable anew for each task.
+func IsVolatile(name string) bool { return volatile().MatchString(name) }
+
+// IsCredential reports whether the name of a variable for an installer suggests a secret.
+func IsCredential(name string) bool {
+	return credential().MatchString(name) || installerCredential().MatchString(name)
+}
+
 // Compared returns the variables that a script spells out, except for volatile ones and credentials.
 func Compared(script string) []string {
 	return slices.DeleteFunc(Spelled(script), credential().MatchString)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import itertools
 import os
-from typing import Any, Iterator
+from typing import Any, Iterable, Iterator
 
 # The tracer ends the trace of a call when this path is probed.
 _MARK = b"/proc/sheaf-call"
@@ -33,16 +33,25 @@ def mark_end(item: object) -> None:
 def _names(item: object) -> Iterator[bytes]:
     """Returns the integers in an item, and the last elements of its strings and paths."""
     parts = [item]
-    for part in parts:  # it grows
-        if isinstance(part, (str, os.PathLike)) or type(part) is int and part.bit_length() <= 64:
+    for part in parts:  # the loop appends the members of each part
+        is_small_integer = type(part) is int and part.bit_length() <= 64
+        if is_small_integer or isinstance(part, (str, os.PathLike)):
             name = os.path.basename(str(part)[-_MAX_NAME_LENGTH:].rstrip("/")).partition("\0")[0]
             try:
                 yield os.fsencode(name)
             except UnicodeError:  # then no file has it
                 continue
         else:
-            members = part if isinstance(part, (tuple, list, dict)) else vars(part) if type(part).__dictoffset__ else ()
-            parts += itertools.islice(members.values() if isinstance(members, dict) else members, _MAX_ITEM_PARTS - len(parts))
+            parts += itertools.islice(_members(part), _MAX_ITEM_PARTS - len(parts))
+
+
+def _members(value: object) -> Iterable[object]:
+    if isinstance(value, (tuple, list)):
+        return value
+    if isinstance(value, dict):
+        return value.values()
+    has_attributes = type(value).__dictoffset__ != 0
+    return vars(value).values() if has_attributes else ()
 
 
 def content_key(path: str, inputs: dict[str, str]) -> bytes:

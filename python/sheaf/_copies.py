@@ -32,8 +32,8 @@ class Workspace:
 
     def __init__(self) -> None:
         self._cwd = os.getcwd()
-        self._root = os.path.dirname(self._cwd).rstrip(os.sep) + os.sep
-        self._root = self._cwd + os.sep if self._root == os.sep else self._root
+        parent = os.path.dirname(self._cwd).rstrip(os.sep)
+        self._root = (parent or self._cwd) + os.sep
         self._kept: set[tuple[str, str]] = set()  # what the last collection has left open
         self._divert_logs()
 
@@ -60,7 +60,9 @@ class Workspace:
             for fd in os.listdir("/proc/self/fd"):
                 with contextlib.suppress(OSError):
                     link = "/proc/self/fd/" + fd
-                    if int(fd) > 2 and (path := os.readlink(link)).startswith(self._root) and os.lstat(link).st_mode & stat.S_IWUSR:
+                    path = os.readlink(link)
+                    is_writable = os.lstat(link).st_mode & stat.S_IWUSR
+                    if int(fd) > 2 and is_writable and path.startswith(self._root):
                         found.add((fd, path))
         return found
 

@@ -68,7 +68,8 @@ def _parts(value: Any, pickler: Any) -> Iterable[object]:
     if issubclass(kind, enum.Enum):
         return [kind, value._name_, value._value_, _objects.attributes(value)]
     built_in = kind is type and not value.__flags__ & _HEAP_TYPE
-    if built_in or issubclass(kind, (type, types.FunctionType)) and pickler.reducer_override(value) is NotImplemented:  # it is imported
+    is_code = issubclass(kind, (type, types.FunctionType))
+    if built_in or (is_code and pickler.reducer_override(value) is NotImplemented):  # workers import it
         return [value.__module__, value.__qualname__]
     if issubclass(kind, type):
         members = {key: member for key, member in vars(value).items() if key not in _INCIDENTAL}
@@ -114,6 +115,7 @@ def named_files(value: object) -> list[str]:
     dicts: dict[int, object] = {}
 
     def note(part: Any) -> int | None:
+        """Is the persistent_id of a pickler, which looks inside a part only if this returns None."""
         if isinstance(part, os.PathLike):
             found.add(os.fsdecode(part))
         elif isinstance(part, (str, bytes)):
@@ -123,14 +125,15 @@ def named_files(value: object) -> list[str]:
             dicts[id(part)] = part
             texts.subtract(key for key in part if isinstance(key, str) and key.isidentifier())
             return None
-        elif type(part).__module__.startswith(("numpy", "pandas")) and getattr(getattr(part, "dtype", None), "kind", "f") in "OSUTV" \
-                and hasattr(part, "tolist"):  # its pickle may hold strings as bytes
+        elif _is_array_of_strings(part):  # its pickle may hold them as bytes
             found.update(named_files(part.tolist()))
         elif not isinstance(part, type):
             return None
         return 0
 
-    if not isinstance(value, (int, float, type(None))) and (isinstance(value, dict) or note(value) is None):
+    if isinstance(value, (int, float, type(None))):
+        return []
+    if isinstance(value, dict) or note(value) is None:
         _finder()(types.SimpleNamespace(write=id), note).dump(value)
     for url in [text for text in texts if text.startswith("file:")]:
         if match := re.match(r"file:(?://localhost|//)?(/(?!/)[^?#]*)", url):
@@ -139,6 +142,14 @@ def named_files(value: object) -> list[str]:
     found.update(text for text, count in texts.items() if text.strip("./~") and (count > 0 or os.path.isfile(text)))
     found.discard(getattr(sys.modules["__main__"], "__file__", ""))  # each of its functions names it, and it counts as source
     return sorted(filter(os.path.exists, {os.path.expanduser(path) if path.startswith("~/") else str(path) for path in found}))
+
+
+def _is_array_of_strings(value: Any) -> bool:
+    """Reports whether it is an array or a series whose elements may be or hold strings."""
+    if not type(value).__module__.startswith(("numpy", "pandas")) or not hasattr(value, "tolist"):
+        return False
+    dtype = getattr(value, "dtype", None)
+    return getattr(dtype, "kind", "f") in "OSUTV"
 
 
 @functools.lru_cache(maxsize=1)
@@ -163,7 +174,8 @@ def stamp(path: str | bytes) -> str:
     if stat.S_ISDIR(info.st_mode):
         return "directory"
     # An open SQLite database has its latest changes in another file. Readers leave an empty one.
-    log = stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if info.st_size and not info.st_size % _SQLITE_PAGE_BYTES else ""
+    may_be_database = info.st_size > 0 and info.st_size % _SQLITE_PAGE_BYTES == 0
+    log = stamp(os.path.realpath(os.fsdecode(path)) + "-wal") if may_be_database else ""
     return f"{info.st_size} {info.st_mtime_ns} {info.st_ino}" + ("" if log.startswith("0 ") else log)
 
 
@@ -173,7 +185,7 @@ def stamps(path: str) -> bytes:
 
 
 def tree(path: str) -> list[str]:
-    """It follows links to directories, but to each only once, and not to those that hold the link."""
+    """Lists a path and all below it. It follows a link to a directory once, unless that directory holds the link."""
     names: list[str] = []
     followed: set[str] = set()
     for parent, directories, files in os.walk(path, followlinks=True):

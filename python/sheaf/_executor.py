@@ -61,13 +61,19 @@ class Executor(concurrent.futures.Executor):
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
         with self._lock:
             pool = self._pools[-1]
-            future = None if not self._closed and pool.is_outdated() else pool.submit(fn, *args, **kwargs)
-            while future is None:
-                self._pools[:] = [*(old for old in self._pools if old.thread.is_alive()), _Pool(self._options, pool.thread)]
-                pool.shutdown(wait=False)
-                pool = self._pools[-1]
-                future = pool.submit(fn, *args, **kwargs)
+            if not self._closed and pool.is_outdated():
+                pool = self._replace_pool()
+            while (future := pool.submit(fn, *args, **kwargs)) is None:
+                pool = self._replace_pool()
             return future
+
+    def _replace_pool(self) -> "_Pool":
+        """Starts new workers for the next calls. The present ones finish theirs first."""
+        old = self._pools[-1]
+        new = _Pool(self._options, old.thread)
+        self._pools[:] = [pool for pool in self._pools if pool.thread.is_alive()] + [new]
+        old.shutdown(wait=False)
+        return new
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self._lock:
@@ -120,7 +126,8 @@ class _Pool:
         self._generators: dict[int | None, object] = {}
         self._copied = Copied()
         self._numbers = itertools.count()
-        self._lock = threading.RLock()  # for the next three. The garbage collector may call shutdown in the thread that holds it.
+        # The lock guards the next three fields. It is reentrant, because the garbage collector may call shutdown in any thread.
+        self._lock = threading.RLock()
         self._queue: deque[_Call] = deque()
         self._closed = False
         self._broken = ""
@@ -147,10 +154,12 @@ class _Pool:
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
             survey = Survey(self._generators, self._session.local)
-            call = survey.dump_function(fn), keep, survey.dump_item((args, kwargs)), main_classes(), survey.state()
-            if not self._closed and not self._copied.add(survey, call[-1]):
+            pickled_function = survey.dump_function(fn)
+            pickled_arguments = survey.dump_item((args, kwargs))
+            state = survey.state()
+            if not self._closed and not self._copied.add(survey, state):
                 return None
-            data = pickle.dumps(call)
+            data = pickle.dumps((pickled_function, keep, pickled_arguments, main_classes(), state))
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:

@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 from collections.abc import Iterable, Iterator
+from typing import Any
 
 from ._errors import short
 from ._session import Session
@@ -37,7 +38,12 @@ class Files:
 
 def files(*patterns: "str | os.PathLike[str] | Iterable[str | os.PathLike[str]]") -> Files:
     """Names files as items of `map`, as the arguments of `agent run` do. The function gets a path that it can open on its node."""
-    flat = [p for group in patterns for p in (group if isinstance(group, Iterable) and not isinstance(group, (str, bytes)) else [group])]
+    flat: list[Any] = []
+    for group in patterns:
+        if isinstance(group, Iterable) and not isinstance(group, (str, bytes)):
+            flat.extend(group)
+        else:
+            flat.append(group)
     for pattern in flat:
         if not isinstance(pattern, (str, os.PathLike)):
             raise TypeError(f"sheaf.files takes globs, paths and URLs, or lists of them, not {short(pattern)}")

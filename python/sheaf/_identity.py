@@ -50,7 +50,9 @@ class _Call:
 
 
 def _bounds(array: Any) -> tuple[int, int]:
-    start, reaches = array.__array_interface__["data"][0], [(size - 1) * stride for size, stride in zip(array.shape, array.strides)]
+    """Returns the lowest address of an array, and that after its highest. Strides may be negative."""
+    start = array.__array_interface__["data"][0]
+    reaches = [(size - 1) * stride for size, stride in zip(array.shape, array.strides)]
     return start + sum(min(reach, 0) for reach in reaches), start + sum(max(reach, 0) for reach in reaches) + array.itemsize
 
 

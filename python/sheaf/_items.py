@@ -84,7 +84,9 @@ class Values(Items):
                         self._named[index] = files
                     if path := _as_path(value):
                         self._paths[index] = path
-                self._offsets.append(self._offsets[-1] + file.write(_worker.LENGTH.pack(len(data))) + file.write(data))
+                file.write(_worker.LENGTH.pack(len(data)))
+                file.write(data)
+                self._offsets.append(self._offsets[-1] + _worker.LENGTH.size + len(data))
         self.count = len(self._offsets) - 1
 
     def item(self, index: int) -> Any:
@@ -109,10 +111,12 @@ class Values(Items):
         with open(self._path, "rb") as file:
             while (start := starts[-1]) < positions.stop:
                 # Automatic batches begin small, so that results come early, and end small, so that slots finish together.
-                limit = batch_size or min(size, 1 + min(start - positions.start, (positions.stop - start) // 2) // self.session.slots)
+                distance_to_edge = min(start - positions.start, (positions.stop - start) // 2)
+                limit = batch_size or min(size, 1 + distance_to_edge // self.session.slots)
                 data, end = bytearray(), start
                 while end < min(start + limit, positions.stop) and (batch_size or len(data) < _MAX_BATCH_BYTES):
-                    index, end = self.pending[end], end + 1
+                    index = self.pending[end]
+                    end += 1
                     file.seek(offsets[index])
                     data += file.read(offsets[index + 1] - offsets[index])
                 first, last = self.pending[start], self.pending[end - 1]  # messages quote the name

@@ -158,7 +158,9 @@ class _Run:
             batch_size = batch_size or 1
         if self.items.pending:
             self.send(range(len(self.items.pending)), batch_size)
-        if progress or progress is None and ("ipykernel" in sys.modules or sys.stderr and sys.stderr.isatty()):
+        if progress is None:
+            progress = "ipykernel" in sys.modules or bool(sys.stderr and sys.stderr.isatty())
+        if progress:
             from tqdm import tqdm
             self.bar = tqdm(total=count, initial=0 if count is None else count - len(self.items.pending), unit=" items", delay=0.5)
 
@@ -194,16 +196,20 @@ class _Run:
             yield self.items.pending[position], record
 
     def wait(self, position: int | None) -> tuple[range, Event] | None:
-        """Returns the partition that begins at a position, or else any. It is None after the last one."""
+        """Waits for the partition that begins at a position, or for any if that is None. It returns None if none is left."""
         while self.open and not self.session.events.empty():
             self.receive()
-        while not (self.ended if position is None else position in self.ended):
+
+        def has_ended() -> bool:
+            return bool(self.ended) if position is None else position in self.ended
+
+        while not has_ended():
             if self.error:
                 raise SheafError(self.error)
             if not self.open:
                 return None
             self.receive()
-        return self.ended.popitem(last=False)[1] if position is None else self.ended.pop(position)
+        return self.ended.pop(next(iter(self.ended)) if position is None else position)
 
     def results(self, ordered: bool) -> Iterator[Any]:
         items, pending = self.items, self.items.pending

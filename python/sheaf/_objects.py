@@ -124,8 +124,14 @@ def space(value: Any) -> Any:
 def attributes(value: object) -> dict[str, object]:
     """Returns the user's attributes of a member of an Enum, a singleton or a wrapper of functools, which its pickle lacks."""
     given = _OF_FUNCTOOLS if hasattr(value, "__wrapped__") else ()
-    return {key: held for key, held in space(value).items()
-            if key not in given and not key[0] == key[-1] == "_" or key == "_value_" and type(held) not in PLAIN}
+
+    def is_users(key: str, held: object) -> bool:
+        if key == "_value_":  # of a member of an Enum; only a plain one cannot have changed
+            return type(held) not in PLAIN
+        is_special = key.startswith("_") and key.endswith("_")
+        return key not in given and not is_special
+
+    return {key: held for key, held in space(value).items() if is_users(key, held)}
 
 
 def is_contextual(value: object) -> bool:
@@ -140,11 +146,16 @@ def is_computed(owner: Any, name: str) -> bool:
     import textwrap
     if name == VIRTUAL or name == "registry" and is_dispatcher(owner):
         return False
+
+    def binds_name(statement: Any) -> bool:
+        if hasattr(statement, "name"):  # a function or a class
+            return bool(statement.name == name)
+        return any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(statement))
+
     try:
         body: Any = ast.parse(textwrap.dedent(inspect.getsource(owner))).body
-        use, = (part for part in (body[0].body if isinstance(owner, type) else body)
-                if getattr(part, "name", None) == name or not hasattr(part, "name")
-                and any(isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Store) for node in ast.walk(part)))
+        statements = body[0].body if isinstance(owner, type) else body
+        use, = filter(binds_name, statements)  # several raise a ValueError
         if not hasattr(use, "name"):
             ast.literal_eval(use.value)
     except (OSError, SyntaxError, TypeError, ValueError, AttributeError):

@@ -15,7 +15,7 @@ import weakref
 from typing import Any, Container, Tuple
 
 NAME = "sheaf_returns"
-_Tag = Tuple[bytes, bytes]  # what an object has in common with its like in another process, and its own ID
+_Tag = Tuple[bytes, bytes]  # a digest that the same definition has in every process, and a random ID of the object
 _AS_SENT = "__sheaf_sent__"  # in a worker's copy of the script's variables: their values when they arrived
 _FUNCTION: Any = types.FunctionType
 EMPTY_CELL = types.CellType() if sys.version_info >= (3, 8) else None
@@ -30,7 +30,7 @@ class Sent:
     """The functions and classes that a map or a call has sent."""
 
     def __init__(self) -> None:
-        self.resumes = False  # results may have the IDs of an earlier run, which has sent the like of these objects
+        self.resumes = False  # results may have the IDs of an earlier run, which has sent the same definitions
         self._objects: dict[bytes, dict[bytes, Any]] = {}  # by the parts of their tags
         self._tags: dict[int, _Tag] = {}
 
@@ -72,21 +72,34 @@ def reduce_result(obj: Any, reduced: Any, main_classes: Container[str]) -> Any:
 
 
 def _is_code(obj: Any, reduced: Any) -> bool:
+    """Reports whether it is a function or a class that travels by value."""
+    if reduced is NotImplemented or len(reduced) <= 2:
+        return False
     kind = type(obj)
-    return reduced is not NotImplemented and len(reduced) > 2 and (
-        kind is _FUNCTION or issubclass(kind, type) or kind.__name__ == "_lru_cache_wrapper")
+    return kind is _FUNCTION or issubclass(kind, type) or kind.__name__ == "_lru_cache_wrapper"
 
 
 def _describe(obj: Any) -> bytes:
     """Returns a digest that tells most functions apart, without pickling what they hold."""
     parts: list[Any] = [type(obj).__name__, getattr(obj, "__qualname__", "")]
-    if type(function := obj if isinstance(obj, type) else getattr(obj, "__wrapped__", obj)) is _FUNCTION:
+    function: Any = obj if isinstance(obj, type) else getattr(obj, "__wrapped__", obj)
+    if type(function) is _FUNCTION:
         code, cells = function.__code__, [cell for cell in function.__closure__ or () if cell != EMPTY_CELL]
         parts += [obj is function, code.co_code, *code.co_names, *code.co_consts, *(function.__defaults__ or ())]
         parts += [cell.cell_contents for cell in cells]
-    texts = [part[:_MAX_DESCRIBED] if kind in (str, bytes) else hex(part) if kind in (int, bool) else part if kind is float else
-             part.__qualname__ if kind is _FUNCTION else None for part, kind in zip(parts, map(type, parts))]
-    return hashlib.sha256(ascii(texts).encode()).digest()[:12]
+    return hashlib.sha256(ascii([_summary(part) for part in parts]).encode()).digest()[:12]
+
+
+def _summary(value: Any) -> object:
+    """Returns a short form of a simple value that is the same in every process, and None for anything else."""
+    kind = type(value)
+    if kind in (str, bytes):
+        return value[:_MAX_DESCRIBED]
+    if kind in (int, bool):
+        return hex(value)
+    if kind is float:
+        return value
+    return value.__qualname__ if kind is _FUNCTION else None
 
 
 def _script() -> dict[str, Any]:

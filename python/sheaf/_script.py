@@ -59,10 +59,13 @@ def statements(modules: Iterable[str]) -> list[Statement]:
     for name in _MAIN, *sorted(modules, key=lambda name: name.count(".")):
         with contextlib.suppress(OSError, KeyError):  # a notebook, or an archive
             path = object.__getattribute__(sys.modules[name], "__dict__")["__file__"] or ""
-            if path.endswith(".py") if name != _MAIN else not is_installed(path):
-                if (info := os.stat(path)).st_size <= left and os.path.isfile(path):
-                    left -= info.st_size
-                    files.append((name, path, _read(path, info.st_size, info.st_mtime_ns)))
+            is_source = not is_installed(path) if name == _MAIN else path.endswith(".py")
+            if not is_source or not os.path.isfile(path):
+                continue
+            info = os.stat(path)
+            if info.st_size <= left:
+                left -= info.st_size
+                files.append((name, path, _read(path, info.st_size, info.st_mtime_ns)))
     cells = vars(sys.modules[_MAIN]).get("_ih")  # of IPython
     files += [(_MAIN, f"In[{number}]", cell) for number, cell in enumerate(cells if isinstance(cells, list) else ())]
     return _statements(tuple(files))
@@ -83,8 +86,9 @@ def _origins(blocks: list[_Block]) -> dict[str, dict[str, str]]:
         origins = by_module.setdefault(block.module, {})
         for node in block.nodes:
             if isinstance(node, ast.Import):
-                origins.update((alias.asname, alias.name) if alias.asname else (top := alias.name.partition(".")[0], top)
-                               for alias in node.names)
+                for alias in node.names:
+                    top = alias.name.partition(".")[0]  # `import a.b` binds a
+                    origins[alias.asname or top] = alias.name if alias.asname else top
             elif isinstance(node, ast.ImportFrom):
                 package = block.module if node.level else node.module  # of a relative one, only the first part matters
                 origins.update((alias.asname or alias.name, f"{package}.{alias.name}") for alias in node.names)
@@ -118,7 +122,7 @@ def _read(path: str, *version: int) -> bytes:
 def _parse(module: str, file: str, text: str | bytes) -> list[_Block]:
     try:
         blocks = [_Block(module, file, ast.parse(text, file))]
-        for block in blocks:  # it grows
+        for block in blocks:  # the loop appends the functions of each block
             blocks += [_Block(module, file, node) for node in block.nodes if isinstance(node, _FUNCTIONS)]
     except (SyntaxError, ValueError, RecursionError):
         return []
@@ -142,8 +146,14 @@ def _targets(node: Any) -> Iterator[ast.expr]:
 def _path(node: ast.expr | None, scope: dict[str, _Path]) -> _Path | None:
     if not isinstance(node, (ast.Attribute, ast.Subscript)):
         return scope.get(node.id) if isinstance(node, ast.Name) else None
-    step = (False, node.attr) if isinstance(node, ast.Attribute) else (True, node.slice.value if type(node.slice) is ast.Constant else ...)
-    return (path[0], [*path[1], step]) if (path := _path(node.value, scope)) else None
+    path = _path(node.value, scope)
+    if not path:
+        return None
+    origin, steps = path
+    if isinstance(node, ast.Attribute):
+        return origin, [*steps, (False, node.attr)]
+    key = node.slice.value if type(node.slice) is ast.Constant else ...
+    return origin, [*steps, (True, key)]
 
 
 def _statement(block: _Block, target: ast.expr, scope: dict[str, _Path]) -> Statement | None:

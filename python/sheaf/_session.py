@@ -70,11 +70,11 @@ class Session:
     def start(self, kind: str, resume: bool = False, spread: bool = False) -> None:
         """Starts the binary, and returns when it takes requests."""
         options, self.resumes = self._options, resume
-        own = (self.local or self._shared) and not options.get("python") and not options.get("conda")
-        interpreter = options.pop("interpreter", None) or (sys.executable if own else "python3")
+        uses_this_python = self.in_place and not options.get("python") and not options.get("conda")
+        interpreter = options.pop("interpreter", None) or (sys.executable if uses_this_python else "python3")
         worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0),
                                          spread=spread, variables=_variables.changed(options))
-        flags = _agent.flags(options) + ([] if self.local or self._shared else ["-with", os.path.dirname(worker)])
+        flags = _agent.flags(options) + ([] if self.in_place else ["-with", os.path.dirname(worker)])
         flags += _variables.hash_seed(options)
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
         self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],
@@ -174,12 +174,14 @@ class Session:
     def _note_use(self, packages: list[str], variables: dict[str, bool]) -> None:
         """Warns of inherited variables that calls have missed. They may be secret, so they are not sent unasked."""
         self.used.update(packages, ("$" + name for name in variables))
-        if self._options.get("image") or not self.local and not self._on.startswith("slurm"):
-            missed = [name for name, missing in variables.items() if missing and not _variables.is_of_login(name)]
-            if missed := [name for name in _variables.left_behind(missed, self._options) if name not in self._warnings]:
-                self._warnings.update(missed)
-                show("stderr", f"warning: workers do not get these environment variables: {', '.join(missed)}; "
-                               f"send them with env={missed}\n")
+        inherits_variables = self.local or self._on.startswith("slurm")
+        if inherits_variables and not self._options.get("image"):
+            return
+        absent = [name for name, missing in variables.items() if missing and not _variables.is_of_login(name)]
+        missed = [name for name in _variables.left_behind(absent, self._options) if name not in self._warnings]
+        if missed:
+            self._warnings.update(missed)
+            show("stderr", f"warning: workers do not get these environment variables: {', '.join(missed)}; send them with env={missed}\n")
 
     def show_logs(self, ended: Event) -> None:
         for stream in "stdout", "stderr":

@@ -44,6 +44,10 @@ def read(module: Any) -> Any:
         config = module._config.config
         return {key: value for key, option in config._registered_options.items()
                 if (value := functools.reduce(dict.__getitem__, key.split("."), config._global_config)) != option.defval}
+    return _read_logging(module)
+
+
+def _read_logging(module: Any) -> Any:
     loggers = {name: logger for name, logger in [("", module.root), *module.root.manager.loggerDict.items()] if hasattr(logger, "level")}
     handlers = [handler for logger in loggers.values() for handler in logger.handlers if not isinstance(handler, module.NullHandler)]
     formatter = next((handler.formatter for handler in handlers if type(handler.formatter) is module.Formatter), None)
@@ -85,7 +89,9 @@ def changes(module: Any, settings: Any) -> object:
         return repr(settings) != repr(module.Context()) and repr(settings)
     if module.__name__ == "warnings":
         return [rule for rule in settings if rule[0] == "error"]
-    return module.__name__ not in ("logging", "sys") and settings != _DEFAULTS.get(module.__name__) and settings
+    if module.__name__ in ("logging", "sys") or settings == _DEFAULTS.get(module.__name__):
+        return None
+    return settings
 
 
 def write(module: Any, value: Any) -> None:
@@ -168,7 +174,10 @@ class Script:
             try:
                 item, key = steps[-1]
                 owner, value = follow(pkgutil.resolve_name(origin), steps[:-1], imports=True), pickle.loads(data)
-                owner.__setitem__(key, value) if item else setattr(owner, key, value)
+                if item:
+                    owner[key] = value
+                else:
+                    setattr(owner, key, value)
             except Exception as error:
                 sys.stderr.write(f"warning: {place} has no effect in workers: {error}\n{SCRIPT_HINT}\n")
         self.busy = False

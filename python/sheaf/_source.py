@@ -46,8 +46,11 @@ def spelled(code: types.CodeType) -> list[str]:
     """
     codes = nested_code(code)
     evaluates = any(_EVALUATORS.intersection(inner.co_names) for inner in codes)
-    return sorted({name for inner in codes for text in strings(inner.co_consts)
-                   for name in re.findall(r"\w+" if evaluates or " ~ " in text else r"(?<!\w)@(\w+)", text) if name[:2] != "__"})
+    names: set[str] = set()
+    for text in (text for inner in codes for text in strings(inner.co_consts)):
+        any_word_counts = evaluates or " ~ " in text
+        names.update(re.findall(r"\w+" if any_word_counts else r"(?<!\w)@(\w+)", text))
+    return sorted(name for name in names if not name.startswith("__"))
 
 
 @functools.lru_cache(maxsize=4096)
@@ -58,9 +61,10 @@ def uses(code: types.CodeType) -> Uses:
                    for i, op in enumerate(ops) if op.opcode in dis.hasname and op.argval in _REFLECTION)
     if names & {"getattr", "hasattr", *_REFLECTION}:
         names.update(value for value in code.co_consts if isinstance(value, str))
-    return Uses(names, reflects, [("." * ops[i - 2].argval + op.argval, ops[i - 1].argval or ())
-                                  for i, op in enumerate(ops) if op.opname == "IMPORT_NAME"],
-                {op.argval for op in ops if op.opname == "STORE_GLOBAL"})
+    # The two instructions before an import load its number of leading dots, and its names.
+    imports = [("." * ops[i - 2].argval + op.argval, ops[i - 1].argval or ()) for i, op in enumerate(ops) if op.opname == "IMPORT_NAME"]
+    assigned = {op.argval for op in ops if op.opname == "STORE_GLOBAL"}
+    return Uses(names, reflects, imports, assigned)
 
 
 @functools.lru_cache(maxsize=4096)
@@ -78,8 +82,13 @@ def used_whole(code: types.CodeType) -> set[str]:
 @functools.lru_cache(maxsize=4096)
 def shape(code: types.CodeType) -> object:
     """Returns what does not depend on the place of the code in its file."""
-    return code.co_name, code.co_code, code.co_names, tuple(
-        shape(value) if isinstance(value, types.CodeType) else value if value == value else "nan" for value in code.co_consts)
+    return code.co_name, code.co_code, code.co_names, tuple(map(_constant_shape, code.co_consts))
+
+
+def _constant_shape(value: object) -> object:
+    if isinstance(value, types.CodeType):
+        return shape(value)
+    return value if value == value else "nan"  # a NaN would equal nothing
 
 
 def source(module: object) -> Source | None:
@@ -104,4 +113,6 @@ def _compile(path: str, *version: int) -> Source:
 def _loaded(op: dis.Instruction) -> tuple[str, ...]:
     """Since Python 3.13, an instruction may load two variables, or store one and load another."""
     count = len(re.findall("LOAD_(GLOBAL|DEREF|FAST)", op.opname))
-    return () if not count else op.argval[-count:] if isinstance(op.argval, tuple) else (op.argval,)
+    if not count:
+        return ()
+    return op.argval[-count:] if isinstance(op.argval, tuple) else (op.argval,)

@@ -96,12 +96,14 @@ class Survey:
         self._aliases: dict[str, set[str]] = {}  # the variables that hold each module
         self._held: set[str] = set()  # the modules within pickles
         self._reflects = False  # the code may use variables that it does not name
-        self._open = False  # it imports code that this process has not loaded, and that may use anything
+        self._loads_unknown_code = False  # the code imports modules that this process has not loaded, which may use anything
 
     def dumps(self, value: object) -> bytes:
         if type(value) in _worker.PLAIN:
-            return _identity.by_name(name) if value != value and (name := _identity.nan_name(value)) else _worker.dumps(value)
-        pickler = _pickler.pickler()(file := io.BytesIO(), self._visit)
+            nan = _identity.nan_name(value)
+            return _identity.by_name(nan) if nan else _worker.dumps(value)
+        file = io.BytesIO()
+        pickler = _pickler.pickler()(file, self._visit)
         pickler.share, pickler.sent = self._share, self.sent
         pickler.dump(value)
         return file.getvalue()
@@ -118,9 +120,11 @@ class Survey:
                 frames.append(part)
 
         def dump(visit: Any, views: dict[int, Any], nans: bool) -> bytes:
-            base = _pickler.pickler()
-            pickler = (type("Pickler", (base,), {"persistent_id": staticmethod(_identity.nan_name)}) if nans else base)(
-                file := new_file(), visit)
+            kind = _pickler.pickler()
+            if nans:
+                kind = type("Pickler", (kind,), {"persistent_id": staticmethod(_identity.nan_name)})
+            file = new_file()
+            pickler = kind(file, visit)
             pickler.share, pickler.sent, pickler.views = self._share, self.sent, views
             pickler.dump(value)
             return _identity.with_names(file.getvalue()) if nans else file.getvalue()
@@ -176,7 +180,9 @@ class Survey:
         while (todo := [piece for piece in self._all_pieces() if piece not in found]) or self._add_subclasses(found):
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
-                for key, array in self._arrays.items() if found[path, name][0] == ASSIGN else ():
+                if found[path, name][0] != ASSIGN:
+                    continue
+                for key, array in self._arrays.items():
                     arrays[key] = array
                     holders.setdefault(key, []).append((path, name))
         self.pieces = set(found)
@@ -186,6 +192,16 @@ class Survey:
             for one, other in _identity.sharing(group):
                 if holders[id(one)] != holders[id(other)]:
                     found.update({piece: (DETACH, found[piece][1]) for piece in holders[id(one)] + holders[id(other)]})
+        self._add_settings(found)
+        sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
+        if self._loads_unknown_code or _ARGV_READERS & self.names.union(*(file.names for file in sources)):
+            self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
+        # Subclasses come first, since creating them may change the rest. The names of a class are compared after the assignments.
+        return sorted(((*key, *piece) for key, piece in found.items() if piece[1]),
+                      key=lambda p: (p[1] != "__subclasses__", p[1] == "__dict__", p))
+
+    def _add_settings(self, found: dict[tuple[str, str], tuple[int, bytes]]) -> None:
+        """Adds what libraries keep for the whole process, such as the precision of decimal."""
         for path in _settings.MODULES:
             if not (module := sys.modules.get(path)):
                 continue
@@ -198,12 +214,6 @@ class Survey:
                     found[path, SETTINGS] = ASSIGN, _worker.dumps(settings)
             except Exception as error:  # another version may keep them elsewhere
                 warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
-        sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
-        if self._open or _ARGV_READERS & self.names.union(*(file.names for file in sources)):
-            self.values["sys", "argv"] = [word for word in sys.argv[1:] if not _KERNEL_FILE.search(word)]
-        # Subclasses come first, since creating them may change the rest. The names of a class are compared after the assignments.
-        return sorted(((*key, *piece) for key, piece in found.items() if piece[1]),
-                      key=lambda p: (p[1] != "__subclasses__", p[1] == "__dict__", p))
 
     def local_classes(self) -> list[type]:
         """Returns the classes that it has met and that workers cannot import."""
@@ -249,9 +259,10 @@ class Survey:
         return True
 
     def _all_pieces(self) -> list[tuple[str, str]]:
-        for module in filter(is_own, list(sys.modules.values()) if self._open else ()):
-            self._add_module(module)
-            self.names.update(name for name in vars(module) if name[0] != "_")
+        if self._loads_unknown_code:
+            for module in filter(is_own, list(sys.modules.values())):
+                self._add_module(module)
+                self.names.update(name for name in vars(module) if name[0] != "_")
         return [(path, name) for path, owner in self.owners.items() for name in self._pieces(owner)]
 
     def _pieces(self, owner: Any) -> list[str]:
@@ -261,7 +272,7 @@ class Survey:
             return [CACHED, *(self.names.intersection(_objects.attributes(owner)) if _objects.is_importable(owner) else ())]
         known = space.keys() | file.variables if module and (file := source(owner)) else space  # the script may have deleted some
         names = [name for name in self.names.intersection(known) if not name.startswith("__")]
-        if not module or self._reflects or self._open or self._is_value(owner.__name__):
+        if not module or self._reflects or self._loads_unknown_code or self._is_value(owner.__name__):
             names += [name for name, value in space.items()
                       if name[0] != "_" and not callable(value) and not issubclass(type(value), types.ModuleType)]
         if isinstance(owner, type):
@@ -278,7 +289,10 @@ class Survey:
     def _is_value(self, module: str) -> bool:
         """Reports whether the code hands a module on, or gets it as a value, so that any of its variables may be read."""
         names = {module.rpartition(".")[2], *self._aliases.get(module, ())}
-        return bool(names & self._whole) or module in self._held and module not in self._aliases and not names & self.names
+        if names & self._whole:
+            return True
+        is_named = module in self._aliases or bool(names & self.names)
+        return module in self._held and not is_named
 
     def _add_module(self, module: Any) -> None:
         if is_own(module):
@@ -309,8 +323,12 @@ class Survey:
             return OUTLINE, b"" if private else _worker.dumps(_worker.outline(value))
         if self._generators:  # each worker creates its own
             return action, b""
-        if name != CACHED:  # any trial call fills a cache
-            (self.values if action == ASSIGN or name == "__subclasses__" else self.expected)[path, name] = value
+        if name == CACHED:  # any trial call fills a cache, so `resume` must not compare it
+            return action, data
+        if action == ASSIGN or name == "__subclasses__":
+            self.values[path, name] = value
+        else:
+            self.expected[path, name] = value
         return action, data
 
     def _visit(self, value: Any) -> None:
@@ -326,11 +344,13 @@ class Survey:
         elif issubclass(kind, type):
             self._visit_class(value)
         elif kind is _worker.CACHED_FUNCTION:
-            self._visit(function := value.__wrapped__)
+            function = value.__wrapped__
+            self._visit(function)
             if type(function) is _worker.FUNCTION and (function.__module__ == "__main__" or is_own(_module_of(function))):
                 self.owners[_objects.cache_path(value)] = value
         elif str(kind.__module__).startswith(("random", "numpy.random")) and not _objects.global_generator(value):
-            self._generators += [value] if any(base.__name__ in _GENERATORS for base in kind.__mro__) else []
+            if any(base.__name__ in _GENERATORS for base in kind.__mro__):
+                self._generators.append(value)
         elif str(kind.__module__).startswith("tqdm.") and any(base.__name__ == "tqdm" for base in kind.__mro__) and "fp" in vars(value):
             raise pickle.PicklingError("workers cannot update a progress bar\nupdate it in the loop over the results, or use progress=True")
 
@@ -361,7 +381,7 @@ class Survey:
                 self._assigned.update((function.__globals__.get("__name__", ""), name) for name in assigned)
                 self.names |= names
                 self._reflects |= reflects
-                self._open |= bool(names & _IMPORTERS)
+                self._loads_unknown_code |= bool(names & _IMPORTERS)
                 for name, members in imports:
                     with contextlib.suppress(ImportError, ValueError):  # the call fails too, if it gets there
                         self._visit_import(importlib.util.resolve_name(name, function.__globals__.get("__package__")), members)
@@ -379,27 +399,35 @@ class Survey:
         self._add_module(module)
         self._add_module(sys.modules.get(top))
         if top in sys.modules:
-            self._open |= is_own(sys.modules[top]) and (module is None or any(member not in vars(module) for member in members))
+            is_loaded = module is not None and all(member in vars(module) for member in members)
+            self._loads_unknown_code |= is_own(sys.modules[top]) and not is_loaded
         elif spec := importlib.util.find_spec(top):
-            self._open |= any(map(_is_own_file, spec.submodule_search_locations or [spec.origin or "built-in"]))
+            self._loads_unknown_code |= any(map(_is_own_file, spec.submodule_search_locations or [spec.origin or "built-in"]))
 
     def _visit_class(self, cls: type) -> None:
         for base in cls.__mro__:
             if self._is_new(base) and is_own(sys.modules.get(base.__module__)):
                 if _objects.is_importable(base):
-                    self.owners[path := path_of(base)] = base
-                    members = {**vars(base), **vars(base).get("_member_map_", {})}
-                    for name, member in members.items():
-                        if type(member) is functools.singledispatchmethod:
-                            self.owners[f"{path}.{name}.register.__self__.dispatcher"] = member.dispatcher
-                        elif name == "__new__" and type(new := _objects.unwrap(member)) is _worker.FUNCTION and not _module_of(new):
-                            self.owners[f"{path}.{name}"] = new  # namedtuple has generated it
-                    for prefix, space in (path + ".", members), (base.__module__ + ":", vars(sys.modules[base.__module__])):
-                        self.owners.update((prefix + name, held) for name, held in space.copy().items()
-                                           if type(held) is base and _is_reference(held) and self._is_new(held))
+                    self._add_class(base)
                 for member in list(vars(base).values()):
                     for part in filter(callable, (member.fget, member.fset) if type(member) is property else [_objects.unwrap(member)]):
                         self._visit(part)
+
+    def _add_class(self, cls: type) -> None:
+        """Adds an importable class to the owners, with the objects in it and the instances of it that travel by their names."""
+        path = path_of(cls)
+        self.owners[path] = cls
+        members = {**vars(cls), **vars(cls).get("_member_map_", {})}
+        for name, member in members.items():
+            function = _objects.unwrap(member)
+            if type(member) is functools.singledispatchmethod:
+                self.owners[f"{path}.{name}.register.__self__.dispatcher"] = member.dispatcher
+            elif name == "__new__" and type(function) is _worker.FUNCTION and not _module_of(function):
+                self.owners[f"{path}.{name}"] = function  # namedtuple has generated it
+        for prefix, space in (path + ".", members), (cls.__module__ + ":", vars(sys.modules[cls.__module__])):
+            for name, held in space.copy().items():
+                if type(held) is cls and _is_reference(held) and self._is_new(held):
+                    self.owners[prefix + name] = held
 
 
 def _describe(generator: object, value: object) -> str:
@@ -430,6 +458,9 @@ def _is_reference(value: Any) -> bool:
     """Reports whether an object has attributes, but its pickle says only where to find it."""
     try:
         reduced: Any = _objects.attributes(value) and value.__reduce_ex__(4)
-        return isinstance(reduced, str) or len(reduced) == 2 and (reduced[0] is not type(value) or isinstance(value, enum.Enum))
+        if isinstance(reduced, str):
+            return True
+        has_no_state = len(reduced) == 2
+        return has_no_state and (reduced[0] is not type(value) or isinstance(value, enum.Enum))
     except Exception:
         return False

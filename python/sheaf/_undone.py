@@ -59,7 +59,8 @@ class Copied:
 
 def _overwrites(new: object, old: object) -> bool:
     """Reports whether a copy can replace the old value. The code of modules travels by its name, which may lead to a patch there."""
-    if new is old or type(new) in (types.MethodType, types.BuiltinMethodType) and new == old:
+    is_method = type(new) in (types.MethodType, types.BuiltinMethodType)  # each access creates a new one
+    if new is old or (is_method and new == old):
         return True
     code = _objects.unwrap(new)
     return new is not _GONE and (not callable(code) or getattr(code, "__module__", "") == "__main__")

@@ -27,8 +27,11 @@ class EarlierStore:
         stale = {key for key, path, old in db.execute(_READS) if _has_changed(path, old)}
         is_current = None not in stale and self._has_parts(session, parts) and self._has_imports(usable)
         gone = {key for key, path, old in db.execute(_OUTPUTS) if _has_changed(path, old)}
-        self.valid = {key: row for key, row in db.execute("SELECT key, rowid FROM results WHERE length(code) > 0")
-                      if key not in gone and (key in self.edited or is_current and key not in stale)}
+        self.valid: dict[bytes, int] = {}
+        for key, row in db.execute("SELECT key, rowid FROM results WHERE length(code) > 0"):
+            is_up_to_date = is_current and key not in stale
+            if key not in gone and (is_up_to_date or key in self.edited):
+                self.valid[key] = row
         self._repeats: Counter[bytes] = Counter()
 
     def _has_parts(self, session: Session, parts: dict[str, bytes]) -> bool:

@@ -216,7 +216,8 @@ def pickler() -> Any:
             self.visit, self.main_classes = visit, main_classes
 
         def reducer_override(self, obj: Any) -> Any:
-            return self.reduce(obj) if self.main_classes is None else returns.reduce_result(obj, self.reduce(obj), self.main_classes)
+            reduced = self.reduce(obj)
+            return reduced if self.main_classes is None else returns.reduce_result(obj, reduced, self.main_classes)
 
         def reduce(self, obj: Any) -> Any:
             kind = type(obj)
@@ -391,7 +392,8 @@ class Worker:
                     sys.stderr.write(f"warning: the copy of {path.replace(':', '.')}.{name} no longer shares memory with other variables\n"
                                      f"{VIEW_HINT}\n")
             except Exception as error:
-                if warned.setdefault((name, data, id(objects.space(owner).get(name, owner))), path) == path:
+                variable = name, data, id(objects.space(owner).get(name, owner))
+                if warned.setdefault(variable, path) == path:
                     warn_of_state(f"{path}.{name}", error)
 
     def expect(self, path: str, action: int, data: bytes) -> None:
@@ -399,8 +401,11 @@ class Worker:
         module = objects.resolve(path.partition(":")[0])
         found = [cached for cached in gc.get_objects() if type(cached) is CACHED_FUNCTION and hasattr(cached, "__wrapped__")
                  and objects.cache_path(cached) == path]
-        for cached in found if len(found) == 1 or "<locals>" not in path else ():  # nothing tells those of a factory apart
-            self.caches[cached] = action, (theirs := dict(pickle.loads(data)))
+        if len(found) > 1 and "<locals>" in path:  # nothing tells the functions of one factory apart
+            found = []
+        for cached in found:
+            theirs = dict(pickle.loads(data))
+            self.caches[cached] = action, theirs
             if "()" in theirs and module.__name__ != "__main__":  # before calls can alter it
                 cached()
         self.compare_caches()
@@ -415,7 +420,8 @@ class Worker:
 
     def has(self, owner: Any, name: str, action: int, data: bytes) -> bool:
         theirs = pickle.loads(data)  # first, since that creates the script's classes, which may register themselves
-        self.classes += theirs if name == "__subclasses__" else []
+        if name == "__subclasses__":
+            self.classes += theirs
         try:
             ours = outline(read(owner, name)) if action == OUTLINE else read(owner, name)
             return dumps(ours) == data or self.equal(ours, theirs)
@@ -522,8 +528,10 @@ class Worker:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
             reported = b""
             for record in (self.run(item, request) for item in items):
-                if reported is not (reported := self.describe_use()):
-                    Record(USED, reported).write(results)
+                use = self.describe_use()
+                if use is not reported:
+                    Record(USED, use).write(results)
+                    reported = use
                 record.write(results)
             self.hold(False)
         self.compare_caches()
@@ -542,7 +550,7 @@ def portable(value: object, roots: list[tuple[str, str]]) -> bytes:
     """Returns bytes that depend on neither the place of the project, the order of sets, nor which strings are shared."""
     import pathlib
 
-    if type(value) is int or type(value) is str and value[:1] != "/":  # most members of sets
+    if type(value) is int or (type(value) is str and not value.startswith("/")):  # a shortcut for most members of sets
         return ascii(value).encode()
 
     class Portable(pickler()):  # type: ignore[misc]

@@ -15,6 +15,8 @@ var (
 	braces = regexp.MustCompile(`\{[^{}]+\}`)
 	// braceLanguages matches commands with code in which a word in braces is ordinary.
 	braceLanguages = regexp.MustCompile(`\b([gmn]?awk|(go)?jq|yq|mlr|perl|ruby)\b|\bf["']|\.format\(`)
+	// otherSyntax matches the text before braces of another program, as in curl's %{http_code}, git's @{u} and TeX's \emph{x}.
+	otherSyntax = regexp.MustCompile(`[%@^]$|\\`)
 	// repeatable matches what a regular expression would repeat with {2}.
 	repeatable = regexp.MustCompile(`[\])\pL\pN.]$`)
 )
@@ -65,18 +67,26 @@ func (s *scanner) warnf(format string, args ...any) {
 
 // warnLiteral warns about braces that stay, although they look like a placeholder. before is the argument up to them.
 func (s *scanner) warnLiteral(before, content string) {
-	name, _ := modifier.Cut(content)
+	if s.columns == nil {
+		return
+	}
 	switch {
-	case s.columns == nil:
 	case content == "%":
 		s.warnf("{%%} is passed as it is: there are no job slots\n{#} is the number of the item, and -gpus gives each task its own GPUs")
 	case len(content) > 1 && content[0] == '=' && strings.HasSuffix(content, "="):
 		s.warnf(
 			"{= =} is passed as it is: Perl expressions are not evaluated\nuse {.}, {/}, {//} or {/.}, or compute the value in a script")
-	case s.kind != items.Rows && s.kind != items.Sweep, s.hasCode, slices.Contains(awkStatements, name):
-	case identifier.MatchString(name) && strings.TrimRight(before, "%@^") == before && !strings.Contains(before, `\`): // curl, git, TeX
+	case s.looksLikeColumn(before, content):
 		s.warnf("{%s} is not a placeholder, and is passed as it is\nthe columns are %.200q", content, s.columns)
 	}
+}
+
+// looksLikeColumn reports whether the content of braces is probably meant as the name of a column.
+func (s *scanner) looksLikeColumn(before, content string) bool {
+	name, _ := modifier.Cut(content)
+	isTable := s.kind == items.Rows || s.kind == items.Sweep
+	isCode := s.hasCode || slices.Contains(awkStatements, name)
+	return isTable && !isCode && identifier.MatchString(name) && !otherSyntax.MatchString(before)
 }
 
 // checkPositions returns an error if a batch or group is too small for a placeholder such as {2}.

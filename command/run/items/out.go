@@ -80,6 +80,11 @@ func (l *List) Out(item int) string {
 	case l.Kind != Files:
 		return strconv.Itoa(l.Number(item))
 	}
+	return l.fileOut(item)
+}
+
+// fileOut is Out for an item that is a path.
+func (l *List) fileOut(item int) string {
 	path := l.values[item]
 	if l.skips[item] == listedPath {
 		path, _ = below(l.base, l.absolute(path))
@@ -88,8 +93,13 @@ func (l *List) Out(item int) string {
 		}
 		return filepath.ToSlash(path)
 	}
-	path = strings.Trim(path[l.skips[item]:], "/")
-	if !strings.Contains(path, "./") && !strings.Contains(path, "//") && !strings.HasSuffix(path, ".") {
+	return cleanOutPath(strings.Trim(path[l.skips[item]:], "/"))
+}
+
+// cleanOutPath drops the empty and "." elements of a path, and escapes "..", so that it stays below the output directory.
+func cleanOutPath(path string) string {
+	mayNeedCleaning := strings.Contains(path, "./") || strings.Contains(path, "//") || strings.HasSuffix(path, ".")
+	if !mayNeedCleaning { // most paths; they need no allocation
 		return path
 	}
 	names := slices.DeleteFunc(strings.Split(path, "/"), func(name string) bool { return name == "" || name == "." })

@@ -35,22 +35,39 @@ func checkParallelSyntax(program string, args []string) error {
 }
 
 // parallelItems translates the arguments from the first ::: on.
-func parallelItems(args []string) (words []string) {
-	switch values := args[1:]; {
+func parallelItems(args []string) []string {
+	values := args[1:]
+	areFiles := !slices.Contains(values, ":::") && !slices.ContainsFunc(values, isMissing)
+	switch {
 	case len(args) == 2 && args[0] == "::::":
 		return []string{"-rows", args[1]}
 	case slices.ContainsFunc(args, func(arg string) bool { return arg != ":::" && isParallelSeparator(arg) }):
 		return []string{"-rows", "TABLE.csv"}
-	case !slices.ContainsFunc(values, isMissing):
-		if len(values) > maxHintValues {
-			return []string{"*" + path.Ext(values[0])}
-		}
+	case areFiles && len(values) > maxHintValues:
+		return []string{commonGlob(values)}
+	case areFiles:
 		return values
 	}
+	return sweepFlags(args)
+}
+
+// commonGlob returns a glob for files that have one directory and extension, and a placeholder for any others.
+func commonGlob(files []string) string {
+	globOf := func(file string) string { return path.Join(path.Dir(file), "*"+path.Ext(file)) }
+	glob := globOf(files[0])
+	if slices.ContainsFunc(files, func(file string) bool { return globOf(file) != glob }) {
+		return "FILES..."
+	}
+	return glob
+}
+
+// sweepFlags returns a -sweep flag for each list that begins with :::.
+func sweepFlags(args []string) (words []string) {
 	separator := ""
 	for _, arg := range args {
 		if arg == ":::" {
-			words, separator = append(words, "-sweep", fmt.Sprintf("v%d=", len(words)/2+1)), ""
+			words = append(words, "-sweep", fmt.Sprintf("v%d=", len(words)/2+1))
+			separator = ""
 			continue
 		}
 		if strings.ContainsAny(arg, ", \"\n") {

@@ -46,10 +46,12 @@ func (e *Environment) noteInherited(req *request.Request, p *preset.Preset, expo
 		e.settings = append(e.settings, name+" (inherited)="+digest)
 	}
 	for name, value := range callerVariables(req, p) {
-		if envvar.Compared("$"+name) != nil { // a credential is inherited, and never stored
-			exported[name] = value
-			e.settings = append(e.settings, name+" (inherited)="+value)
+		// The installer inherits these. Exporting one would write its value into the job and the journal.
+		if envvar.IsCredential(name) || envvar.IsVolatile(name) {
+			continue
 		}
+		exported[name] = value
+		e.settings = append(e.settings, name+" (inherited)="+value)
 	}
 }
 

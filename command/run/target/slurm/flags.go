@@ -82,8 +82,12 @@ func (f *flags) check(timeout time.Duration) (err error) {
 // checkTimeout rejects a timeout for which no job would have enough time left.
 func (f *flags) checkTimeout(timeout time.Duration) error {
 	limit, source := walltime(f.walltime), "-walltime"
-	if text, ok := f.sbatchOption("-t", "--time"); ok && limit.Set(text) == nil { // sbatch judges the others
-		source = "sbatch's --time"
+	if text, ok := f.sbatchOption("-t", "--time"); ok {
+		// A value that does not parse, such as UNLIMITED, is left for sbatch to check.
+		var parsed walltime
+		if err := parsed.Set(text); err == nil {
+			limit, source = parsed, "sbatch's --time"
+		}
 	}
 	longest := limit.longestTimeout()
 	if f.allocation == nil && limit > 0 && timeout > longest {
