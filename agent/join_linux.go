@@ -88,6 +88,14 @@ func Join(ctx context.Context, opts JoinOptions) error {
 			t.Until = last
 		}
 	}
+	if opts.HostCache != "" {
+		dir, unlock, err := lockHostCache(opts.HostCache)
+		if err != nil {
+			return err
+		}
+		defer unlock()
+		cc.CacheDir = dir
+	}
 	c, err := client.New(cc)
 	if err != nil {
 		return err

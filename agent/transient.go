@@ -29,6 +29,8 @@ type JoinOptions struct {
 	// InPlace makes it the client of a command with which it shares its files. Tasks inherit the variables of this process, and may read
 	// what its user may. It stops them and exits when the command is gone.
 	InPlace bool
+	// HostCache, if set, has a directory for each host, in which fetched files outlive the client.
+	HostCache string
 
 	Idle          time.Duration // leave after so long without work; 0: never
 	Until         time.Time     // leave at this time; zero: shortly before the end of a Slurm allocation, or else never

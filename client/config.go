@@ -112,6 +112,8 @@ type Config struct {
 
 	// CacheBytes bounds the cache of files fetched from elsewhere, and separately the environments of setups; 0 is DefaultCache.
 	CacheBytes int64
+	// CacheDir, if set, has that cache instead of DataDir. No other client may use it meanwhile.
+	CacheDir string
 	// SetupDir, if set, has the environments of setups instead of DataDir. Clients of one user may share it.
 	SetupDir string
 	// ImageDir has the images of the driver apptainer, if that runs in process. Default: in its state directory.

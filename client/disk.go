@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -43,9 +44,9 @@ func (c *Client) shrink(ctx context.Context, p *components, bytes int64) (int64,
 	return freed + built, err
 }
 
-// freeSpace returns how many bytes the data directory can take within the limit of its disk.
+// freeSpace returns how many bytes the cache can take within the limit of its disk.
 func (c *Client) freeSpace() (int64, error) {
-	usage, err := diskgc.Measure(c.dir)
+	usage, err := diskgc.Measure(cmp.Or(c.cfg.CacheDir, c.dir))
 	return c.cfg.DiskLimits.Available(usage), err
 }
 

@@ -161,6 +161,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Peer:          p.peers.node,
 		PeerAt:        p.peers.atAddress,
 		BeforeAttempt: shell.BeforeAttempt,
+		StartInterval: shell.StartInterval,
 		OnLateOutput:  shell.OnLateOutput,
 		Transient:     c.cfg.Transient != nil,
 		SharedSignal:  c.cfg.Transient.mayShareSignal(),

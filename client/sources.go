@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"path/filepath"
@@ -90,7 +91,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle, tab
 	}}, fileCache, nil
 }
 
-func (c *Client) cacheDir() string { return filepath.Join(c.dir, "cache") }
+func (c *Client) cacheDir() string { return cmp.Or(c.cfg.CacheDir, filepath.Join(c.dir, "cache")) }
 
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {

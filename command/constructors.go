@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -81,8 +80,8 @@ func withRun(ctx context.Context, e *env, name string, use apiFunc) error {
 		return err
 	}
 	err = use(ctx, client, id)
-	refused, ok := errors.AsType[*sheaf.Error](err)
-	if ok && errors.Is(refused.Err, syscall.ECONNREFUSED) && e.conn.LocalRun("last") != nil {
+	if isRefused(err) && e.conn.LocalRun("last") != nil {
+		refused, _ := errors.AsType[*sheaf.Error](err)
 		refused.Hint += "; for the last local run, write `last`, or `last/0` for a partition"
 	}
 	return err

@@ -118,6 +118,7 @@ func parsePartitions(list string) (sheaf.Ranges, error) {
 func (e *env) jobStop() *cobra.Command {
 	c := e.changeCommand("stop JOB... | -filter EXPRESSION", "Cancel runs",
 		"Cancels a run: it stops running tasks and keeps committed outputs. Stopping a finished run is not an error.\n"+
+			"JOB may be . for the newest `agent run` of this directory.\n"+
 			"Of several runs it stops all that it can, even if one does not exist.\n"+
 			"With -filter it lists all unfinished runs that match, asks for confirmation, and cancels them.",
 		(*api.Client).Stop)
@@ -129,7 +130,7 @@ func (e *env) jobStop() *cobra.Command {
 			return client.Stop(ctx, string(r.ID))
 		},
 	}
-	return bulk.extend(c)
+	return bulk.extend(e.withLocalRuns(c, e.stopLocalRun))
 }
 
 func (e *env) jobDelete() *cobra.Command {

@@ -42,7 +42,8 @@ func (e *env) jobList() *cobra.Command {
 		namespace:  func(r sheaf.RunStub) string { return r.Namespace },
 		order:      newestFirst,
 		emptyHint:  "no runs yet; start one: agent job run FILE",
-	}.command(e, "list", "List runs", "Lists runs, newest first; with -json, -t, -q or -per-page, in the order of their IDs.")
+	}.command(e, "list", "List runs", "Lists runs, newest first; with -json, -t, -q or -per-page, in the order of their IDs.\n"+
+		"Without an agent it lists your commands of `agent run`, from all machines that share your home directory.")
 }
 
 func (e *env) jobHistory() *cobra.Command {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/sheaf"
@@ -17,8 +18,8 @@ import (
 func (e *env) jobStatus() *cobra.Command {
 	var watch, brief bool
 	c := e.runCommand("status [JOB]", "Show a run's progress",
-		"Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), or last (default): the run "+
-			"that you submitted last.",
+		"Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), . for the newest "+
+			"`agent run` of this directory, or last (default): the run that you submitted last.",
 		func(ctx context.Context, client *api.Client, run string) error {
 			s, _, err := client.Summary(ctx, run, api.Read{})
 			if err != nil {
@@ -51,7 +52,7 @@ func (e *env) jobStatus() *cobra.Command {
 			e.ui.WarnIgnored(c, "with -brief", "json", "t", "q")
 		}
 	}
-	return c
+	return e.withLocalRuns(c, func(ctx context.Context, r *localrun.Record) error { return e.printLocalStatus(ctx, r, watch, brief) })
 }
 
 // nodeLabeler returns a function that names a node. A token need not be allowed to read nodes, so after an error it shows only IDs.
@@ -93,7 +94,15 @@ func (e *env) jobWait() *cobra.Command {
 			return r.finish(ctx, client, s)
 		})
 	c.Flags().DurationVar(&r.timeout, "timeout", 0, "stop waiting after this time")
-	return c
+	return e.withLocalRuns(c, func(ctx context.Context, record *localrun.Record) error {
+		ctx, cancel := r.withTimeout(ctx)
+		defer cancel()
+		err := e.printLocalStatus(ctx, record, true, false)
+		if timedOut(ctx) {
+			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", record.ID, r.timeout)
+		}
+		return err
+	})
 }
 
 // silenceInterrupt returns a silent error if Ctrl-C has cancelled ctx, and otherwise err.

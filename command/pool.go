@@ -139,6 +139,7 @@ func poolJoin(e *env) *cobra.Command {
 	f.DurationVar(&opts.Grace, "grace", 20*time.Second, "when leaving, how long tasks may take to finish before they are stopped")
 	f.DurationVar(&opts.ServerTimeout, "server-timeout", 10*time.Minute, "kill the tasks and fail after this long without a server")
 	f.StringVar(&opts.Launch, "launch", "", "for launchers: the `NAME` of the launch that has started this client")
+	f.StringVar(&opts.HostCache, "host-cache", "", "keep fetched files for later clients, in a directory for this host below `DIR`")
 	f.BoolVar(&opts.InPlace, "in-place", false,
 		"for launchers: give tasks this process's variables and files, and stop when the command that made the token is gone")
 	f.BoolVar(&stdio, "stdio", false, "for launchers: get the token and reach the server over stdin and stdout, and stop at end of file")

@@ -58,6 +58,9 @@ type Core struct {
 	guaranteedUntil time.Time // Run.guaranteed and kept apply before this time
 	kept            []keptSpace
 
+	startInterval time.Duration // 0 unless starts are paced
+	nextStart     time.Time     // no paced execution starts before it
+
 	fx Effects
 }
 
@@ -193,10 +196,11 @@ func (c *Core) Prepared(r *Run, now time.Time) {
 		return
 	}
 	r.gate = gateOpen
-	for _, e := range r.ready {
+	ready := r.ready
+	r.ready = nil
+	for _, e := range ready {
 		c.start(e, now)
 	}
-	r.ready = nil
 	c.forget(r)
 }
 

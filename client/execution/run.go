@@ -53,7 +53,7 @@ type Run struct {
 
 	live            map[uint64]*Execution     // begun, not durable
 	liveByPartition map[uint32]int            // executions of live at a partition: 1, except for re-attached ones
-	ready           []*Execution              // staged executions of live that wait for the gate
+	ready           []*Execution              // staged executions of live that wait for the gate, or for their turn
 	unacked         map[uint64]*Result        // durable, not acked
 	unsent          []*Result                 // results of ended that were not sent yet
 	lastSent        time.Time                 // when results were last sent

@@ -9,7 +9,7 @@ import (
 
 // schedule starts waiting executions while there is capacity. Each step picks the run that uses least of the node for its weight.
 func (c *Core) schedule(now time.Time) {
-	if c.awaitingWelcome || c.rejecting || c.flushing || now.After(c.lease) {
+	if !c.mayBegin(now) {
 		return
 	}
 	for _, r := range c.active {
@@ -21,7 +21,12 @@ func (c *Core) schedule(now time.Time) {
 		c.evictWorker(now)
 		c.beginWaiting(now)
 	}
+	c.startPaced(now)
 	c.prefetch()
+}
+
+func (c *Core) mayBegin(now time.Time) bool {
+	return !c.awaitingWelcome && !c.rejecting && !c.flushing && !now.After(c.lease)
 }
 
 func (c *Core) beginWaiting(now time.Time) {
@@ -146,13 +151,6 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 		return
 	}
 	c.start(e, now)
-}
-
-// start hands e to its driver. Its directories exist.
-func (c *Core) start(e *Execution, now time.Time) {
-	e.transition(Running)
-	e.Started = now
-	c.fx.Start = append(c.fx.Start, e)
 }
 
 func (c *Core) reserve(e *Execution) {

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"log/slog"
+	"time"
 
 	"github.com/sheaf-run/agent/client/devices"
 	"github.com/sheaf-run/agent/client/executor/driverpool"
@@ -48,6 +49,8 @@ type Config struct {
 	PeerAt func(address string) (wire.NodesClient, error)
 	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
 	BeforeAttempt func(partition int) error
+	// StartInterval is that of launcher.Shell.
+	StartInterval time.Duration
 	// OnLateOutput is that of launcher.Shell. It may be nil.
 	OnLateOutput func(launcher.LateOutput)
 	// Transient makes the executor push its results to other nodes, instead of keeping them.

@@ -73,6 +73,7 @@ func New(config Config) *Executor {
 	cfg := &config
 	core := execution.New(execution.NewAccountant(execution.NewNeed(cfg.Resources), cfg.Slots).WithMaxConcurrent(cfg.MaxConcurrent))
 	core.SetPrefetchLimit(cfg.PrefetchBytes)
+	core.SetStartInterval(cfg.StartInterval)
 	l := loop.New(core, cfg.Logger)
 	link := uplink.New(l, cfg.Link)
 	e := &Executor{cfg: cfg, loop: l, Link: link, results: link}
@@ -147,7 +148,13 @@ func (e *Executor) serve(ctx context.Context) error {
 	// Only a tick may find the node idle, so that a series of short runs cannot postpone the next tick indefinitely.
 	idle := false
 	for {
+		var turn <-chan time.Time
+		if at, ok := e.loop.Core.NextStart(e.loop.Now); ok {
+			turn = time.After(time.Until(at))
+		}
 		select {
+		case <-turn:
+			e.loop.Now = time.Now()
 		case ev := <-e.drivers.Events():
 			e.loop.Now = time.Now()
 			e.handleEvent(ev)

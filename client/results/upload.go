@@ -33,7 +33,7 @@ func (r *Reader) OpenUpload(rawURL string) (source.Source, error) {
 	}
 	u := &upload{result{reader: r, run: sheaf.RunID(rawURL)}}
 	files := merged.New(merged.Config{Output: pack.OutputName, Manifest: u.manifest, Open: u.open, Corrupt: u.corrupt, LinkTargets: true})
-	return &cache.Source{Source: files, URL: rawURL, Scope: sheaf.UploadURL(namespace, ""), Cache: r.Cache}, nil
+	return &cache.Source{Source: files, URL: rawURL, Scope: sheaf.UploadURL(namespace, ""), ByContent: true, Cache: r.Cache}, nil
 }
 
 // openPack reads a range of a pack; length 0 reads to its end.

@@ -32,6 +32,16 @@ func Took(s sheaf.RunStub, now time.Time) string {
 	return took
 }
 
+// TimeLeft returns the time that a run needs at the rate that it has had for elapsed. It is 0 until a partition has ended.
+func TimeLeft(p sheaf.PartitionCounts, elapsed time.Duration) time.Duration {
+	ended := p.Succeeded + p.Failed
+	if ended == 0 {
+		return 0
+	}
+	perTask := elapsed / time.Duration(ended)
+	return (perTask * time.Duration(p.Total-p.Reused-ended)).Round(time.Second)
+}
+
 // Done returns the number of partitions that have a result. Failed and cancelled ones have ended, but are not done.
 func Done(p sheaf.PartitionCounts) int { return p.Succeeded + p.Reused }
 

@@ -3,7 +3,6 @@ package pipeline
 import (
 	"context"
 	"errors"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
@@ -26,8 +26,9 @@ const unfinishedFile = "unfinished"
 
 // Local runs the jobs of a file on this machine, with an agent whose data stays in the state directory.
 type Local struct {
-	UI   *output.UI
-	Conn *connection.Settings
+	UI     *output.UI
+	Conn   *connection.Settings
+	Status *localrun.Writer // may be nil
 	// Start runs an agent while use runs.
 	Start func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
 
@@ -90,7 +91,7 @@ func (l *Local) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), l.prune(ctx, p, runs))
+		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), p.PruneEarlierRuns(ctx, l.all))
 		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, hasResults) {
 			l.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
@@ -130,7 +131,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 				return err
 			}
 		}
-		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder}
+		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder, Status: l.Status}
 		return use(p, state, agent)
 	}
 	err = l.stopUnfinished(ctx, state)
@@ -184,11 +185,7 @@ func (l *Local) stopUnfinished(ctx context.Context, state *statedir.Dir) error {
 	}
 	return l.Start(ctx, l.jobs[0], localagent.Options{DataDir: state.AgentDir(), NoDrivers: true}, func(agent *localagent.Agent) error {
 		p := &Pipeline{Client: agent.Client}
-		runs, err := p.allRuns(ctx)
-		if err == nil {
-			err = p.stopAll(ctx, runs)
-		}
-		if err != nil {
+		if err := p.StopEarlierRuns(ctx); err != nil {
 			return err
 		}
 		return os.Remove(marker)
@@ -223,42 +220,4 @@ func (p *Pipeline) stopAll(ctx context.Context, runs []sheaf.RunStub) (err error
 		}
 	}
 	return err
-}
-
-// allRuns returns the runs of the agent, oldest first.
-func (p *Pipeline) allRuns(ctx context.Context) ([]sheaf.RunStub, error) {
-	var runs []sheaf.RunStub
-	params := url.Values{}
-	for {
-		page, meta, err := p.Client.Runs(ctx, api.Read{Params: params})
-		runs = append(runs, page...)
-		if err != nil || meta.NextToken == "" {
-			slices.SortStableFunc(runs, func(a, b sheaf.RunStub) int { return a.Submitted.Compare(b.Submitted) })
-			return runs, err
-		}
-		params.Set("next_token", meta.NextToken)
-	}
-}
-
-// prune deletes the earlier runs of the jobs that have just succeeded, and the runs of jobs that the file no longer has. The agent
-// keeps those whose outputs are in use.
-func (l *Local) prune(ctx context.Context, p *Pipeline, latest []sheaf.RunSummary) error {
-	runs, err := p.allRuns(ctx)
-	if err != nil {
-		return err
-	}
-	for _, run := range slices.Backward(runs) {
-		superseded := slices.ContainsFunc(latest, func(s sheaf.RunSummary) bool {
-			return s.Name == run.Name && s.ID != run.ID && s.Status == sheaf.RunSucceeded
-		})
-		inFile := slices.ContainsFunc(l.all, func(job *sheaf.Job) bool { return job.Name == run.Name })
-		if inFile && !superseded {
-			continue
-		}
-		err := p.Client.Delete(ctx, string(run.ID))
-		if err != nil && sheaf.ClassOf(err) != sheaf.Conflict {
-			return err
-		}
-	}
-	return nil
 }

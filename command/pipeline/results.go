@@ -55,11 +55,6 @@ func outputNames(job *sheaf.Job) (names []string) {
 	return names
 }
 
-// Watch shows the progress of all runs until they have ended.
-func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
-	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local)
-}
-
 // Finish writes the outputs of the successful runs to dir, if that is set, and prints how each run ended. It returns the error of the
 // first run that did not succeed.
 func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/jobspec"
@@ -29,6 +30,7 @@ type Pipeline struct {
 	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
 	Local   bool
 	Builder *flagjob.Builder // has loaded the jobs; set only if Local
+	Status  *localrun.Writer // may be nil
 
 	Runs []sheaf.RunStub // one for each job, set by Submit
 }

@@ -21,9 +21,10 @@ const maxRunLines = 16
 const stallTime = 5 * time.Second
 
 // WatchAll shows the progress of several runs in one display until all have ended, and returns their last summaries. With quiet, a
-// redirected stderr gets a line only when nothing runs, with the reason.
-func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub, quiet bool) ([]sheaf.RunSummary, error) {
-	b := &board{ui: ui, quiet: quiet, lastActive: time.Now()}
+// redirected stderr gets a line only when nothing runs, with the reason. onUpdate gets all summaries after each change.
+func WatchAll(ctx context.Context, ui *output.UI, c *api.Client, runs []sheaf.RunStub, quiet bool,
+	onUpdate func([]sheaf.RunSummary)) ([]sheaf.RunSummary, error) {
+	b := &board{ui: ui, quiet: quiet, onUpdate: onUpdate, lastActive: time.Now()}
 	for _, run := range runs {
 		b.runs = append(b.runs, sheaf.RunSummary{RunStub: run})
 	}
@@ -56,6 +57,7 @@ type board struct {
 	mu   sync.Mutex
 	runs []sheaf.RunSummary
 
+	onUpdate   func([]sheaf.RunSummary)
 	quiet      bool
 	lastActive time.Time // when a run was last seen working
 }
@@ -71,6 +73,7 @@ func (r *boardRow) update(s sheaf.RunSummary) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.runs[r.index] = s
+	r.onUpdate(r.runs)
 	if slices.ContainsFunc(r.runs, isActive) {
 		r.lastActive = time.Now()
 	}

@@ -56,11 +56,12 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	if err := w.CheckProgram(ui); err != nil {
 		return err
 	}
-	return execute(ctx, ui, w, earlier, t)
+	return execute(ctx, env, w, earlier, t)
 }
 
 // execute plans the work that is pending, runs it on the target, and returns the outcome.
-func execute(ctx context.Context, ui *output.UI, w *workload.Work, earlier *resume.Earlier, t target.Target) error {
+func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *resume.Earlier, t target.Target) error {
+	ui := env.UI
 	dir, err := place.OpenDir(ui, w)
 	if err != nil {
 		return err
@@ -79,7 +80,7 @@ func execute(ctx context.Context, ui *output.UI, w *workload.Work, earlier *resu
 	if in.Checkpoints, err = checkpoint.Open(ui, w, state); err != nil {
 		return err
 	}
-	collector := collect.New(ui, in)
+	collector := collect.New(ui, env.Status, in)
 	if w.IsEmpty() {
 		return collector.Finish(ctx, target.Result{}, nil)
 	}

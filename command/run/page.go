@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strconv"
 
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/request"
@@ -44,10 +43,7 @@ func withPage(ctx context.Context, env target.Env, req *request.Request, run fun
 	if address == "" || ctx.Err() != nil || !isInteractive {
 		return err
 	}
-	if err != nil && err.Error() != "" {
-		ui.Error("error: ", err)
-		err = &exit.Error{Code: exit.Code(err)}
-	}
+	err = printNow(ui, err)
 	if problem := serveEndedRun(ctx, env, address); problem != nil && ctx.Err() == nil {
 		ui.Warnf("the page has closed: %v", problem)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/feed"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
@@ -35,8 +36,14 @@ func Bind(env target.Env) func(c *cobra.Command, args []string) error {
 			kind = containerd.Kind
 			req = req.WithTarget(kind.Traits)
 		}
-		err = withPage(c.Context(), env, req, func(env target.Env) error { return run(c.Context(), env, req, kind, argument) })
-		return explainLowSpace(req, err)
+		if req.Tasks.StartInterval > 0 && !req.On.Local {
+			return exit.Usagef("-rate works only for tasks on this machine, and not under containerd\nlimit them with -j")
+		}
+		return withPage(c.Context(), env, req, func(env target.Env) error {
+			return withStatus(c.Context(), env, req, func(ctx context.Context, env target.Env) error {
+				return explainLowSpace(req, run(ctx, env, req, kind, argument))
+			})
+		})
 	}
 }
 

@@ -60,9 +60,7 @@ func (f *targetFlags) selected() (kind target.Kind, argument string, err error) 
 // forJobspecs returns the names of the flags that may be combined with a jobspec.
 func (f *targetFlags) forJobspecs() (names []string) {
 	for _, k := range f.kinds {
-		if !k.CommandOnly {
-			names = append(names, k.Flags...)
-		}
+		names = append(names, k.Flags...)
 	}
 	return names
 }

@@ -85,10 +85,7 @@ func readLast(runs string) *Last {
 // FindLast returns the last local run, or nil.
 func FindLast() *Last {
 	var newest *Last
-	for _, root := range Roots() {
-		if checkOwner(root) != nil {
-			continue
-		}
+	for _, root := range OwnRoots() {
 		last := readLast(filepath.Join(root, runsDir))
 		if last != nil && (newest == nil || last.Submitted.After(newest.Submitted)) {
 			newest = last

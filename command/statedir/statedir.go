@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -87,8 +88,7 @@ func create(name string) (*Dir, error) {
 			first = err
 		}
 	}
-	return nil, sheaf.Invalid.New("cannot create the state directory").WithCause(first).
-		WithHint("set XDG_STATE_HOME to a directory that you can write to")
+	return nil, cannotCreate(first)
 }
 
 // Roots returns the directories that may hold state, the preferred one first.
@@ -103,6 +103,27 @@ func Roots() []string {
 		dirs = append(dirs, filepath.Join(tmp, "sheaf-state-"+strconv.Itoa(os.Geteuid())))
 	}
 	return dirs
+}
+
+// OwnRoots returns those of Roots that exist and belong to the user.
+func OwnRoots() []string {
+	return slices.DeleteFunc(Roots(), func(root string) bool { return checkOwner(root) != nil })
+}
+
+// Subdir creates a directory in the first root that is usable. It is not locked, and its user prunes it.
+func Subdir(name string) (path string, err error) {
+	for _, root := range Roots() {
+		if err = createRoot(root); err == nil {
+			path = filepath.Join(root, name)
+			return path, os.MkdirAll(path, 0o700)
+		}
+	}
+	return "", cannotCreate(err)
+}
+
+func cannotCreate(cause error) error {
+	return sheaf.Invalid.New("cannot create the state directory").WithCause(cause).
+		WithHint("set XDG_STATE_HOME to a directory that you can write to")
 }
 
 func createRoot(root string) error {

@@ -16,7 +16,9 @@ type Source struct {
 	source.Source
 	URL   string // names the source in keys
 	Scope string // if set, files with a digest are shared only with sources of the same scope
-	Cache *Cache
+	// ByContent means that every identity is computed from the content, and so counts like a digest.
+	ByContent bool
+	Cache     *Cache
 
 	initOnce sync.Once
 	slots    chan struct{} // semaphore of the fetches
@@ -85,7 +87,7 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 		}
 	}
 	key := NewKey(location, e.Identity(), e.Size)
-	if key.Source == "" {
+	if key.Source == "" || s.ByContent {
 		key.Source = s.Scope
 	}
 	key.Origin, key.Exec = sheaf.Origin(s.URL), e.Exec

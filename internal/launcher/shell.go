@@ -35,6 +35,8 @@ type Shell struct {
 	Stdin *os.File
 	// Cores is the number of cores that the node offers, and may exceed those of the machine. 0 is what the caller may use.
 	Cores int
+	// StartInterval is the minimum time between the starts of two attempts.
+	StartInterval time.Duration
 	// BeforeAttempt, if set, is called before each attempt starts, concurrently for several tasks. An error fails the attempt.
 	BeforeAttempt func(partition int) error
 	// OnSetup, if set, is called when an environment has to be built.

@@ -19,7 +19,8 @@ _ADVICE = {"add -python or -conda FILE": "add python=True or conda=FILE",
            "give each task its own file, as -o DIR and {out} do": "give each call its own file",
            "run without -resume": "change the key of resume", "add -no-trace": "add trace=False"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
-_COMMON = "jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "ignore", "trace", "timeout", "retries", "interpreter"
+_COMMON = ("jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "ignore", "trace", "timeout", "retries", "interpreter",
+           "rate")
 _SET_UP = "set up in the __init__ of a class for sheaf.map, or in a function of a module with functools.cache that each call uses"
 # The keywords of concurrent.futures, multiprocessing and joblib.
 _REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.map has batch_size=N",

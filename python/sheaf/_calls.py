@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import io
 import itertools
 import os
 from typing import Any, Iterable, Iterator
@@ -88,3 +89,33 @@ def watch_variables(variables: dict[str, bool]) -> None:
         return value
 
     cls.__iter__, cls.__getitem__ = __iter__, __getitem__
+
+
+class Tap(io.RawIOBase):
+    """Writes to a file descriptor, or holds what an item of a batch prints."""
+
+    def __init__(self, fd: int) -> None:
+        self.fd = fd
+        self.held: list[bytes] | None = None
+
+    def writable(self) -> bool:
+        return True
+
+    def fileno(self) -> int:
+        return self.fd
+
+    def write(self, data: Any) -> int:
+        view = memoryview(data).cast("B")
+        size = len(view)
+        if self.held is not None:
+            self.held.append(bytes(view))
+            return size
+        while view:
+            view = view[os.write(self.fd, view):]
+        return size
+
+    def take(self) -> bytes:
+        if not self.held:
+            return b""
+        held, self.held = self.held, []
+        return b"".join(held)

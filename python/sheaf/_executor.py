@@ -17,6 +17,7 @@ from typing import Any, NamedTuple, ParamSpec, TypeVar
 
 from . import _worker
 from ._errors import SheafError, short
+from ._memmaps import SavedArrays, Sharer
 from ._scratch import main_classes
 from ._session import Event, Session, load_error, unloadable, unpicklable
 from ._state import Survey, is_own
@@ -48,6 +49,8 @@ class Executor(concurrent.futures.Executor):
     Unlike in a ProcessPoolExecutor, a crash fails only its own future.
     """
 
+    _saved_arrays: SavedArrays | None = None  # a subclass may set it
+
     def __init__(self, max_workers: int | None = None, **options: Any) -> None:
         if max_workers is not None:
             if max_workers <= 0:
@@ -55,7 +58,7 @@ class Executor(concurrent.futures.Executor):
             options["jobs"] = max_workers
         self._options, self._closed = options, False
         self._lock = threading.RLock()
-        self._pools = [_Pool(options, None)]  # the last one takes calls
+        self._pools = [_Pool(options, None, self._saved_arrays)]  # the last one takes calls
         weakref.finalize(self, _release, self._pools)
 
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
@@ -70,7 +73,7 @@ class Executor(concurrent.futures.Executor):
     def _replace_pool(self) -> "_Pool":
         """Starts new workers for the next calls. The present ones finish theirs first."""
         old = self._pools[-1]
-        new = _Pool(self._options, old.thread)
+        new = _Pool(self._options, old.thread, self._saved_arrays)
         self._pools[:] = [pool for pool in self._pools if pool.thread.is_alive()] + [new]
         old.shutdown(wait=False)
         return new
@@ -112,7 +115,7 @@ def _surroundings() -> object:
 class _Pool:
     """Workers that have the directory, the environment and the modules of one moment. They begin when the previous pool has ended."""
 
-    def __init__(self, options: dict[str, Any], previous: threading.Thread | None) -> None:
+    def __init__(self, options: dict[str, Any], previous: threading.Thread | None, saved: SavedArrays | None) -> None:
         self._previous, self._surroundings = previous, _surroundings()
         self._specs: dict[str, object] = {}  # of the user's modules; a reload replaces them
         self._module_count = 0
@@ -125,6 +128,8 @@ class _Pool:
             raise
         self._generators: dict[int | None, object] = {}
         self._copied = Copied()
+        self._sharer = Sharer(self._session, saved)
+        self.slots = self._session.slots
         self._numbers = itertools.count()
         # The lock guards the next three fields. It is reentrant, because the garbage collector may call shutdown in any thread.
         self._lock = threading.RLock()
@@ -153,7 +158,7 @@ class _Pool:
         data = b""
         try:
             keep = isinstance(fn, types.FunctionType) and not fn.__closure__
-            survey = Survey(self._generators, self._session.local)
+            survey = Survey(self._generators, self._sharer.reduce)
             pickled_function = survey.dump_function(fn)
             pickled_arguments = survey.dump_item((args, kwargs))
             state = survey.state()

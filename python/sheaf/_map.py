@@ -13,6 +13,7 @@ from . import _worker
 from ._errors import Failure, SheafError, short
 from ._files import Files
 from ._items import Items, Locator, Paths, URLs, Values
+from ._memmaps import Sharer
 from ._session import Event, Session, load_error, unloadable, unpicklable
 from ._show import show
 from ._state import Survey
@@ -60,6 +61,7 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
     batch_size: the items that a worker gets at a time; automatic by default.
     resume:     a key. Items that have succeeded under it, with the same function and files, do not run again.
     progress:   shows a progress bar; by default on a terminal and in a notebook.
+    rate:       the most calls that begin in a time, retries included: "20/s", "100/m" or "500/h".
     quiet:      True hides the progress bar, and the line that counts resumed items.
     options:    flags of `agent run`, such as on="slurm", jobs=8, gpus=1, memory="8G", retries=2, timeout=60, python=True,
                 ignore="*.log" and trace=False.
@@ -109,7 +111,8 @@ class _Run:
         self.sending = threading.Lock()  # held until a new request is in there
         self.ended: OrderedDict[int, tuple[range, Event]] = OrderedDict()  # by first position, until they are yielded
         self.error = ""
-        self.survey = Survey(local=session.local)
+        self.sharer = Sharer(session)
+        self.survey = Survey(share=self.sharer.reduce)
         self.resumer: "Resumer | None" = None
         self.bar: Any = None
 
@@ -138,7 +141,7 @@ class _Run:
     def resume(self, function: Any, identity: list[str], options: dict[str, Any]) -> None:
         from ._resume import Resumer, code_parts, usable_parts
         self.survey.sent.resumes = True
-        parts = code_parts(function, self.survey, options)
+        parts = code_parts(function, self.survey, self.sharer.written, options)
         self.resumer = Resumer(self.session, self.items, identity, parts, usable_parts(self.survey, options))
         if self.items.count is not None:
             self.items.pending = self.resumer.pending

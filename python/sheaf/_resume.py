@@ -21,14 +21,14 @@ from ._worker import Record
 _NO_RESULT, _RESULT, _EARLIER_RESULT, _EARLIER_EDIT = range(4)
 
 
-def code_parts(function: Any, survey: Survey, options: dict[str, Any]) -> dict[str, bytes]:
+def code_parts(function: Any, survey: Survey, memmaps: Iterable[str], options: dict[str, Any]) -> dict[str, bytes]:
     """Returns digests of the values that all calls depend on, by their names for the user. That of the function is empty."""
     env = options.get("env") or []
     named = [] if isinstance(env, dict) else [os.environ.get(name) for name in ([env] if isinstance(env, str) else env)]
     parts = {f"{path.replace(':', '.')}.{name}": identify(value) for (path, name), value in (survey.values | survey.expected).items()}
     parts |= {"$" + name: identify(value) for name, value in _variables.changed(options).items() if not _variables.is_credential(name)}
     parts["$TZ"] = identify(os.environ.get("TZ"))  # the C library reads it for datetime
-    parts |= {path: stamps(path) for path in survey.mapped}  # a new one lacks what finished calls have written
+    parts |= {path: stamps(path) for path in memmaps}  # a new file lacks what finished calls have written
     parts |= {"env": digest(ascii([env, named]).encode()), "": identify(function)}
     return parts | {name: identify(value) for name, value in plain_globals(function).items()}
 

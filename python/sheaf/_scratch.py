@@ -13,7 +13,7 @@ from typing import Any
 
 import cloudpickle
 
-from . import _calls, _copies, _objects, _returns, _settings, _worker
+from . import _worker
 from ._installed import is_installed
 
 _PREFIX = ".sheaf-python-"
@@ -60,8 +60,8 @@ class Scratch:
             file.write(data)
         return f"{self.name}/{name}"
 
-    def add_worker(self, **task: Any) -> str:
-        """Writes the worker with its settings, and returns its name for tasks."""
+    def write_task(self, **task: Any) -> None:
+        """Writes the settings of the worker."""
         if self._in_place:
             path = [os.path.abspath(entry) for entry in sys.path]
         else:
@@ -69,13 +69,16 @@ class Scratch:
         task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
         task.update(argv=sys.argv, local=self._local, in_place=self._in_place)
         self.write("lib/task.json", json.dumps(task).encode())
+
+    def add_worker(self) -> str:
+        """Writes the worker, and returns its name for tasks."""
         source, copy = os.path.dirname(cloudpickle.__file__), self.path("lib", "cloudpickle")
         if self._local:
             os.symlink(source, copy)
         else:
             shutil.copytree(source, copy, ignore=shutil.ignore_patterns("__pycache__"))
-        for module in _calls.__file__, _copies.__file__, _objects.__file__, _returns.__file__, _settings.__file__:
-            shutil.copyfile(module, self.path("lib", "sheaf" + os.path.basename(module)))
+        for name in _worker.HELPERS:
+            shutil.copyfile(os.path.join(os.path.dirname(__file__), f"_{name}.py"), self.path("lib", f"sheaf_{name}.py"))
         with open(_worker.__file__, "rb") as file:
             return self.write("lib/sheaf-worker.py", file.read())
 

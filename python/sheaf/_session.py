@@ -17,7 +17,7 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, NoReturn
 
-from . import _agent, _variables, _worker
+from . import _agent, _pace, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
 from ._scratch import Scratch
 from ._show import show, warned
@@ -45,12 +45,14 @@ class Session:
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._options = dict(options)
         self.quiet = bool(self._options.pop("quiet", False))
+        rate = self._options.pop("rate", None)
+        self._calls_per_second = None if rate is None else _pace.parse_rate(rate)
         warned.clear()
         self._program = _agent.find()
         self._on = str(options.get("on") or "local")
         self.local = self._on == "local"
-        self._shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
-        self.in_place = self.local or self._shared
+        shared = bool(options.get("shared_fs")) or self._on.startswith("slurm")
+        self.in_place = self.local or shared
         self.events: "queue.SimpleQueue[Event]" = queue.SimpleQueue()
         self.on_ended: Callable[[Event], None] | None = None  # gets those events at once, in another thread
         self.slots, self.resumes = 1, False
@@ -63,7 +65,7 @@ class Session:
         self._held: list[str] | None = []  # stderr until the binary is ready
         self._reports: set[bytes] = set()
         self.used: set[str] = set()  # the packages and the $variables that workers have used, until a store takes them
-        self.scratch = Scratch(self.local, self._shared)
+        self.scratch = Scratch(self.local, shared)
         atexit.register(self.close)
         _sessions.add(self)
 
@@ -72,8 +74,7 @@ class Session:
         options, self.resumes = self._options, resume
         uses_this_python = self.in_place and not options.get("python") and not options.get("conda")
         interpreter = options.pop("interpreter", None) or (sys.executable if uses_this_python else "python3")
-        worker = self.scratch.add_worker(kind=kind, resume=resume, cwd=os.getcwd(), retries=int(options.get("retries") or 0),
-                                         spread=spread, variables=_variables.changed(options))
+        worker = self.scratch.add_worker()
         flags = _agent.flags(options) + ([] if self.in_place else ["-with", os.path.dirname(worker)])
         flags += _variables.hash_seed(options)
         # Ctrl-C is for this process to handle. ssh may need the terminal for a password.
@@ -89,6 +90,9 @@ class Session:
             _agent.check_keywords(event["error"], options)
             self.fail(event)
         self.slots = event.get("slots", 1)
+        self.scratch.write_task(kind=kind, resume=resume, cwd=os.getcwd(), spread=spread, variables=_variables.changed(options),
+                                retries=int(options.get("retries") or 0), has_timeout=bool(options.get("timeout")),
+                                interval=self.slots / self._calls_per_second if self._calls_per_second else 0)
         with self._stderr_lock:
             show("stderr", "".join(self._held or []))
             self._held = None
@@ -128,12 +132,20 @@ class Session:
             error = f"cannot read the output of {self._program}: {e}"
         self.events.put({"type": "exit", "id": 0, "error": error})
 
+    def sees(self, path: str) -> bool:
+        """Reports whether workers can open a file of this machine. Other machines are known to share only the working directory's disk."""
+        if self.local:
+            return True
+        return self.in_place and os.stat(path).st_dev == os.stat(".").st_dev
+
     def fail(self, event: Event) -> NoReturn:
         raise SheafError(_agent.advice(event["error"]))
 
     def request(self, paths: Iterable[str] | None = None, **fields: Any) -> int:
         """Sends a request, and returns the ID that its events have."""
         fields["id"] = number = next(self._ids)
+        if self._calls_per_second:  # each slot has its share of the rate, so nodes that join later must add none
+            fields.setdefault("j", self.slots)
         if paths is not None:
             fields["items"] = encode_names(map(os.fsencode, paths))
         assert self._process and self._process.stdin

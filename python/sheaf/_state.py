@@ -12,9 +12,10 @@ import pickle
 import re
 import sys
 import types
+from collections.abc import Callable
 from typing import Any
 
-from . import _identity, _objects, _pickler, _script, _settings, _worker
+from . import _identity, _memmaps, _objects, _pickler, _script, _settings, _worker
 from ._installed import is_installed
 from ._objects import path_of
 from ._show import warn
@@ -77,10 +78,9 @@ class _LimitedFile(io.BytesIO):
 class Survey:
     """Pickles values, and follows their code into the user's modules."""
 
-    def __init__(self, earlier: dict[int | None, object] | None = None, local: bool = False) -> None:
-        self._local = local
+    def __init__(self, earlier: dict[int | None, object] | None = None, share: Callable[[Any], Any] | None = None) -> None:
+        self._share = share  # returns the reductions of arrays that travel by their files
         self.sent = _worker.returns.Sent()
-        self.mapped: set[str] = set()  # the files that calls may write through a numpy.memmap
         self._earlier = {} if earlier is None else earlier  # the random generators of earlier items, by ID
         self.owners: dict[str, Any] = {}  # the modules, and what in them travels by its name, by names for pkgutil.resolve_name
         self.values: dict[tuple[str, str], object] = {}  # the state that travels
@@ -114,7 +114,7 @@ class Survey:
 
         def visit(part: Any) -> None:
             self._visit(part)
-            if type(part) is ndarray and part.size and not part.dtype.hasobject and _pickler.mapping(part) is None:
+            if type(part) is ndarray and part.size and not part.dtype.hasobject and _memmaps.mapping(part) is None:
                 arrays[id(part)] = part
             elif str(type(part).__module__).startswith("pandas"):
                 frames.append(part)
@@ -138,14 +138,6 @@ class Survey:
             warn(f"workers get separate copies of arrays that share memory, as views of a far larger one\n{_worker.VIEW_HINT}")
         nans = _identity.PICKLED_NAN in data
         return dump(None, views, nans) if views or nans else data
-
-    def _share(self, array: object, root: Any) -> Any:
-        """Machines would overwrite each other's pages, even on a shared file system."""
-        if self._local and (reduced := _pickler.by_file(array, root)):
-            self.mapped.add(os.fspath(root.filename))
-            return reduced
-        warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
-             'return the values; if they only read it, open it with mode="r"')
 
     def dump_function(self, function: object) -> bytes:
         try:

@@ -25,8 +25,9 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-calls, copies, objects, returns, settings = (importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}")
-                                             for name in ("calls", "copies", "objects", "returns", "settings"))
+HELPERS = "calls", "copies", "objects", "pace", "returns", "settings"  # the modules of which a worker has a copy
+calls, copies, objects, pace, returns, settings = (
+    importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}") for name in HELPERS)
 returns = sys.modules.setdefault(returns.NAME, returns)  # a worker that calls sheaf.map has one already
 
 LENGTH = struct.Struct("<Q")
@@ -265,43 +266,13 @@ def pickler() -> Any:
     return Pickler
 
 
-class Tap(io.RawIOBase):
-    """Writes to a file descriptor, or holds what an item of a batch prints."""
-
-    def __init__(self, fd: int) -> None:
-        self.fd = fd
-        self.held: list[bytes] | None = None
-
-    def writable(self) -> bool:
-        return True
-
-    def fileno(self) -> int:
-        return self.fd
-
-    def write(self, data: Any) -> int:
-        view = memoryview(data).cast("B")
-        size = len(view)
-        if self.held is not None:
-            self.held.append(bytes(view))
-            return size
-        while view:
-            view = view[os.write(self.fd, view):]
-        return size
-
-    def take(self) -> bytes:
-        if not self.held:
-            return b""
-        held, self.held = self.held, []
-        return b"".join(held)
-
-
 class Worker:
     def __init__(self, lib: str) -> None:
         with open(os.path.join(lib, "task.json")) as file:
             self.task = json.load(file)
         self.lib, self.cwd, self.version = lib, os.getcwd(), "%d.%d" % sys.version_info[:2]
         self.main_classes = set(self.task["main_classes"])
-        self.taps = Tap(1), Tap(2)
+        self.taps = calls.Tap(1), calls.Tap(2)
         sys.stdout, sys.stderr = (io.TextIOWrapper(tap, "utf-8", "backslashreplace", write_through=True)  # type: ignore[arg-type]
                                   for tap in self.taps)
         if hasattr(os, "register_at_fork"):
@@ -314,6 +285,7 @@ class Worker:
         self.fatal: Record | None = None
         self.finished: set[bytes] = set()  # the keys of the URLs whose results the caller has
         self.pid = os.getpid()
+        self.pacer = pace.Pacer(self.task["interval"])
         self.item: object = None  # of the present call
         self.looked_up: dict[str, bool] = {}  # the environment variables, with whether each was missing
         self.used = 0, b""  # the number of modules and variables, and the payload of USED
@@ -489,19 +461,22 @@ class Worker:
         except Exception as error:
             return self.failure(RAISED, pickle.PicklingError(f"cannot pickle the result, a {type(value).__name__}: {error}"))
 
-    def run(self, item: str | bytes, request: dict[str, Any]) -> Record:
+    def run(self, item: str | bytes, request: dict[str, Any], retries: int) -> Record:
         key, self.item = b"", None
         if self.task["kind"] == "urls" and self.task["resume"]:
             key = calls.content_key(str(item), request["inputs"])
             if key in self.finished:
                 return Record(SKIPPED, b"", key=key)
-        record = self.fatal or self.attempt_until_success(item)._replace(key=key)
+        record = self.fatal or self.attempt_until_success(item, retries)._replace(key=key)
         if self.task["resume"]:
             calls.mark_end(self.item)
         return record
 
-    def attempt_until_success(self, item: str | bytes) -> Record:
-        for _ in range(self.task["retries"] + 1):
+    def attempt_until_success(self, item: str | bytes, retries: int) -> Record:
+        for failures in range(retries + 1):
+            if failures:
+                pace.back_off(failures)
+            self.pacer.wait()
             record = self.attempt(item)._replace(stdout=self.taps[0].take(), stderr=self.taps[1].take())
             if record.status == RETURNED:
                 break
@@ -515,7 +490,8 @@ class Worker:
             self.used = count, pickle.dumps((packages, self.looked_up.copy()))
         return self.used[1]
 
-    def handle(self, request: dict[str, Any]) -> None:
+    def handle(self, request: dict[str, Any]) -> int:
+        """Runs a batch, and returns its exit code."""
         os.chdir(self.cwd)
         os.environ.update(request.get("env") or {})
         name = result_name(*(os.environ["SHEAF_" + name] for name in ("JOB_ID", "PARTITION_INDEX", "ATTEMPT")))
@@ -523,11 +499,14 @@ class Worker:
         if self.task["kind"] in ("values", "calls"):
             with open(items[0], "rb") as batch:
                 items = list(read_pickles(batch))
+        # The timeout must not include the delays between attempts, so the agent then makes them.
+        agent_retries = self.task["has_timeout"] and len(items) == 1
+        retries = 0 if agent_retries else self.task["retries"]
         os.makedirs(self.task["results"], exist_ok=True)
         with open(os.path.join(self.task["results"], name), "wb") as results:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
             reported = b""
-            for record in (self.run(item, request) for item in items):
+            for record in (self.run(item, request, retries) for item in items):
                 use = self.describe_use()
                 if use is not reported:
                     Record(USED, use).write(results)
@@ -539,6 +518,8 @@ class Worker:
             settings.script().apply()
         if self.workspace:
             self.workspace.close_garbage()
+        has_attempts_left = int(os.environ["SHEAF_ATTEMPT"]) <= self.task["retries"]
+        return 1 if agent_retries and record.status == RAISED and has_attempts_left else 0
 
 
 def warn_of_state(path: str, reason: object) -> None:
@@ -593,8 +574,7 @@ def main() -> None:
         replies.write('{"ready":1}\n')
         for line in requests:
             request = json.loads(line)
-            worker.handle(request)
-            replies.write(json.dumps({"id": request["id"], "exit_code": 0}) + "\n")
+            replies.write(json.dumps({"id": request["id"], "exit_code": worker.handle(request)}) + "\n")
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
@@ -23,6 +24,7 @@ type Collector struct {
 	in      target.Inputs
 	printer *report.Printer
 	table   *report.Table // nil without results.csv
+	status  *localrun.Writer
 
 	// After Ctrl-C, Finish may run while Follow is blocked on stdout. So mu is never held during a call that prints.
 	mu       sync.Mutex
@@ -32,10 +34,10 @@ type Collector struct {
 }
 
 // New returns the collector of a run.
-func New(ui *output.UI, in target.Inputs) *Collector {
+func New(ui *output.UI, status *localrun.Writer, in target.Inputs) *Collector {
 	w, progress := in.Work, in.State.Progress
 	table := report.NewTable(w, progress)
-	return &Collector{ui: ui, in: in, table: table,
+	return &Collector{ui: ui, in: in, table: table, status: status,
 		printer: report.NewPrinter(ui, w, progress, table), tally: report.NewTally(w, progress)}
 }
 
@@ -47,6 +49,10 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 	followCtx, release := s.StopWhenDone(ctx)
 	defer release()
 	defer c.printer.ShowProgress(ctx, c.tally.Counts)()
+	c.announce(sheaf.RunID(s.ID))
+	if c.table != nil {
+		go c.updateTable(ctx)
+	}
 	checkStdout := func() error { // the partitions that have finished by then are still committed
 		if err := c.printer.Err(); err != nil {
 			stop(err)
@@ -96,7 +102,7 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 	if c.finished {
 		return context.Canceled
 	}
-	defer func() { c.printer.SetCounts(c.tally.Counts) }()
+	defer c.publish(e)
 	w, state := c.in.Work, c.in.State
 
 	var trace *deps.Trace
@@ -146,7 +152,10 @@ func (c *Collector) printed(e api.Ended) {
 	stdoutLine, stderrLine := c.printer.End(e.Partition)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e.State = c.tally.Classify(e, stderrLine)
+	e.State = c.tally.StateOf(e)
+	if e.State == sheaf.PartitionFailed {
+		c.status.AddFailure(c.tally.Explain(e, stderrLine))
+	}
 	if c.table != nil {
 		c.table.Add(e, stdoutLine)
 	}

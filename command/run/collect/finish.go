@@ -7,12 +7,16 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Finish prints the rest of the output and the summary, writes results.csv, and returns the outcome of the command. result and runErr
 // come from the target.
 func (c *Collector) Finish(ctx context.Context, result target.Result, runErr error) error {
 	w, state := c.in.Work, c.in.State
+	if w.IsEmpty() { // no run was submitted, but the command has a status too
+		c.announce(sheaf.NewRunID("run"))
+	}
 	if state.CanResume() && c.isComplete(ctx) {
 		output.IgnoreSIGPIPE() // if nothing had to run, Follow has not done it
 		c.printer.ReplayRest()
@@ -29,7 +33,8 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	if !ending.Interrupted {
 		ending.Err = runErr
 	}
-	if ending.Err != nil && tally.Ended() == 0 && !c.in.Checkpoints.HasAny() { // there is nothing to summarize or to continue
+	hasResults := tally.Ended() > 0 || c.in.Checkpoints.HasAny() || c.table.WasSaved()
+	if ending.Err != nil && !hasResults { // there is nothing to summarize or to continue
 		return ending.Err
 	}
 	if c.table != nil {

@@ -144,11 +144,7 @@ func barText(p sheaf.PartitionCounts, elapsed time.Duration) string {
 	if p.Failed > 0 {
 		text += fmt.Sprintf(", %s failed", output.Comma(p.Failed))
 	}
-	if ended == 0 {
-		return text
-	}
-	perTask := elapsed / time.Duration(ended)
-	if left := (perTask * time.Duration(p.Total-p.Reused-ended)).Round(time.Second); left > 0 {
+	if left := output.TimeLeft(p, elapsed); left > 0 {
 		text += fmt.Sprintf(", about %s left", output.Duration(left))
 	}
 	return text

@@ -32,6 +32,14 @@ type failure struct {
 	hint      string
 }
 
+// describe returns how the task has ended, with its message.
+func (f failure) describe() string {
+	if f.message == "" {
+		return f.cause
+	}
+	return f.cause + ": " + workload.Shorten(strings.TrimSpace(f.message))
+}
+
 // key is equal for failures that differ only in their item and in numbers, such as offsets.
 func (f failure) key() string {
 	message := f.message
@@ -79,15 +87,11 @@ func (s *failures) add(f failure) {
 func (s *failures) print(w io.Writer, command func(partition int) string) {
 	slices.SortStableFunc(s.groups, func(a, b *failureGroup) int { return b.count - a.count })
 	for _, g := range s.groups {
-		cause := g.first.cause
-		if g.first.message != "" {
-			cause += ": " + workload.Shorten(strings.TrimSpace(g.first.message))
-		}
 		labels := strings.Join(g.labels, ", ")
 		if more := g.count - len(g.labels); more > 0 {
 			labels += " and " + output.Comma(more) + " more"
 		}
-		fmt.Fprintf(w, "  %s\n    %s\n", output.Escape(cause), labels)
+		fmt.Fprintf(w, "  %s\n    %s\n", output.Escape(g.first.describe()), labels)
 		if line := command(g.first.partition); line != "" && len(line) <= maxCommandBytes {
 			fmt.Fprintln(w, "   ", line)
 		}

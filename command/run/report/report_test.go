@@ -51,7 +51,7 @@ func TestSummaryGroupsFailures(t *testing.T) {
 	tally := report.NewTally(requesttest.Work(t, requesttest.Local, "-- check {}", "one", "two", "three"), nil)
 	for partition, message := range []string{"one: invalid at 17", "out of luck", "three: invalid at 4"} {
 		tally.Add(ended(partition, 1))
-		tally.Classify(ended(partition, 1), message)
+		tally.Explain(ended(partition, 1), message)
 	}
 	ui, _, stderr := requesttest.NewUI()
 	tally.PrintSummary(ui, false, false)

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/sheaf-run/agent/command/run/workload"
+
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 )
@@ -42,21 +44,27 @@ func (t *Tally) PrintSummary(ui *output.UI, interrupted, canResume bool) {
 		}
 	case !canResume, couldNotStart:
 	case isComplete:
-		hintRerun(ui, "run only these again", "-only-failed")
-	case t.work.FromStdin: // a pasted command has no list on its stdin
-		hintRerun(ui, "to continue", "-only-failed")
+		ui.Hintf("run only these again: %s", describeRerun(ui, "-only-failed"))
 	default:
-		hintRerun(ui, "to continue", "-resume")
+		ui.Hintf("to continue: %s", Continuation(ui, t.work))
 	}
 }
 
-// hintRerun prints the user's command with a flag added.
-func hintRerun(ui *output.UI, purpose, flag string) {
-	if line := rerunCommand(ui.Args, flag); len(line) <= maxCommandBytes {
-		ui.Hintf("%s: %s", purpose, line)
-	} else { // the shell has expanded a glob
-		ui.Hintf("%s: repeat the command with %s after `agent run`", purpose, flag)
+// Continuation returns the command that continues a run that did not finish.
+func Continuation(ui *output.UI, w *workload.Work) string {
+	if w.FromStdin { // a pasted command has no list on its stdin
+		return describeRerun(ui, "-only-failed")
 	}
+	return describeRerun(ui, "-resume")
+}
+
+// describeRerun returns the user's command with a flag added.
+func describeRerun(ui *output.UI, flag string) string {
+	line := rerunCommand(ui.Args, flag)
+	if len(line) > maxCommandBytes { // the shell has expanded a glob
+		return fmt.Sprintf("repeat the command with %s after `agent run`", flag)
+	}
+	return line
 }
 
 // rerunCommand returns a command line for a shell, with a flag after "run".

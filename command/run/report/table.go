@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/csv"
 	"errors"
 	"io"
@@ -30,12 +31,13 @@ type result struct {
 	state    sheaf.PartitionState
 }
 
-// Table collects the outcomes of a run over rows or a sweep. Its methods may be called concurrently.
+// Table collects the outcomes of a run over rows or a sweep. Rows may be entered concurrently with each other and with one save.
 type Table struct {
 	work *workload.Work
 
 	mu      sync.Mutex
-	results []result // by item
+	results []result           // by item
+	saved   *[sha256.Size]byte // the digest of the file that this run has written last; nil before the first
 }
 
 // NewTable returns the table of planned work, with the items that earlier runs have finished. It returns nil if the run has none.
@@ -43,7 +45,7 @@ func NewTable(w *workload.Work, progress *journal.Progress) *Table {
 	if !place.HasTable(w) {
 		return nil
 	}
-	t := &Table{work: w, results: slices.Repeat([]result{{exitCode: -1, state: sheaf.PartitionCancelled}}, w.List.Len())}
+	t := &Table{work: w, results: slices.Repeat([]result{{exitCode: -1, state: sheaf.PartitionPending}}, w.List.Len())}
 	if w.Request.Resume.SkipsItems() {
 		for item := range t.results {
 			if progress.State(item) == journal.Done {
@@ -71,8 +73,9 @@ func (t *Table) setLastLine(line string, items ...int32) {
 	}
 }
 
-// write writes the table. A last line stays in its own column unless other columns have all of its content.
-func (t *Table) write(w io.Writer) error {
+// write writes the table. A last line stays in its own column unless other columns have all of its content. In the final table, what is
+// still pending is cancelled.
+func (t *Table) write(w io.Writer, isFinal bool) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	list := t.work.List
@@ -85,6 +88,9 @@ func (t *Table) write(w io.Writer) error {
 		return err
 	}
 	for i, r := range t.results {
+		if isFinal && r.state == sheaf.PartitionPending {
+			r.state = sheaf.PartitionCancelled
+		}
 		code := ""
 		if r.exitCode >= 0 {
 			code = strconv.Itoa(int(r.exitCode))
@@ -99,15 +105,28 @@ func (t *Table) write(w io.Writer) error {
 	return table.Flush()
 }
 
+// WasSaved reports whether this run has written results.csv. t may be nil.
+func (t *Table) WasSaved() bool { return t != nil && t.saved != nil }
+
+// SaveProgress is Save for a run that continues.
+func (t *Table) SaveProgress(ui *output.UI, out *place.Out, state resume.State) error {
+	return t.save(ui, out, state, false)
+}
+
 // Save writes results.csv. An existing file is moved aside, unless the new one only updates what this command wrote.
 func (t *Table) Save(ui *output.UI, out *place.Out, state resume.State) error {
+	return t.save(ui, out, state, true)
+}
+
+func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal bool) error {
 	var current bytes.Buffer
-	if err := t.write(&current); err != nil {
+	if err := t.write(&current, isFinal); err != nil {
 		return err
 	}
 	path := out.Dir.Path(place.TableName)
 	earlier, readErr := os.ReadFile(path)
-	isUpdate := readErr == nil && state.IsOwnTable(earlier)
+	isFromThisRun := t.saved != nil && *t.saved == sha256.Sum256(earlier)
+	isUpdate := readErr == nil && (isFromThisRun || state.IsOwnTable(earlier))
 	if t.work.List.Kind == items.Sweep {
 		merged, others := resulttable.Merge(bytes.NewReader(earlier), bytes.NewReader(current.Bytes()), len(t.work.List.Columns))
 		switch {
@@ -119,7 +138,7 @@ func (t *Table) Save(ui *output.UI, out *place.Out, state resume.State) error {
 			if err := csv.NewWriter(&current).WriteAll(merged); err != nil {
 				return err
 			}
-			if state.Progress.StartsOver() {
+			if isFinal && state.Progress.StartsOver() {
 				ui.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
 					path, output.Count(others, "row"))
 			}
@@ -133,6 +152,7 @@ func (t *Table) Save(ui *output.UI, out *place.Out, state resume.State) error {
 		}
 	}
 	state.NoteTable(current.Bytes())
+	t.saved = new(sha256.Sum256(current.Bytes()))
 	return out.WriteTable(current.Bytes())
 }
 

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"errors"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/journal"
@@ -70,15 +71,21 @@ func (t *Tally) reject(e api.Ended, r rejection) {
 	t.rejected[e.Partition] = r
 }
 
-// Classify enters a partition that has been counted into the summary, if it has failed. message is the last line of its stderr. It returns
-// the state in which the partition was counted.
-func (t *Tally) Classify(e api.Ended, message string) sheaf.PartitionState {
-	r, isRejected := t.rejected[e.Partition]
-	if !isRejected && e.State != sheaf.PartitionFailed {
-		return e.State
+// StateOf returns the state in which a partition was counted.
+func (t *Tally) StateOf(e api.Ended) sheaf.PartitionState {
+	if _, isRejected := t.rejected[e.Partition]; isRejected {
+		return sheaf.PartitionFailed
 	}
+	return e.State
+}
+
+// Explain enters a partition that was counted as failed into the summary, and describes it in a line. message is the last line of its
+// stderr.
+func (t *Tally) Explain(e api.Ended, message string) string {
+	r, isRejected := t.rejected[e.Partition]
+	command := t.work.Command
 	f := failure{partition: e.Partition, label: t.work.Label(e.Partition)}
-	switch command := t.work.Command; {
+	switch {
 	case r.isCommit:
 		f.cause, f.message = ErrOutput.Error(), r.err.Error()
 	case isRejected:
@@ -91,7 +98,7 @@ func (t *Tally) Classify(e api.Ended, message string) sheaf.PartitionState {
 		}
 	}
 	t.failures.add(f)
-	return sheaf.PartitionFailed
+	return strings.TrimPrefix(workload.Shorten(f.label)+": "+f.describe(), ": ")
 }
 
 // Ended returns the number of partitions that have ended in this run.

@@ -26,6 +26,7 @@ func Bind(flags *pflag.FlagSet) *Flags {
 	r.Tasks.bind(flags)
 	flags.BoolVar(&r.Worker, "worker", false, "start the command once for each slot, and send it the items as JSON lines")
 	flags.BoolVar(&r.Feed, "feed", false, "for programs: read lists of items from stdin, and report their tasks on stdout, as JSON lines")
+	flags.BoolVar(&r.Background, "detach", false, "continue in the background, also after you log out; print the ID of the run, and exit")
 	r.Failure.bind(flags)
 	r.Output.bind(flags)
 	r.Resume.bind(flags)
@@ -70,7 +71,7 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 
 // checkFlags parses the values of the flags, and returns the errors of all groups.
 func (r *Request) checkFlags(ui *output.UI, flags *pflag.FlagSet) error {
-	return errors.Join(
+	err := errors.Join(
 		r.Items.check(flags, r.Pieces.IsSet()),
 		r.Pieces.check(flags, &r.Items.Table),
 		r.Tasks.check(ui, flags),
@@ -78,6 +79,11 @@ func (r *Request) checkFlags(ui *output.UI, flags *pflag.FlagSet) error {
 		r.Resume.check(),
 		r.checkRemote(ui),
 	)
+	if err != nil {
+		return err
+	}
+	r.chooseDetachment()
+	return nil
 }
 
 func (r *Request) checkFeed(flags *pflag.FlagSet) error {

@@ -24,7 +24,7 @@ func (r *Request) WarnIgnoredOnTarget(ui *output.UI, c *cobra.Command) {
 
 // WarnIgnoredForItems warns about the flags that have no effect on the items of a command. once means that there are none.
 func (r *Request) WarnIgnoredForItems(ui *output.UI, c *cobra.Command, once, fromStdin bool) {
-	if !r.Remote.Detach {
+	if !r.Remote.Detach && !r.Background {
 		ui.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
 	}
 	if once {

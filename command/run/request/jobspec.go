@@ -15,7 +15,7 @@ var (
 	// jobspecFlags apply only to `agent run FILE`.
 	jobspecFlags = []string{"only", "rerun", "var", "var-file", "param"}
 	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
-	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "ui", "env"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "ui", "env", "detach"}
 )
 
 // Jobspec selects the jobs of a file.

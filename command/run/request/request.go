@@ -17,8 +17,9 @@ type Request struct {
 	Image    Image
 	Remote   Remote
 
-	Worker bool // the command starts once for each slot, and reads its items as requests
-	Feed   bool // a program sends lists of items on stdin
+	Worker     bool // the command starts once for each slot, and reads its items as requests
+	Feed       bool // a program sends lists of items on stdin
+	Background bool // the command continues in a session of its own
 
 	On Traits
 }

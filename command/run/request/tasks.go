@@ -3,7 +3,9 @@ package request
 import (
 	"os"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -18,6 +20,8 @@ const (
 	GPUKind = "nvidia.com/gpu"
 	// maxJobs limits -j and -cores. Each task is a process, and few systems allow a user more.
 	maxJobs = 4096
+	// minRate and maxRate bound the number in -rate, so that its interval is a valid duration.
+	minRate, maxRate = 1e-3, 1e9
 	// initialMemory is the limit that -max-memory starts with, unless -memory is set. Most commands need less, and few machines have less
 	// for each core.
 	initialMemory sheaf.Size = 512 << 20
@@ -30,6 +34,9 @@ type Tasks struct {
 	Memory      sheaf.Size // 0 means no limit
 	MaxMemory   sheaf.Size
 
+	StartInterval time.Duration // from -rate; 0 means no limit
+	rateText      string
+
 	MemoryText, MaxMemoryText string // as typed, for messages
 
 	EnvArgs []string          // the values of -env: NAME or NAME=VALUE
@@ -38,6 +45,7 @@ type Tasks struct {
 
 func (f *Tasks) bind(flags *pflag.FlagSet) {
 	flags.IntVar(&f.Jobs, "j", 0, "run `N` tasks concurrently, on all nodes together; default: one per core")
+	flags.StringVar(&f.rateText, "rate", "", "start at most this `RATE` of tasks, retries included, such as 20/s, 100/m or 500/h")
 	flags.IntVar(&f.Cores, "cores", 1, "reserve `N` cores for each task")
 	flags.IntVar(&f.GPUs, "gpus", 0, "give each task `N` GPUs of its own")
 	flags.StringVar(&f.MemoryText, "memory", "", "kill a task that uses more memory than this `SIZE`, such as 2G; default: no limit")
@@ -58,7 +66,26 @@ func (f *Tasks) check(ui *output.UI, flags *pflag.FlagSet) error {
 	if err := f.checkMemory(ui); err != nil {
 		return err
 	}
+	if err := f.checkRate(); err != nil {
+		return err
+	}
 	return f.checkEnv(ui)
+}
+
+// checkRate parses -rate.
+func (f *Tasks) checkRate() error {
+	if f.rateText == "" {
+		return nil
+	}
+	number, unit, _ := strings.Cut(f.rateText, "/")
+	period := map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}[unit]
+	count, err := strconv.ParseFloat(number, 64)
+	isInRange := count >= minRate && count <= maxRate // false for NaN
+	if err != nil || period == 0 || !isInRange {
+		return exit.Usagef("-rate %q: write a number of tasks for each second, minute or hour, such as 20/s, 100/m or 500/h", f.rateText)
+	}
+	f.StartInterval = time.Duration(float64(period) / count)
+	return nil
 }
 
 // checkMemory parses -memory and -max-memory.

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
 	"github.com/sheaf-run/agent/command/run/place"
@@ -27,8 +28,6 @@ type Kind struct {
 	Argument string
 	// Flags are the names of the flags that apply only to this kind.
 	Flags []string
-	// CommandOnly means that a jobspec rejects those flags.
-	CommandOnly bool
 	// New checks the argument and those flags, and returns a target that is not open yet.
 	New func(env Env, req *request.Request, argument string) (Target, error)
 }
@@ -86,6 +85,8 @@ type Env struct {
 	Command *cobra.Command
 	Builder *flagjob.Builder
 	Conn    *connection.Settings
+	// Status is where the command reports its progress to `agent job`. It may be nil.
+	Status *localrun.Writer
 	// WithAgent runs an agent for a job in this process while use runs.
 	WithAgent func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
 	// Submit submits a run, and repeats the request while its outcome is unknown.

@@ -108,10 +108,13 @@ func (t *Target) submit(ctx context.Context, req api.SubmitRequest) (api.SubmitR
 	return reply, err
 }
 
-// whileSupplied calls use, and ends it if a temporary cluster loses its nodes.
+// whileSupplied calls use, and ends it if a temporary cluster loses its nodes. It warns if a standing one has gone.
 func (t *Target) whileSupplied(ctx context.Context, use func(context.Context) error) error {
 	if t.temporary != nil {
 		return t.temporary.WhileSupplied(ctx, use)
 	}
+	probeCtx, stopProbes := context.WithCancel(ctx)
+	defer stopProbes()
+	go warnIfGone(probeCtx, t.env.UI, t.client)
 	return use(ctx)
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -22,7 +23,7 @@ import (
 // RunJobspec runs the jobs of a jobspec on the cluster, with the defaults that they have on this machine.
 func (t *Target) RunJobspec(ctx context.Context) error {
 	ui, req := t.env.UI, t.req
-	jobs, err := t.loadJobs(ctx)
+	all, jobs, err := t.loadJobs(ctx)
 	if err != nil {
 		return err
 	}
@@ -32,6 +33,9 @@ func (t *Target) RunJobspec(ctx context.Context) error {
 	}
 	if err := t.selectHome(ctx, jobs[0]); err != nil {
 		return err
+	}
+	if t.temporary != nil {
+		t.temporary.KeepResults(req.Jobspec.File, req.On.Name)
 	}
 	defer t.Close()
 	if err := t.connect(ctx, jobs); err != nil {
@@ -45,32 +49,38 @@ func (t *Target) RunJobspec(ctx context.Context) error {
 			return err
 		}
 	}
-	p := &pipeline.Pipeline{UI: ui, Client: t.client, Jobs: jobs, Rerun: req.Jobspec.Rerun, Local: true, Builder: t.env.Builder}
+	p := &pipeline.Pipeline{UI: ui, Client: t.client, Jobs: jobs, Rerun: req.Jobspec.Rerun, Local: true, Builder: t.env.Builder,
+		Status: t.env.Status}
 	if req.Output.DryRun {
 		return t.hintUploads(p.Plan(ctx), jobs)
 	}
-	return t.hintUploads(t.runPipeline(ctx, p), jobs)
+	err = t.hintUploads(t.runPipeline(ctx, p), jobs)
+	if t.temporary != nil && ctx.Err() == nil {
+		return errors.Join(err, p.PruneEarlierRuns(ctx, all))
+	}
+	return err
 }
 
-func (t *Target) loadJobs(ctx context.Context) (jobs []*sheaf.Job, err error) {
+// loadJobs returns all jobs of the file, and those that have to run.
+func (t *Target) loadJobs(ctx context.Context) (all, jobs []*sheaf.Job, err error) {
 	builder, req := t.env.Builder, t.req
 	builder.ResultDir, builder.UploadsInputs = req.Output.Dir, req.OnCopies()
 	if builder.Env, err = req.FlagEnv(); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if jobs, err = builder.LoadAll(ctx, req.Jobspec.File, true); err != nil {
-		return nil, err
+	if all, err = builder.LoadAll(ctx, req.Jobspec.File, true); err != nil {
+		return nil, nil, err
 	}
-	if jobs, err = pipeline.Prepare(builder, jobs, req.Jobspec.Only); err != nil {
-		return nil, err
+	if jobs, err = pipeline.Prepare(builder, all, req.Jobspec.Only); err != nil {
+		return nil, nil, err
 	}
 	if err := pipeline.CheckDir(t.env.UI, jobs, req.Output.Dir); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if req.OnCopies() {
-		return jobs, pipeline.MarkUploads(jobs)
+		return all, jobs, pipeline.MarkUploads(jobs)
 	}
-	return jobs, nil
+	return all, jobs, nil
 }
 
 // selectHome makes further requests go to the namespace and the region of a job.

@@ -102,6 +102,7 @@ func (r *run) newShell(ctx context.Context) *localagent.Shell {
 	s := &localagent.Shell{
 		Env:           os.Environ(),
 		Cores:         r.req.Tasks.Jobs * r.req.Tasks.Cores,
+		StartInterval: r.req.Tasks.StartInterval,
 		OnSetup:       func() { ui.Progressf("building the environment; later runs reuse it") },
 		BeforeAttempt: func(partition int) error { return r.prepareAttempt(ctx, partition) },
 	}

@@ -44,19 +44,20 @@ const (
 func Kind(flags *pflag.FlagSet) target.Kind {
 	binaries := flags.StringArray("agent-binary", nil,
 		"with -on ssh: the agent's `FILE` for hosts of another architecture; may be repeated")
+	hostCache := flags.String("host-cache", "",
+		"with -on ssh: hosts keep the files that they get in this `PATH`, below their home unless it is absolute")
 	return target.Kind{
-		Traits:      request.Traits{Name: "ssh", Remote: true},
-		Argument:    "HOST,HOST",
-		Flags:       []string{"agent-binary"},
-		CommandOnly: true,
+		Traits:   request.Traits{Name: "ssh", Remote: true},
+		Argument: "HOST,HOST",
+		Flags:    []string{"agent-binary", "host-cache"},
 		New: func(env target.Env, req *request.Request, hosts string) (target.Target, error) {
-			return newTarget(env, req, hosts, *binaries)
+			return newTarget(env, req, hosts, *binaries, *hostCache)
 		},
 	}
 }
 
-func newTarget(env target.Env, req *request.Request, hosts string, binaries []string) (target.Target, error) {
-	s := &supplier{ui: env.UI, req: req, hosts: strings.Split(hosts, ",")}
+func newTarget(env target.Env, req *request.Request, hosts string, binaries []string, hostCache string) (target.Target, error) {
+	s := &supplier{ui: env.UI, req: req, hostCache: hostCache, hosts: strings.Split(hosts, ",")}
 	if err := sheaf.CheckSSHHosts(s.hosts); err != nil {
 		return nil, exit.Usagef("-on %q: %s", "ssh:"+hosts, output.WithHint(err))
 	}
@@ -74,6 +75,7 @@ type supplier struct {
 	ui        *output.UI
 	req       *request.Request
 	hosts     []string
+	hostCache string
 	connector launch.Connector
 
 	// supply sets these.
@@ -85,6 +87,9 @@ func (s *supplier) supply(ctx context.Context, a *localagent.Agent, _ []*sheaf.J
 	s.client, s.connector.Serve = a.Client, a.ServePipe
 	s.node = launch.Node{Args: []string{"-grace", "0s"},
 		Token: launch.Tokens(a.Client, api.JoinTokenRequest{Pool: "ssh", TTL: sheaf.Duration(tokenTTL)})}
+	if s.hostCache != "" {
+		s.node.Args = append(s.node.Args, "-host-cache="+s.hostCache)
+	}
 	conns, err := s.connectAll(ctx)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -121,7 +126,7 @@ func (s *supplier) connectAll(ctx context.Context) ([]*launch.Connection, error)
 	s.connector.OnCopy = func(string) { copying.Store(true) }
 	defer time.AfterFunc(copyHintDelay, func() {
 		if copying.Load() {
-			s.ui.Progressf("copying the agent to the hosts; they supervise it in ~/.cache/sheaf")
+			s.ui.Progressf("copying the agent to the hosts; they keep it in ~/.cache/sheaf")
 		}
 	}).Stop()
 	conns := make([]*launch.Connection, len(s.hosts))

@@ -3,17 +3,15 @@ package temporary
 
 import (
 	"context"
-	"errors"
 	"maps"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/statedir"
@@ -41,6 +39,8 @@ type Cluster struct {
 	opts Options
 
 	submitted atomic.Bool // any run
+
+	isKept bool // state has the data of earlier commands; see KeepResults
 
 	// Start sets these.
 	agent     *localagent.Agent
@@ -73,6 +73,9 @@ func (c *Cluster) Start(ctx context.Context, jobs []*sheaf.Job) (*api.Client, er
 	serve := func(a *localagent.Agent) error {
 		c.agent = a
 		err := awaitLevel(nodes, a.Client)
+		if err == nil && c.isKept { // before they get nodes
+			err = (&pipeline.Pipeline{Client: a.Client}).StopEarlierRuns(nodes)
+		}
 		if err == nil {
 			err = c.opts.Supply(nodes, a, jobs, sync.OnceFunc(func() { close(ready) }))
 		}
@@ -109,31 +112,6 @@ func awaitLevel(ctx context.Context, client *api.Client) error {
 	}
 }
 
-// withDataDir calls use with a directory that is removed afterwards, also after kill -9. A small one becomes that of the last local run.
-func (c *Cluster) withDataDir(use func(dir string) error) error {
-	dir, remove, err := localagent.TempDir()
-	if err != nil {
-		return err
-	}
-	finish, err := launch.StartWatchdog(`chmod -R u+rwX "$1"; rm -rf "$1"`, dir)
-	if err != nil {
-		return errors.Join(err, remove())
-	}
-	defer func() { _, _ = remove(), finish() }() // otherwise the next local run removes it
-	c.state, err = statedir.OpenTemporary()
-	if err != nil { // then only `last` does not work
-		return use(dir)
-	}
-	defer c.state.Close()
-	_ = os.Symlink(dir, c.state.AgentDir()) // so that `last` finds the running agent
-	err = use(dir)
-	_ = os.Remove(c.state.AgentDir())
-	if c.submitted.Load() {
-		c.state.KeepAgentDir(dir)
-	}
-	return err
-}
-
 // Submit submits a run, and makes `last` refer to it.
 func (c *Cluster) Submit(ctx context.Context, req api.SubmitRequest) (api.SubmitReply, error) {
 	for _, task := range req.Job.Tasks() {
@@ -160,7 +138,7 @@ func (c *Cluster) WhileSupplied(ctx context.Context, use func(context.Context) e
 	if !stop() {
 		return context.Cause(c.supplied)
 	}
-	if exit.Code(err) == exit.Interrupted { // a pipeline's own message promises that its partitions are kept
+	if exit.Code(err) == exit.Interrupted && !c.isKept { // a pipeline's own message promises that its partitions are kept
 		return &exit.Error{Code: exit.Interrupted}
 	}
 	return err
@@ -179,5 +157,8 @@ func (c *Cluster) StopNodes() { c.stopNodes() }
 func (c *Cluster) Close() {
 	if c.stop != nil {
 		c.stop()
+	}
+	if c.isKept {
+		c.state.Close()
 	}
 }

@@ -1,0 +1,172 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localrun"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// localFunc is the body of a command for a run that `agent run` has recorded on a machine with this home directory.
+type localFunc func(ctx context.Context, r *localrun.Record) error
+
+// withLocalRuns makes a command about one run call local if its argument names a run of `agent run`.
+func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
+	viaAgent := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if len(args) != 1 {
+			return viaAgent(c, args)
+		}
+		r, err := e.findLocalRun(args[0])
+		if err != nil {
+			return err
+		}
+		if r == nil {
+			return viaAgent(c, args)
+		}
+		return silenceInterrupt(c.Context(), local(c.Context(), r))
+	}
+	return c
+}
+
+// findLocalRun returns the record that answers for the name of a run, or nil if an agent does.
+func (e *env) findLocalRun(name string) (*localrun.Record, error) {
+	selectsAgent := e.conn.Flags.Address != "" || e.conn.Flags.Region != ""
+	if name == "last" || (selectsAgent && name != localrun.Here) {
+		return nil, nil
+	}
+	r, err := localrun.Find(name)
+	if r == nil || name == localrun.Here || r.Detached {
+		return r, err
+	}
+	// An agent knows more than the record: that of a cluster, or that of the last local run if its data can be opened.
+	canOpen := r.Ended != nil || (r.IsRunning() && r.IsOnThisHost())
+	if r.OnCluster || (canOpen && e.conn.LocalRun(name) != nil) {
+		return nil, nil
+	}
+	return r, nil
+}
+
+// printLocalStatus is `job status` for a record.
+func (e *env) printLocalStatus(ctx context.Context, r *localrun.Record, watch, brief bool) error {
+	var outcome error
+	if watch {
+		if err := e.watchLocalRun(ctx, r); err != nil {
+			return err
+		}
+		outcome = r.Outcome()
+	}
+	if brief {
+		status := r.Status
+		if status == localrun.Silent {
+			status = sheaf.RunFailed
+		}
+		e.ui.Println(briefStatus(status))
+		return outcome
+	}
+	ok, err := e.ui.Encode(r, string(r.ID))
+	if !ok {
+		r.Print(e.ui)
+	}
+	return errors.Join(err, outcome)
+}
+
+// watchLocalRun prints the progress of a run whenever it has changed, until the run has ended.
+func (e *env) watchLocalRun(ctx context.Context, r *localrun.Record) error {
+	var shown sheaf.PartitionCounts
+	return r.Await(ctx, func() error {
+		if r.IsRunning() && r.Partitions != shown && !e.ui.Structured() {
+			shown = r.Partitions
+			e.ui.Hintf("%s  %s  %s", time.Now().Format(time.TimeOnly), r.ID, r.Progress())
+		}
+		return nil
+	})
+}
+
+// stopLocalRun is `job stop` for a record. It waits for the end of the command, so that the next one can continue the run.
+func (e *env) stopLocalRun(ctx context.Context, r *localrun.Record) error {
+	if r.Ended == nil {
+		if err := localrun.RequestStop(r.Path); err != nil {
+			return err
+		}
+	}
+	if err := r.Await(ctx, nil); err != nil {
+		return err
+	}
+	return e.ui.Resultf(r, string(r.ID), "%s  %s", r.ID, r.Progress())
+}
+
+// listLocalRuns is `job list` without an agent.
+func (e *env) listLocalRuns(records []*localrun.Record) error {
+	rows := [][]string{{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED", "HOST", "DIRECTORY"}}
+	var ids []string
+	for _, r := range records {
+		rows = append(rows, runRow(r.RunStub, string(r.Status), output.Duration(time.Since(r.Submitted))+" ago", r.Host, r.Dir))
+		ids = append(ids, string(r.ID))
+	}
+	return e.ui.ResultTable(records, rows, ids...)
+}
+
+// withLocalList makes `job list` show the runs of `agent run` if no agent is configured, and none runs at the default address.
+func (e *env) withLocalList(c *cobra.Command) *cobra.Command {
+	viaAgent := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		err := viaAgent(c, args)
+		conf := e.conn.Config()
+		needsAgent := conf.Address != "" || conf.Region != "" || slices.ContainsFunc([]string{"filter", "per-page"}, c.Flags().Changed)
+		if !isRefused(err) || needsAgent {
+			return err
+		}
+		if records := localrun.List(); len(records) > 0 {
+			return e.listLocalRuns(records)
+		}
+		return err
+	}
+	return c
+}
+
+// isRefused reports whether nothing listens at the address of an agent.
+func isRefused(err error) bool {
+	apiErr, ok := errors.AsType[*sheaf.Error](err)
+	return ok && errors.Is(apiErr.Err, syscall.ECONNREFUSED)
+}
+
+func (e *env) jobAttach() *cobra.Command {
+	return newCommand("attach JOB", "Follow the output of a detached run",
+		"Prints what a run of `agent run -detach` has printed, follows it until it ends, and exits with its exit code. "+
+			"JOB is its ID, or . for the newest run of this directory. Ctrl-C leaves it running.",
+		func(c *cobra.Command, args []string) error {
+			r, err := localrun.Find(args[0])
+			switch {
+			case err != nil:
+				return err
+			case r == nil:
+				return sheaf.NotFound.Errorf("%q is not a run of `agent run -detach`", args[0]).
+					WithHint("for a run on a cluster, use `agent job logs -f`")
+			case !r.Detached:
+				return exit.Usagef("%s was not detached, so its output goes to its own terminal\nagent job status -watch %[1]s", r.ID)
+			}
+			return silenceInterrupt(c.Context(), e.attach(c.Context(), r))
+		})
+}
+
+func (e *env) attach(ctx context.Context, r *localrun.Record) error {
+	stdout := localrun.Tail{Path: filepath.Join(r.Path, localrun.StdoutFile), To: e.ui.Stdout}
+	stderr := localrun.Tail{Path: filepath.Join(r.Path, localrun.StderrFile), To: e.ui.Stderr}
+	if err := r.Await(ctx, func() error { return errors.Join(stdout.CopyNew(), stderr.CopyNew()) }); err != nil {
+		return err
+	}
+	if r.Status == localrun.Silent {
+		return exit.Errorf(exit.Failure, "%s, started in %s: %s", r.ID, output.Escape(r.Dir), r.DescribeSilence())
+	}
+	return r.Outcome()
+}

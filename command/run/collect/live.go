@@ -1,0 +1,50 @@
+package collect
+
+import (
+	"context"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/report"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// minTableInterval is the least time between two versions of results.csv.
+	minTableInterval = 5 * time.Second
+	// tablePause is the least time between them in multiples of the last write, so that a large table takes a twentieth of the time.
+	tablePause = 20
+)
+
+// announce makes the run visible to `agent job`.
+func (c *Collector) announce(id sheaf.RunID) {
+	continuation := ""
+	if c.in.State.CanResume() {
+		continuation = report.Continuation(c.ui, c.in.Work)
+	}
+	c.status.Submitted(id, c.tally.Counts, continuation)
+}
+
+// publish shows that a partition has ended in the progress bar, the status and the table. The caller holds mu.
+func (c *Collector) publish(e api.Ended) {
+	c.printer.SetCounts(c.tally.Counts)
+	c.status.SetCounts(c.tally.Counts)
+	if c.table != nil { // its last line follows when the partitions before it are printed
+		e.State = c.tally.StateOf(e)
+		c.table.Add(e, "")
+	}
+}
+
+// updateTable rewrites results.csv until ctx is done or the run has finished.
+func (c *Collector) updateTable(ctx context.Context) {
+	for pause := minTableInterval; wait.Sleep(ctx, pause) == nil; {
+		start := time.Now()
+		c.mu.Lock()
+		if !c.finished {
+			_ = c.table.SaveProgress(c.ui, c.in.Out, c.in.State) // Finish reports an error that lasts
+		}
+		c.mu.Unlock()
+		pause = max(minTableInterval, tablePause*time.Since(start))
+	}
+}

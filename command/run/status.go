@@ -1,0 +1,55 @@
+package run
+
+import (
+	"context"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localrun"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/detach"
+	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/target"
+)
+
+// maxCommandBytes limits the command that a status shows. The shell may have expanded a glob.
+const maxCommandBytes = 1 << 10
+
+// withStatus calls run while the command keeps its status file, through which `agent job` finds and stops it. With -detach it starts the
+// command again in the background instead, where it gets here a second time.
+func withStatus(ctx context.Context, env target.Env, req *request.Request, run func(context.Context, target.Env) error) error {
+	if req.Feed || req.Output.DryRun || req.Remote.Detach {
+		return run(ctx, env)
+	}
+	path := detach.TakeRecord()
+	if req.Background && path == "" {
+		return detach.Start(ctx, env.UI, req.MayReadStdin())
+	}
+	if path == "" {
+		var err error
+		if path, err = localrun.Create(); err != nil { // then the run only cannot be found
+			return run(ctx, env)
+		}
+	}
+
+	ctx, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	command := cmdline.Retype(append([]string{"agent"}, env.UI.Args...))
+	info := localrun.Info{Command: output.Shorten(command, maxCommandBytes), Detached: req.Background, OnCluster: req.On.Standing}
+	env.Status = localrun.Start(path, info, interrupt)
+	err := run(ctx, env)
+	defer env.Status.Finish(err)
+	if req.Background { // `agent job attach` stops reading at the last status
+		return printNow(env.UI, err)
+	}
+	return err
+}
+
+// printNow prints an error before the command ends, and returns a silent one with its exit code.
+func printNow(ui *output.UI, err error) error {
+	if err == nil || err.Error() == "" {
+		return err
+	}
+	ui.Error("error: ", err)
+	return &exit.Error{Code: exit.Code(err)}
+}

@@ -1,0 +1,78 @@
+package temporary
+
+import (
+	"errors"
+	"os"
+
+	"github.com/sheaf-run/agent/command/launch"
+	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/hostpath"
+)
+
+// KeepResults makes the cluster keep its data for the next command with this jobspec on this kind of target, which then reuses finished
+// partitions. It must precede Start, and Close must follow.
+func (c *Cluster) KeepResults(jobspec, kind string) {
+	file, err := hostpath.Abs(jobspec)
+	if err == nil {
+		c.state, err = statedir.Open("pipeline", file, kind)
+	}
+	c.isKept = err == nil
+	if !c.isKept {
+		c.env.UI.Warnf("this run reuses and keeps no results: %s", output.WithHint(err))
+	}
+}
+
+// withDataDir calls use with the data directory of the agent.
+func (c *Cluster) withDataDir(use func(dir string) error) error {
+	if c.isKept {
+		return c.withKeptDir(use)
+	}
+	return c.withTemporaryDir(use)
+}
+
+// withKeptDir calls use with the directory in the state. If the agent does not start there but does in a new one, that replaces it.
+func (c *Cluster) withKeptDir(use func(dir string) error) error {
+	dir := c.state.AgentDir()
+	err := use(dir)
+	if err == nil || c.agent != nil {
+		return err
+	}
+	aside := dir + ".unusable"
+	if errors.Join(statedir.RemoveAll(aside), os.Rename(dir, aside)) != nil {
+		return err
+	}
+	c.env.UI.Warnf("cannot use the state of earlier runs, so everything runs: %v", err)
+	err = use(dir)
+	if c.agent == nil { // the state was not the reason
+		return errors.Join(err, statedir.RemoveAll(dir), os.Rename(aside, dir))
+	}
+	return errors.Join(err, statedir.RemoveAll(aside))
+}
+
+// withTemporaryDir calls use with a directory that is removed afterwards, also after kill -9. A small one becomes that of the last local
+// run.
+func (c *Cluster) withTemporaryDir(use func(dir string) error) error {
+	dir, remove, err := localagent.TempDir()
+	if err != nil {
+		return err
+	}
+	finish, err := launch.StartWatchdog(`chmod -R u+rwX "$1"; rm -rf "$1"`, dir)
+	if err != nil {
+		return errors.Join(err, remove())
+	}
+	defer func() { _, _ = remove(), finish() }() // otherwise the next local run removes it
+	c.state, err = statedir.OpenTemporary()
+	if err != nil { // then only `last` does not work
+		return use(dir)
+	}
+	defer c.state.Close()
+	_ = os.Symlink(dir, c.state.AgentDir()) // so that `last` finds the running agent
+	err = use(dir)
+	_ = os.Remove(c.state.AgentDir())
+	if c.submitted.Load() {
+		c.state.KeepAgentDir(dir)
+	}
+	return err
+}
