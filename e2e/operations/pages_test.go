@@ -46,6 +46,10 @@ var pageSetups = map[string]pageSetup{
 	"resume": {
 		after: map[string]string{"Resuming": "grep -x Hey ~/letters/out/bob.txt && grep -x Hello ~/letters/out/ada.txt"},
 	},
+	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, after: map[string]string{
+		"Log out, and come back": "agent job wait . && grep -x 20,succeeded,0,-20, runs/results.csv",
+		"Limit the rate":         "grep -x b@example.com enriched/2",
+	}},
 	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
 		before: map[string]string{"secret": `
 			printf %s drowssap | agent secret put db-password -job load

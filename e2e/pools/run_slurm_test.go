@@ -107,6 +107,14 @@ var slurmScenarios = []struct {
 		SLURM_JOB_ID=$id SLURM_JOB_CPUS_PER_NODE=1 slurm x -checkpoint -- "$count" 2> ~/err & await '[ -e started ]'; scancel $id
 		wait $!; echo $?; grep -c "job $id, in which\|^to continue" ~/err
 		slurm -q x -checkpoint -resume -- "$count" 2> ~/err; cut -d' ' -f1 starts`},
+	{name: "a detached pipeline reuses its results", want: "1\n2\nclean\n", script: `mkdir in; cat > p.hcl <<'END'
+job "a" {
+  input "in" { source = "in" }
+  split { glob = "*" }
+  shell = "echo ran ${item.name} >&2"
+}
+END
+		for i in 1 2; do touch in/$i; agent job attach $(slurm -detach -nodes 1 p.hcl) 2>&1 | sed -n 's/^ran //p'; done; clean`},
 	// The tasks wait for each other, so they need all four cores.
 	{name: "inside an allocation", want: "n1 1\nn1 1\nn2 1\nn2 1\nclean\n", script: `
 		seq 4 > items; echo 'touch $1.up; until [ $(ls *.up | wc -l) = 4 ]; do sleep 0.1; done

@@ -99,7 +99,9 @@ func (i installation) onTargets(t *testing.T, all bool) {
 	t.Run("slurm", func(t *testing.T) {
 		t.Parallel()
 		slurm := slurmtest.StartIsolated(t, 1, 2)
-		i.pytest(t, userDir(t, nobody), nil, func(cmd *exec.Cmd) { slurm.Enter(cmd, nobody) }, selected("slurm")...)
+		args := selected("slurm")
+		args[len(args)-1] += " or test_grid_search"
+		i.pytest(t, userDir(t, nobody), nil, func(cmd *exec.Cmd) { slurm.Enter(cmd, nobody) }, args...)
 	})
 	t.Run("ssh", func(t *testing.T) {
 		t.Parallel()

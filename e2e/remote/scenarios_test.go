@@ -419,7 +419,7 @@ END
 		missed -- python3 s.py; remote -with ../conf/c.json -- python3 s.py 2>&1; echo $?`, want: "-with ../conf/c.json\n0\n"},
 	{name: "sbatch", shared: true,
 		script: `id=$(remote -shared-fs -detach -env SIGNALS -- '` + gate + `; echo done > got'); ls; touch $SIGNALS/go
-		agent job wait $id; cat got; remote -detach -- true; echo $?`, want: "done\n2\n"},
+		agent job wait $id; cat got; agent job attach $(remote -detach -- echo on copies < /dev/null)`, want: "done\non copies\n"},
 	{name: "signal", shared: true, script: `set -m; agent run -on cluster -shared-fs -- 'echo $$ > pid; exec sleep 600' & await '[ -s pid ]'
 		kill %1; wait %1; echo $?; await '! kill -0 $(cat pid)'`, want: "130\n"},
 	{name: "hangup", shared: true, script: `agent run -on cluster -shared-fs -- 'echo $$ > pid; exec sleep 600' & await '[ -s pid ]'

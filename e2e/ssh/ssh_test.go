@@ -143,6 +143,31 @@ END
 	{"the connection breaks", []string{""}, `agent run -on ssh:h1 1.in -checkpoint -env S -- "$gate; : {}" 2> ../err &
 		await '[ -e $S/started-h1 ]'; rm $S/started-h1; kill -KILL $(pgrep -P $! -x ssh); await '[ -e $S/started-h1 ]'; touch $S/go; wait $!
 		echo $?; grep -c 'broke: .* start again without' ../err; grep continued ../err`, "0\n1\n"},
+	// The two hosts stand for login nodes that share a home.
+	{"a detached run outlives its login", []string{"", ""}, `mkdir $S/home $S/w; cp $(command -v agent) $S; set -o pipefail
+		on() { ssh -n $1 "cd $S/w; export HOME=$S/home S=$S; $S/agent $2" | sed -u '1d; 2s/^no end of line//'; }
+		run="run -detach -resume -j1 -sweep x=1,2 -- 'echo {x} | tee -a \$(printenv S)/ran; [ {x} = 1 ] || { $gate; }'"
+		id=$(on h1 "$run") || exit; until [ -e $S/started-h1 ]; do sleep 0.02; done
+		on h2 'job list' | grep -c "^$id *running .* h1 "; on h2 "job attach $id" > attached 2> /dev/null &
+		await 'grep -q 2 attached'; on h2 'job stop . -t {{.status}}'; wait $!; echo $?
+		touch $S/go; on h2 "$run" > /dev/null; on h1 'job attach .'; cat $S/ran`, "1\ncancelled\n4\n1\n2\n1\n2\n2\n"},
+	{"a pipeline reuses its results", []string{""}, `cat > p.hcl <<'END'
+job "a" {
+  input "in" { source = "in" }
+  split { glob = "*" }
+  shell = "echo ${item.name} >&2; cp ${item.path} out/"
+  output "out" {}
+}
+job "b" {
+  input "a" { source = "job://a/out" }
+  shell = "cat a/*"
+}
+END
+		mkdir in; for i in 1 2; do cp $i.in in; agent run -on ssh:h1 p.hcl 2> ../err; grep '^..in$' ../err; done`, "1\n1.in\n1\n2\n2.in\n"},
+	{"host cache", []string{""}, `head -c 70M /dev/urandom > ../db; cached() { ssh -n h1 'find c/h1 -size +1M -printf "%i\n"' | tail -n +2; }
+		for i in 1 2; do
+			echo $i > new; agent run -on ssh:h1 -host-cache c -with ../db -- 'wc -c < ../db; cat new'; cached > ../cached$i
+		done; cmp ../cached1 ../cached2; wc -l < ../cached2`, "73400320\n1\n73400320\n2\n1\n"},
 	{"standing pool", []string{"", ""}, `agent dev -clients 1 -data-dir ../dev -http-port 0 -rpc-port 0 -gossip-port 0 &> ../log &
 		await 'grep -qs "^ready at" ../log'; export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' ../log)
 		agent pool apply - > /dev/null <<'END'
