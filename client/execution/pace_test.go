@@ -24,7 +24,8 @@ func TestStartsArePaced(t *testing.T) {
 		c.Tick(now, func(*Run) time.Duration { return time.Minute })
 		fx := effects(c, now)
 		if next, _ := c.NextStart(now); len(fx.Start) != step.starts || next.Sub(t0) != step.next {
-			t.Fatalf("at %v: got %d starts and the next at %v, want %d and %v", step.at, len(fx.Start), next.Sub(t0), step.starts, step.next)
+			t.Fatalf("at %v: got %d starts and the next at %v, want %d and %v", step.at, len(fx.Start), next.Sub(t0),
+				step.starts, step.next)
 		}
 		for _, e := range fx.Start {
 			if !e.Started.Equal(now) || e.Stop != StopNone {

@@ -76,7 +76,8 @@ func (e *Executor) handleMessage(m *wire.FromServer) {
 		core.Kill(b.Kill, now)
 	case *wire.FromServer_TakeBack:
 		dropped := core.Retract(sheaf.RunID(b.TakeBack.GetRun()), b.TakeBack.GetGeneration(), b.TakeBack.GetMost())
-		e.Link.Send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: b.TakeBack.GetId(), Dropped: dropped}}})
+		e.Link.Send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: &wire.TakenBack{Id: b.TakeBack.GetId(),
+			Dropped: dropped}}})
 	case *wire.FromServer_Answers:
 		if b.Answers.GetExecutor() != "" { // a transient client has pushed these results
 			e.Holder.Acked(b.Answers)

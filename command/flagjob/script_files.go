@@ -33,7 +33,8 @@ var (
 // attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
 // task finds them under their relative paths, and reuse compares them.
 func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Source) error {
-	s := scriptSearch{dir: b.dir, task: t, refs: taskReferences(t, src.Dir, b.Env), tried: map[triedGlob]bool{}, journals: map[string]string{}}
+	s := scriptSearch{dir: b.dir, task: t, refs: taskReferences(t, src.Dir, b.Env), tried: map[triedGlob]bool{},
+		journals: map[string]string{}}
 	jobspecName := filepath.Base(src.Name) // editing one job must not affect the others
 	s.skip = slices.Concat(linkNames(j, t), []string{jobspecName}, b.dir.linked)
 	return s.run()

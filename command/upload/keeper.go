@@ -53,7 +53,8 @@ type keptUpload struct {
 // NewKeeper returns a keeper that watches the nodes until ctx is done or Close is called. warn gets the reasons why lost packs
 // cannot be sent.
 func NewKeeper(ctx context.Context, client *api.Client, warn func(error)) *Keeper {
-	k := &Keeper{client: client, warn: warn, done: make(chan struct{}), sent: map[string]bool{}, obsolete: map[string]bool{}, originals: map[string]*io.SectionReader{}}
+	k := &Keeper{client: client, warn: warn, done: make(chan struct{}), sent: map[string]bool{},
+		obsolete: map[string]bool{}, originals: map[string]*io.SectionReader{}}
 	ctx, k.stop = context.WithCancel(ctx)
 	go k.watchLoop(ctx)
 	return k

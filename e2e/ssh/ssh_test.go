@@ -164,7 +164,8 @@ job "b" {
 }
 END
 		mkdir in; for i in 1 2; do cp $i.in in; agent run -on ssh:h1 p.hcl 2> ../err; grep '^..in$' ../err; done`, "1\n1.in\n1\n2\n2.in\n"},
-	{"host cache", []string{""}, `head -c 70M /dev/urandom > ../db; cached() { ssh -n h1 'find c/h1 -size +1M -printf "%i\n"' | tail -n +2; }
+	{"host cache", []string{""}, `head -c 70M /dev/urandom > ../db
+		cached() { ssh -n h1 'find c/h1 -size +1M -printf "%i\n"' | tail -n +2; }
 		for i in 1 2; do
 			echo $i > new; agent run -on ssh:h1 -host-cache c -with ../db -- 'wc -c < ../db; cat new'; cached > ../cached$i
 		done; cmp ../cached1 ../cached2; wc -l < ../cached2`, "73400320\n1\n73400320\n2\n1\n"},

@@ -30,7 +30,7 @@ def _by_file(array: Any, root: Any) -> Any:
     """Returns the reduction of a view of a numpy.memmap to its place in the file."""
     def remap(kind: Any, path: str, mode: str, shape: Any, dtype: Any, offset: int, strides: Any) -> Any:  # it travels by value
         import numpy
-        whole = numpy.memmap(path, "u1", mode)  # type: ignore[call-overload, unused-ignore]
+        whole = numpy.memmap(path, "u1", mode)
         view = numpy.ndarray.__new__(kind, shape, dtype, whole, offset, strides)
         getattr(view, "__dict__", {}).update(vars(whole), offset=offset)
         return view

@@ -273,7 +273,7 @@ class Worker:
         self.lib, self.cwd, self.version = lib, os.getcwd(), "%d.%d" % sys.version_info[:2]
         self.main_classes = set(self.task["main_classes"])
         self.taps = calls.Tap(1), calls.Tap(2)
-        sys.stdout, sys.stderr = (io.TextIOWrapper(tap, "utf-8", "backslashreplace", write_through=True)  # type: ignore[arg-type]
+        sys.stdout, sys.stderr = (io.TextIOWrapper(tap, "utf-8", "backslashreplace", write_through=True)
                                   for tap in self.taps)
         if hasattr(os, "register_at_fork"):
             os.register_at_fork(after_in_child=lambda: self.hold(False))

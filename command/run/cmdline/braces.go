@@ -98,7 +98,8 @@ func (c *Command) checkPositions() error {
 		for item := range c.list.Len() {
 			first, end := c.list.Members(item)
 			if count := end - first; p.column >= count {
-				return sheaf.Invalid.Errorf("%s has no value in the task of %q, which gets only %d of the items", p.text, c.list.Name(item), count).
+				return sheaf.Invalid.Errorf("%s has no value in the task of %q, which gets only %d of the items", p.text,
+					c.list.Name(item), count).
 					WithHintf("add the missing items, or write {} for all of a task; for a literal %s write {%[1]s}", p.text)
 			}
 		}

@@ -57,7 +57,8 @@ type Checkpoints struct {
 
 // Checkpoints begins the revision of checkpoints: call Revise for each task and then Save, before any task starts.
 func (p *Progress) Checkpoints() (*Checkpoints, error) {
-	c := &Checkpoints{progress: p, file: filepath.Join(p.run.dir, derivedFile), finder: newNamedFinder(p.run.paths), states: map[string]derivedState{}}
+	c := &Checkpoints{progress: p, file: filepath.Join(p.run.dir, derivedFile), finder: newNamedFinder(p.run.paths),
+		states: map[string]derivedState{}}
 	data, err := os.ReadFile(c.file)
 	if p.startsOver || errors.Is(err, fs.ErrNotExist) {
 		return c, nil

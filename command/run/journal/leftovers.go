@@ -132,7 +132,8 @@ func (o *outputSet) handleLeftovers(prune bool) {
 		remedy = "they were edited, or cannot be removed: remove them yourself"
 	}
 	warnings := ofFailed.appendTo(nil, "items that failed still have %s from an earlier run", "output")
-	warnings = leftovers.appendTo(warnings, "kept %s that earlier runs wrote, but that a new run on these items would not\n"+remedy, "output")
+	warnings = leftovers.appendTo(warnings,
+		"kept %s that earlier runs wrote, but that a new run on these items would not\n"+remedy, "output")
 	o.run.opts.warnAll(warnings)
 }
 

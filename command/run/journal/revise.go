@@ -25,7 +25,8 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 	h, plan, p := &r.earlier.history, r.run.plan, r.progress
 	r.found.hadSuccess = make([]bool, plan.Items)
 	if plan.Batches {
-		r.batcher = &batcher{plan: plan, list: r.list, history: h, resized: r.resized, labels: make([]int32, plan.Items), lost: map[uint64]int32{}}
+		r.batcher = &batcher{plan: plan, list: r.list, history: h, resized: r.resized, labels: make([]int32, plan.Items),
+			lost: map[uint64]int32{}}
 	}
 	hasVoid, number := false, 0
 	h.visit(r.next.keepName, func(s *success) {

@@ -40,7 +40,8 @@ type rewrite struct {
 // beginRewrite writes the entries that precede the successes.
 func beginRewrite(c *comparer, rec *Recorder, head header, states []State, parts []*part) (_ *rewrite, err error) {
 	r, mode := c.run, c.run.opts.Mode
-	w := &rewrite{run: r, earlier: c.earlier, list: c.list, products: c.products, recorder: rec, outputs: rec.outputs, voided: map[uint64]bool{}}
+	w := &rewrite{run: r, earlier: c.earlier, list: c.list, products: c.products, recorder: rec, outputs: rec.outputs,
+		voided: map[uint64]bool{}}
 	w.outputs.counting = map[uint64]bool{}
 	discardsStdout := mode == All || (mode == Resume && c.change.all != "")
 	if head.Generation, err = rec.stdout.open(r.dir, &c.earlier.history, discardsStdout, r.opts.DryRun); err != nil {

@@ -23,7 +23,8 @@ type traceStore struct {
 }
 
 func newTraceStore(r *run, log *appender, c *copies) *traceStore {
-	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{}, onNetwork: map[string]bool{}}
+	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{},
+		onNetwork: map[string]bool{}}
 }
 
 // add stores the sets that have come with a trace.

@@ -29,7 +29,8 @@ type taskCheck struct {
 // Check returns the files of a partition that Move has to move, or an error if any of them must not be. A file is replaced only if the
 // task has seen it, or if the same command has written all of it for the same items.
 func (r *Receiver) Check(task Task, files []File) (moves []File, err error) {
-	c := taskCheck{receiver: r, tree: r.tree, author: task.Author, own: map[string]bool{}, links: map[string]bool{}, written: map[string]string{}}
+	c := taskCheck{receiver: r, tree: r.tree, author: task.Author, own: map[string]bool{}, links: map[string]bool{},
+		written: map[string]string{}}
 	for _, p := range task.Own {
 		c.own[p] = true
 	}
@@ -62,7 +63,8 @@ func (c *taskCheck) check(f *File) (needsMove bool, err error) {
 	if !f.isDir() {
 		f.destination = c.tree.Resolve(f.Path, f.Link != "" || f.Replaced)
 		if other, taken := c.written[f.destination]; taken {
-			reason := fmt.Sprintf("the task has also written %q, which is the same file on this machine; use only one of the two names", other)
+			reason := fmt.Sprintf("the task has also written %q, which is the same file on this machine; "+
+				"use only one of the two names", other)
 			return false, &KeptError{f.Path, reason}
 		}
 		c.written[f.destination] = f.Path

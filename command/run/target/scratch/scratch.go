@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
