@@ -27,8 +27,8 @@ import (
 
 // flagSamples has a value for each flag of the commands that take a job or a run. A boolean flag needs none.
 var flagSamples = map[string]string{
-	"agent-binary": "missing",
-	"address":      "$ADDR/other", "token": "secret", "namespace": "team", "region": "us", "t": "x",
+	"agent-binary": "missing", "host-cache": "cache", "rate": "0/s",
+	"address": "$ADDR/other", "token": "secret", "namespace": "team", "region": "us", "t": "x",
 	"ca-cert": "missing.pem", "client-cert": "missing.pem", "client-key": "missing.pem", "tls-server-name": "server",
 	"var": "v=2", "var-file": "v.vars", "param": "p=2", "image": "alpine", "wasm": "m.wasm", "name": "other", "count": "7",
 	"input": "more:/more", "glob": "/*.md", "base-path": "/in/sub", "batch-size": "5", "output": "extra:/extra", "env": "A=1",

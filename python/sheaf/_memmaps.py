@@ -28,7 +28,7 @@ def mapping(value: Any) -> Any:
 
 def _by_file(array: Any, root: Any) -> Any:
     """Returns the reduction of a view of a numpy.memmap to its place in the file."""
-    def remap(kind: Any, path: str, mode: str, shape: Any, dtype: Any, offset: int, strides: Any) -> Any:  # it travels by value
+    def remap(kind: Any, path: str, mode: Any, shape: Any, dtype: Any, offset: int, strides: Any) -> Any:  # it travels by value
         import numpy
         whole = numpy.memmap(path, "u1", mode)
         view = numpy.ndarray.__new__(kind, shape, dtype, whole, offset, strides)

@@ -66,4 +66,4 @@ def test_named_keywords_are_accepted():
     # Flags are parsed in their order, so the last one is the first that is unknown.
     values = dict.fromkeys(sorted(names), 1) | {"on": "local", "env": "A=1", "memory": "1G", "max_memory": "1G", "interpreter": "python3"}
     with pytest.raises(TypeError, match="unexpected keyword argument 'unknown'"):
-        sheaf.map(abs, [1], **values, unknown=1)
+        sheaf.map(abs, [1], **{**values, "rate": "1/s"}, unknown=1)

@@ -61,7 +61,7 @@ from sheaf._resume import Survey, code_parts
 def digest(function):
     survey = Survey()
     survey.dump_function(function), survey.state()
-    return code_parts(function, survey, {})
+    return code_parts(function, survey, (), {})
 def run(): return list(sheaf.map(lambda i: (calls[i](), os.urandom(4)), range(len(calls)), resume="v1", jobs=1, quiet=True))
 first, unseen = run(), []
 assert first == run() and {value for value, _ in first} == {1}, first

@@ -69,7 +69,7 @@ def test_memmap_is_shared():
 
 
 def test_memmap_is_copied_to_other_machines(capsys):
-    sheaf._state.Survey(local=False).dumps(numpy.memmap("out", "i4", "w+", shape=2))
+    sheaf._memmaps.Sharer(types.SimpleNamespace(local=False, in_place=False)).reduce(numpy.memmap("out", "i4", "w+", shape=2))
     assert "what they write to it is lost" in capsys.readouterr().err
 
 

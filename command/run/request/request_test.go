@@ -22,7 +22,7 @@ func TestRejectedFlags(t *testing.T) {
 		"a --prune -- cat":                  "-prune",
 		"a --resume --only-failed -- cat":   "-only-failed",
 		"a --with missing -- cat":           "missing",
-		"a --detach -- cat":                 "-detach",
+		"a --rate 20 -- cat":                "-rate",
 		"a --feed -- cat":                   "-feed",
 		"a --python --conda env.yml -- cat": "-conda",
 		"a --image x.sif -- cat":            "x.sif",
