@@ -18,6 +18,9 @@ const maxCommandBytes = 1 << 10
 // withStatus calls run while the command keeps its status file, through which `agent job` finds and stops it. With -detach it starts the
 // command again in the background instead, where it gets here a second time.
 func withStatus(ctx context.Context, env target.Env, req *request.Request, run func(context.Context, target.Env) error) error {
+	if req.Output.DryRun && !req.Remote.Detach {
+		env.UI.WarnIgnored(env.Command, "with -dry-run", "detach")
+	}
 	if req.Feed || req.Output.DryRun || req.Remote.Detach {
 		return run(ctx, env)
 	}
