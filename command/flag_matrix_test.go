@@ -173,6 +173,9 @@ func TestEveryFlagTakesEffectOrIsReported(t *testing.T) {
 				if c.InheritedFlags().Lookup(f.Name) != nil && strings.HasPrefix(mode, "-detach -") {
 					continue // these modes differ only in the split
 				}
+				if name == "run" && f.Name == "detach" && !strings.Contains(mode, "-dry-run") {
+					continue // its process would outlive the cell; the scripts of e2e/run test it
+				}
 				if !slices.Contains(unobservableFlags, f.Name) && !slices.Contains(strings.Fields(mode), "-"+f.Name) {
 					r.checkCell(t, name, mode, f, baseEffect)
 				}

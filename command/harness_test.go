@@ -31,6 +31,9 @@ func TestMain(m *testing.M) {
 	if handled, code := builtin.PluginMain(os.Args[1:]); handled {
 		os.Exit(code)
 	}
+	if os.Getenv("SHEAF_DETACHED") != "" { // `agent run -detach` starts this binary again, which must not repeat the tests
+		os.Exit(Main("", os.Args[1:]))
+	}
 	state, err := os.MkdirTemp("", "state-") // of local runs
 	if err == nil {
 		err = os.Setenv("XDG_STATE_HOME", state)
