@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -50,8 +51,20 @@ type Tail struct {
 	offset int64
 }
 
-// CopyNew copies what the file has gained since the last call. It opens the file each time, because NFS shows new data only then.
-func (t *Tail) CopyNew() error {
+// StderrSize returns how much the command of the record in path has printed to stderr. It is 0 unless the command is detached.
+func StderrSize(path string) int64 {
+	info, err := os.Stat(filepath.Join(path, StderrFile))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// CopyNew copies what the file has gained since the last call.
+func (t *Tail) CopyNew() error { return t.CopyUpTo(math.MaxInt64) }
+
+// CopyUpTo is CopyNew for the bytes before end. It opens the file each time, because NFS shows new data only then.
+func (t *Tail) CopyUpTo(end int64) error {
 	f, err := os.Open(t.Path)
 	if err != nil {
 		return err
@@ -60,7 +73,7 @@ func (t *Tail) CopyNew() error {
 	if _, err := f.Seek(t.offset, io.SeekStart); err != nil {
 		return err
 	}
-	n, err := io.Copy(t.To, f)
+	n, err := io.Copy(t.To, io.LimitReader(f, end-t.offset))
 	t.offset += n
 	return err
 }

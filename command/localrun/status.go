@@ -39,15 +39,17 @@ const Silent sheaf.RunStatus = "silent"
 // Info is the content of a status file. Its JSON form extends that of a run on a cluster.
 type Info struct {
 	sheaf.RunStub
-	Host      string    `json:"host"`
-	Dir       string    `json:"directory"`
-	Command   string    `json:"command"`
-	Continue  string    `json:"continue,omitempty"` // the command that continues the run, if one can
-	Detached  bool      `json:"detached,omitempty"`
-	OnCluster bool      `json:"on_cluster,omitempty"` // a standing cluster has the run too
-	Failures  []string  `json:"first_failures,omitempty"`
-	ExitCode  int       `json:"exit_code"` // of the command, once it has ended
-	Updated   time.Time `json:"updated"`
+	Host      string   `json:"host"`
+	Dir       string   `json:"directory"`
+	Command   string   `json:"command"`
+	Continue  string   `json:"continue,omitempty"` // the command that continues the run, if one can
+	Detached  bool     `json:"detached,omitempty"`
+	OnCluster bool     `json:"on_cluster,omitempty"` // a standing cluster has the run too
+	Failures  []string `json:"first_failures,omitempty"`
+	ExitCode  int      `json:"exit_code"` // of the command, once it has ended
+	// EarlyStderr is how many bytes a detached command had printed to stderr when it submitted its run.
+	EarlyStderr int64     `json:"early_stderr_bytes,omitempty"`
+	Updated     time.Time `json:"updated"`
 }
 
 // Record is the directory of a command, with the status that was last read from it.

@@ -62,6 +62,7 @@ func (w *Writer) Submitted(id sheaf.RunID, counts sheaf.PartitionCounts, continu
 		info.ID, info.Partitions, info.Continue = id, counts, continuation
 		info.Name = string(id[:max(strings.LastIndexByte(string(id), '-'), 0)])
 		info.Submitted = time.Now()
+		info.EarlyStderr = StderrSize(w.path)
 	})
 	w.write()
 }

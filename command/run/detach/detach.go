@@ -114,8 +114,12 @@ func awaitSubmission(ctx context.Context, ui *output.UI, cmd *exec.Cmd, path str
 			return nil, errors.Join(&exit.Error{Code: exit.Interrupted}, localrun.RequestStop(path))
 		case <-time.After(submitPoll):
 		}
+		end := localrun.StderrSize(path) // measured first: if there is no record afterwards, it has no output of tasks
 		record, err := localrun.Read(path)
-		_ = stderr.CopyNew() // a closed stderr must not hide the ID
+		if err == nil {
+			end = record.EarlyStderr
+		}
+		_ = stderr.CopyUpTo(end) // a closed stderr must not hide the ID
 		if err == nil {
 			return record, nil
 		}
