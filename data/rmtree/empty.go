@@ -8,10 +8,17 @@ func Empty(dir int) (bool, error) {
 		return false, err
 	}
 	var buf [4096]byte
-	n, err := unix.Getdents(dir, buf[:])
-	if err != nil {
-		return false, err
+	for { // a signal can end a read after "." alone
+		n, err := unix.Getdents(dir, buf[:])
+		if err != nil {
+			return false, err
+		}
+		if n == 0 {
+			return true, nil
+		}
+		_, _, names := unix.ParseDirent(buf[:n], 1, nil)
+		if len(names) > 0 {
+			return false, nil
+		}
 	}
-	_, _, names := unix.ParseDirent(buf[:n], 1, nil)
-	return len(names) == 0, nil
 }
