@@ -11,7 +11,7 @@ import (
 // Print prints the status for people.
 func (s Info) Print(ui *output.UI) {
 	ui.Printf("%s  %s\n", s.ID, s.Progress())
-	ui.Printf("%s\n", output.Escape(s.Command))
+	ui.Printf("command: %s\n", output.Escape(s.Command))
 	ui.Printf("started %s ago on %s, in %s\n", output.Duration(time.Since(s.Submitted)), output.Escape(s.Host), output.Escape(s.Dir))
 	for _, failure := range s.Failures {
 		ui.Printf("failed: %s\n", output.Escape(failure))
