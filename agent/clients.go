@@ -160,7 +160,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 			conf.DataDir = dataPath(a.conf.DataDir, fmt.Sprintf("client-%d", i+1))
 		}
 	}
-	conf.Unattended = a.opts.Job != nil
+	conf.StopsOnFullDisk = a.opts.Job != nil
 	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
 	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) && a.opts.Job != nil { // these outlive a local run
 		conf.SetupDir, conf.ImageDir = filepath.Join(dir, "sheaf", "setup"), filepath.Join(dir, "sheaf", "images")

@@ -69,8 +69,8 @@ type Config struct {
 	DataDir string
 	// Unsynced means that DataDir has to survive only the end of the process, not a power failure.
 	Unsynced bool
-	// Unattended means that the client is part of a command. Like a transient one, it fails if its disk stays full.
-	Unattended bool
+	// StopsOnFullDisk makes the client fail if its disk stays full, as a transient one does. It is for a client within a user's command.
+	StopsOnFullDisk bool
 
 	// Resources override the fingerprint's measurements, field by field.
 	Resources sheaf.Resources
@@ -112,11 +112,11 @@ type Config struct {
 
 	// CacheBytes bounds the cache of files fetched from elsewhere, and separately the environments of setups; 0 is DefaultCache.
 	CacheBytes int64
-	// CacheDir, if set, has that cache instead of DataDir. No other client may use it meanwhile.
+	// CacheDir is where fetched files are cached. No other client may use it concurrently. Default: under DataDir.
 	CacheDir string
-	// SetupDir, if set, has the environments of setups instead of DataDir. Clients of one user may share it.
+	// SetupDir is where the environments of setups are stored. Clients of one user may share it. Default: under DataDir.
 	SetupDir string
-	// ImageDir has the images of the driver apptainer, if that runs in process. Default: in its state directory.
+	// ImageDir is where the apptainer driver stores images, if it runs in process. Default: under the driver's state directory.
 	ImageDir string
 
 	// DiskLimits sets how full the disk of DataDir may get before the client frees space; zero fields are DefaultDiskLimits.
@@ -153,7 +153,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
-			return c, fmt.Errorf("name the node after its host: %w", err)
+			return c, fmt.Errorf("get hostname: %w", err)
 		}
 		c.Name = host
 	}

@@ -143,7 +143,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 			Node:            c.id,
 			CachedBytes:     fileCache.BytesByOrigin,
 			Paused:          throttle.Paused,
-			StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.Unattended,
+			StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.StopsOnFullDisk,
 			FreeDisk:        func() { _, _ = fileCache.Shrink(math.MaxInt64) }, // the link notices if that was not enough
 		},
 		Dir:           c.dir,

@@ -38,22 +38,35 @@ func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
 	return c
 }
 
-// findLocalRun returns the record that answers for the name of a run, or nil if an agent does.
+// findLocalRun returns the record of the run with this name, or nil if the command must query an agent instead.
 func (e *env) findLocalRun(name string) (*localrun.Record, error) {
+	if name == localrun.Here { // no agent knows the working directory
+		return localrun.Find(name)
+	}
 	selectsAgent := e.conn.Flags.Address != "" || e.conn.Flags.Region != ""
-	if name == "last" || (selectsAgent && name != localrun.Here) {
+	if selectsAgent || name == "last" { // the connection resolves "last", which may be a run of `agent job run`
 		return nil, nil
 	}
 	r, err := localrun.Find(name)
-	if r == nil || name == localrun.Here || r.Detached {
-		return r, err
+	if err != nil || r == nil {
+		return nil, err
 	}
-	// An agent knows more than the record: that of a cluster, or that of the last local run if its data can be opened.
-	canOpen := r.Ended != nil || (r.IsRunning() && r.IsOnThisHost())
-	if r.OnCluster || (canOpen && e.conn.LocalRun(name) != nil) {
+	if e.prefersAgent(r, name) {
 		return nil, nil
 	}
 	return r, nil
+}
+
+// prefersAgent reports whether an agent has more details about a run than its record.
+func (e *env) prefersAgent(r *localrun.Record, name string) bool {
+	switch {
+	case r.Detached: // only the record has its output and its exit code
+		return false
+	case r.OnCluster:
+		return true
+	}
+	canOpenData := r.Ended != nil || (r.IsRunning() && r.IsOnThisHost())
+	return canOpenData && e.conn.LocalRun(name) != nil
 }
 
 // printLocalStatus is `job status` for a record.

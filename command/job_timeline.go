@@ -29,37 +29,41 @@ func (e *env) jobTimeline() *cobra.Command {
 			if ok, err := e.ui.Encode(timeline); ok {
 				return err
 			}
-			if timeline.Start == nil {
-				e.ui.Hintf("no partition is running or has run to its end")
-				return nil
-			}
-			span := timeline.End.Sub(*timeline.Start)
-			peak := 1
-			counts := make([][]int, len(timeline.Lanes))
-			for i, lane := range timeline.Lanes {
-				counts[i] = concurrency(timeline, lane)
-				peak = max(peak, slices.Max(counts[i]))
-			}
-			e.ui.Printf("%s to %s, %s; a full bar means %s at once\n", timeline.Start.Local().Format(time.DateTime),
-				timeline.End.Local().Format(time.TimeOnly), output.Duration(span), output.Count(peak, "partition"))
-			rows := [][]string{{"NODE", "ENDED", "FAILED", "NOW", ""}}
-			for i, lane := range timeline.Lanes {
-				rows = append(rows, []string{cmp.Or(lane.Name, output.NodeID(lane.Node)), strconv.Itoa(lane.Ended),
-					strconv.Itoa(lane.Failed), strconv.Itoa(lane.Now),
-					"|" + sparkline(counts[i], peak) + "|"})
-			}
-			if err := e.ui.Table(rows); err != nil {
-				return err
-			}
-			if timeline.Others > 0 {
-				e.ui.Hintf("%s ran on other nodes", output.Count(timeline.Others, "partition"))
-			}
-			return nil
+			return printTimeline(e.ui, timeline)
 		})
 }
 
-// concurrency returns how many attempts ran in each of a lane's timelineWidth time slots.
-func concurrency(t api.Timeline, lane api.TimelineLane) []int {
+func printTimeline(ui *output.UI, timeline api.Timeline) error {
+	if timeline.Start == nil {
+		ui.Hintf("no partition is running or has run to its end")
+		return nil
+	}
+	peak := 1
+	counts := make([][]int, len(timeline.Lanes))
+	for i, lane := range timeline.Lanes {
+		counts[i] = attemptsPerColumn(timeline, lane)
+		peak = max(peak, slices.Max(counts[i]))
+	}
+	start, end := timeline.Start.Local(), timeline.End.Local()
+	ui.Printf("%s to %s, %s; a full bar means %s within its time\n", start.Format(time.DateTime), end.Format(time.TimeOnly),
+		output.Duration(end.Sub(start)), output.Count(peak, "partition"))
+	rows := [][]string{{"NODE", "ENDED", "FAILED", "NOW", ""}}
+	for i, lane := range timeline.Lanes {
+		rows = append(rows, []string{cmp.Or(lane.Name, output.NodeID(lane.Node)), strconv.Itoa(lane.Ended),
+			strconv.Itoa(lane.Failed), strconv.Itoa(lane.Now), "|" + sparkline(counts[i], peak) + "|"})
+	}
+	if err := ui.Table(rows); err != nil {
+		return err
+	}
+	if timeline.Others > 0 {
+		ui.Hintf("%s ran on other nodes", output.Count(timeline.Others, "partition"))
+	}
+	return nil
+}
+
+// attemptsPerColumn returns how many attempts of a lane ran within each column, concurrently or one after another. A large run has only
+// counts by bucket; a column then shows its fullest bucket.
+func attemptsPerColumn(t api.Timeline, lane api.TimelineLane) []int {
 	counts := make([]int, timelineWidth)
 	if t.BucketMs > 0 {
 		for i, n := range lane.Busy {

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/jobspec"
@@ -78,7 +79,8 @@ func (e *env) warnNamespaceFlag(c *cobra.Command, job *sheaf.Job) {
 
 func (e *env) jobValidate() *cobra.Command {
 	b := e.newBuilder()
-	c := newCommand("validate FILE", "Check a jobspec offline", "Checks a jobspec without an agent; - reads stdin.",
+	c := newCommand("validate FILE", "Check a jobspec offline",
+		"Checks a jobspec; - reads stdin. It needs no agent, but asks one about drivers that are not built in.",
 		func(c *cobra.Command, args []string) error {
 			jobs, err := b.LoadAll(c.Context(), args[0], false)
 			if err != nil {
@@ -139,7 +141,7 @@ func (e *env) format() *cobra.Command {
 				}
 			}
 			if check && changed > 0 {
-				return exit.Usagef("%d files are not formatted: run `agent fmt` on them", changed)
+				return exit.Usagef("not formatted: %s\nrun `agent fmt` without -check", output.Count(changed, "file"))
 			}
 			return nil
 		})
@@ -169,7 +171,7 @@ func (e *env) jobInit() *cobra.Command {
 				return err
 			}
 			e.ui.Println(path)
-			e.ui.Hintf("see what it would run: agent job plan %s", path)
+			e.ui.Hintf("see what it would run: agent job plan %s", output.ShellQuote(path))
 			return nil
 		})
 	c.Flags().StringVar(&template, "template", "glob", "the `KIND` of example: "+strings.Join(jobspec.TemplateNames(), ", "))
@@ -204,7 +206,6 @@ func (e *env) jobConvert() *cobra.Command {
 			}
 			if len(notes) > 0 {
 				e.ui.Println()
-
 			}
 			spec := jobspec.Write(job)
 			if _, err := e.ui.Stdout.Write(spec); err != nil {

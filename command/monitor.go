@@ -60,7 +60,7 @@ func (e *env) monitor() *cobra.Command {
 // printLogRecord prints a log record and ignores heartbeats.
 func printLogRecord(ui *output.UI, record api.LogLine) error {
 	if record.Dropped > 0 {
-		ui.Hintf("%s are missing: the connection was too slow", output.Count(record.Dropped, "record"))
+		ui.Hintf("dropped %s: the connection was too slow", output.Count(record.Dropped, "record"))
 	}
 	if record.Message == "" && record.Level == "" {
 		return nil

@@ -31,9 +31,12 @@ func poolApply(e *env) *cobra.Command {
 			"  pool \"spot\" {\n    max = 20\n    node {\n      cores  = 8\n      memory = \"32GiB\"\n    }\n"+
 			"    launcher \"slurm\" { sbatch = [\"-p\", \"short\"] }\n  }",
 		func(ctx context.Context, client *api.Client, file string) error {
-			src, err := userfile.Read(file, e.ui.Stdin, launch.MaxFile)
+			src, err := userfile.Read(file, e.ui.Stdin, launch.MaxFile+1)
 			if err != nil {
 				return exit.Usagef("%v", err)
+			}
+			if len(src) > launch.MaxFile {
+				return exit.Usagef("%q is larger than the limit of %s", file, output.Bytes(int64(launch.MaxFile)))
 			}
 			pools, err := launch.ParsePools(file, userfile.ToUTF8(src))
 			if err != nil {

@@ -15,8 +15,8 @@ func (e *env) regionAccept() *cobra.Command {
 	return e.apiCommand("accept REGION", "Accept work again from a region that was restored",
 		"After a region was restored from a snapshot, or rebuilt as another cluster, it may have forgotten runs whose outputs are "+
 			"stored here.\n"+
-			"So this region accepts no work from it until you accept its state. Then it deletes the outputs of runs that the other "+
-			"one no longer knows.",
+			"This region rejects work from REGION until you run this command. It then deletes its stored outputs of runs that "+
+			"REGION no longer knows.",
 		func(ctx context.Context, client *api.Client, region string) error {
 			if err := client.AcceptRegion(ctx, region); err != nil {
 				return err
@@ -67,10 +67,10 @@ func (e *env) regionRemove() *cobra.Command {
 func describeLosses(region string, c api.RegionClaims) []string {
 	var lines []string
 	if c.Runs > 0 {
-		lines = append(lines, fmt.Sprintf("%s of this region have partitions in region %s", output.Count(c.Runs, "unfinished run"), region))
+		lines = append(lines, fmt.Sprintf("region %s holds partitions of %s of this region", region, output.Count(c.Runs, "unfinished run")))
 	}
 	if c.Assigned > 0 {
-		lines = append(lines, fmt.Sprintf("%s that it has will run elsewhere, or fail if only region %s can read their inputs",
+		lines = append(lines, fmt.Sprintf("%s assigned to region %s will run elsewhere, or fail if only that region can read the inputs",
 			output.Count(c.Assigned, "partition"), region))
 	}
 	if c.Outputs > 0 {

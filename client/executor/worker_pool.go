@@ -35,14 +35,14 @@ type workerPool struct {
 	started   int                       // processes so far
 }
 
-// workerSlot is the executor's data of an [execution.Worker]. It has one process after another.
+// workerSlot is the executor's state for one reservation, an [execution.Worker]. Its process may be replaced.
 type workerSlot struct {
 	reservation *execution.Worker
 	space       *sandbox.WorkerSpace
 	process     *workerProcess       // nil if there is none
 	waiting     *execution.Execution // for the process to become ready, or to exit
 	startLog    []byte               // output of starts, for the stderr of the next execution
-	stopping    bool                 // the core waits for its end
+	stopping    bool                 // free the reservation when the process exits
 }
 
 // workerHistory is what has happened to the workers of one run on this node.
@@ -68,17 +68,17 @@ func (d *runData) checkWorkers() error {
 	return d.workers.startErr
 }
 
-// start gives x to its worker. plain would start it as a plain task. If the worker is not ready, x starts again when it is.
-func (w *workerPool) start(x *execution.Execution, plain *driverpb.Start) {
+// start sends x to its worker process. If none is ready, x waits, and start is called again. taskStart describes x as an ordinary task.
+func (w *workerPool) start(x *execution.Execution, taskStart *driverpb.Start) {
 	slot := w.slot(x)
 	p := slot.process
-	if p != nil && !p.failed && !p.matches(x, plain) {
+	if p != nil && !p.failed && !p.matches(x, taskStart) {
 		p.close()
 	}
 	if p != nil && p.acceptsRequests() {
 		w.reportEarlierWorker(p, x.Run)
 		w.writeStartLog(slot, x)
-		p.requests <- newWorkerRequest(x, plain, p.handled == 0)
+		p.requests <- newWorkerRequest(x, taskStart, p.handled == 0)
 		return
 	}
 	w.loop.Core.AwaitWorker(x)
@@ -89,7 +89,7 @@ func (w *workerPool) start(x *execution.Execution, plain *driverpb.Start) {
 	case runState(x.Run).workers.startErr != nil:
 		w.resume(slot)
 	default:
-		if err := w.startProcess(slot, x, plain); err != nil {
+		if err := w.startProcess(slot, x, taskStart); err != nil {
 			w.startFailed(x.Run, err.Error())
 			w.resume(slot)
 		}
@@ -180,16 +180,25 @@ func (w *workerPool) processEnded(p *workerProcess, output []byte, failure strin
 		p.setStartOutput(output)
 	}
 	if failure != "" && !p.closing && p.handled == 0 {
-		tail := strings.TrimSpace(runState(p.run).secrets.set.Mask(string(p.startOutput)))
-		if len(tail) > maxStartMessage {
-			_, tail, _ = strings.Cut(tail[len(tail)-maxStartMessage:], "\n")
-		}
-		w.startFailed(p.run, strings.TrimSpace(failure+"\n"+tail))
+		printed := strings.TrimSpace(runState(p.run).secrets.set.Mask(string(p.startOutput)))
+		w.startFailed(p.run, strings.TrimSpace(failure+"\n"+lastLines(printed, maxStartMessage)))
 	}
 	if slot.stopping {
 		w.free(slot.reservation)
 	}
 	w.resume(slot)
+}
+
+// lastLines returns the whole lines within the last limit bytes of text, or the end of the last line if that is longer.
+func lastLines(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	tail := text[len(text)-limit:]
+	if _, lines, found := strings.Cut(tail, "\n"); found {
+		return lines
+	}
+	return strings.ToValidUTF8(tail, "")
 }
 
 // startFailed counts a failed start.
@@ -205,29 +214,36 @@ func (w *workerPool) startFailed(r *execution.Run, reason string) {
 
 // requestEnded ends the execution that a process had. exited is nil if the process has not read the request.
 func (w *workerPool) requestEnded(p *workerProcess, x *execution.Execution, exited *driverpb.Exited, reusable bool) {
-	d := runState(x.Run)
-	if exited != nil {
-		p.handled++
-		if p.handled == 1 {
-			d.workers.failedStarts = 0
-		}
-	}
-	if !reusable {
-		p.failed = true
-	} else if p.handled == d.job.Task.Worker.MaxPartitions {
-		p.close()
+	p.recordRequest(runState(x.Run), exited != nil, reusable)
+	if x.Phase != execution.Running || x.Exited { // its end has been handled
+		return
 	}
 	switch {
-	case x.Phase != execution.Running || x.Exited:
 	case p.lost && !reusable:
 		w.exits.lose(x, "its driver's process ended while it ran")
 	case exited != nil:
 		w.exits.handle(exited)
 	case x.Stop != execution.StopNone:
 		w.exits.handle(&driverpb.Exited{Execution: x.ID, ExitCode: -1})
-	default: // it is not at fault, and starts again
+	default: // the worker never read the request, so retry it
 		w.loop.Core.AwaitWorker(x)
 		w.loop.Core.Staged(x, w.loop.Now)
+	}
+}
+
+// recordRequest updates a process after a request of the run d.
+func (p *workerProcess) recordRequest(d *runData, wasRead, reusable bool) {
+	if wasRead {
+		p.handled++
+		if p.handled == 1 {
+			d.workers.failedStarts = 0
+		}
+	}
+	limit := d.job.Task.Worker.MaxPartitions
+	if !reusable {
+		p.failed = true
+	} else if limit > 0 && p.handled >= limit {
+		p.close()
 	}
 }
 
@@ -244,7 +260,7 @@ func (w *workerPool) stop(x *execution.Execution) {
 	}
 }
 
-// free ends the process of a reservation, and then frees that.
+// free stops the reservation's process, if any, and releases the reservation once it has exited.
 func (w *workerPool) free(reservation *execution.Worker) {
 	slot, used := reservation.Data.(*workerSlot)
 	if used && slot.process != nil {
@@ -309,8 +325,8 @@ func (w *workerPool) driverClosed(d *driverpool.Driver) {
 // retire keeps the current processes of a job from serving any run but their own.
 func (w *workerPool) retire(job *sheaf.Job) {
 	for _, p := range w.processes {
-		theirs := runState(p.run).job
-		if theirs.Namespace == job.Namespace && theirs.Name == job.Name {
+		running := runState(p.run).job
+		if running.Namespace == job.Namespace && running.Name == job.Name {
 			p.slot.reservation.OutlivesRun = false
 		}
 	}

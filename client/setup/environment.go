@@ -22,7 +22,7 @@ const (
 	variablesFile = "sheaf.env"
 	// wrapperFile is the program of an environment that starts its tasks. It gets their command as its arguments.
 	wrapperFile = "sheaf.run"
-	// maxVariableBytes limits that file to half of what the kernel allows for one variable.
+	// maxVariableBytes limits variablesFile to half of what the kernel allows for one variable.
 	maxVariableBytes = 64 << 10
 )
 

@@ -2,6 +2,7 @@ package transfer
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -47,86 +48,109 @@ func Push(ctx context.Context, holder wire.NodesClient, st *store.Run, results *
 	if err != nil {
 		return nil, err
 	}
-	sendErr := stream.Send(&wire.PushRequest{Run: results.Run, Results: results})
-	w := pushWriter{bufio.NewWriterSize(writerFunc(func(b []byte) (int, error) {
-		for data := range slices.Chunk(b, bufferSize) {
-			if sendErr == nil {
-				sendErr = stream.Send(&wire.PushRequest{Data: slices.Clone(data)})
-				stall.Reset(stallTimeout)
-			}
-		}
-		return len(b), sendErr
-	}), bufferSize)}
-	var readErr error
-	sent := 0
-	for ; sent < len(results.Partition); sent++ {
-		var rec store.Record
-		k := resultKey(results, sent)
-		if rec, readErr = st.Record(k.Partition, k.Attempt); readErr != nil {
-			break
-		}
-		if rec.Trace, readErr = st.Trace(k); readErr != nil {
-			break
-		}
-		if len(rec.Trace) > 0 && w.Flush() == nil {
-			sendErr = stream.Send(&wire.PushRequest{Trace: rec.Trace, TracedResult: uint32(sent)})
-		}
-		if readErr = w.attempt(ctx, st, k, rec); readErr != nil {
-			break
-		}
-	}
-	_ = w.Flush() // after an error of the stream, the reply or its status has the reason
-	reply, err := stream.CloseAndRecv()
+	sender := &pushSender{stream: stream, stall: stall}
+	sent, readErr := sendResults(ctx, sender, st, results)
+	reply, err := stream.CloseAndRecv() // after an error of the stream, the reply or its status has the reason
 	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			err = cause
-		}
-		return nil, err
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	if readErr != nil && sendErr == nil && len(reply.GetAnswers().GetVerdict()) == sent {
+	stoppedAtUnreadable := readErr != nil && len(reply.GetAnswers().GetVerdict()) == sent
+	if stoppedAtUnreadable {
 		reply.Error, reply.Invalid = readErr.Error(), true
 	}
 	return reply, nil
+}
+
+// sendResults returns how many results it has sent, and why it could not read the next one. Errors of the stream stay in sender.
+func sendResults(ctx context.Context, sender *pushSender, st *store.Run, results *wire.Results) (sent int, readErr error) {
+	sender.send(&wire.PushRequest{Run: results.Run, Results: results})
+	w := pushWriter{bufio.NewWriterSize(sender, bufferSize), sender}
+	for ; sent < len(results.Partition); sent++ {
+		readErr = w.writeResult(ctx, st, resultKey(results, sent), sent)
+		if readErr != nil {
+			break
+		}
+	}
+	if w.Flush() != nil || sender.err != nil {
+		return sent, nil
+	}
+	return sent, readErr
 }
 
 func resultKey(results *wire.Results, i int) store.Key {
 	return store.Key{Partition: int(results.Partition[i]), Attempt: results.Attempt[i]}
 }
 
-type writerFunc func([]byte) (int, error)
+// pushSender sends the messages of a push, until the first error.
+type pushSender struct {
+	stream wire.Nodes_PushClient
+	stall  *time.Timer
+	err    error
+}
 
-// Write implements io.Writer.
-func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
+func (s *pushSender) send(req *wire.PushRequest) {
+	if s.err == nil {
+		s.err = s.stream.Send(req)
+		s.stall.Reset(stallTimeout)
+	}
+}
 
-// pushWriter writes the data of a push. Errors of its Writer persist, so not every write is checked.
-type pushWriter struct{ *bufio.Writer }
+// Write sends data.
+func (s *pushSender) Write(b []byte) (int, error) {
+	for data := range slices.Chunk(b, bufferSize) {
+		s.send(&wire.PushRequest{Data: slices.Clone(data)})
+	}
+	return len(b), s.err
+}
 
-func (w pushWriter) number(n int64) {
+// pushWriter encodes the data of a push. Errors of its Writer persist, so not every write is checked.
+type pushWriter struct {
+	*bufio.Writer
+	sender *pushSender
+}
+
+func (w pushWriter) writeNumber(n int64) {
 	_, _ = w.Write(binary.AppendUvarint(w.AvailableBuffer(), uint64(n)))
 }
 
-func (w pushWriter) attempt(ctx context.Context, st *store.Run, k store.Key, rec store.Record) error {
+// writeResult writes the result with this index in the push. Its trace precedes its data, in a message of its own.
+func (w pushWriter) writeResult(ctx context.Context, st *store.Run, k store.Key, index int) error {
+	rec, err := st.Record(k.Partition, k.Attempt)
+	if err != nil {
+		return err
+	}
+	trace, err := st.Trace(k)
+	if err != nil {
+		return err
+	}
+	if len(trace) > 0 {
+		_ = w.Flush() // the sender keeps the error
+		w.sender.send(&wire.PushRequest{Trace: trace, TracedResult: uint32(index)})
+	}
 	var failed []byte
 	if rec.Outcome != sheaf.OutcomeSucceeded {
-		failed, _ = st.FailedManifest(k) // few jobs keep it
-	}
-	for _, manifest := range [][]byte{failed, rec.Manifest} {
-		if err := w.files(st, k, manifest); err != nil {
+		failed, err = st.FailedManifest(k)
+		if err != nil && sheaf.ClassOf(err) != sheaf.NotFound { // few jobs keep it
 			return err
 		}
 	}
-	if err := w.log(ctx, st, k, false, rec.Stdout.Size); err != nil {
+	for _, manifest := range [][]byte{failed, rec.Manifest} {
+		if err := w.writeFiles(st, k, manifest); err != nil {
+			return err
+		}
+	}
+	if err := w.writeLog(ctx, st, k, false, rec.Stdout.Size); err != nil {
 		return err
 	}
-	return w.log(ctx, st, k, true, rec.Stderr.Size)
+	return w.writeLog(ctx, st, k, true, rec.Stderr.Size)
 }
 
-func (w pushWriter) files(st *store.Run, k store.Key, manifest []byte) error {
+func (w pushWriter) writeFiles(st *store.Run, k store.Key, manifest []byte) error {
 	m, err := output.Decode(manifest)
 	if err != nil {
 		return err
 	}
-	w.number(int64(len(manifest)))
+	w.writeNumber(int64(len(manifest)))
 	_, _ = w.Write(manifest)
 	for _, f := range m.Files {
 		if f.Link != "" || f.Size == 0 {
@@ -138,14 +162,14 @@ func (w pushWriter) files(st *store.Run, k store.Key, manifest []byte) error {
 		}
 		_, err = io.CopyN(w, from, f.Size)
 		if err = errors.Join(err, from.Close()); err != nil {
-			return fmt.Errorf("read file %q of output %q: %w", output.Clip(f.Path), f.Output, err)
+			return fmt.Errorf("send file %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 		}
 	}
 	return nil
 }
 
-func (w pushWriter) log(ctx context.Context, st *store.Run, k store.Key, stderr bool, size int64) error {
-	w.number(size)
+func (w pushWriter) writeLog(ctx context.Context, st *store.Run, k store.Key, stderr bool, size int64) error {
+	w.writeNumber(size)
 	if size == 0 {
 		return nil
 	}
@@ -155,25 +179,35 @@ func (w pushWriter) log(ctx context.Context, st *store.Run, k store.Key, stderr 
 	}
 	defer func() { _ = l.Close() }()
 	// A piece is written after the next one was read: the reader reports a wrong checksum only at the end.
-	var last store.Piece
-	for offset := int64(0); ; {
-		p, err := l.Next()
+	var pending store.Piece
+	var offset int64
+	for {
+		next, err := l.Next()
 		if errors.Is(err, io.EOF) {
-			p.Offset = size
-		} else if err != nil {
+			break
+		}
+		if err != nil {
 			return err
 		}
-		if last.Dropped > 0 || len(last.Data) > 0 {
-			w.number(last.Dropped)
-			w.number(int64(len(last.Data)))
-			if _, err := w.Write(last.Data); err != nil {
-				return err
-			}
+		if err := w.writePiece(pending); err != nil {
+			return err
 		}
-		last = store.Piece{Dropped: p.Offset - offset, Data: append(last.Data[:0], p.Data...)}
-		offset = p.Offset + int64(len(p.Data))
-		if err != nil && last.Dropped <= 0 {
-			return nil
-		}
+		pending = store.Piece{Dropped: next.Offset - offset, Data: append(pending.Data[:0], next.Data...)}
+		offset = next.Offset + int64(len(next.Data))
 	}
+	if err := w.writePiece(pending); err != nil {
+		return err
+	}
+	return w.writePiece(store.Piece{Dropped: size - offset}) // the gap at the end
+}
+
+// writePiece writes a gap and the data behind it, unless both are empty.
+func (w pushWriter) writePiece(p store.Piece) error {
+	if p.Dropped <= 0 && len(p.Data) == 0 {
+		return nil
+	}
+	w.writeNumber(p.Dropped)
+	w.writeNumber(int64(len(p.Data)))
+	_, err := w.Write(p.Data)
+	return err
 }

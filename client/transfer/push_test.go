@@ -63,9 +63,8 @@ func samplePush(t testing.TB, stderr string) (*wire.Results, []byte, *store.Run)
 
 func pushData(t testing.TB, r *store.Run) []byte {
 	var b bytes.Buffer
-	w := pushWriter{bufio.NewWriter(&b)}
-	rec, err := r.Record(pushedKey.Partition, pushedKey.Attempt)
-	noError(t, err, w.attempt(t.Context(), r, pushedKey, rec), w.Flush())
+	w := pushWriter{Writer: bufio.NewWriter(&b)}
+	noError(t, w.writeResult(t.Context(), r, pushedKey, 0), w.Flush())
 	return b.Bytes()
 }
 

@@ -240,3 +240,8 @@ func (r *Receiver) log(logs *store.Logs, stderr bool) error {
 	}
 	return err
 }
+
+type writerFunc func([]byte) (int, error)
+
+// Write implements io.Writer.
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }

@@ -1,7 +1,6 @@
 package download
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -54,17 +53,21 @@ func (d *Downloader) Provenance(ctx context.Context, run, path string, maxParts 
 	return nil
 }
 
+func isLog(f api.ProvenanceFile) bool { return f.Output == "" }
+
 type field struct{ name, value string }
 
 func provenanceFields(f api.ProvenanceFile) ([]field, error) {
 	var config strings.Builder
 	enc := json.NewEncoder(&config)
 	enc.SetEscapeHTML(false)
-	if err := enc.Encode(f.Config); err != nil {
-		return nil, err
+	if len(f.Config) > 0 {
+		if err := enc.Encode(f.Config); err != nil {
+			return nil, err
+		}
 	}
 	var size, digest, link, merge string
-	if isLog := f.Output == ""; !isLog {
+	if !isLog(f) {
 		size, digest, link = output.Bytes(f.Size), f.SHA256, f.Link
 		if f.Files > 0 {
 			size += " in " + output.Count(f.Files, "file")
@@ -94,11 +97,11 @@ func printPart(w io.Writer, f api.ProvenanceFile, p api.ProvenancePart) {
 	if f.Files > 0 {
 		extent = output.Bytes(p.Size) + " in " + output.Count(p.Files, "file")
 	}
-	if f.Output == "" {
+	if isLog(f) {
 		extent = "its output"
 	}
 	fmt.Fprintf(w, "partition %d, attempt %d, on %s: %s\n",
-		p.Partition, p.Attempt, output.NodeLabel(cmp.Or(p.NodeName, "?"), p.Node), extent)
+		p.Partition, p.Attempt, output.NodeLabel(p.NodeName, p.Node), extent)
 	if m := p.MadeBy; m != nil {
 		fmt.Fprintf(w, "  reused from partition %d of run %s\n", m.Partition, m.Run)
 	}

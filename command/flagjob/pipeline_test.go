@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"io"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -43,9 +44,13 @@ func TestGlobsAndDirectoriesAreAttached(t *testing.T) {
 		"big/1": half, "big/2": half, "out/old": "",
 		"a.db": "", "a.db-wal": "1", "a.db-shm": "1",
 	})
+	if err := os.Mkdir(filepath.Join(dir, "conf/empty"), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	for script, want := range map[string]string{
 		"for f in conf/*.cfg; do cat $f; done": "conf/a.cfg",
 		`cat "conf/$${x}.cfg"`:                 "conf/a.cfg",
+		"cat conf/*":                           "conf/a.cfg conf/b.txt",
 		"[ -d conf ]":                          "conf/a.cfg conf/b.txt",
 		"tool --dir=conf/":                     "conf/a.cfg conf/b.txt",
 		"bash lib/r.sh":                        "lib/c.sh lib/r.sh",

@@ -1,6 +1,7 @@
 package flagjob
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path"
@@ -12,7 +13,6 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 	"mvdan.cc/sh/v3/syntax"
 
-	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -25,8 +25,11 @@ var (
 	globStars    = regexp.MustCompile(`\*+`)
 )
 
-// scriptGlobs returns the words of a shell script in dir as globs, without those that it only prints or writes to, and the directories that
-// it creates. Other text has none.
+// errCannotAttach ends the walk of a glob whose matches cannot all be sent.
+var errCannotAttach = errors.New("cannot attach the matches of a glob")
+
+// scriptGlobs returns the words of a shell script in dir that may name its inputs, as globs, and the directories that it creates. It
+// returns nothing if text is not a shell script.
 func scriptGlobs(dir, text string) (globs, created []string) {
 	file, err := shellscript.Parse(text)
 	if err != nil {
@@ -34,38 +37,69 @@ func scriptGlobs(dir, text string) (globs, created []string) {
 	}
 	ignored := map[*syntax.Word]bool{}
 	syntax.Walk(file, func(n syntax.Node) bool {
+		for _, w := range nonInputWords(n) { // the walk visits them after n
+			ignored[w] = true
+		}
 		switch n := n.(type) {
-		case *syntax.Redirect:
-			ignored[n.Word], ignored[n.Hdoc] = n.Op != syntax.RdrIn, true
-		case *syntax.CaseItem:
-			for _, w := range n.Patterns {
-				ignored[w] = true
-			}
 		case *syntax.ParamExp:
 			return false
 		case *syntax.CallExpr:
-			for i, w := range n.Args {
-				switch command := n.Args[0].Lit(); {
-				case i == 0:
-					ignored[w] = len(n.Args) > 1
-				case command == "mkdir":
-					created = append(created, path.Clean(wordGlob(text, w.Parts, "", false)))
-				case command == "echo" || command == "printf":
-					ignored[w] = !strings.ContainsAny(w.Lit(), "*?")
-				}
-			}
+			created = append(created, createdDirs(text, n)...)
 		case *syntax.Word:
-			glob := globStars.ReplaceAllString(wordGlob(text, n.Parts, "", false), "*")
-			if strings.HasPrefix(glob, "-") {
-				_, glob, _ = strings.Cut(glob, "=")
-			}
-			if !ignored[n] && !path.IsAbs(glob) && strings.Trim(glob, "*?./") != "" { // a bare * means the task's own files
+			glob, ok := inputGlob(text, n)
+			if ok && !ignored[n] {
 				globs = append(globs, path.Clean(glob), path.Join(globEscaper.Replace(dir), glob))
 			}
 		}
 		return true
 	})
 	return globs, created
+}
+
+// nonInputWords returns the words of a node that name no input: targets of output, here-documents, patterns, the name of a command with
+// arguments, and printed text.
+func nonInputWords(n syntax.Node) (words []*syntax.Word) {
+	switch n := n.(type) {
+	case *syntax.Redirect:
+		if n.Op != syntax.RdrIn {
+			return []*syntax.Word{n.Word, n.Hdoc}
+		}
+	case *syntax.CaseItem:
+		return n.Patterns
+	case *syntax.CallExpr:
+		if len(n.Args) < 2 {
+			return nil
+		}
+		words = append(words, n.Args[0])
+		prints := n.Args[0].Lit() == "echo" || n.Args[0].Lit() == "printf"
+		for _, w := range n.Args[1:] {
+			if prints && !strings.ContainsAny(w.Lit(), "*?") {
+				words = append(words, w)
+			}
+		}
+	}
+	return words
+}
+
+// createdDirs returns the arguments of a call of mkdir, as globs.
+func createdDirs(text string, call *syntax.CallExpr) (dirs []string) {
+	if len(call.Args) == 0 || call.Args[0].Lit() != "mkdir" {
+		return nil
+	}
+	for _, w := range call.Args[1:] {
+		dirs = append(dirs, path.Clean(wordGlob(text, w.Parts, "", false)))
+	}
+	return dirs
+}
+
+// inputGlob returns a word, or the value of an option such as --in=data, as a relative glob.
+func inputGlob(text string, w *syntax.Word) (glob string, ok bool) {
+	glob = globStars.ReplaceAllString(wordGlob(text, w.Parts, "", false), "*")
+	if strings.HasPrefix(glob, "-") {
+		_, glob, _ = strings.Cut(glob, "=")
+	}
+	hasName := strings.Trim(glob, "*?./") != "" // a bare * means the task's own files
+	return glob, hasName && !path.IsAbs(glob)
 }
 
 // wordGlob appends parts of a word to a glob. An expansion after a directory matches any name; elsewhere it makes the glob absolute, since
@@ -97,7 +131,8 @@ func wordGlob(text string, parts []syntax.WordPart, glob string, quoted bool) st
 	return glob
 }
 
-// attachGlob adds the files and directories in dir that match a glob. It adds none, and returns false, if the task cannot take them all.
+// attachGlob adds the files and directories in dir that match a glob. It adds none, and returns false, if a match is unreadable or in a
+// virtualenv, or if they exceed the limits of a job.
 func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool) bool {
 	files, size := slices.Clone(t.Files), 0
 	for _, f := range files {
@@ -109,8 +144,8 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 			return nil
 		}
 		found, err := readFiles(hostPath, name)
-		if err != nil || len(found) == 0 || inVirtualEnv(hostPath) {
-			return fs.ErrInvalid
+		if err != nil || inVirtualEnv(hostPath) {
+			return errCannotAttach
 		}
 		for _, f := range found {
 			if !skipped(f.Path) && fileIndex(files, f.Path) < 0 {
@@ -118,8 +153,9 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 				size += len(f.Data)
 			}
 		}
-		if len(files) > len(t.Files) && (len(files) > jobspec.MaxFiles || size > jobspec.MaxFileBytes) {
-			return fs.ErrInvalid
+		overLimit := len(files) > jobspec.MaxFiles || size > jobspec.MaxFileBytes
+		if overLimit && len(files) > len(t.Files) {
+			return errCannotAttach
 		}
 		return nil
 	}
@@ -131,15 +167,4 @@ func attachGlob(t *sheaf.Task, dir, glob string, skipped func(name string) bool)
 	}
 	t.Files = files
 	return true
-}
-
-// relativeDir returns the slash-separated path of a directory below base, or "" if it is not there.
-func relativeDir(base, dir string) string {
-	absBase, _ := hostpath.Abs(base) // Rel fails if this does
-	absDir, _ := hostpath.Abs(dir)
-	rel, err := filepath.Rel(absBase, absDir)
-	if dir == "" || err != nil || rel == "." || !filepath.IsLocal(rel) {
-		return ""
-	}
-	return filepath.ToSlash(rel)
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -107,4 +108,15 @@ func linkNames(j *sheaf.Job, t *sheaf.Task) (names []string) {
 		names = append(names, out.Name)
 	}
 	return names
+}
+
+// relativeDir returns the slash-separated path of a directory below base, or "" if it is not there.
+func relativeDir(base, dir string) string {
+	absBase, _ := hostpath.Abs(base) // Rel fails if this does
+	absDir, _ := hostpath.Abs(dir)
+	rel, err := filepath.Rel(absBase, absDir)
+	if dir == "" || err != nil || rel == "." || !filepath.IsLocal(rel) {
+		return ""
+	}
+	return filepath.ToSlash(rel)
 }

@@ -20,12 +20,16 @@ type jobPlan struct {
 	Job   string   `json:"job"`
 	Needs []string `json:"needs,omitempty"`
 	// WaitsFor has the jobs whose new results the job would read. Its partitions are not known before those exist.
-	WaitsFor   []string `json:"waits_for,omitempty"`
-	Partitions int      `json:"partitions"`
-	Run        int      `json:"run"`              // number of partitions that would run
-	Reason     string   `json:"reason,omitempty"` // why the first of them would run
+	WaitsFor []string `json:"waits_for,omitempty"`
+	partitionCounts
 
 	sameResult bool // the job's result would equal that of its last run
+}
+
+type partitionCounts struct {
+	Partitions int    `json:"partitions"`
+	Run        int    `json:"run"`              // number of partitions that would run
+	Reason     string `json:"reason,omitempty"` // why the first of them would run
 }
 
 // Plan draws the graph of the jobs, and prints what each would run.
@@ -33,17 +37,9 @@ func (p *Pipeline) Plan(ctx context.Context) error {
 	var plans []jobPlan
 	var names []string
 	for _, job := range p.Jobs {
-		r := jobPlan{Job: job.Name, Needs: jobspec.Dependencies(job)}
-		reads := jobspec.Dependencies(&sheaf.Job{Inputs: job.Inputs})
-		for _, earlier := range plans {
-			if !earlier.sameResult && slices.Contains(reads, earlier.Job) {
-				r.WaitsFor = append(r.WaitsFor, earlier.Job)
-			}
-		}
-		if r.WaitsFor == nil {
-			if err := p.diff(ctx, p.withoutOrder(job), &r); err != nil {
-				return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
-			}
+		r, err := p.planJob(ctx, job, plans)
+		if err != nil {
+			return &exit.Error{Code: exit.Code(err), Msg: fmt.Sprintf("job %q: %s", job.Name, output.WithHint(err))}
 		}
 		plans = append(plans, r)
 		names = append(names, job.Name)
@@ -62,24 +58,53 @@ func (p *Pipeline) Plan(ctx context.Context) error {
 	return p.UI.Table(rows)
 }
 
-// diff counts the partitions of a job whose inputs exist.
-func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
-	placement, err := p.Client.Plan(ctx, job)
-	if err == nil {
-		err = plan.CheckPlacement(placement)
+// planJob predicts what a job would run, given the plans of the jobs before it.
+func (p *Pipeline) planJob(ctx context.Context, job *sheaf.Job, earlier []jobPlan) (jobPlan, error) {
+	r := jobPlan{Job: job.Name, Needs: jobspec.Dependencies(job)}
+	reads := jobspec.Dependencies(&sheaf.Job{Inputs: job.Inputs}) // without those of `after`
+	for _, e := range earlier {
+		if !e.sameResult && slices.Contains(reads, e.Job) {
+			r.WaitsFor = append(r.WaitsFor, e.Job)
+		}
 	}
+	if r.WaitsFor != nil {
+		return r, nil
+	}
+	alone := p.withoutOrder(job)
+	eligible, err := p.countEligible(ctx, alone)
 	if err != nil {
-		return err
+		return r, err
 	}
-	p.UI.WarnEscaped(placement.Warnings...)
 	if !job.Splits() {
 		r.Partitions = job.Count
 		if job.Type == sheaf.JobOps {
-			r.Partitions = placement.Eligible
+			r.Partitions = eligible
 		}
 		r.Run = r.Partitions
-		return nil
+		return r, nil
 	}
+	r.partitionCounts, err = p.countPartitions(ctx, alone)
+	if err == nil && r.Run == 0 {
+		r.sameResult, err = p.hasSameResult(ctx, job, r.Partitions)
+	}
+	return r, err
+}
+
+// countEligible returns the number of nodes that can run a job; none is an error. It prints the warnings about its placement.
+func (p *Pipeline) countEligible(ctx context.Context, job sheaf.Job) (eligible int, err error) {
+	placement, err := p.Client.Plan(ctx, job)
+	if err != nil {
+		return 0, err
+	}
+	if err := plan.CheckPlacement(placement); err != nil {
+		return 0, err
+	}
+	p.UI.WarnEscaped(placement.Warnings...)
+	return placement.Eligible, nil
+}
+
+// countPartitions splits a job whose inputs exist, and compares it with earlier runs.
+func (p *Pipeline) countPartitions(ctx context.Context, job sheaf.Job) (r partitionCounts, err error) {
 	total, err := p.Client.Diff(ctx, job, func(line api.DiffLine) error {
 		if line.From == "" && r.Run == 0 {
 			r.Reason = strings.Join(line.Reasons, "; ")
@@ -91,15 +116,19 @@ func (p *Pipeline) diff(ctx context.Context, job sheaf.Job, r *jobPlan) error {
 	})
 	p.UI.WarnEscaped(total.Warnings...)
 	r.Partitions = total.Partitions
-	if err != nil || r.Run > 0 {
-		return err
-	}
-	// Without anything to run, the result still changes if an input was deleted.
+	return r, err
+}
+
+// hasSameResult reports whether a job that reuses all its partitions gets the result of its last run. It does not if an input was deleted.
+func (p *Pipeline) hasSameResult(ctx context.Context, job *sheaf.Job, partitions int) (bool, error) {
 	last, _, err := p.Client.Summary(ctx, job.Name, api.Read{})
-	if err == nil && last.Status == sheaf.RunSucceeded {
-		r.sameResult = last.Partitions.Total == r.Partitions && job.Reduce == nil
+	if sheaf.ClassOf(err) == sheaf.NotFound {
+		return false, nil
 	}
-	return nil
+	if err != nil {
+		return false, err
+	}
+	return last.Status == sheaf.RunSucceeded && last.Partitions.Total == partitions && job.Reduce == nil, nil
 }
 
 func (r *jobPlan) describe(job *sheaf.Job) string {

@@ -17,7 +17,7 @@ func ToUTF8(data []byte) []byte {
 	return decoded
 }
 
-// Read reads up to limit bytes of a file, or of stdin for "-".
+// Read reads up to limit bytes of a file, or of stdin for "-". It ignores the rest: to detect that, read one byte more than is allowed.
 func Read(name string, stdin io.Reader, limit int64) ([]byte, error) {
 	if name == "-" {
 		return io.ReadAll(io.LimitReader(stdin, limit))

@@ -55,16 +55,16 @@ func (p *pool) retract(c *workerProcess) {
 	if len(c.pipelined) == 0 {
 		return
 	}
-	var retracted, startTime []*execution
+	var retracted, started []*execution
 	for _, e := range c.pipelined {
 		if c.claims.take(e.run.number) {
 			e.run.number = 0
 			retracted = append(retracted, e)
 		} else {
-			startTime = append(startTime, e)
+			started = append(started, e)
 		}
 	}
-	c.pipelined = startTime
+	c.pipelined = started
 	retracted = slices.DeleteFunc(retracted, p.dispatchToIdle)
 	p.queue = slices.Insert(p.queue, 0, retracted...)
 	p.grow()

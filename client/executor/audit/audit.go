@@ -1,5 +1,4 @@
-// Package audit reports committed outputs that the servers place on this node, but that are missing or corrupt. Its methods may be called
-// off the loop.
+// Package audit reports committed outputs that the servers place on this node, but that are missing or corrupt.
 package audit
 
 import (
@@ -16,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Auditor compares the servers' expectations with the store.
+// Auditor compares the servers' expectations with the store. Its Report methods may be called from any goroutine.
 type Auditor struct {
 	loop  *loop.Loop
 	link  *uplink.Link
@@ -50,6 +49,8 @@ func (a *Auditor) Verify(e *wire.Expected) {
 	outputs := e.GetOutputs()
 	spans := len(outputs.GetFirst())
 	if len(outputs.GetCount()) != spans || len(outputs.GetAttempt()) != spans {
+		a.loop.Log.Warn("cannot check committed outputs: the servers' list is malformed", "run", outputs.GetRun(),
+			"first", spans, "count", len(outputs.GetCount()), "attempt", len(outputs.GetAttempt()))
 		return
 	}
 	a.loop.GoLimited(a.turn, func() {

@@ -12,13 +12,13 @@ import (
 
 const (
 	// unknownRunTTL is how long a node keeps results of a run that the servers do not know. An operator may
-	// have restored the wrong snapshot, and needs the results again with the right one. A full disk ends it
-	// earlier.
+	// have restored the wrong snapshot, and needs the results again with the right one. If the disk
+	// fills up, the results are deleted earlier.
 	unknownRunTTL = 7 * 24 * time.Hour
 	// unknownRunInterval is how often that time is counted down and saved.
 	unknownRunInterval = time.Hour
-	// unknownKey is the setting of the state database that holds the time left.
-	unknownKey = "unknown_runs"
+	// unknownRunsSetting is the setting of the state database that holds the time left.
+	unknownRunsSetting = "unknown_runs"
 )
 
 // Settings stores values across restarts.
@@ -44,7 +44,7 @@ func NewUnknownRuns(d *Deleter, settings Settings) *UnknownRuns {
 // Load reads the time that an earlier process has left for each run.
 func (u *UnknownRuns) Load() error {
 	u.timers = timers{remaining: map[sheaf.RunID]time.Duration{}, updated: u.loop.Now}
-	raw, err := u.settings.Value(unknownKey)
+	raw, err := u.settings.Value(unknownRunsSetting)
 	if err == nil && raw != "" {
 		err = json.Unmarshal([]byte(raw), &u.timers.remaining)
 	}
@@ -70,7 +70,7 @@ func (u *UnknownRuns) EndList() {
 	if u.timers.listed == nil {
 		return
 	}
-	added, changed := u.timers.reconcile()
+	added, changed := u.timers.reconcile(u.loop.Now)
 	if added > 0 {
 		u.loop.Log.Warn("the servers do not know runs that have results here: keeping the results for now",
 			"runs", added, "for", unknownRunTTL)
@@ -101,7 +101,7 @@ func (u *UnknownRuns) save() {
 	if err != nil {
 		panic("durations cannot be written as JSON: " + err.Error())
 	}
-	u.settings.SetValue(unknownKey, string(raw))
+	u.settings.SetValue(unknownRunsSetting, string(raw))
 }
 
 // timers has the time left for each unknown run. It counts only while an agent runs, so that a jump of the wall clock deletes nothing.
@@ -112,7 +112,8 @@ type timers struct {
 }
 
 // reconcile applies the servers' list and returns the number of new runs in it. The servers know a run again if it is no longer listed.
-func (t *timers) reconcile() (added int, changed bool) {
+func (t *timers) reconcile(now time.Time) (added int, changed bool) {
+	t.countDown(now) // the time before now must not count for the new runs
 	before := len(t.remaining)
 	maps.DeleteFunc(t.remaining, func(id sheaf.RunID, _ time.Duration) bool { return !t.listed[id] })
 	changed = len(t.remaining) < before
@@ -128,15 +129,20 @@ func (t *timers) reconcile() (added int, changed bool) {
 
 // advance counts down the time until now, and returns the runs that have expired.
 func (t *timers) advance(now time.Time) (expired []sheaf.RunID) {
+	t.countDown(now)
+	for id, remaining := range t.remaining {
+		if remaining == 0 {
+			delete(t.remaining, id)
+			expired = append(expired, id)
+		}
+	}
+	return expired
+}
+
+func (t *timers) countDown(now time.Time) {
 	elapsed := now.Sub(t.updated)
 	t.updated = now
 	for id, remaining := range t.remaining {
-		if remaining > elapsed {
-			t.remaining[id] = remaining - elapsed
-			continue
-		}
-		delete(t.remaining, id)
-		expired = append(expired, id)
+		t.remaining[id] = max(0, remaining-elapsed)
 	}
-	return expired
 }

@@ -18,7 +18,7 @@ func TestUnknownRunsExpire(t *testing.T) {
 		for _, id := range ids {
 			u.listed[id] = true
 		}
-		return u.reconcile()
+		return u.reconcile(now)
 	}
 	if added, changed := list("a", "b"); added != 2 || !changed {
 		t.Errorf("got %d added, changed %v; want 2, true", added, changed)
@@ -40,5 +40,16 @@ func TestUnknownRunsExpire(t *testing.T) {
 	}
 	if want := map[sheaf.RunID]time.Duration{"b": unknownRunTTL - time.Hour}; !maps.Equal(u.remaining, want) {
 		t.Errorf("got %v remaining, want %v", u.remaining, want)
+	}
+}
+
+// A client that had been disconnected for a week deleted the results of a newly unknown run at its next tick.
+func TestUnknownRunAfterOutage(t *testing.T) {
+	start := time.Now()
+	u := timers{remaining: map[sheaf.RunID]time.Duration{}, updated: start, listed: map[sheaf.RunID]bool{"a": true}}
+	reconnected := start.Add(2 * unknownRunTTL)
+	u.reconcile(reconnected)
+	if expired := u.advance(reconnected.Add(unknownRunTTL - time.Hour)); expired != nil {
+		t.Errorf("got %v expired, want none", expired)
 	}
 }

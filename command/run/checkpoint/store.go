@@ -21,15 +21,15 @@ import (
 	"github.com/sheaf-run/agent/command/statedir"
 )
 
-// Store has the checkpoints of a run, beside its journal. The number of a partition differs between runs, so a task gets the path with
-// its key, which it may save:
+// Store holds the checkpoints of a run, beside its journal. Partition numbers change between runs, so checkpoints are stored by task key.
+// A task may save that path.
 //
 //	KEY/checkpoint       of the task with that journal.TaskKey
 //	KEY/checkpoint.lock  see lockScript
 //	run/PARTITION        a link to KEY, for this run
 //	run/PARTITION.kept   exists if an attempt of this run has found a checkpoint
 //
-// If the run keeps no checkpoints on this machine, Dir is "" and the methods do nothing.
+// If the run keeps no checkpoints on this machine, Dir is "", and Prepare and Remove do nothing.
 type Store struct {
 	ui   *output.UI
 	work *workload.Work
@@ -51,7 +51,8 @@ func Open(ui *output.UI, w *workload.Work, state resume.State) (*Store, error) {
 	}
 	dir := state.Path("checkpoints")
 	if req.Failure.Checkpoint {
-		if err := s.revise(dir, state.Progress); err != nil {
+		s.keys = taskKeys(w, state.Progress)
+		if err := s.removeChanged(dir, state.Progress); err != nil {
 			return nil, err
 		}
 	}
@@ -62,7 +63,7 @@ func Open(ui *output.UI, w *workload.Work, state resume.State) (*Store, error) {
 		return nil, err
 	}
 	// Tasks in place on a standing cluster may run as another user, and outlive the command.
-	if !req.Failure.Checkpoint || req.On.Standing && req.Remote.SharedFS {
+	if !req.Failure.Checkpoint || (req.On.Standing && req.Remote.SharedFS) {
 		return s, nil
 	}
 	if err := os.MkdirAll(filepath.Join(dir, "run"), 0o700); err != nil {
@@ -72,20 +73,25 @@ func Open(ui *output.UI, w *workload.Work, state resume.State) (*Store, error) {
 	return s, nil
 }
 
-// revise removes the checkpoints of tasks whose files have changed.
-func (s *Store) revise(dir string, progress *journal.Progress) (err error) {
+// taskKeys returns the key of each partition.
+func taskKeys(w *workload.Work, progress *journal.Progress) (keys []string) {
+	for partition := range w.Plan.Len() {
+		keys = append(keys, progress.TaskKey(w.Plan.Items(partition)))
+	}
+	return keys
+}
+
+// removeChanged removes the checkpoints of tasks whose files have changed, and marks the partitions of the others as restored.
+func (s *Store) removeChanged(dir string, progress *journal.Progress) (err error) {
 	if s.files, err = progress.Checkpoints(); err != nil {
 		return fmt.Errorf("compare the files of checkpoints: %w", err)
 	}
 	s.restored = map[int]bool{}
-	for partition := range s.work.Plan.Len() {
-		units := s.work.Plan.Items(partition)
-		key := progress.TaskKey(units)
-		kept, err := s.files.Revise(units, key, filepath.Join(dir, key, "checkpoint"))
+	for partition, key := range s.keys {
+		kept, err := s.files.Revise(s.work.Plan.Items(partition), key, filepath.Join(dir, key, "checkpoint"))
 		if err != nil {
 			return fmt.Errorf("remove a stale checkpoint: %w", err)
 		}
-		s.keys = append(s.keys, key)
 		if kept {
 			s.restored[partition] = true
 		}
@@ -130,36 +136,40 @@ func (s *Store) Prepare(partition int) error {
 	if s.dir == "" {
 		return nil
 	}
-	link, key := s.link(partition), s.keys[partition]
-	err := os.Symlink(filepath.Join("..", key), link)
-	if err == nil {
-		err = os.Mkdir(filepath.Join(s.dir, key), 0o700)
-	}
-	if err == nil || errors.Is(err, fs.ErrExist) {
-		err = os.MkdirAll(s.checkpointDir(partition), 0o700)
-	}
-	if err == nil && s.hasCheckpoint(partition) {
-		err = os.WriteFile(link+".kept", nil, 0o600)
-	}
-	if err != nil {
+	if err := s.createDir(partition); err != nil {
 		return fmt.Errorf("create its checkpoint directory: %w", err)
 	}
-	return nil
+	if !s.hasCheckpoint(partition) {
+		return nil
+	}
+	return os.WriteFile(s.link(partition)+".kept", nil, 0o600)
 }
 
-// IsObserved reports whether this process or a script looks into the checkpoint directory before each attempt. MayHaveContinued is exact
+func (s *Store) createDir(partition int) error {
+	key := s.keys[partition]
+	if err := os.MkdirAll(filepath.Join(s.dir, key, "checkpoint"), 0o700); err != nil {
+		return err
+	}
+	err := os.Symlink(filepath.Join("..", key), s.link(partition))
+	if errors.Is(err, fs.ErrExist) { // an earlier attempt has created it
+		return nil
+	}
+	return err
+}
+
+// DetectsContinuation reports whether this process or a script checks for a checkpoint before each attempt. MayHaveContinued is exact
 // only then.
-func (s *Store) IsObserved() bool {
-	return s.dir != "" && s.work.Request.On.Local || s.IsLocked()
+func (s *Store) DetectsContinuation() bool {
+	return (s.dir != "" && s.work.Request.On.Local) || s.IsLocked()
 }
 
 // MayHaveContinued reports whether the last attempt of a partition may have started from a checkpoint. anySaved reports whether any attempt
-// of the run has saved one. It is nil if that is unknown.
+// of the run has saved one; pass nil if that is unknown.
 func (s *Store) MayHaveContinued(e api.Ended, anySaved func() bool) bool {
 	switch {
 	case !s.work.Request.Failure.Checkpoint:
 		return false
-	case s.IsObserved():
+	case s.DetectsContinuation():
 		_, err := os.Stat(s.link(e.Partition) + ".kept")
 		return err == nil
 	case s.dir != "" && s.restored[e.Partition]:

@@ -98,7 +98,7 @@ func (c *caveats) warnContinued(ui *output.UI, in target.Inputs) {
 		}
 		tasks += ", such as " + output.Escape(workload.Shorten(example)) + ","
 	}
-	if !in.Checkpoints.IsObserved() {
+	if !in.Checkpoints.DetectsContinuation() {
 		tasks += " may have"
 	}
 	ui.Warnf("stdout and outputs may be incomplete: %s continued from a checkpoint, and only what the last attempt wrote is kept\n"+

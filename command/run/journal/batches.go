@@ -55,7 +55,7 @@ func (b *batcher) addSuccess(s *success, items []int, repeats bool, c *comparer)
 		}
 	}
 	lostFirst := repeats && items[0] < 0
-	if lostFirst && len(s.Outputs) == 0 && c.mayHaveFiles(s, slices.Max(items)) {
+	if lostFirst && len(s.Outputs) == 0 && c.mayHaveWrittenOutsideOut(s, slices.Max(items)) {
 		b.headless = append(b.headless, s.Members[0].Name)
 	}
 }

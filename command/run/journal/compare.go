@@ -11,7 +11,11 @@ import (
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// comparer compares the successes of earlier runs with the present files. Its methods return why one no longer counts, or "".
+// comparer compares the successes of earlier runs with the present files. Its methods return why one no longer counts, or "". Those
+// named revalidate also update the stamps of a success that still counts, for the new journal.
+//
+// A task that has edited its item in place (member.Modified) does not run again for a change to anything but that item's content, because
+// it would apply its edit twice.
 type comparer struct {
 	run      *run
 	earlier  *Earlier
@@ -25,7 +29,8 @@ func newComparer(r *run, e *Earlier, list *itemList, change commandChange) *comp
 	return &comparer{run: r, earlier: e, list: list, change: change, named: newNamedFinder(r.paths), products: e.history.loadProducts()}
 }
 
-// hasStaleCheckpoints reports whether there are checkpoints that count no more. Their attempts are results without a trace.
+// hasStaleCheckpoints reports whether checkpoints exist and are invalid. They have no trace, so a change to any script, or to an
+// untraced input, invalidates them.
 func (c *comparer) hasStaleCheckpoints() bool {
 	saved, _ := fs.Glob(os.DirFS(c.run.dir), "checkpoints/*/checkpoint/*") // the pattern is valid
 	if len(saved) == 0 {
@@ -55,8 +60,8 @@ func (c *comparer) compareCommand(s *success, t *deps.Trace) (reason string) {
 	return c.change.untraced
 }
 
-// compareOutputs compares the outputs of a success with what its task has left. If they are the same, it refreshes their stamp.
-func (c *comparer) compareOutputs(s *success) (reason string) {
+// revalidateOutputs compares the outputs of a success with what its task has left. It drops their versions if it replaces their stamp.
+func (c *comparer) revalidateOutputs(s *success) (reason string) {
 	p := c.run.paths
 	now := p.stampOutputs(s.Outputs, s.Written)
 	if now.Content == s.Written.Content {
@@ -83,11 +88,12 @@ func (c *comparer) compareOutputs(s *success) (reason string) {
 	if anyIgnored {
 		return ""
 	}
+	// The stamp of all outputs differs, but their versions do not show which one has changed.
 	return fmt.Sprintf("%q changed", p.outputPath(s.Outputs[0]))
 }
 
-// compareMember compares an item with its state after its task. If it is the same, it refreshes its stamp.
-func (c *comparer) compareMember(s *success, t *deps.Trace, m *member, item int) (reason string) {
+// revalidateMember compares an item with its state after its task. It also sets m.otherModes.
+func (c *comparer) revalidateMember(s *success, t *deps.Trace, m *member, item int) (reason string) {
 	plan := c.run.plan
 	files := plan.statItem(item)
 	m.otherModes = plan.Files && files.modes != m.Modes
@@ -96,19 +102,18 @@ func (c *comparer) compareMember(s *success, t *deps.Trace, m *member, item int)
 		now = files.read(m.Stamp, m.Modified)
 		changed = now.Content != m.Stamp.Content
 	}
-	if changed || (m.otherModes && !m.Modified) { // other permissions are not worth modifying an item twice
+	if changed || (m.otherModes && !m.Modified) {
 		return fmt.Sprintf("%q changed", plan.label(m.Name))
 	}
 	m.Stamp = now
 	if m.isConsumed() || !s.needsFallback(t) {
 		return ""
 	}
-	return cmp.Or(c.compareNamed(s, m, item), c.compareProducts(m))
+	return cmp.Or(c.revalidateNamed(s, m, item), c.compareProducts(m))
 }
 
-// compareNamed compares the files that the command derives from an item with their state after its task, and refreshes their stamps.
-// Tasks of the same list may share a file. But if the item was unlisted meanwhile, another task has replaced its result.
-func (c *comparer) compareNamed(s *success, m *member, item int) (reason string) {
+// revalidateNamed compares the files that the command derives from an item with their state after its task.
+func (c *comparer) revalidateNamed(s *success, m *member, item int) (reason string) {
 	for i, glob := range c.run.plan.namedGlobs(item) {
 		old := &namedFile{}
 		if k := slices.IndexFunc(m.Named, func(f namedFile) bool { return f.Index == int64(i) }); k >= 0 {
@@ -116,12 +121,8 @@ func (c *comparer) compareNamed(s *success, m *member, item int) (reason string)
 		}
 		set := c.named.find(glob)
 		now := set.read(old.Stamp)
-		mayShare := !s.Unlisted || (set.several && c.run.plan.Files)
-		switch {
-		case now.Content == old.Stamp.Content, set.entries > maxListed, c.run.paths.isIgnored(unescape(glob)):
-		case old.Written && m.Modified: // an output is not worth modifying the item twice
-		case old.Written && mayShare && set.count >= old.Count && c.isByTasks(&set): // later tasks wrote to it too, as to a log
-		default:
+		isCompared := set.entries <= maxListed && !c.run.paths.isIgnored(unescape(glob))
+		if isCompared && now.Content != old.Stamp.Content && !c.acceptsChange(s, m, old, &set) {
 			return fmt.Sprintf("%q changed", filepath.Clean(unescape(glob)))
 		}
 		old.Stamp, old.Count = now, set.count
@@ -129,8 +130,25 @@ func (c *comparer) compareNamed(s *success, m *member, item int) (reason string)
 	return ""
 }
 
-// isByTasks reports whether tasks may have made the last change to a set.
-func (c *comparer) isByTasks(set *namedSet) bool {
+// acceptsChange reports whether a success still counts although files that its command names have changed.
+func (c *comparer) acceptsChange(s *success, m *member, old *namedFile, now *namedSet) bool {
+	// Tasks of one list may share a file, such as a log. If the item was unlisted meanwhile, another task has replaced its result.
+	mayBeShared := !s.Unlisted || (now.several && c.run.plan.Files)
+	switch {
+	case !old.Written: // they are inputs
+		return false
+	case m.Modified:
+		return true
+	case !mayBeShared:
+		return false
+	case now.count < old.Count: // a file was removed
+		return false
+	}
+	return c.mayBeWrittenByTasks(now)
+}
+
+// mayBeWrittenByTasks reports whether tasks may have made the last change to a set.
+func (c *comparer) mayBeWrittenByTasks(set *namedSet) bool {
 	e := c.earlier
 	if slices.ContainsFunc(e.history.Runs, func(p period) bool { return p.mayHaveWritten(set.changed) }) {
 		return true
@@ -139,25 +157,25 @@ func (c *comparer) isByTasks(set *namedSet) bool {
 	return anyHas(e.history.Runs, set.changed) && slices.ContainsFunc(set.all, wasReturnedLast)
 }
 
-// compareProducts compares the products of an item. They are not worth modifying it twice.
+// compareProducts compares the products of an item.
 func (c *comparer) compareProducts(m *member) (reason string) {
 	if m.Modified {
 		return ""
 	}
 	for _, p := range c.products[m.Name] {
-		switch {
-		case !p.hasChanged(), c.run.paths.isIgnored(p.path):
-		case isGone(p.path):
-			return fmt.Sprintf("%q is gone", p.path)
-		default:
-			return fmt.Sprintf("%q changed", p.path)
+		if !p.hasChanged() || c.run.paths.isIgnored(p.path) {
+			continue
 		}
+		if isGone(p.path) {
+			return fmt.Sprintf("%q is gone", p.path)
+		}
+		return fmt.Sprintf("%q changed", p.path)
 	}
 	return ""
 }
 
-// mayHaveFiles reports whether a task may have written files outside {out}. item is any item of the list.
-func (c *comparer) mayHaveFiles(s *success, item int) bool {
+// mayHaveWrittenOutsideOut reports whether a task may have written files outside {out}. item is any item of the list.
+func (c *comparer) mayHaveWrittenOutsideOut(s *success, item int) bool {
 	if t := s.trace(); t != nil {
 		return slices.ContainsFunc(t.Accesses, func(a deps.Access) bool {
 			return a.IsWritten() && deps.Stem(a.Path) == stemOf(s.Members[0].Name)

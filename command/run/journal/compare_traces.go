@@ -95,12 +95,12 @@ func (c *comparer) wouldRepeat(s *success) bool {
 		return false
 	case c.compareCommand(s, t) != "" && !s.editedInPlace():
 		return true
-	case c.compareOutputs(s) != "":
+	case c.revalidateOutputs(s) != "":
 		return true
 	}
 	return s.anyMember(func(m *member) bool {
 		item := c.list.find(m.Name, m.Repeat)
-		if item < 0 || plan.isLost(item) || c.compareMember(s, t, m, item) != "" {
+		if item < 0 || plan.isLost(item) || c.revalidateMember(s, t, m, item) != "" {
 			return true
 		}
 		return !plan.Batches && plan.hasOtherLine(item, s)

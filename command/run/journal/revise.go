@@ -212,7 +212,7 @@ func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
 		case held && !m.Modified:
 			reason = c.stale
 		default:
-			reason = r.compare.compareMember(c.success, c.decoded, m, item)
+			reason = r.compare.revalidateMember(c.success, c.decoded, m, item)
 		}
 		unchanged[i], consumed[i] = reason == "" || keepsChanged, r.earlier.staysConsumed(m)
 		switch {
@@ -231,7 +231,7 @@ func (r *revision) commonReason(c *candidate, held bool) string {
 	if c.stale != "" && !held {
 		return c.stale
 	}
-	if reason := r.compare.compareOutputs(c.success); reason != "" {
+	if reason := r.compare.revalidateOutputs(c.success); reason != "" {
 		return reason
 	}
 	plan := r.run.plan

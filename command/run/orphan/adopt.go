@@ -24,14 +24,14 @@ import (
 )
 
 const (
-	// orphanTimeout bounds the wait for the tasks of an orphan to end, and for each of its results. Their node may be lost.
+	// orphanTimeout bounds the wait for the tasks of an orphan to end, and the wait for its next result. Their node may be lost.
 	orphanTimeout = time.Minute
 	// lingerTime is how long tasks may live after their run was cancelled, or after a temporary cluster has lost its server.
 	lingerTime = time.Minute
 )
 
-// Adopt stops the run in place that this command has left behind, and collects its successes. It must precede the recovery of -o and the
-// listing of items.
+// Adopt stops a run on a shared file system that an earlier invocation of this command has left, and records its successes. It must
+// precede the recovery of -o and the listing of items.
 func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *resume.Earlier) error {
 	tracker := Open(earlier.Dir)
 	if tracker == nil || tracker.record.InPlace == nil {
@@ -103,10 +103,13 @@ func (a *adoption) stop(ctx context.Context) (client *api.Client, end time.Time,
 		return client, end, nil
 	}
 	a.ui.Notef("stopping run %s, which has outlived its command", output.Escape(id))
-	if target.Evict(ctx, client, id) != nil && !errors.Is(ctx.Err(), context.Canceled) {
+	evictErr := target.Evict(ctx, client, id)
+	if evictErr != nil && !errors.Is(ctx.Err(), context.Canceled) {
 		a.ui.Warnf("some tasks of run %s have not reported their end: they may still write, and their items run again", output.Escape(id))
 	}
-	return client, time.Now(), target.Stop(ctx, client, id)
+	end = time.Now() // even if tasks still write: a later time would attribute the user's next edits to them
+	err = target.Stop(ctx, client, id)
+	return client, end, err
 }
 
 // collect commits and records the successes of a stopped run that its command has missed. It returns the first error.
@@ -126,38 +129,67 @@ func (a *adoption) collect(ctx context.Context, client *api.Client, end time.Tim
 		out.KeepReplaced = o.KeepReplaced
 		earlier.Visit(out.Protect, func(name string) { out.Reserve(name, outdir.Earlier) })
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stall := time.AfterFunc(orphanTimeout, cancel)
+	c := collector{run: o.Run, client: client, earlier: earlier}
+	if o.Staging != "" {
+		c.out = out
+	}
+	err = c.recordAll(ctx)
+	place.NoteRestored(a.ui, out.Restored())
+	return err
+}
+
+// collector records the results of an orphan in the journal of its command.
+type collector struct {
+	run     string
+	client  *api.Client
+	earlier *journal.Orphan
+	out     *outdir.Dir // nil if the run has no {out}
+}
+
+// recordAll continues after a result that it cannot record, and returns the first error.
+func (c collector) recordAll(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(orphanTimeout, func() { cancel(fmt.Errorf("no result for %v", orphanTimeout)) })
 	defer stall.Stop()
 	var first error
-	openLog := func(ctx context.Context, partition int, options api.LogOptions) (io.ReadCloser, error) {
-		return client.Log(ctx, o.Run, partition, options)
-	}
-	err = client.Ended(ctx, o.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
-		stall.Stop()
+	err := c.client.Ended(ctx, c.run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
+		stall.Stop() // a large log may take longer
 		defer stall.Reset(orphanTimeout)
-		if o.Staging != "" && out.RestoreEarlier(e.Partition, e.Attempt) { // it ran without its item, so its exit code means nothing
-			return nil
-		}
-		trace := resume.DecodeTrace(e)
-		earlier.NoteTrace(trace)
-		task, missing := earlier.Unrecorded(e.Partition)
-		if !missing || e.State != sheaf.PartitionSucceeded {
-			return nil
-		}
-		err := earlier.Record(resume.NewResult(ctx, e, task.Units, trace, openLog), func() ([]string, error) {
-			if o.Staging == "" {
-				return nil, nil
-			}
-			if err := os.Rename(out.Attempt(e.Partition, e.Attempt), out.AbsStaging(e.Partition)); err != nil {
-				return nil, err
-			}
-			return out.Commit(e.Partition, task.Out)
-		})
-		first = cmp.Or(first, err)
+		first = cmp.Or(first, c.record(ctx, e))
 		return nil
 	})
-	place.NoteRestored(a.ui, out.Restored())
-	return cmp.Or(err, first)
+	if err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	return first
+}
+
+func (c collector) record(ctx context.Context, e api.Ended) error {
+	if c.out != nil && c.out.RestoreEarlier(e.Partition, e.Attempt) { // it ran without its item, so its exit code means nothing
+		return nil
+	}
+	trace := resume.DecodeTrace(e)
+	c.earlier.NoteTrace(trace)
+	task, missing := c.earlier.Unrecorded(e.Partition)
+	if !missing || e.State != sheaf.PartitionSucceeded {
+		return nil
+	}
+	result := resume.NewResult(ctx, e, task.Units, trace, c.openLog)
+	return c.earlier.Record(result, func() ([]string, error) { return c.commitOutputs(e, task.Out) })
+}
+
+func (c collector) openLog(ctx context.Context, partition int, options api.LogOptions) (io.ReadCloser, error) {
+	return c.client.Log(ctx, c.run, partition, options)
+}
+
+// commitOutputs moves the files of a success into place, and returns their names. outPath is the task's {out} below -o.
+func (c collector) commitOutputs(e api.Ended, outPath string) ([]string, error) {
+	if c.out == nil {
+		return nil, nil
+	}
+	if err := os.Rename(c.out.Attempt(e.Partition, e.Attempt), c.out.AbsStaging(e.Partition)); err != nil {
+		return nil, err
+	}
+	return c.out.Commit(e.Partition, outPath)
 }

@@ -20,20 +20,21 @@ type Builder struct {
 	// Single means that the command has no items. Its one task gets a writable copy of what it names, whatever the size.
 	Single bool
 
-	tree     *Tree
-	values   map[string]bool                // what the values of single partitions name; no part of the project
-	parents  map[string]bool                // directories that lead to an entry, as they are spelled
-	rules    []*rules                       // of the projects
-	siblings map[string]map[string][]string // files that do not travel, by directory and by name without extension
-	linked   usage                          // of the directories that links of items lead to
-	journals []string                       // ignored files with the name of a journal
+	tree           *Tree
+	partitionPaths map[string]bool                // what the values of single partitions name; no part of the project
+	parents        map[string]bool                // directories that lead to an entry, as they are spelled
+	rules          []*rules                       // of the projects
+	siblings       map[string]map[string][]string // files that do not travel, by directory and by name without extension
+	linked         usage                          // of the directories that links of items lead to
+	journals       []string                       // ignored files with the name of a journal
 
 	environments, absolute output.Examples // what the command names, and what stays behind
 }
 
 // NewBuilder returns the builder of an empty tree.
 func NewBuilder(t *Tree) *Builder {
-	return &Builder{tree: t, values: map[string]bool{}, parents: map[string]bool{}, siblings: map[string]map[string][]string{}}
+	return &Builder{tree: t, partitionPaths: map[string]bool{}, parents: map[string]bool{},
+		siblings: map[string]map[string][]string{}}
 }
 
 // Omit leaves a file or directory out of the project. Tasks still find an empty directory.

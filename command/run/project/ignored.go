@@ -22,8 +22,8 @@ type result struct {
 	info fs.FileInfo
 }
 
-// trackedIgnored returns the paths below a directory that its repository tracks although .gitignore matches them. Without Git there are
-// none.
+// trackedIgnored returns the paths below a directory that its repository tracks although .gitignore matches them. If Git is missing or
+// fails, there are none: [Missed] then reports those that a task looks for.
 func (w *walker) trackedIgnored(dir string) (paths []string) {
 	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
 	cmd.Dir = w.tree.Local(dir)
@@ -57,18 +57,31 @@ func (w *walker) addTrackedPath(p string) error {
 	if info.IsDir() && !hasMarker(w.tree.Local(p), ".git") { // the user has replaced it
 		return nil
 	}
-	for dir := p; dir != w.root && !IsAncestor(dir); dir = path.Dir(dir) {
-		if w.tree.omitted[dir] || w.builder.values[dir] || (dir != p && isToolDir(w.tree.Local(dir))) {
-			return nil
-		}
+	_, known := w.tree.entries[p]
+	if known || w.isExcluded(p) || w.hasExcludedAncestor(p) {
+		return nil
 	}
-	if _, known := w.tree.entries[p]; known || w.rules.forbids(w.tree.Local(p), info.IsDir()) || w.tree.leadsToSecret(p) {
+	if w.rules.forbids(w.tree.Local(p), info.IsDir()) || w.tree.leadsToSecret(p) {
 		return nil
 	}
 	return w.addIncluded(p, info)
 }
 
-// searchIgnored adds the ignored directories without their content, the upper ones first, and finds the results in them.
+// isExcluded reports whether a path is no part of the project, because it is omitted or travels only to single partitions.
+func (w *walker) isExcluded(p string) bool {
+	return w.tree.omitted[p] || w.builder.partitionPaths[p]
+}
+
+func (w *walker) hasExcludedAncestor(p string) bool {
+	for dir := path.Dir(p); dir != w.root && !IsAncestor(dir); dir = path.Dir(dir) {
+		if w.isExcluded(dir) || isToolDir(w.tree.Local(dir)) {
+			return true
+		}
+	}
+	return false
+}
+
+// searchIgnored adds the ignored directories without their content, breadth first, and finds the results in them.
 func (w *walker) searchIgnored() {
 	budget := maxIgnoredEntries
 	for i := 0; i < min(len(w.ignoredDirs), maxIgnoredDirs); i++ { // noteIgnored extends the list
@@ -86,7 +99,7 @@ func (w *walker) searchIgnored() {
 		budget -= len(list)
 		for _, e := range list {
 			p := path.Join(dir, e.Name())
-			if w.tree.omitted[p] || w.builder.values[p] || strings.HasPrefix(e.Name(), move.TempPrefix) {
+			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) {
 				continue
 			}
 			if info, err := e.Info(); err == nil {
@@ -96,7 +109,8 @@ func (w *walker) searchIgnored() {
 	}
 }
 
-// noteIgnored notes an entry that the rules exclude.
+// noteIgnored handles an entry that the rules exclude. It records a database's journal, queues a directory for searchIgnored, and collects
+// a result of an earlier run.
 func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	w.ignoredAny = true
 	if sheaf.JournalOf(p) != "" {

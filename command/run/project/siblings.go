@@ -26,7 +26,7 @@ func (b *Builder) AddSiblings(item string, limit int) (own []string) {
 		}
 		added, _ := b.AddItem(p) // it has just been found
 		own = append(own, added...)
-		b.values[p] = true
+		b.partitionPaths[p] = true
 	}
 	return own
 }

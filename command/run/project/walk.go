@@ -113,7 +113,7 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 		return nil
 	}
 	isItem := isKnown && known.Layer == Own
-	if w.isProject() && (isItem || w.tree.omitted[p] || w.builder.values[p]) {
+	if w.isProject() && (isItem || w.isExcluded(p)) {
 		return nil
 	}
 	info, err := e.Info()

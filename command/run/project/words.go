@@ -120,7 +120,7 @@ func (b *Builder) NoteOwn(word, glob, item string) ([]string, error) {
 	paths = slices.DeleteFunc(paths, func(p string) bool { return strings.HasPrefix(b.tree.PathOf(item), b.tree.realDir(p)+"/") })
 	for _, p := range paths {
 		if !b.tree.omitted[p] && !b.tree.SendsToAll(p) {
-			b.values[p], b.values[b.tree.realDir(p)] = true, true
+			b.partitionPaths[p], b.partitionPaths[b.tree.realDir(p)] = true, true
 		}
 	}
 	return paths, err
@@ -131,11 +131,11 @@ func (b *Builder) ShareValues() error {
 	measure := func(p string, free usage) usage {
 		return b.tree.measure(b.tree.realDir(p), free, func(string) bool { return false })
 	}
-	for _, p := range fitting(maps.Keys(b.values), maxSharedValues, measure) {
+	for _, p := range fitting(maps.Keys(b.partitionPaths), maxSharedValues, measure) {
 		if err := b.addForAll(p, Private); err != nil {
 			return err
 		}
-		delete(b.values, p)
+		delete(b.partitionPaths, p)
 	}
 	return nil
 }

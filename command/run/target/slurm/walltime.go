@@ -3,6 +3,8 @@ package slurm
 import (
 	"errors"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -30,26 +32,41 @@ func (w *walltime) String() string {
 // longestTimeout returns the longest timeout of a task that a new job with this limit accepts.
 func (w *walltime) longestTimeout() time.Duration {
 	limit := (time.Duration(*w) + time.Minute - 1).Truncate(time.Minute) // Slurm rounds up
-	return min(time.Duration(*w), limit-min(launcher.StopMargin, limit/4)) - startMargin
+	stopMargin := min(launcher.StopMargin, limit/4)                      // a client stops this long before its job ends
+	return min(time.Duration(*w), limit-stopMargin) - startMargin
 }
 
 func (w *walltime) Set(text string) error {
-	var days time.Duration
-	if match := slurmTime.FindStringSubmatch(text); match != nil {
-		fields, units := strings.Split(match[2], ":"), "hms"
-		if match[1] == "" && len(fields) < len(units) {
-			units = "ms"
-		}
-		days, _ = time.ParseDuration("0" + match[1] + "h") // it has only digits
-		days, text = 24*days, ""
-		for i, field := range fields {
-			text += field + units[i:i+1]
-		}
+	d, ok := parseSlurmTime(text)
+	if ok {
+		*w = walltime(d)
+		return nil
 	}
 	d, err := time.ParseDuration(text)
 	if err != nil {
-		return errors.New("write a duration such as 2h, or a time of Slurm such as 02:00:00 or 1-12")
+		return errors.New("write a duration such as 2h, or a Slurm time such as 02:00:00 or 1-12")
 	}
-	*w = walltime(days + d)
+	*w = walltime(d)
 	return nil
+}
+
+// parseSlurmTime parses M, M:S, H:M:S, D-H, D-H:M and D-H:M:S.
+func parseSlurmTime(text string) (d time.Duration, ok bool) {
+	match := slurmTime.FindStringSubmatch(text)
+	if match == nil {
+		return 0, false
+	}
+	days, fields := match[1], strings.Split(match[2], ":")
+	units := []time.Duration{time.Hour, time.Minute, time.Second}
+	if days != "" {
+		fields = slices.Insert(fields, 0, days)
+		units = slices.Insert(units, 0, 24*time.Hour)
+	} else if len(fields) < len(units) {
+		units = units[1:]
+	}
+	for i, field := range fields {
+		n, _ := strconv.Atoi(field) // it has at most six digits
+		d += time.Duration(n) * units[i]
+	}
+	return d, true
 }
