@@ -88,7 +88,7 @@ func testRecipes(t *testing.T, on target) {
 	blocks, _ := readPage(t, recipesFile)
 	examples := map[string][]string{}
 	for _, b := range blocks {
-		if b.kind == "python" { // e2e/python runs these
+		if _, ok := realJobs[b.section]; ok || b.kind == "python" { // e2e/python runs the latter
 			continue
 		}
 		if _, ok := recipes[b.section]; !ok || b.kind != "sh" {
@@ -163,19 +163,24 @@ func onEachTarget(t *testing.T, test func(*testing.T, target)) {
 		c, home := harness.StartRemoteCluster(t, nobody, "")
 		test(t, target{home: home, shared: c.Shared, env: append(c.UserEnv(), "ON=cluster")})
 	})
-	t.Run("ssh", func(t *testing.T) {
-		home := harness.TempDir(t)
-		n, err := sshtest.Start(t.Context(), harness.TempDir(t), []string{"", "", ""}, home, harness.Binary)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(n.Stop)
-		test(t, target{home: home, shared: harness.TempDir(t), env: []string{"ON=ssh:h1,h2,h3"}, ssh: n})
-	})
-	t.Run("slurm", func(t *testing.T) { // its nodes see home
-		test(t, target{home: harness.TempDir(t), shared: harness.TempDir(t), env: []string{"ON=slurm"},
-			slurm: slurmtest.StartIsolated(t, 2, 16)})
-	})
+	t.Run("ssh", func(t *testing.T) { test(t, withSSH(t, "ON=ssh:h1,h2,h3")) })
+	t.Run("slurm", func(t *testing.T) { test(t, withSlurm(t, "ON=slurm")) })
+}
+
+// withSSH starts the hosts h1, h2 and h3.
+func withSSH(t *testing.T, env ...string) target {
+	home := harness.TempDir(t)
+	n, err := sshtest.Start(t.Context(), harness.TempDir(t), []string{"", "", ""}, home, harness.Binary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.Stop)
+	return target{home: home, shared: harness.TempDir(t), env: env, ssh: n}
+}
+
+// withSlurm starts a Slurm cluster, whose nodes see home.
+func withSlurm(t *testing.T, env ...string) target {
+	return target{home: harness.TempDir(t), shared: harness.TempDir(t), env: env, slurm: slurmtest.StartIsolated(t, 2, 16)}
 }
 
 // shortForm lists the examples of the short form over SSH and on Slurm, where each command starts its own clients.
@@ -184,14 +189,16 @@ var shortForm = []string{"Resize a tree of pictures", "Debug one failed task", "
 // run follows a script in a subtest.
 func (on target) run(t *testing.T, name, script string, examples ...string) {
 	if on.ssh == nil && on.slurm == nil || slices.Contains(shortForm, name) || harness.Long {
-		t.Run(name, func(t *testing.T) { on.follow(t, script, examples...) })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			on.follow(t, script, examples...)
+		})
 	}
 }
 
 // follow runs a script in a new directory, without root. The script must run each of the examples.
 func (on target) follow(t *testing.T, script string, examples ...string) {
 	t.Helper()
-	t.Parallel()
 	dir, err := os.MkdirTemp(on.home, "")
 	shared, sharedErr := os.MkdirTemp(on.shared, "")
 	if err := errors.Join(err, sharedErr, os.Chown(shared, nobody, nobody)); err != nil {

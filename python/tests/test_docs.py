@@ -11,7 +11,8 @@ from conftest import run_script, write
 
 DOCS = Path(__file__).parents[2] / "docs"
 EXAMPLES = {f"{page}-{number}": code for page in ("python", "recipes")
-            for number, code in enumerate(re.findall(r"(?ms)^```python\n(.*?)^```", (DOCS / f"{page}.md").read_text()), 1)}
+            for number, code in enumerate(re.findall(r"(?ms)^```python\n(.*?)^```", (DOCS / f"{page}.md").read_text()), 1)
+            if page == "python" or 'on="cluster"' in code}  # `make recipes-test` runs the other recipes
 CLIENT = [name for name, code in EXAMPLES.items() if "Client" in code]
 
 THUMBS = """

@@ -1,6 +1,42 @@
 # Files for the real programs. $CONDA is a conda environment with pyarrow, uv and micromamba.
 rows=1000000 large_mib=300
 
+# write PATH creates a file from stdin, with the value of $SHARED. A script is executable.
+write() {
+  mkdir -p "$(dirname "$1")"
+  sed "s|\$SHARED|$SHARED|g" > "$1"
+  [ "$(head -c 2 "$1")" != '#!' ] || chmod +x "$1"
+}
+
+# other N does the job with the other tool, in ../other. The first call copies the working directory there.
+other() {
+  [ -e ../other/copied ] || { cp -a . ../other; touch ../other/copied; }
+  (cd ../other && bash -e "$1" > stdout 2> stderr) || { cat ../other/stderr; return 1; }
+}
+
+# rewritten DIRECTORY... lists the files there that are new, or were written again, since its last call.
+rewritten() {
+  touch ../stamps
+  find "$@" -type f ! -path '*/.*' -printf '%i %T@ %p\n' | sort > ../stamps.new
+  comm -13 ../stamps ../stamps.new | cut -d ' ' -f 3- | sort | paste -sd ' '
+  mv ../stamps.new ../stamps
+}
+
+# is WANT COMMAND... compares what a command prints.
+is() {
+  local got=$("${@:2}")
+  [ "$got" = "$1" ] || { echo "${*:2}: got '$got', want '$1'" >&2; return 1; }
+}
+
+# await CONDITION waits for up to three minutes.
+await() {
+  for _ in {1..900}; do
+    if eval "$1"; then return; fi
+    sleep 0.2
+  done
+  return 1
+}
+
 picture() { convert -size 64x48 -seed "$2" plasma: jpg:- > "$1"; }
 
 # minimap2 copies its arguments into a line of the header, so it cannot take a name with a newline.
