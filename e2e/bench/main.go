@@ -35,6 +35,8 @@ var parts = []part{
 	{"run", "agent run without root, vs. xargs and GNU parallel", (*bench).shellRun},
 	{"workers", "agent run -worker with Python, vs. multiprocessing.Pool", (*bench).workers},
 	{"python", "sheaf.map, vs. the standard library and Dask", (*bench).python},
+	{"grid", "GridSearchCV through the joblib backend, vs. joblib's own", (*bench).gridSearch},
+	{"rate", "how evenly agent run -rate starts tasks", (*bench).rate},
 	{"project", "programs that do nothing in a project of 2,000 files, vs. without one", (*bench).project},
 	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},

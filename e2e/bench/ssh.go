@@ -14,6 +14,8 @@ const (
 	// sshPeerTasks is enough for the rate of GNU parallel, which logs in for each task.
 	sshPeerTasks = 300
 	sshTarget    = 10
+
+	sshDatabaseBytes = 1 << 30
 )
 
 // ssh measures programs that do nothing on two hosts with real SSH servers, from the start of the command to its exit.
@@ -58,5 +60,25 @@ func (b *bench) ssh(ctx context.Context) error {
 		Limit: 1, LimitName: "parallel --sshlogin",
 		Detail: fmt.Sprintf("%.0f/s, GNU parallel %.1f/s on %d tasks; one task takes %.2f s, and %.2f s when the agent is copied", rates[2],
 			rates[3], peer, 1/rates[1], 1/rates[0])})
+	return s.hostCache(ctx, network)
+}
+
+// hostCache measures what a second command with the same large file sends to a host, by the counter of the network interface.
+func (s shellBench) hostCache(ctx context.Context, network *sshtest.Network) error {
+	cmd := s.command(ctx, fmt.Sprintf(`set -e; PATH=$HOME/hosts/bin:$PATH; mkdir cached; cd cached; head -c %d /dev/urandom > db
+		search() { ../agent run -on ssh:h1 -host-cache cache -with db -- test -s db; }
+		sent() { awk '$1 == "h1:" { printf "%%.0f\n", $10 }' /proc/net/dev; }
+		search; sent; search; sent`, s.scaled(sshDatabaseBytes)))
+	network.Enter(cmd)
+	out, err := cmd.CombinedOutput()
+	var before, after float64
+	if err == nil {
+		_, err = fmt.Sscan(string(out), &before, &after)
+	}
+	if err != nil {
+		return fmt.Errorf("-host-cache: %w: %s", err, tail(string(out)))
+	}
+	s.add(Figure{Key: "ssh.cache", Name: "-host-cache: sent by a second command with a database of 1 GiB", Value: (after - before) / 1e6,
+		Unit: "MB", Target: 1, AtMost: true})
 	return nil
 }
