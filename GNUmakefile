@@ -30,7 +30,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: pool-test remote-test python-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
+.PHONY: race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -130,6 +130,13 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
+CONCURRENT := ./agent ./api ./client/... ./command/... ./data/cache ./data/output/store ./drivers/exec ./drivers/plugin \
+              ./internal/federation ./internal/gossip ./internal/tunnel ./server ./server/consensus ./server/dispatch \
+              ./server/gateway ./server/leader/... ./server/multiregion/... ./server/rpc
+race-test: system-packages ## run the concurrent packages, and a cluster under faults, with the race detector; takes minutes
+	$(AS_ROOT) CGO_ENABLED=1 tools/private-tmp $(GO) test $(TEST_FLAGS) -race $(CONCURRENT)
+	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/cluster -run TestLedger -agent-race
+
 e2e-single: system-packages ## compare the drivers, with one partition per file; takes minutes
 	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run TestDriversAgree ./e2e -long
 
@@ -139,8 +146,8 @@ e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through ea
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
 	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e -long
 
-recipes-test: ## follow docs/recipes.md with the real programs, from Debian and conda-forge; needs micromamba
-	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestOneLiners'
+recipes-test: system-packages ## follow docs/recipes.md with the real programs, from Debian and conda-forge; needs micromamba
+	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestRealJobs|TestOneLiners'
 
 windows-test: build ## run the Windows command line under Wine, against a local agent; takes minutes
 	@./e2e/wine/install
@@ -192,7 +199,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,rate,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

@@ -46,6 +46,10 @@ func buildWithCrashLog(out, pkg string) (check func() error, err error) {
 		}
 		return err
 	}
+	env, flags := []string(nil), []string{"-overlay", overlay}
+	if detectRaces {
+		env, flags = []string{"CGO_ENABLED=1"}, append(flags, "-race")
+	}
 	return check, errors.Join(os.WriteFile(log, nil, 0o600), os.Chmod(log, 0o666), os.WriteFile(overlay, files, 0o600),
-		os.WriteFile(source, fmt.Appendf(nil, crashSource, log), 0o600), build(out, pkg, nil, "-overlay", overlay))
+		os.WriteFile(source, fmt.Appendf(nil, crashSource, log), 0o600), build(out, pkg, env, flags...))
 }

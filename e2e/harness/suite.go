@@ -55,6 +55,7 @@ func (s Suite) Main(m *testing.M) {
 	}
 	flag.BoolVar(&Long, "long", false, "run the tests at full length")
 	flag.StringVar(&logDir, "logs", "", "keep the agents' logs in this `directory`")
+	flag.BoolVar(&detectRaces, "agent-race", false, "build the agent with the race detector")
 	flag.Parse()
 	probeTimeout = cmp.Or(s.ProbeTimeout, probeTimeout)
 	code, err := s.run(m)
@@ -96,6 +97,13 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	}
 	if err := os.Setenv("XDG_STATE_HOME", filepath.Join(Dir, "state")); err != nil { // local runs write there
 		return 0, err
+	}
+	if detectRaces {
+		checkRaces, setupErr := logRaces(Dir)
+		if setupErr != nil {
+			return 0, setupErr
+		}
+		defer func() { err = errors.Join(err, checkRaces()) }()
 	}
 	if s.Containerd {
 		if Containerd, err = containerdtest.Start(); err != nil {
