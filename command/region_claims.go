@@ -67,7 +67,8 @@ func (e *env) regionRemove() *cobra.Command {
 func describeLosses(region string, c api.RegionClaims) []string {
 	var lines []string
 	if c.Runs > 0 {
-		lines = append(lines, fmt.Sprintf("region %s holds partitions of %s of this region", region, output.Count(c.Runs, "unfinished run")))
+		runs := output.Count(c.Runs, "unfinished run")
+		lines = append(lines, fmt.Sprintf("region %s holds partitions of %s of this region", region, runs))
 	}
 	if c.Assigned > 0 {
 		lines = append(lines, fmt.Sprintf("%s assigned to region %s will run elsewhere, or fail if only that region can read the inputs",

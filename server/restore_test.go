@@ -40,8 +40,12 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 	right := save()
 
 	restore(apiErr)
-	f.await("it hears that the run is unknown", func() bool { _, ok := f.ended["r"]; return ok })
-	if f.ended["r"] {
+	var deleted bool
+	f.await("it hears that the run is unknown", func() (heard bool) {
+		deleted, heard = f.ended["r"]
+		return heard
+	})
+	if deleted {
 		t.Error("got a deletion of a run that the restored snapshot does not know, want its results kept")
 	}
 	f.reportsMissing = true

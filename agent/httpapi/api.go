@@ -91,7 +91,6 @@ type API struct {
 
 // New builds the API; Handler serves it.
 func New(conf Config) *API {
-	huma.NewError = humaProblem
 	conf.Limits = conf.Limits.withDefaults()
 	a := &API{Config: conf, mux: http.NewServeMux(), log: conf.Logger, waits: make(semaphore, conf.Limits.Waits),
 		tables: make(chan struct{}, maxConcurrentTables)}

@@ -140,6 +140,10 @@ func decodeBody(data []byte, v any) error {
 	return errors.New(string(encoded))
 }
 
+func init() {
+	huma.NewError = humaProblem
+}
+
 // humaProblem replaces huma's own errors, for parameters that do not parse and bodies that cannot be read.
 func humaProblem(status int, msg string, errs ...error) huma.StatusError {
 	p := &Problem{Code: sheaf.Invalid, Detail: msg, Status: status}
