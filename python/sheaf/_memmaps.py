@@ -1,6 +1,7 @@
 """Arrays of numpy that travel as their place in a file, so that the workers of a machine share one copy."""
 
 import contextlib
+import math
 import mmap
 import os
 import sys
@@ -24,6 +25,18 @@ def mapping(value: Any) -> Any:
     while value is not None and not isinstance(getattr(value, "base", None), mmap.mmap):
         value = getattr(value, "base", None)
     return value if getattr(value, "mode", "") in ("r", *_WRITABLE_MODES) else None  # "c" keeps its changes in memory
+
+
+def _has_its_file(root: Any) -> bool:
+    """Reports whether the name of a numpy.memmap still leads to the file that it maps. Only Linux tells that it was replaced."""
+    if not os.path.isfile(root.filename or ""):
+        return False
+    start = root.ctypes.data - root.offset % mmap.ALLOCATIONGRANULARITY
+    end = start + math.ceil(len(root.base) / mmap.PAGESIZE) * mmap.PAGESIZE
+    try:
+        return os.readlink(f"/proc/self/map_files/{start:x}-{end:x}") == os.path.realpath(root.filename)
+    except OSError:
+        return True
 
 
 def _by_file(array: Any, root: Any) -> Any:
@@ -81,7 +94,7 @@ class Sharer:
         if root is None:
             copy = self._saved.get(value, self._session.scratch.root) if self._saved else None
             return None if copy is None else _by_file(copy, copy)
-        has_file = type(value).__name__ in ("ndarray", "memmap", "recarray") and os.path.isfile(root.filename or "")
+        has_file = type(value).__name__ in ("ndarray", "memmap", "recarray") and _has_its_file(root)
         if not value.flags.writeable:
             return _by_file(value, root) if has_file and self._session.sees(root.filename) else None
         if has_file and self._session.local:  # machines would overwrite each other's pages, even on a shared file system

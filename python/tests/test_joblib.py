@@ -1,5 +1,7 @@
 """The backend for joblib, and arrays that workers share."""
 
+import os
+
 import numpy
 
 import sheaf
@@ -50,3 +52,26 @@ def test_only_a_memmap_with_the_content_of_its_file_is_shared():
         return getattr(array, "filename", None) is not None, array.flags.writeable, array.tolist()
 
     assert list(sheaf.map(look, [read_only[2::2], private[2::2]])) == [(True, False, [2, 4]), (False, True, [9, 4])]
+
+
+def test_memmap_of_a_replaced_file_is_copied():
+    numpy.save("x.npy", numpy.arange(3))
+    old = numpy.load("x.npy", mmap_mode="r")
+    numpy.save("new.npy", numpy.zeros(3, int))
+    os.replace("new.npy", "x.npy")
+    assert list(sheaf.map(numpy.ndarray.tolist, [old])) == [[0, 1, 2]]
+
+
+def test_workers_end_with_the_backend():
+    assert run_script("""
+        import gc, os, time, joblib, sheaf.joblib
+        gc.disable()
+        def names():
+            return set(joblib.Parallel()(joblib.delayed(os.getpid)() for _ in range(4)))
+        with joblib.parallel_backend("sheaf", n_jobs=2):
+            pids = names() | names()
+        deadline = time.monotonic() + 30
+        while any(os.path.exists(f"/proc/{pid}") for pid in pids) and time.monotonic() < deadline:
+            time.sleep(0.05)
+        print(len(pids) <= 2, time.monotonic() < deadline)
+        """) == "True True\n"
