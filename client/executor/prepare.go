@@ -51,6 +51,7 @@ type runAssets struct {
 	environment *setup.Environment
 	programs    [sha256.Size]byte
 	tracedPaths *driverpb.Tracing
+	tracedHost  string
 	response    *driverpb.PrepareResponse
 }
 
@@ -115,6 +116,9 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 	if !d.reduce {
 		a.tracedPaths = tracedPaths(job, sources, p.cfg.Dir)
 	}
+	if p.cfg.Transient {
+		a.tracedHost = p.cfg.Node.Attributes["hostname"]
+	}
 	a.response, err = prepareInDriver(ctx, d.driver, &job.Task, sources, &driverpb.PrepareRequest{
 		Run:                 string(r.BaseID()),
 		ConfigJson:          d.task.Raw(),
@@ -139,7 +143,7 @@ func (d *runData) install(a runAssets) {
 		d.environment.Release()
 		d.environment = a.environment
 	}
-	d.programs, d.tracing.paths = a.programs, a.tracedPaths
+	d.programs, d.tracing.paths, d.tracing.host = a.programs, a.tracedPaths, a.tracedHost
 }
 
 // checkSharedDirs returns an error if the tasks of a run would not find the submitter's directories.

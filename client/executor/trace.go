@@ -13,6 +13,7 @@ import (
 // tracing decides whether the tasks of a run are traced.
 type tracing struct {
 	paths   *driverpb.Tracing // nil if they are not; from the last preparation
+	host    string            // for deps.Trace.Host
 	aborted []byte            // the trace of all tasks since the tracer has killed one; nil before
 }
 
@@ -57,10 +58,23 @@ func (t *tracing) noteExit(x *execution.Execution, ev *driverpb.Exited) {
 	}
 	t.noteAbort(ev)
 	if task := ensureTask(x); len(ev.GetTrace()) > 0 {
-		task.trace = ev.GetTrace()
+		task.trace = t.withHost(ev.GetTrace())
 	} else {
 		task.trace = t.aborted
 	}
+}
+
+// withHost names this machine in a trace that another node will keep for reuse.
+func (t *tracing) withHost(encoded []byte) []byte {
+	if t.host == "" || !t.paths.Reuse {
+		return encoded
+	}
+	trace, err := deps.Decode(encoded)
+	if err != nil {
+		return encoded
+	}
+	trace.Host = t.host
+	return trace.Encode()
 }
 
 // noteAbort stops tracing if the tracer has killed a task or a worker.

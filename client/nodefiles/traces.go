@@ -12,6 +12,9 @@ import (
 
 // Traces collects the traces of the runs of a job. Most are equal, and are kept once. The zero value is empty.
 type Traces struct {
+	// SetAside, if it is set, may take a trace that another machine must compare. It reports whether it has.
+	SetAside func(host string, encoded []byte) bool
+
 	list    []*deps.Trace
 	seen    map[uint64]bool // the results of Add, by the hash of its argument
 	sets    deps.Sets
@@ -30,7 +33,7 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 	trace, err := deps.Decode(encoded)
 	traced = err == nil && trace.Gap == ""
 	t.seen[key] = traced
-	if traced {
+	if traced && (t.SetAside == nil || !t.SetAside(trace.Host, encoded)) {
 		maps.Copy(t.sets, trace.Sets)
 		t.writers.Add(len(t.list), trace, nil)
 		t.list = append(t.list, trace)

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -20,8 +21,17 @@ func (n *Nodes) CheckTraces(ctx context.Context, req *wire.CheckTracesRequest) (
 	if err := json.Unmarshal(req.GetJobJson(), &job); err != nil {
 		return nil, toStatus(sheaf.Invalid.New("the job cannot be read").WithCause(err))
 	}
-	var traces nodefiles.Traces
 	reply := &wire.CheckTracesReply{}
+	traces := nodefiles.Traces{SetAside: func(host string, encoded []byte) bool {
+		isWanted := slices.Contains(req.GetHosts(), host)
+		if isWanted {
+			reply.Returned = append(reply.Returned, &wire.HostTrace{Host: host, Trace: slices.Clone(encoded)})
+		}
+		return isWanted
+	}}
+	for _, trace := range req.GetTraces() {
+		traces.Add(trace)
+	}
 	for _, run := range req.GetRuns() {
 		traced, err := s.addTraces(ctx, &traces, sheaf.RunID(run))
 		if err != nil {

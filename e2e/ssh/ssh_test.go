@@ -164,6 +164,16 @@ job "b" {
 }
 END
 		mkdir in; for i in 1 2; do cp $i.in in; agent run -on ssh:h1 p.hcl 2> ../err; grep '^..in$' ../err; done`, "1\n1.in\n1\n2\n2.in\n"},
+	{"a pipeline compares the files of the hosts", []string{"mount -t tmpfs none /var/tmp"}, `cat > p.hcl <<'END'
+job "a" {
+  input "in" { source = "in" }
+  split { glob = "*" }
+  shell = "echo ran >&2; cat /var/tmp/only-there"
+}
+END
+		mkdir in; cp 1.in in; run() { agent run -on ssh:h1 p.hcl 2>&1 | grep -x -e ran -e old -e new | sort; }
+		put() { ssh -n h1 "echo $1 > /var/tmp/only-there" > /dev/null; }
+		put old; run; run; agent run -on ssh:h1 -dry-run p.hcl | grep -c 'nothing: 1 partition'; put new; run`, "old\nran\nold\n1\nnew\nran\n"},
 	{"host cache", []string{""}, `head -c 70M /dev/urandom > ../db
 		cached() { ssh -n h1 'find c/h1 -size +1M -printf "%i\n"' | tail -n +2; }
 		for i in 1 2; do

@@ -9,10 +9,15 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// An encoded trace is its version, a flag for Aborted, Gap, and then the lists Accesses, Shared, Listings, Sets and Calls. Lists and
+// An encoded trace is its version, a byte of flags, Host, Gap, and then the lists Accesses, Shared, Listings, Sets and Calls. Lists and
 // strings begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one, and
-// the rest. Calls is left out if it is empty, and has each trace as a string.
+// the rest. Host and Calls are left out if they are empty. Calls has each trace as a string.
 const traceVersion = 1
+
+const (
+	flagAborted = 1 << iota
+	flagHost
+)
 
 // maxPathBytes bounds what a shared prefix can expand to. It is PATH_MAX, twice: a relative path begins at a directory.
 const maxPathBytes = 8 << 10
@@ -21,8 +26,11 @@ var errInvalid = errors.New("the trace is invalid")
 
 // Encode returns the stored form of a trace.
 func (t *Trace) Encode() []byte {
-	b := appendString([]byte{traceVersion, boolByte(t.Aborted)}, t.Gap)
-	b = AppendSet(b, t.Accesses)
+	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost}
+	if t.Host != "" {
+		b = appendString(b, t.Host)
+	}
+	b = AppendSet(appendString(b, t.Gap), t.Accesses)
 	b = binary.AppendUvarint(b, uint64(len(t.Shared)))
 	for _, id := range t.Shared {
 		b = binary.LittleEndian.AppendUint64(b, uint64(id))
@@ -107,7 +115,12 @@ func (d *decoder) trace() *Trace {
 	if d.byte() != traceVersion {
 		d.fail()
 	}
-	t := &Trace{Aborted: d.byte() != 0, Gap: d.string(), Accesses: d.set()}
+	flags := d.byte()
+	t := &Trace{Aborted: flags&flagAborted != 0}
+	if flags&flagHost != 0 {
+		t.Host = d.string()
+	}
+	t.Gap, t.Accesses = d.string(), d.set()
 	for range d.length() {
 		t.Shared = append(t.Shared, SetID(d.hash()))
 	}

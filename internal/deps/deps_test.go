@@ -80,7 +80,7 @@ func TestTruncations(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	files := []Access{{"a/b", Opened, Stamp{File, 1, 2}}, {"a/c\xff", Written, Stamp{}}}
 	listings := []Listing{{".", 8, true, []string{".csv"}}}
-	seed := &Trace{Accesses: files, Shared: []SetID{7}, Listings: listings, Sets: Sets{7: files}, Gap: "x"}
+	seed := &Trace{Accesses: files, Shared: []SetID{7}, Listings: listings, Sets: Sets{7: files}, Gap: "x", Host: "h"}
 	seed.Calls = []*Trace{{Accesses: files, Shared: seed.Shared, Listings: seed.Listings}, {Gap: "y"}}
 	if got, err := Decode(seed.Encode()); err != nil || !reflect.DeepEqual(got, seed) {
 		f.Fatalf("got %+v and error %v, want %+v", got, err, seed)

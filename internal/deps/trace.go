@@ -72,6 +72,9 @@ type Trace struct {
 	Gap string
 	// Aborted says that a task of the run was killed because of the gap, so that the command must not be traced again.
 	Aborted bool
+
+	// Host, unless it is "", names the machine that has the files, because another one keeps the trace.
+	Host string
 }
 
 // All returns the accesses of a trace, including those in the known sets that it shares.

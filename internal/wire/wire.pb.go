@@ -5945,11 +5945,13 @@ func (x *Gaps) GetLeftFiles() bool {
 	return false
 }
 
-// CheckTracesRequest has a node compare its present files with the traces that it keeps of some runs of a job.
+// CheckTracesRequest has a node compare its present files with the traces that it keeps of some runs of a job, or with given ones.
 type CheckTracesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Runs          []string               `protobuf:"bytes,1,rep,name=runs,proto3" json:"runs,omitempty"`
 	JobJson       []byte                 `protobuf:"bytes,2,opt,name=job_json,json=jobJson,proto3" json:"job_json,omitempty"` // without the content of its files
+	Hosts         []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"`                    // the traces of these machines are returned, and not compared
+	Traces        [][]byte               `protobuf:"bytes,4,rep,name=traces,proto3" json:"traces,omitempty"`                  // that another node has returned
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5998,17 +6000,85 @@ func (x *CheckTracesRequest) GetJobJson() []byte {
 	return nil
 }
 
+func (x *CheckTracesRequest) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *CheckTracesRequest) GetTraces() [][]byte {
+	if x != nil {
+		return x.Traces
+	}
+	return nil
+}
+
+// HostTrace is a trace that a transient client has pushed.
+type HostTrace struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Host          string                 `protobuf:"bytes,1,opt,name=host,proto3" json:"host,omitempty"`
+	Trace         []byte                 `protobuf:"bytes,2,opt,name=trace,proto3" json:"trace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostTrace) Reset() {
+	*x = HostTrace{}
+	mi := &file_wire_proto_msgTypes[69]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostTrace) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostTrace) ProtoMessage() {}
+
+func (x *HostTrace) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[69]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostTrace.ProtoReflect.Descriptor instead.
+func (*HostTrace) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{69}
+}
+
+func (x *HostTrace) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *HostTrace) GetTrace() []byte {
+	if x != nil {
+		return x.Trace
+	}
+	return nil
+}
+
 type CheckTracesReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Difference    string                 `protobuf:"bytes,1,opt,name=difference,proto3" json:"difference,omitempty"` // the first; "" if there is none
 	Untraced      []string               `protobuf:"bytes,2,rep,name=untraced,proto3" json:"untraced,omitempty"`     // the runs in which a task has succeeded without a trace
+	Returned      []*HostTrace           `protobuf:"bytes,3,rep,name=returned,proto3" json:"returned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CheckTracesReply) Reset() {
 	*x = CheckTracesReply{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6090,7 @@ func (x *CheckTracesReply) String() string {
 func (*CheckTracesReply) ProtoMessage() {}
 
 func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6103,7 @@ func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesReply.ProtoReflect.Descriptor instead.
 func (*CheckTracesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CheckTracesReply) GetDifference() string {
@@ -6046,6 +6116,13 @@ func (x *CheckTracesReply) GetDifference() string {
 func (x *CheckTracesReply) GetUntraced() []string {
 	if x != nil {
 		return x.Untraced
+	}
+	return nil
+}
+
+func (x *CheckTracesReply) GetReturned() []*HostTrace {
+	if x != nil {
+		return x.Returned
 	}
 	return nil
 }
@@ -6067,7 +6144,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6079,7 +6156,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6092,7 +6169,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -6170,7 +6247,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6182,7 +6259,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6195,7 +6272,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -6230,7 +6307,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6242,7 +6319,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6255,7 +6332,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -6291,7 +6368,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6380,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6393,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -6350,7 +6427,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6362,7 +6439,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6375,7 +6452,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -6399,7 +6476,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6411,7 +6488,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6424,7 +6501,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -6465,7 +6542,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6554,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6567,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -6508,7 +6585,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6520,7 +6597,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6533,7 +6610,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 type SpaceReply struct {
@@ -6545,7 +6622,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6557,7 +6634,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6570,7 +6647,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -6596,7 +6673,7 @@ type PushRequest struct {
 
 func (x *PushRequest) Reset() {
 	*x = PushRequest{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +6685,7 @@ func (x *PushRequest) String() string {
 func (*PushRequest) ProtoMessage() {}
 
 func (x *PushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +6698,7 @@ func (x *PushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
 func (*PushRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PushRequest) GetRun() string {
@@ -6671,7 +6748,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6683,7 +6760,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6696,7 +6773,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *PushReply) GetAnswers() *Answers {
@@ -6733,7 +6810,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6745,7 +6822,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6758,7 +6835,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -6793,7 +6870,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6805,7 +6882,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6818,7 +6895,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -6844,7 +6921,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6856,7 +6933,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6869,7 +6946,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 // StatsResponse is the state of a server's log.
@@ -6887,7 +6964,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6899,7 +6976,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6912,7 +6989,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{84}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -6967,7 +7044,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6979,7 +7056,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6992,7 +7069,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{85}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -7010,7 +7087,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7022,7 +7099,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7035,7 +7112,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{86}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -7050,7 +7127,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7062,7 +7139,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7075,7 +7152,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{87}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -7109,7 +7186,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7121,7 +7198,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7134,7 +7211,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{88}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -7166,7 +7243,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7178,7 +7255,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7191,7 +7268,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{89}
+	return file_wire_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -7259,7 +7336,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7271,7 +7348,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7284,7 +7361,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{90}
+	return file_wire_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -7345,7 +7422,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7357,7 +7434,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7370,7 +7447,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{91}
+	return file_wire_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -7415,7 +7492,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7427,7 +7504,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7440,7 +7517,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{92}
+	return file_wire_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -7489,7 +7566,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7501,7 +7578,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7514,7 +7591,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{93}
+	return file_wire_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -7553,7 +7630,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7565,7 +7642,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7578,7 +7655,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{94}
+	return file_wire_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -7641,7 +7718,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7653,7 +7730,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7666,7 +7743,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{95}
+	return file_wire_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -7693,7 +7770,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7705,7 +7782,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7718,7 +7795,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{96}
+	return file_wire_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -7747,7 +7824,7 @@ type Guarantees_Run struct {
 
 func (x *Guarantees_Run) Reset() {
 	*x = Guarantees_Run{}
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7759,7 +7836,7 @@ func (x *Guarantees_Run) String() string {
 func (*Guarantees_Run) ProtoMessage() {}
 
 func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8323,15 +8400,21 @@ const file_wire_proto_rawDesc = "" +
 	"\x06stdout\x18\x03 \x03(\x04R\x06stdout\x12\x16\n" +
 	"\x06stderr\x18\x04 \x03(\x04R\x06stderr\x12\x1d\n" +
 	"\n" +
-	"left_files\x18\x05 \x01(\bR\tleftFiles\"C\n" +
+	"left_files\x18\x05 \x01(\bR\tleftFiles\"q\n" +
 	"\x12CheckTracesRequest\x12\x12\n" +
 	"\x04runs\x18\x01 \x03(\tR\x04runs\x12\x19\n" +
-	"\bjob_json\x18\x02 \x01(\fR\ajobJson\"N\n" +
+	"\bjob_json\x18\x02 \x01(\fR\ajobJson\x12\x14\n" +
+	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12\x16\n" +
+	"\x06traces\x18\x04 \x03(\fR\x06traces\"5\n" +
+	"\tHostTrace\x12\x12\n" +
+	"\x04host\x18\x01 \x01(\tR\x04host\x12\x14\n" +
+	"\x05trace\x18\x02 \x01(\fR\x05trace\"\x84\x01\n" +
 	"\x10CheckTracesReply\x12\x1e\n" +
 	"\n" +
 	"difference\x18\x01 \x01(\tR\n" +
 	"difference\x12\x1a\n" +
-	"\buntraced\x18\x02 \x03(\tR\buntraced\"\xeb\x01\n" +
+	"\buntraced\x18\x02 \x03(\tR\buntraced\x124\n" +
+	"\breturned\x18\x03 \x03(\v2\x18.sheaf.wire.v1.HostTraceR\breturned\"\xeb\x01\n" +
 	"\x0fReadFileRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
@@ -8528,7 +8611,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 98)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 99)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
@@ -8602,35 +8685,36 @@ var file_wire_proto_goTypes = []any{
 	(*ReadGapsRequest)(nil),        // 69: sheaf.wire.v1.ReadGapsRequest
 	(*Gaps)(nil),                   // 70: sheaf.wire.v1.Gaps
 	(*CheckTracesRequest)(nil),     // 71: sheaf.wire.v1.CheckTracesRequest
-	(*CheckTracesReply)(nil),       // 72: sheaf.wire.v1.CheckTracesReply
-	(*ReadFileRequest)(nil),        // 73: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),              // 74: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),      // 75: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),            // 76: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),            // 77: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),              // 78: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),           // 79: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),           // 80: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),             // 81: sheaf.wire.v1.SpaceReply
-	(*PushRequest)(nil),            // 82: sheaf.wire.v1.PushRequest
-	(*PushReply)(nil),              // 83: sheaf.wire.v1.PushReply
-	(*KeyringRequest)(nil),         // 84: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),        // 85: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),           // 86: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),          // 87: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),           // 88: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),          // 89: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),           // 90: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),        // 91: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),            // 92: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),          // 93: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),         // 94: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),           // 95: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil),    // 96: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),      // 97: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),         // 98: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),            // 99: sheaf.wire.v1.RelayedFile
-	(*Guarantees_Run)(nil),         // 100: sheaf.wire.v1.Guarantees.Run
+	(*HostTrace)(nil),              // 72: sheaf.wire.v1.HostTrace
+	(*CheckTracesReply)(nil),       // 73: sheaf.wire.v1.CheckTracesReply
+	(*ReadFileRequest)(nil),        // 74: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 75: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 76: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 77: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 78: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 79: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 80: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 81: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 82: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 83: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 84: sheaf.wire.v1.PushReply
+	(*KeyringRequest)(nil),         // 85: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 86: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 87: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 88: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 89: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 90: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 91: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 92: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 93: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 94: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 95: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 96: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 97: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 98: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 99: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 100: sheaf.wire.v1.RelayedFile
+	(*Guarantees_Run)(nil),         // 101: sheaf.wire.v1.Guarantees.Run
 }
 var file_wire_proto_depIdxs = []int32{
 	0,   // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -8675,7 +8759,7 @@ var file_wire_proto_depIdxs = []int32{
 	3,   // 39: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
 	27,  // 40: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
 	26,  // 41: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
-	100, // 42: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
+	101, // 42: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
 	3,   // 43: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 44: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 45: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
@@ -8691,91 +8775,92 @@ var file_wire_proto_depIdxs = []int32{
 	2,   // 55: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
 	56,  // 56: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
 	66,  // 57: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	76,  // 58: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 59: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 60: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	90,  // 61: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	91,  // 62: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	92,  // 63: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	93,  // 64: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	62,  // 65: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	73,  // 66: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 67: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 68: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 69: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	37,  // 70: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	39,  // 71: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	41,  // 72: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	43,  // 73: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	45,  // 74: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	48,  // 75: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	50,  // 76: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	52,  // 77: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	54,  // 78: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	60,  // 79: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	62,  // 80: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	64,  // 81: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	69,  // 82: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	67,  // 83: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	73,  // 84: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	75,  // 85: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	58,  // 86: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	57,  // 87: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	82,  // 88: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	78,  // 89: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	80,  // 90: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	71,  // 91: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	84,  // 92: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	86,  // 93: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	88,  // 94: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	94,  // 95: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 96: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 97: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	96,  // 98: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	97,  // 99: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	58,  // 100: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	98,  // 101: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	99,  // 102: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 103: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	25,  // 104: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	38,  // 105: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	35,  // 106: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	42,  // 107: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	44,  // 108: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	46,  // 109: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	49,  // 110: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	51,  // 111: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	53,  // 112: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	55,  // 113: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	61,  // 114: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	63,  // 115: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	65,  // 116: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	70,  // 117: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	68,  // 118: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	74,  // 119: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	77,  // 120: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	59,  // 121: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	77,  // 122: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	83,  // 123: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	79,  // 124: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	81,  // 125: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	72,  // 126: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	85,  // 127: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	87,  // 128: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	89,  // 129: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	95,  // 130: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 131: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	25,  // 132: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	37,  // 133: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	37,  // 134: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	59,  // 135: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	63,  // 136: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	74,  // 137: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	103, // [103:138] is the sub-list for method output_type
-	68,  // [68:103] is the sub-list for method input_type
-	68,  // [68:68] is the sub-list for extension type_name
-	68,  // [68:68] is the sub-list for extension extendee
-	0,   // [0:68] is the sub-list for field type_name
+	72,  // 58: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	77,  // 59: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 60: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 61: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	91,  // 62: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	92,  // 63: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	93,  // 64: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	94,  // 65: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	62,  // 66: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	74,  // 67: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 68: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 69: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 70: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	37,  // 71: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	39,  // 72: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	41,  // 73: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	43,  // 74: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	45,  // 75: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	48,  // 76: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	50,  // 77: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	52,  // 78: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	54,  // 79: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	60,  // 80: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	62,  // 81: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	64,  // 82: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	69,  // 83: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	67,  // 84: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	74,  // 85: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	76,  // 86: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	58,  // 87: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	57,  // 88: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	83,  // 89: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	79,  // 90: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	81,  // 91: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	71,  // 92: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	85,  // 93: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	87,  // 94: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	89,  // 95: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	95,  // 96: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 97: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 98: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	97,  // 99: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	98,  // 100: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	58,  // 101: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	99,  // 102: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	100, // 103: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 104: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	25,  // 105: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	38,  // 106: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	35,  // 107: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	42,  // 108: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	44,  // 109: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	46,  // 110: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	49,  // 111: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	51,  // 112: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	53,  // 113: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	55,  // 114: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	61,  // 115: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	63,  // 116: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	65,  // 117: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	70,  // 118: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	68,  // 119: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	75,  // 120: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	78,  // 121: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	59,  // 122: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	78,  // 123: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	84,  // 124: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	80,  // 125: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	82,  // 126: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	73,  // 127: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	86,  // 128: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	88,  // 129: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	90,  // 130: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	96,  // 131: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 132: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	25,  // 133: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	37,  // 134: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	37,  // 135: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	59,  // 136: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	63,  // 137: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	75,  // 138: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	104, // [104:139] is the sub-list for method output_type
+	69,  // [69:104] is the sub-list for method input_type
+	69,  // [69:69] is the sub-list for extension type_name
+	69,  // [69:69] is the sub-list for extension extendee
+	0,   // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -8826,7 +8911,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   98,
+			NumMessages:   99,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

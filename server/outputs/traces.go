@@ -23,23 +23,21 @@ const traceQueryTimeout = 5 * time.Minute
 // CheckTraces has the nodes compare their files with the traces of a run, and of the runs whose outputs it reuses. It returns the first
 // difference or "", and the runs among them in which a task had no trace. It leaves out nodes that do not respond to the finder: their
 // outputs are not reused.
+//
+// What a transient client has traced is compared by a transient client of the same host. If there is none, the node that keeps the
+// outputs compares it: that is right for a shared file system, whose nodes may start only when there is work.
 func (f *GapFinder) CheckTraces(ctx context.Context, r *state.Run) (difference string, untraced []*state.Run) {
 	if r.Job.Task.Driver != "exec" {
 		return "", nil
 	}
-	runs := f.runsByNode(ctx, r)
-	nodes := slices.Sorted(maps.Keys(runs))
-	replies := make([]*wire.CheckTracesReply, len(nodes))
-	job := traceJob(r.Job)
-	var g errgroup.Group
-	g.SetLimit(maxGapQueries)
-	for i, number := range nodes {
-		g.Go(func() error {
-			replies[i] = f.checkNode(ctx, f.Snapshot.NodeByNumber(number), &wire.CheckTracesRequest{Runs: runs[number], JobJson: job})
-			return nil
-		})
+	job, borrowed := traceJob(r.Job), f.transientNodes(r.Job.Namespace)
+	hosts := slices.Sorted(maps.Keys(borrowed))
+	requests := map[uint32]*wire.CheckTracesRequest{}
+	for number, runs := range f.runsByNode(ctx, r) {
+		requests[number] = &wire.CheckTracesRequest{Runs: runs, JobJson: job, Hosts: hosts}
 	}
-	_ = g.Wait() // an error is a difference
+	replies := f.checkNodes(ctx, requests)
+	replies = append(replies, f.checkNodes(ctx, forwardTraces(replies, borrowed, job))...)
 	for _, reply := range replies {
 		if reply.Difference != "" {
 			return reply.Difference, nil
@@ -51,6 +49,54 @@ func (f *GapFinder) CheckTraces(ctx context.Context, r *state.Run) (difference s
 		}
 	}
 	return "", untraced
+}
+
+// transientNodes returns the numbers of the connected transient nodes that serve a namespace, by their hosts.
+func (f *GapFinder) transientNodes(namespace string) map[string]uint32 {
+	nodes := map[string]uint32{}
+	for n := range f.Snapshot.Nodes() {
+		host := n.Attributes["hostname"]
+		if n.Transient == nil || host == "" || !slices.Contains(n.Transient.Namespaces, namespace) {
+			continue
+		}
+		if _, err := f.Node(n.ID); err == nil {
+			nodes[host] = n.Number
+		}
+	}
+	return nodes
+}
+
+// forwardTraces returns the requests that have the nodes of hosts compare the traces that were returned.
+func forwardTraces(replies []*wire.CheckTracesReply, hosts map[string]uint32, job []byte) map[uint32]*wire.CheckTracesRequest {
+	requests := map[uint32]*wire.CheckTracesRequest{}
+	for _, reply := range replies {
+		for _, returned := range reply.Returned {
+			number, wasAsked := hosts[returned.Host]
+			if !wasAsked {
+				continue
+			}
+			if requests[number] == nil {
+				requests[number] = &wire.CheckTracesRequest{JobJson: job}
+			}
+			requests[number].Traces = append(requests[number].Traces, returned.Trace)
+		}
+	}
+	return requests
+}
+
+// checkNodes sends requests to the nodes with those numbers, and returns the replies in their order.
+func (f *GapFinder) checkNodes(ctx context.Context, requests map[uint32]*wire.CheckTracesRequest) []*wire.CheckTracesReply {
+	replies := make([]*wire.CheckTracesReply, len(requests))
+	var g errgroup.Group
+	g.SetLimit(maxGapQueries)
+	for i, number := range slices.Sorted(maps.Keys(requests)) {
+		g.Go(func() error {
+			replies[i] = f.checkNode(ctx, f.Snapshot.NodeByNumber(number), requests[number])
+			return nil
+		})
+	}
+	_ = g.Wait() // an error is a difference
+	return replies
 }
 
 // runsByNode returns a run and its producers, by the numbers of the nodes that keep their records and respond.
@@ -86,7 +132,7 @@ func (f *GapFinder) checkNode(ctx context.Context, n *state.Node, req *wire.Chec
 		reply, err = conn.CheckTraces(ctx, req)
 	}
 	switch {
-	case status.Code(err) == codes.Unimplemented:
+	case status.Code(err) == codes.Unimplemented && len(req.Traces) == 0:
 		return &wire.CheckTracesReply{Untraced: req.Runs}
 	case err != nil:
 		message := status.Convert(err).Message()
