@@ -26,7 +26,7 @@ func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
 		if len(args) != 1 {
 			return viaAgent(c, args)
 		}
-		r, err := e.findLocalRun(args[0])
+		r, err := e.findLocalRun(c.Context(), args[0])
 		if err != nil {
 			return err
 		}
@@ -39,7 +39,7 @@ func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
 }
 
 // findLocalRun returns the record of the run with this name, or nil if the command must query an agent instead.
-func (e *env) findLocalRun(name string) (*localrun.Record, error) {
+func (e *env) findLocalRun(ctx context.Context, name string) (*localrun.Record, error) {
 	if name == localrun.Here { // no agent knows the working directory
 		return localrun.Find(name)
 	}
@@ -48,13 +48,33 @@ func (e *env) findLocalRun(name string) (*localrun.Record, error) {
 		return nil, nil
 	}
 	r, err := localrun.Find(name)
-	if err != nil || r == nil {
+	if err != nil {
 		return nil, err
+	}
+	if r == nil {
+		return e.findSimilarRun(ctx, name), nil
 	}
 	if e.prefersAgent(r, name) {
 		return nil, nil
 	}
 	return r, nil
+}
+
+// findSimilarRun returns the record for a job's name or the beginning of an ID, or nil. An agent would know these names too, so it returns
+// nil if one is configured or running.
+func (e *env) findSimilarRun(ctx context.Context, name string) *localrun.Record {
+	r := localrun.FindSimilar(name)
+	if r == nil || e.conn.Config().Address != "" {
+		return nil
+	}
+	client, err := e.conn.Client()
+	if err == nil {
+		_, err = client.Levels(ctx)
+	}
+	if !isRefused(err) {
+		return nil
+	}
+	return r
 }
 
 // prefersAgent reports whether an agent has more details about a run than its record.
@@ -159,6 +179,9 @@ func (e *env) jobAttach() *cobra.Command {
 			"JOB is its ID, or . for the newest run of this directory. Ctrl-C leaves it running.",
 		func(c *cobra.Command, args []string) error {
 			r, err := localrun.Find(args[0])
+			if r == nil {
+				r = localrun.FindSimilar(args[0])
+			}
 			switch {
 			case err != nil:
 				return err

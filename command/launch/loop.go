@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,6 +38,8 @@ type Loop struct {
 	OnEvent func(Event)
 	// MaxFailures is how many launches may fail in a row before the loop pauses; default: 5.
 	MaxFailures int
+	// Exclusive says that nobody else starts nodes of the pool. Those of unknown launches are then gone, and do not count.
+	Exclusive bool
 
 	ledger   ledger
 	launcher Launcher
@@ -102,6 +105,9 @@ func (l *Loop) reconcile(ctx context.Context) (starts int, err error) {
 		if l.launcher, err = l.NewLauncher(pool); err != nil {
 			return 0, err
 		}
+	}
+	if l.Exclusive {
+		pool.Nodes = slices.DeleteFunc(pool.Nodes, func(n sheaf.PoolMember) bool { return l.ledger.launches[n.Launch] == nil })
 	}
 	if err == nil {
 		l.ledger.observePool(time.Now(), pool)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/command/statedir"
@@ -71,6 +72,19 @@ func List() []*Record {
 	}
 	slices.SortFunc(records, func(a, b *Record) int { return b.Submitted.Compare(a.Submitted) })
 	return records
+}
+
+// FindSimilar returns the newest record of the job with this name, or else the only one whose ID begins with it, or nil.
+func FindSimilar(name string) *Record {
+	records := List()
+	if i := slices.IndexFunc(records, func(r *Record) bool { return r.Name == name }); i >= 0 {
+		return records[i]
+	}
+	records = slices.DeleteFunc(records, func(r *Record) bool { return !strings.HasPrefix(string(r.ID), name) })
+	if len(records) != 1 || name == "" {
+		return nil
+	}
+	return records[0]
 }
 
 // Find returns the record with an ID, or nil. For [Here] it returns an error instead.

@@ -110,6 +110,9 @@ func (t *Target) addVariables(jobs []*sheaf.Job, forwarded map[string]string) {
 			}
 		}
 		t.adapt(job, t.req.Tasks.Jobs, forwarded)
+		if t.temporary != nil { // a plan compares them
+			t.temporary.AddEnv(job)
+		}
 		for _, task := range job.Tasks() {
 			if isExec(task) {
 				unsent = append(unsent, request.UnsentVariables(fmt.Sprint(task.Config), task.Env)...)

@@ -210,7 +210,8 @@ func (s *supplier) serve(ctx context.Context, a *localagent.Agent, listener net.
 	served.Go(func() { fail(a.ServeTransient(serving, listener)) })
 	defer served.Wait()
 	defer stop()
-	loop := launch.Loop{Client: a.Client, Pool: name, NewLauncher: func(sheaf.PoolStatus) (launch.Launcher, error) { return s, nil },
+	loop := launch.Loop{Client: a.Client, Pool: name, Exclusive: true,
+		NewLauncher: func(sheaf.PoolStatus) (launch.Launcher, error) { return s, nil },
 		OnEvent: func(e launch.Event) {
 			if err := s.observe(e); err != nil {
 				fail(err)

@@ -1,14 +1,18 @@
 package temporary
 
 import (
+	"context"
 	"errors"
 	"os"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // KeepResults makes the cluster keep its data for the next command with this jobspec on this kind of target, which then reuses finished
@@ -22,6 +26,21 @@ func (c *Cluster) KeepResults(jobspec, kind string) {
 	if !c.isKept {
 		c.env.UI.Warnf("this run reuses and keeps no results: %s", output.WithHint(err))
 	}
+}
+
+// forgetEarlierCommand stops the runs that the data directory has, and makes its transient nodes ineligible. Those are gone, but would
+// get work until their leases end.
+func forgetEarlierCommand(ctx context.Context, client *api.Client) error {
+	if err := (&pipeline.Pipeline{Client: client}).StopEarlierRuns(ctx); err != nil {
+		return err
+	}
+	nodes, _, err := client.Nodes(ctx, api.Read{})
+	for _, n := range nodes {
+		if n.Transient != nil && n.Status == sheaf.NodeReady && err == nil {
+			_, err = client.SetEligibility(ctx, string(n.ID), false)
+		}
+	}
+	return err
 }
 
 // withDataDir calls use with the data directory of the agent.

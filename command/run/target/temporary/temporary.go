@@ -11,7 +11,6 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localagent"
-	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/statedir"
@@ -74,7 +73,7 @@ func (c *Cluster) Start(ctx context.Context, jobs []*sheaf.Job) (*api.Client, er
 		c.agent = a
 		err := awaitLevel(nodes, a.Client)
 		if err == nil && c.isKept { // before they get nodes
-			err = (&pipeline.Pipeline{Client: a.Client}).StopEarlierRuns(nodes)
+			err = forgetEarlierCommand(nodes, a.Client)
 		}
 		if err == nil {
 			err = c.opts.Supply(nodes, a, jobs, sync.OnceFunc(func() { close(ready) }))
@@ -112,15 +111,20 @@ func awaitLevel(ctx context.Context, client *api.Client) error {
 	}
 }
 
-// Submit submits a run, and makes `last` refer to it.
-func (c *Cluster) Submit(ctx context.Context, req api.SubmitRequest) (api.SubmitReply, error) {
-	for _, task := range req.Job.Tasks() {
+// AddEnv gives the tasks of a job the variables of the options. Submit does it too.
+func (c *Cluster) AddEnv(job *sheaf.Job) {
+	for _, task := range job.Tasks() {
 		if task.Driver == request.Exec && c.opts.Env != nil {
 			env := maps.Clone(c.opts.Env)
 			maps.Copy(env, task.Env)
 			task.Env = env
 		}
 	}
+}
+
+// Submit submits a run, and makes `last` refer to it.
+func (c *Cluster) Submit(ctx context.Context, req api.SubmitRequest) (api.SubmitReply, error) {
+	c.AddEnv(&req.Job)
 	c.submitted.Store(true)
 	reply, err := c.env.Submit(ctx, c.agent.Client, req)
 	if err == nil && c.state != nil {
