@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
 )
@@ -43,6 +44,23 @@ func oneDashUsage(usage string) string {
 	).Replace(usage)
 }
 
+// showCommonFlags makes -help list only the named flags of a command, in that order. `agent help COMMAND` lists all.
+func showCommonFlags(c *cobra.Command, names string) {
+	c.SetHelpFunc(func(c *cobra.Command, args []string) {
+		if !c.Flags().Changed("help") {
+			c.Root().HelpFunc()(c, args)
+			return
+		}
+		common := pflag.NewFlagSet("common", pflag.ContinueOnError)
+		common.SortFlags = false
+		for name := range strings.FieldsSeq(names) {
+			common.AddFlag(c.Flags().Lookup(name))
+		}
+		_, _ = fmt.Fprintf(c.OutOrStdout(), "%s\n\nUsage:\n  %s\n\nExamples:\n%s\n\nCommon flags:\n%s\n`%s help %s` lists all flags.\n",
+			c.Long, c.UseLine(), c.Example, oneDash(common.FlagUsages()), c.Root().Name(), c.Name())
+	})
+}
+
 func helpCommand() *cobra.Command {
 	c := newCommand("help [COMMAND]", "Explain a command", "Shows a command's description and flags.",
 		func(c *cobra.Command, args []string) error {
@@ -53,6 +71,6 @@ func helpCommand() *cobra.Command {
 			return found.Help()
 		})
 	c.Args = nil
-	c.GroupID = commandGroups[0].title
+	c.GroupID = commandGroups[1].title
 	return c
 }

@@ -22,7 +22,8 @@ func (g helpGroup) has(name string) bool { return slices.Contains(strings.Fields
 
 // commandGroups groups the commands of the root. The last group takes all that the others do not name.
 var commandGroups = []helpGroup{
-	{"Everyday commands:", "run job partition input fmt top usage login version"},
+	{"Main commands:", "run job"},
+	{"Everyday commands:", "partition input fmt top usage login version"},
 	{"Cluster commands:", "dev start node pool server region standing secret namespace quota events monitor eval"},
 	{"Administration commands:", ""},
 }
@@ -40,13 +41,14 @@ func groupCommands(root *cobra.Command) {
 
 // flagTopics groups flags, each topic in the order in which they are listed. A flag has the same topic in all commands.
 var flagTopics = []helpGroup{
-	{"Program", "image wasm exec name env file with worker"},
+	{"Program", "image wasm exec name env file with worker python conda"},
 	{"Items", "input glob base-path each n batch-size max-bytes group-by uneven pipe records header count sweep rows 0 null no-header " +
 		"separator quotes"},
-	{"Resources", "on project shared-fs local j cores gpus memory max-memory"},
-	{"Failures and timeouts", "retries tolerate stop-after task-timeout timeout"},
-	{"Output", "o output collect flat unordered tag json q t no-color"},
-	{"Running", "resume only-failed rerun dry-run print detach hold now id"},
+	{"Resources", "local j rate cores gpus memory max-memory"},
+	{"Other machines", "on project shared-fs host-cache agent-binary nodes walltime sbatch advertise"},
+	{"Failures and timeouts", "retries tolerate stop-after task-timeout timeout checkpoint"},
+	{"Output", "o output collect flat unordered tag json q t no-color ui"},
+	{"Running", "resume only-failed prune ignore no-trace rerun dry-run print detach hold now id"},
 	{"Jobspec", "only param var var-file"},
 	{"Connection", "address region namespace token stale ca-cert client-cert client-key tls-server-name"},
 }

@@ -46,5 +46,6 @@ func (e *env) run() *cobra.Command {
 		"  agent run pipeline.hcl -o out"
 	env.Command = c
 	c.RunE = run.Bind(env)
+	showCommonFlags(c, "o resume j n rows sweep group-by pipe on with env cores memory retries timeout detach dry-run")
 	return c
 }

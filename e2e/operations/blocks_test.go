@@ -19,7 +19,7 @@ import (
 func (r *reader) actionFor(b block) func(i int) {
 	switch b.kind {
 	case "text":
-		return func(int) {}
+		return r.checkOutput
 	case "sh":
 		if words := strings.Fields(b.text); words[0] == "make" || words[0] == "go" {
 			return r.runInCheckout
@@ -216,6 +216,25 @@ func (r *reader) runCommands(i int) {
 	if expected := i+1 < len(r.blocks) && r.blocks[i+1].kind == "json"; rejected && !expected {
 		r.s.t.Errorf("%s:%d: a request was rejected: %s", b.page, b.line, r.printed)
 	}
+}
+
+// checkOutput checks a block of text that directly follows commands: they must have printed it.
+func (r *reader) checkOutput(i int) {
+	b := r.blocks[i]
+	if i == 0 || r.blocks[i-1].kind != "sh" || !b.follows(r.blocks[i-1]) || slices.Contains(r.varying, b.section) {
+		return
+	}
+	if !matchesOutput(b.text, r.printed) {
+		r.s.t.Errorf("%s:%d: the page shows\n%s\nbut the commands printed\n%s", b.page, b.line, b.text, r.printed)
+	}
+}
+
+// matchesOutput compares output with what a page shows, in which … stands for any text. Durations may differ.
+func matchesOutput(shown, printed string) bool {
+	duration := regexp.MustCompile(`\b[0-9.]+m?s\b`)
+	pattern := regexp.QuoteMeta(duration.ReplaceAllString(shown, "1s"))
+	pattern = strings.NewReplacer("…\n", ".*", "…", ".*").Replace(pattern)
+	return regexp.MustCompile(`(?s)^` + pattern + `$`).MatchString(duration.ReplaceAllString(printed, "1s"))
 }
 
 // checkReply checks a block that shows the output of the commands before it.

@@ -20,6 +20,11 @@ type block struct {
 	text    string
 }
 
+// follows reports whether only an empty line is between two blocks.
+func (b block) follows(previous block) bool {
+	return b.line == previous.line+strings.Count(previous.text, "\n")+3
+}
+
 // pages returns all documentation for users and contributors.
 func pages(t testing.TB) (files []string) {
 	t.Helper()

@@ -19,49 +19,34 @@ type pageSetup struct {
 	before      map[string]string       // commands to run before a section, by its heading
 	after       map[string]string       // commands that must succeed after it
 	swap        func(s *site) [2]string // text on the page, and its replacement, for values that change each time
+	varying     []string                // the sections whose output is only an illustration
 	rejectedJob string                  // the job that this version rejects
 	workDir     string                  // the reader's directory, if not the home directory
 }
 
 // pageSetups has the pages that need an environment. All others start on a machine with only the binary.
 var pageSetups = map[string]pageSetup{
-	"readme": {
-		after: map[string]string{"A job": "[ $(ls result/outputs/thumbs | wc -l) = 3 ]"},
-	},
 	"quickstart": {
 		after: map[string]string{
-			"A command on many files": "[ $(ls packed | wc -l) = 3 ]",
-			"Files":                   "[ $(wc -l < result/outputs/counts/words.txt) -gt 10 ]",
-			"When things fail":        "agent job wait last || [ $? = 3 ]",
-			"Without an agent":        "cmp result/outputs/counts/words.txt result2/outputs/counts/words.txt",
+			"Files":            "[ $(wc -l < result/outputs/counts/words.txt) -gt 10 ]",
+			"When things fail": "agent job wait last || [ $? = 3 ]",
+			"Without an agent": "cmp result/outputs/counts/words.txt result2/outputs/counts/words.txt",
 		},
 	},
-	"run": {
+	"tables": {after: map[string]string{"Pieces of a large file": "zcat big.fastq.gz | cmp - big.fasta && ls clean/*.parquet"}},
+	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, varying: []string{"Log out, and come back"},
 		after: map[string]string{
-			"Pieces of a large file": "cat reads/*.fq | cmp - big.fasta && ls clean/*.parquet",
-			"Items":                  "[ $(wc -l < joined/a.fq) = 8 ]",
-			"Outputs":                "gzip -t 'small/web/b c.log.gz' && grep -x 0.1,1,succeeded,0,0.91, runs/results.csv",
-		},
-	},
-	"resume": {
-		after: map[string]string{"Resuming": "grep -x Hey ~/letters/out/bob.txt && grep -x Hello ~/letters/out/ada.txt"},
-	},
-	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, after: map[string]string{
-		"Log out, and come back": "agent job wait . && grep -x 20,succeeded,0,-20, runs/results.csv",
-		"Limit the rate":         "grep -x b@example.com enriched/2",
-	}},
+			"Log out, and come back": "agent job wait . && grep -x 20,succeeded,0,-20, runs/results.csv",
+			"Limit the rate":         "grep -x b@example.com enriched/2",
+		}},
 	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
 		before: map[string]string{"secret": `
 			printf %s drowssap | agent secret put db-password -job load
 			printf %s key | agent secret put tls-key -job load
 			printf %s team:drowssap | agent secret put registry -job load`}},
-	"uploads": {agent: "agent dev"},
-	"usage":   {agent: "agent dev"},
-	"quotas":  {agent: "agent dev"},
-	"travel": {agent: "agent dev", swap: func(*site) [2]string { return [2]string{"-cores 8", "-cores 1"} }, after: map[string]string{
-		"Running a command on a cluster": "grep Page pdfs/2019/a.txt; grep ACGT bams/*; grep ACGT out/align/bams/all.bam",
-		"A shared file system":           `timeout 20 sh -c 'until [ $(wc -l < steps) = 2 ]; do sleep 0.1; done'`,
-	}},
+	"uploads":   {agent: "agent dev"},
+	"usage":     {agent: "agent dev"},
+	"quotas":    {agent: "agent dev"},
 	"software":  {agent: "agent dev"},
 	"workflows": {agent: "agent dev"},
 	"pools": {agent: "agent dev", swap: func(*site) [2]string { return [2]string{"-idle 5m", "-idle 1s"} },
@@ -83,10 +68,10 @@ var pageSetups = map[string]pageSetup{
 		after: map[string]string{
 			"Standing jobs": "agent job list | grep report",
 			"Notifications": `timeout 20 sh -c "until grep failed events.log; do sleep 0.1; done"`,
-			"A pipeline of three jobs": `
+			"A pipeline of two jobs": `
 				await() { for i in $(seq 60); do eval "$1" && return; sleep 0.5; done
 					agent standing list; agent standing status words; return 1; }
-				await 'agent job results -o /tmp/sums summary 2>/dev/null && grep "one.txt 5" /tmp/sums/outputs/summary/all.txt ||
+				await 'agent job results -o /tmp/sums counts 2>/dev/null && grep -r "one.txt 5" /tmp/sums/outputs/counts ||
 					{ rm -rf /tmp/sums; false; }'
 				agent job list | grep counts`,
 		}},
@@ -94,7 +79,6 @@ var pageSetups = map[string]pageSetup{
 		"Namespaces": "agent -namespace team-a job status job"}},
 	"bacalhau": {agent: "agent dev", after: map[string]string{"Coming from Bacalhau": "[ $(cat result/outputs/sums/*/* | wc -l) = 6 ]"}},
 	"devices":  {agent: "agent dev"},
-	"workers":  {after: map[string]string{"Workers": "grep -x 'seed 2' seeds/seed=2"}},
 	"drivers": {example: true, swap: func(s *site) [2]string {
 		return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae",
 			strings.Fields(s.run("drivers", "sha256sum example"))[0]}
@@ -116,7 +100,7 @@ var builds = map[string]struct{ pkg, goos, goarch string }{
 
 // copies are the files of this repository that machines get.
 var copies = map[string]string{
-	"run/root/events.parquet":                  "../../data/parquet/testdata/duckdb.parquet",
+	"tables/root/events.parquet":               "../../data/parquet/testdata/duckdb.parquet",
 	"install/etc/sheaf.d/sheaf.hcl":            "../../packaging/sheaf.hcl",
 	"install/etc/systemd/system/sheaf.service": "../../packaging/sheaf.service",
 }

@@ -117,7 +117,7 @@ func testOneLiners(t *testing.T, on target) {
 			find logs -name 'new*' -delete
 			example 4; find logs -name '*.log' -exec sha256sum {} + | printed
 			example 5; for C in 0.1 10; do for seed in 1 2 3; do grep -x "$C $seed" runs/C=$C,seed=$seed/model; done; done`,
-		strings.Split(strings.TrimSpace(blocks[0].text), "\n")...)
+		strings.Split(strings.TrimSpace(blockWith(t, blocks, "like xargs")), "\n")...)
 	for _, c := range []struct{ name, command, script string }{
 		{"beside the input", `agent run 'pdfs/**/*.pdf' -- pdftotext {}`, `each pdf pdfs/2019/ .pdf; example 1; extracted`},
 		{"resume", `agent run 'data/*.csv' -resume -- python main.py {}`,
@@ -143,9 +143,19 @@ func testOneLiners(t *testing.T, on target) {
 		on.run(t, c.name, c.script, c.command)
 	}
 	blocks, _ = readPage(t, "../../docs/pipelines.md")
-	on.run(t, "pipeline", "cat > align.hcl <<'END'\n"+blocks[0].text+`END
+	on.run(t, "pipeline", "cat > align.hcl <<'END'\n"+blockWith(t, blocks, `job "align"`)+`END
 			reference 1; pairs; example 1; aligned ref/genome.fa '-ax sr' out/merge/merged/all.bam`,
 		"agent run align.hcl -o out")
+}
+
+// blockWith returns the text of the first block that contains a string.
+func blockWith(t *testing.T, blocks []block, part string) string {
+	t.Helper()
+	i := slices.IndexFunc(blocks, func(b block) bool { return strings.Contains(b.text, part) })
+	if i < 0 {
+		t.Fatalf("no block contains %q", part)
+	}
+	return blocks[i].text
 }
 
 // target is where the tasks of the examples run.

@@ -68,7 +68,7 @@ def check_keywords(error: str, options: Mapping[str, Any]) -> None:
     for name in options:
         if re.match(rf"unknown flag: {re.escape(_flag(name))}(?![\w-])", error):
             similar = [f"write {known}=" for known in difflib.get_close_matches(name, _COMMON, 1)]
-            remedy = _REMEDIES.get(name) or "".join(similar) or "see help(sheaf.map), and the flags in `agent run -help`"
+            remedy = _REMEDIES.get(name) or "".join(similar) or "see help(sheaf.map), and the flags in `agent help run`"
             raise TypeError(f"unexpected keyword argument {name!r}\n{remedy}")
 
 

@@ -10,9 +10,11 @@ import sheaf
 from conftest import run_script, write
 
 DOCS = Path(__file__).parents[2] / "docs"
-EXAMPLES = {f"{page}-{number}": code for page in ("python", "recipes")
-            for number, code in enumerate(re.findall(r"(?ms)^```python\n(.*?)^```", (DOCS / f"{page}.md").read_text()), 1)
-            if page == "python" or 'on="cluster"' in code}  # `make recipes-test` runs the other recipes
+CODE_AND_OUTPUT = re.compile(r"(?ms)^```python\n(.*?)^```\n(?:\n```text\n(.*?)^```)?")
+BLOCKS = {f"{page}-{number}": block for page in ("python", "recipes")
+          for number, block in enumerate(CODE_AND_OUTPUT.findall((DOCS / f"{page}.md").read_text()), 1)
+          if page == "python" or 'on="cluster"' in block[0]}  # `make recipes-test` runs the other recipes
+EXAMPLES = {name: code for name, (code, _) in BLOCKS.items()}
 CLIENT = [name for name, code in EXAMPLES.items() if "Client" in code]
 
 THUMBS = """
@@ -40,7 +42,9 @@ def run_example(name, on):
     write("model.bin", "one three")
     write("mymodel.py", "def load(path): return len")
     write("thumbs.hcl", THUMBS)
-    run_script(EXAMPLES[name].replace('on="cluster"', f"on={on!r}"))
+    code, shown = BLOCKS[name]
+    printed = run_script(code.replace('on="cluster"', f"on={on!r}"))
+    assert printed == shown or not shown
 
 
 @pytest.mark.parametrize("name", [name for name in EXAMPLES if name not in CLIENT])

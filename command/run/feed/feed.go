@@ -1,4 +1,4 @@
-// Package feed implements `agent run -feed`, through which programs run lists of items. docs/workers.md has the protocol.
+// Package feed implements `agent run -feed`, through which programs run lists of items. PROTOCOL.md describes it.
 package feed
 
 import (

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 )
 
-// message is a line of stdin with -feed. See "Feeding runs from a program" in docs/workers.md.
+// message is a line of stdin with -feed. See PROTOCOL.md.
 type message struct {
 	ID    int      `json:"id"`
 	Globs []string `json:"globs"`
@@ -50,7 +50,7 @@ type event struct {
 	Note  string            `json:"note,omitempty"`
 }
 
-// resumeRequest lists the calls of a program that keeps their results itself. See "Resuming calls" in docs/workers.md.
+// resumeRequest lists the calls of a program that keeps their results itself. See "Resuming calls" in PROTOCOL.md.
 type resumeRequest struct {
 	Names    []byte         `json:"names"`  // each ends with NUL
 	States   []byte         `json:"states"` // a callState for each

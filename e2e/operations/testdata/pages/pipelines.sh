@@ -1,7 +1,7 @@
 # Reads, a reference, and stand-ins for minimap2 and samtools.
-mkdir -p reads ref new
+mkdir -p reads ref
 echo '>g' > ref/genome.fa
-for file in reads/s1_R1 reads/s1_R2 reads/s2_R1 reads/s2_R2 new/s2_R1 new/s2_R2; do echo "@$file" > $file.fq.gz; done
+for file in reads/s1_R1 reads/s1_R2 reads/s2_R1 reads/s2_R2; do echo "@$file" > $file.fq.gz; done
 cat > /usr/local/bin/minimap2 <<'END'
 #!/bin/sh
 shift 2; cat "$@"
