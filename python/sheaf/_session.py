@@ -35,8 +35,6 @@ _CLOSE_HINT = "close it before the function returns: use `with open(...)`, or co
 _CONFLICT = "two tasks return different content for "
 _CONFLICT_HINT = "write a file for each item, or return the values and write them in the script"
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
-# These reasons say only that the tasks are on their nodes, and about to start.
-_NO_REASON = re.compile("waiting: .*(not reported as running|its lookahead allow)")
 
 
 class Session:
@@ -102,8 +100,6 @@ class Session:
         with process.stderr:
             repeated = False
             for line in (_agent.advice(data.decode(errors="replace")) for data in process.stderr):
-                if _NO_REASON.match(line):
-                    continue
                 with self._stderr_lock:
                     if self._held is not None:
                         self._held.append(line)

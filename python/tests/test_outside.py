@@ -1,14 +1,12 @@
 """What a call uses beyond the variables that its code names: source files, mapped files and names in strings."""
 
 import functools
-import io
 import types
 
 import numpy
 
 import sheaf
 from conftest import run_script, write
-from sheaf._session import Session
 
 
 def test_module_edited_during_a_map():
@@ -71,12 +69,3 @@ def test_memmap_is_shared():
 def test_memmap_is_copied_to_other_machines(capsys):
     sheaf._memmaps.Sharer(types.SimpleNamespace(local=False, in_place=False)).reduce(numpy.memmap("out", "i4", "w+", shape=2))
     assert "what they write to it is lost" in capsys.readouterr().err
-
-
-def test_only_real_reasons_to_wait_are_shown(capsys):
-    session = Session({})
-    session._held = None
-    session._read_stderr(types.SimpleNamespace(stderr=io.BytesIO(
-        b"waiting: 1 executions are on nodes but not reported as running: they are queued\nwaiting: there is no node yet\n")))
-    session.close()
-    assert capsys.readouterr().err == "waiting: there is no node yet\n"

@@ -225,7 +225,8 @@ func (r *run) explainWaiting(ctx context.Context, id string) {
 		if s.Partitions.Running+s.Partitions.Succeeded+s.Partitions.Failed > 0 {
 			return
 		}
-		if err == nil && len(s.Waiting) > 0 {
+		isAboutToStart := s.Partitions.Assigned > 0
+		if err == nil && len(s.Waiting) > 0 && !isAboutToStart {
 			r.ui.Hintf("waiting: %s", output.Escape(strings.Join(s.Waiting, "; ")))
 			return
 		}
