@@ -22,7 +22,7 @@ func (b *bench) rate(ctx context.Context) error {
 	}
 	defer os.RemoveAll(s.dir)
 	items := b.scaled(rateItems)
-	line := fmt.Sprintf(`$agent run -rate %d/s -sweep n=1..%d -- date +%%s.%%N`, ratePerSecond, items)
+	line := fmt.Sprintf(`$agent run -rate %d/s -sweep n=1..%d -- ': {n}; date +%%s.%%N'`, ratePerSecond, items)
 	stdout, err := s.command(ctx, line).Output()
 	if err != nil {
 		return fmt.Errorf("%s: %w", line, err)
