@@ -7,7 +7,8 @@ import (
 
 func TestHelpIsGrouped(t *testing.T) {
 	for command, want := range map[string][]string{
-		"":        {"\n  agent run ", "Main commands:\n", "  run ", "Everyday commands:\n", "Cluster commands:\n", "Administration commands:\n", "  operator "},
+		"": {"\n  agent run ", "Main commands:\n", "  run ", "Everyday commands:\n", "Cluster commands:\n", "Administration commands:\n",
+			"  operator "},
 		"run":     {"Items:\n", "Resources:\n", "  -max-memory SIZE ", "Failures and timeouts:\n", "Global flags:\n"},
 		"job run": {"Program:\n", "Resources:\n", "default: 128MiB", "Jobspec:\n"},
 	} {

@@ -31,11 +31,20 @@ func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
 			return err
 		}
 		if r == nil {
-			return viaAgent(c, args)
+			return e.hintLocalRuns(viaAgent(c, args))
 		}
 		return silenceInterrupt(c.Context(), local(c.Context(), r))
 	}
 	return c
+}
+
+// hintLocalRuns changes the remedy for a missing agent if the user has configured none, and has runs of `agent run`.
+func (e *env) hintLocalRuns(err error) error {
+	if !isRefused(err) || e.conn.Config().Address != "" || len(localrun.List()) == 0 {
+		return err
+	}
+	apiErr, _ := errors.AsType[*sheaf.Error](err)
+	return apiErr.WithHint("no run of `agent run` has that name either: `agent job list` lists them")
 }
 
 // findLocalRun returns the record of the run with this name, or nil if the command must query an agent instead.

@@ -173,7 +173,8 @@ job "a" {
 END
 		mkdir in; cp 1.in in; run() { agent run -on ssh:h1 p.hcl 2>&1 | grep -x -e ran -e old -e new | sort; }
 		put() { ssh -n h1 "echo $1 > /var/tmp/only-there" > /dev/null; }
-		put old; run; run; agent run -on ssh:h1 -dry-run p.hcl | grep -c 'nothing: 1 partition'; put new; run`, "old\nran\nold\n1\nnew\nran\n"},
+		put old; run; run; agent run -on ssh:h1 -dry-run p.hcl | grep -c 'nothing: 1 partition'
+		put new; run`, "old\nran\nold\n1\nnew\nran\n"},
 	{"host cache", []string{""}, `head -c 70M /dev/urandom > ../db
 		cached() { ssh -n h1 'find c/h1 -size +1M -printf "%i\n"' | tail -n +2; }
 		for i in 1 2; do
