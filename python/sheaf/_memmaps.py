@@ -34,7 +34,7 @@ def _has_its_file(root: Any) -> bool:
     start = root.ctypes.data - root.offset % mmap.ALLOCATIONGRANULARITY
     end = start + math.ceil(len(root.base) / mmap.PAGESIZE) * mmap.PAGESIZE
     try:
-        return os.readlink(f"/proc/self/map_files/{start:x}-{end:x}") == os.path.realpath(root.filename)
+        return os.readlink(f"/proc/self/map_files/{start:x}-{end:x}") == os.path.realpath(str(root.filename))
     except OSError:
         return True
 
