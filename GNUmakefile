@@ -137,8 +137,8 @@ race-test: system-packages ## run the concurrent packages, and a cluster under f
 	$(AS_ROOT) CGO_ENABLED=1 tools/private-tmp $(GO) test $(TEST_FLAGS) -race $(CONCURRENT)
 	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/cluster -run TestLedger -agent-race
 
-e2e-single: system-packages ## compare the drivers, with one partition per file; takes minutes
-	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run TestDriversAgree ./e2e -long
+e2e-single: system-packages ## compare the drivers, with one partition per file, and fetch 70,000 files; takes minutes
+	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs' ./e2e -long
 
 e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them; takes minutes
 	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long

@@ -50,7 +50,8 @@ func TestCheckpointTravels(t *testing.T) {
 			got = cli.Run("job", "logs", "long/0").Stdout
 			return strings.HasSuffix(got, "| "+want+"\n")
 		}) {
-			t.Fatalf("got the steps %q, want %q\n%s", got, want, cli.Run("job", "explain", "long/0").Stdout)
+			t.Fatalf("got the steps %q, want %q\n%s%s", got, want, cli.Run("partition", "status", "long/0").Stdout,
+				cli.Run("job", "logs", "-stderr", "long/0").Stdout)
 		}
 	}
 

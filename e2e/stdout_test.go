@@ -14,11 +14,15 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestLargeLogs: 100 MB of stdout from one partition and 70,000 files from another arrive byte for byte. If a stderr exceeds the limit, the
+// TestLargeLogs: 100 MB of stdout from one partition and many files from another arrive byte for byte. If a stderr exceeds the limit, the
 // status, a warning and the manifest report how much is missing.
 func TestLargeLogs(t *testing.T) {
 	t.Parallel()
-	const lines, files, stderr = 6_250_000, 70_000, 12 << 20 // a line has 16 bytes
+	const lines, stderr = 6_250_000, 12 << 20 // a line has 16 bytes
+	files := 5_000
+	if harness.Long {
+		files = 70_000
+	}
 	a := harness.StartDev(t)
 	out := filepath.Join(t.TempDir(), "result")
 	script := fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = 0 ]; then seq -f %%015.0f %d; head -c %d /dev/zero >&2
