@@ -72,10 +72,9 @@ test: build test-tools ## install what the tests need, then run all of them; use
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
               drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/python e2e/regions \
-              e2e/isolation e2e/remote \
-              e2e/upload
+              e2e/isolation e2e/remote e2e/ssh e2e/upload
 NEED_TOOLS := data/publish e2e/parallel
-SLOW       := drivers/wasm server server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/resume e2e/pipelines
+SLOW       := drivers/wasm server server/simtest server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/resume e2e/pipelines
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
 	@tools/private-tmp $(GO) test $(TEST_FLAGS) -tags $(TAGS),quick -p $$((2 * $$(nproc))) \
 	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e $(MODULE)/$(p)))

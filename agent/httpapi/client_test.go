@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/agent/httpapi"
 	"github.com/sheaf-run/agent/api"
@@ -156,7 +157,9 @@ func sample(t *testing.T, typ reflect.Type, depth int) reflect.Value {
 	case reflect.Interface:
 		switch typ {
 		case reflect.TypeFor[context.Context]():
-			v.Set(reflect.ValueOf(t.Context()))
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // some methods retry after an empty response
+			t.Cleanup(cancel)
+			v.Set(reflect.ValueOf(ctx))
 		case reflect.TypeFor[io.Reader]():
 			v.Set(reflect.ValueOf(strings.NewReader("x")))
 		case reflect.TypeFor[io.Writer]():

@@ -27,6 +27,7 @@ type quotaService struct {
 	rejected, accepted int
 	early              int // requests that came before the end of their pause
 	notBefore          time.Time
+	announced          time.Time // when the caller learned of notBefore; a request of that instant may have been on its way
 }
 
 func newResponse(status int, retryAfter string) *http.Response {
@@ -41,7 +42,7 @@ func newResponse(status int, retryAfter string) *http.Response {
 func (s *quotaService) RoundTrip(*http.Request) (*http.Response, error) {
 	s.mu.Lock()
 	now := time.Now()
-	if now.Before(s.notBefore) {
+	if now.After(s.announced) && now.Before(s.notBefore) {
 		s.early++
 	}
 	if now.Sub(s.windowStart) >= s.window {
@@ -59,7 +60,9 @@ func (s *quotaService) RoundTrip(*http.Request) (*http.Response, error) {
 	time.Sleep(10 * time.Millisecond)
 	if header := resp.Header.Get("Retry-After"); header != "" {
 		s.mu.Lock()
-		s.notBefore = s.windowStart.Add(s.window)
+		if end := s.windowStart.Add(s.window); end.After(s.notBefore) {
+			s.notBefore, s.announced = end, time.Now()
+		}
 		s.mu.Unlock()
 	}
 	return resp, nil
@@ -109,8 +112,8 @@ func TestQuota(t *testing.T) {
 					t.Errorf("got %d requests accepted in %v and %d early ones, want 60 within a minute and none early",
 						s.accepted, elapsed, s.early)
 				}
-				if s.rejected > 60 { // 40 are sent before the first rejection arrives
-					t.Errorf("got %d rejections, want at most 60", s.rejected)
+				if s.rejected > 70 { // 40 are sent before the first rejection arrives, and the slow start probes each window
+					t.Errorf("got %d rejections, want at most 70", s.rejected)
 				}
 			})
 		})
