@@ -68,7 +68,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 			{line: `echo >>in/a.txt; agent run 'in/*' -resume -- ls in {}`, stderr: "1 of 2 items done"},
 		},
 		"only failed without the outputs": {
-			{line: `echo bad >b.txt; agent run '*.txt' -o o` + writing, calls: all, code: 3},
+			{line: `echo bad >b.txt; agent run '*.txt' -j1 -o o` + writing, calls: all, code: 3}, // the first task to end is named below
 			{line: `echo >b.txt; rm o/a.txt c.copy; agent run '*.txt' -o o -only-failed` + writing, calls: "b.txt",
 				stderr: `"o/a.txt" is gone, but finished items run again only with -resume`},
 			{line: `agent run '*.txt' -o o -only-failed` + writing, stderr: `"o/a.txt" is gone`},
