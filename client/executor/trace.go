@@ -13,7 +13,7 @@ import (
 // tracing decides whether the tasks of a run are traced.
 type tracing struct {
 	paths   *driverpb.Tracing // nil if they are not; from the last preparation
-	host    string            // for deps.Trace.Host
+	host    string            // this machine's name if the client is transient, or else ""
 	aborted []byte            // the trace of all tasks since the tracer has killed one; nil before
 }
 

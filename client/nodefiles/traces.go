@@ -33,12 +33,16 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 	trace, err := deps.Decode(encoded)
 	traced = err == nil && trace.Gap == ""
 	t.seen[key] = traced
-	if traced && (t.SetAside == nil || !t.SetAside(trace.Host, encoded)) {
+	if !traced {
+		return false
+	}
+	isSetAside := t.SetAside != nil && t.SetAside(trace.Host, encoded)
+	if !isSetAside {
 		maps.Copy(t.sets, trace.Sets)
 		t.writers.Add(len(t.list), trace, nil)
 		t.list = append(t.list, trace)
 	}
-	return traced
+	return true
 }
 
 // Check returns the first difference between the traces and the present files of a task, or the zero value.

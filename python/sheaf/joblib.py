@@ -109,7 +109,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
 
     def terminate(self) -> None:
         self.reset_batch_stats()
-        self.parallel = None  # it refers to this backend, whose workers would then wait for the garbage collector
+        self.parallel = None  # the two refer to each other, which would keep the workers until a garbage collection
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
         executor, self._executor = self._executor, None

@@ -110,7 +110,7 @@ func (t *Target) addVariables(jobs []*sheaf.Job, forwarded map[string]string) {
 			}
 		}
 		t.adapt(job, t.req.Tasks.Jobs, forwarded)
-		if t.temporary != nil { // a plan compares them
+		if t.temporary != nil { // -dry-run must see the variables that a submission would add
 			t.temporary.AddEnv(job)
 		}
 		for _, task := range job.Tasks() {

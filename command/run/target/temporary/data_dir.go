@@ -35,12 +35,18 @@ func forgetEarlierCommand(ctx context.Context, client *api.Client) error {
 		return err
 	}
 	nodes, _, err := client.Nodes(ctx, api.Read{})
+	if err != nil {
+		return err
+	}
 	for _, n := range nodes {
-		if n.Transient != nil && n.Status == sheaf.NodeReady && err == nil {
-			_, err = client.SetEligibility(ctx, string(n.ID), false)
+		if n.Transient == nil || n.Status != sheaf.NodeReady {
+			continue
+		}
+		if _, err := client.SetEligibility(ctx, string(n.ID), false); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // withDataDir calls use with the data directory of the agent.

@@ -72,7 +72,7 @@ func (c *Cluster) Start(ctx context.Context, jobs []*sheaf.Job) (*api.Client, er
 	serve := func(a *localagent.Agent) error {
 		c.agent = a
 		err := awaitLevel(nodes, a.Client)
-		if err == nil && c.isKept { // before they get nodes
+		if err == nil && c.isKept { // before new nodes join, which would continue the earlier runs
 			err = forgetEarlierCommand(nodes, a.Client)
 		}
 		if err == nil {
