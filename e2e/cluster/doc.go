@@ -4,5 +4,5 @@
 // done.
 //
 // The short form is part of `make test` and checks no times. The long form (`make cluster-test`, the flag -long)
-// compares its measurements with docs/guarantees.md.
+// compares its measurements with e2e/GUARANTEES.md.
 package cluster

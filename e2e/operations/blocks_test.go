@@ -15,6 +15,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
+// home is the reader's directory.
+const home = "/root/"
+
 // actionFor returns the action for a block, which depends on its content.
 func (r *reader) actionFor(b block) func(i int) {
 	switch b.kind {
@@ -69,7 +72,7 @@ func (r *reader) writeFile(i int) {
 		r.s.t.Errorf("%s:%d: the preceding paragraph names no file that later commands use", b.page, b.line)
 		return
 	}
-	r.s.write(r.machine+r.dir()+b.file, b.text)
+	r.s.write(r.machine+home+b.file, b.text)
 }
 
 // runJob runs a job until it ends, or leaves that to the page's commands if they use its file. Every output must then have
@@ -85,7 +88,7 @@ func (r *reader) runJob(i int) {
 		return
 	}
 	path := name + "." + b.kind
-	r.s.write(r.machine+r.dir()+path, b.text)
+	r.s.write(r.machine+home+path, b.text)
 	if name == r.rejectedJob {
 		out, err := r.s.output(r.machine, "agent job run "+path)
 		if err == nil || !strings.Contains(out, "is not supported in this version") {
@@ -101,7 +104,7 @@ func (r *reader) runJob(i int) {
 		return
 	}
 	for _, o := range outputs {
-		if files, _ := filepath.Glob(r.s.path(r.machine + r.dir() + result + "/outputs/" + o + "/*")); len(files) == 0 {
+		if files, _ := filepath.Glob(r.s.path(r.machine + home + result + "/outputs/" + o + "/*")); len(files) == 0 {
 			r.s.t.Errorf("%s:%d: job %q: the output %s is empty\n%s", b.page, b.line, name, o, out)
 		}
 	}

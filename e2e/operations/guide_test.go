@@ -17,13 +17,18 @@ const (
 type guideBlock struct {
 	block
 	target string // such as "every server"
+	output string // as the page shows it, if it does
 }
 
 // readGuide returns a guide's commands in order, and its headings.
 func readGuide(t testing.TB, file string) (tasks []guideBlock, headings []string) {
 	t.Helper()
 	blocks, headings := readPage(t, file)
-	for _, b := range blocks {
+	for i, b := range blocks {
+		if b.kind == "text" && i > 0 && b.follows(blocks[i-1]) {
+			tasks[len(tasks)-1].output = b.text
+			continue
+		}
 		first, _, _ := strings.Cut(b.text, "\n")
 		where, ok := strings.CutPrefix(first, "# on ")
 		if b.kind != "sh" || !ok {
@@ -101,6 +106,9 @@ func (k guideBlock) run(s *site) {
 		out, err := s.output(name, k.text)
 		if err != nil {
 			s.t.Fatalf("%s:%d, %q, on %s: %v\n%s\n--- printed\n%s", k.page, k.line, k.section, name, err, k.text, out)
+		}
+		if k.output != "" && !matchesOutput(k.output, out) {
+			s.t.Errorf("%s:%d: the page shows\n%s\nbut the commands printed\n%s", k.page, k.line, k.output, out)
 		}
 		s.t.Logf("%s:%d on %s\n%s", k.page, k.line, name, strings.TrimSpace(out))
 	}

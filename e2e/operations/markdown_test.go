@@ -129,3 +129,24 @@ func TestParsePage(t *testing.T) {
 		}
 	}
 }
+
+// referencePages are for looking things up. All other pages of the manual are guides.
+var referencePages = []string{"agent", "commands", "concepts", "drivers", "guarantees", "install", "jobspec", "limits", "migrating",
+	"performance", "python-reference", "recipes", "run-reference", "troubleshooting", "upgrading"}
+
+// TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
+func TestGuidesBeginWithExamples(t *testing.T) {
+	for _, file := range pages(t) {
+		if !strings.Contains(file, "/docs/") || slices.Contains(referencePages, machineName(file)) {
+			continue
+		}
+		if machineName(file) == "sign-in" { // its example needs a person at a provider, so it shows only the output
+			continue
+		}
+		blocks, _ := readPage(t, file)
+		output := slices.IndexFunc(blocks, func(b block) bool { return b.kind == "text" })
+		if output < 1 || blocks[output].section != blocks[0].section || !blocks[output].follows(blocks[output-1]) {
+			t.Errorf("%s does not begin with an example and its output", file)
+		}
+	}
+}

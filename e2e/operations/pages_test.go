@@ -21,7 +21,6 @@ type pageSetup struct {
 	swap        func(s *site) [2]string // text on the page, and its replacement, for values that change each time
 	varying     []string                // the sections whose output is only an illustration
 	rejectedJob string                  // the job that this version rejects
-	workDir     string                  // the reader's directory, if not the home directory
 }
 
 // pageSetups has the pages that need an environment. All others start on a machine with only the binary.
@@ -34,46 +33,31 @@ var pageSetups = map[string]pageSetup{
 		},
 	},
 	"tables": {after: map[string]string{"Pieces of a large file": "zcat big.fastq.gz | cmp - big.fasta && ls clean/*.parquet"}},
-	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, varying: []string{"Log out, and come back"},
+	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, varying: []string{"Long runs"},
 		after: map[string]string{
-			"Log out, and come back": "agent job wait . && grep -x 20,succeeded,0,-20, runs/results.csv",
-			"Limit the rate":         "grep -x b@example.com enriched/2",
+			"Long runs":      "agent job wait . && grep -x 20,succeeded,0,40 runs/results.csv",
+			"Limit the rate": "grep -x b@example.com enriched/2",
 		}},
-	"jobspec": {example: true, rejectedJob: "later", workDir: "/srv/jobs/",
-		before: map[string]string{"secret": `
-			printf %s drowssap | agent secret put db-password -job load
-			printf %s key | agent secret put tls-key -job load
-			printf %s team:drowssap | agent secret put registry -job load`}},
-	"uploads":   {agent: "agent dev"},
-	"usage":     {agent: "agent dev"},
-	"quotas":    {agent: "agent dev"},
-	"software":  {agent: "agent dev"},
-	"workflows": {agent: "agent dev"},
-	"pools": {agent: "agent dev", swap: func(*site) [2]string { return [2]string{"-idle 5m", "-idle 1s"} },
+	"jobspec":  {example: true, rejectedJob: "later"},
+	"software": {agent: "agent dev"},
+	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
 		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
 			systemctl is-active launcher; systemctl stop launcher`}},
-	"splitting": {example: true},
+	"kubernetes": {varying: []string{"Kubernetes"}}, // e2e/pools checks it with a real API server
+	"splitting":  {example: true},
 	"results": {example: true,
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
-	"scheduling": {example: true, before: map[string]string{"Scheduling": "agent job run -exec -name thumbnails -- true"}},
-	"agent":      {},
-	"page":       {agent: "agent dev"},
-	"api": {agent: "agent dev",
-		after: map[string]string{"The HTTP API": "grep -x 25 stdout && grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
+	"agent": {},
+	"api":   {after: map[string]string{"The HTTP API": "grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
 	"standing-jobs": {example: true,
 		before: map[string]string{
-			"Standing jobs": "mkdir -p /srv/shop/orders; echo 1,2 | tee /srv/shop/orders/a.csv > /srv/shop/orders/b.csv",
 			"Parameters":    "mkdir -p /srv/shop/sales/2026-12-01; echo 1 > /srv/shop/sales/2026-12-01/till-1",
+			"Notifications": "python3 receiver.py > events.log 2>&1 &",
 		},
 		after: map[string]string{
-			"Standing jobs": "agent job list | grep report",
+			"When data change": `timeout 30 sh -c 'until agent job results -o sums words && grep -x 5 sums/outputs/counts/one.txt
+				do sleep 0.5; done'`,
 			"Notifications": `timeout 20 sh -c "until grep failed events.log; do sleep 0.1; done"`,
-			"A pipeline of two jobs": `
-				await() { for i in $(seq 60); do eval "$1" && return; sleep 0.5; done
-					agent standing list; agent standing status words; return 1; }
-				await 'agent job results -o /tmp/sums counts 2>/dev/null && grep -r "one.txt 5" /tmp/sums/outputs/counts ||
-					{ rm -rf /tmp/sums; false; }'
-				agent job list | grep counts`,
 		}},
 	"acl": {after: map[string]string{"Policies": "agent acl token list | grep -w ci",
 		"Namespaces": "agent -namespace team-a job status job"}},
@@ -84,18 +68,12 @@ var pageSetups = map[string]pageSetup{
 			strings.Fields(s.run("drivers", "sha256sum example"))[0]}
 	}},
 	"install": {after: map[string]string{"A single machine": "[ $(wc -l < ~/result/outputs/counts/lines) = 25 ]"}},
-	"secrets": {agent: "agent dev", before: map[string]string{"Secrets": "PASSWORD=drowssap; export PASSWORD"}},
-	"security": {before: map[string]string{
-		"HTTPS": "export SHEAF_ADDR=https://10.0.0.1:7610 SHEAF_CACERT=ca.pem; (umask 077; mkdir -p ~/.config/sheaf; " +
-			"agent acl bootstrap -q > ~/.config/sheaf/token)",
-	}},
 }
 
 // builds are the programs that machines get: the Go package to build, by machine and path.
 var builds = map[string]struct{ pkg, goos, goarch string }{
-	"drivers/root/square.wasm":      {"./testdata/task", "wasip1", "wasm"},
-	"jobspec/srv/jobs/caption.wasm": {"./testdata/task", "wasip1", "wasm"},
-	"drivers/root/example":          {"../../drivers/plugin/example", "linux", ""},
+	"drivers/root/square.wasm": {"./testdata/task", "wasip1", "wasm"},
+	"drivers/root/example":     {"../../drivers/plugin/example", "linux", ""},
 }
 
 // copies are the files of this repository that machines get.
@@ -121,7 +99,7 @@ func TestPages(t *testing.T) {
 		}
 	}
 	s := newSite(t, machines)
-	startServices(s, s.path("jobspec/srv/photos.car"))
+	startServices(s)
 	for path, b := range builds {
 		env := []string{"GOOS=" + b.goos}
 		if b.goarch != "" {
@@ -182,14 +160,6 @@ func newReader(s *site, file string) *reader {
 		}
 	}
 	return r
-}
-
-// dir returns the reader's directory.
-func (r *reader) dir() string {
-	if r.workDir != "" {
-		return r.workDir
-	}
-	return "/root/"
 }
 
 func (r *reader) read() {

@@ -23,7 +23,7 @@ func TestRegions(t *testing.T) {
 		"Connect running clusters":   {before: startRunsInBoth, after: checkRunsSurvived},
 		"One job in several regions": {after: checkRanInBoth},
 		"Inputs that stay in their region": {after: func(s *site) {
-			if got := s.read(desk + "/root/regions/count/outputs/counts/words"); got != "4 /in/eu/log\n4 /in/us/log\n" {
+			if got := s.read(desk + "/root/regions/count/outputs/counts/words"); got != "4 eu-1\n4 us-1\n" {
 				s.t.Errorf("got counts %q, want 4 in each region", got)
 			}
 		}},

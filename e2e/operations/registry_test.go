@@ -28,31 +28,21 @@ import (
 const servicesAddress = "192.0.2.80"
 
 // serviceNames are the DNS names of the services at that address.
-var serviceNames = []string{"registry-1.docker.io", "registry.example", "data.example.org", "ipfs.example.org", "s3.example.org"}
+var serviceNames = []string{"registry-1.docker.io", "s3.example.org"}
 
 // imageRegistry is a registry with the documentation's images, under their real names, with a CA that the
-// machines trust. Other names at its address belong to other services.
+// machines trust.
 type imageRegistry struct {
 	caPEM   string // PEM
 	key     string // PEM
 	cert    tls.Certificate
 	handler http.Handler
-	others  map[string]http.Handler // by name
-}
-
-// ServeHTTP implements http.Handler.
-func (r *imageRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	if other := r.others[req.Host]; other != nil {
-		other.ServeHTTP(w, req)
-		return
-	}
-	r.handler.ServeHTTP(w, req)
 }
 
 // newRegistry returns a registry that contains Debian's busybox as docker.io/library/busybox:1.36.
 func newRegistry(t *testing.T) *imageRegistry {
 	t.Helper()
-	r := &imageRegistry{handler: registry.New(registry.Logger(log.New(io.Discard, "", 0))), others: map[string]http.Handler{}}
+	r := &imageRegistry{handler: registry.New(registry.Logger(log.New(io.Discard, "", 0)))}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
@@ -120,7 +110,7 @@ func (r *imageRegistry) serve(s *site) {
 	}); err != nil {
 		s.t.Fatal(err)
 	}
-	server := &http.Server{Handler: r, ReadHeaderTimeout: time.Minute, ErrorLog: log.New(io.Discard, "", 0)}
+	server := &http.Server{Handler: r.handler, ReadHeaderTimeout: time.Minute, ErrorLog: log.New(io.Discard, "", 0)}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -71,7 +71,11 @@ func TestKubernetes(t *testing.T) {
 	} {
 		harness.WriteFile(t, filepath.Join(o.home, name), content)
 	}
-	o.run(regexp.MustCompile("(?s)```sh\n(.*?)```").FindStringSubmatch(harness.ReadFile(t, "../../docs/kubernetes.md"))[1])
+	page := harness.ReadFile(t, "../../docs/kubernetes.md")
+	example := regexp.MustCompile("(?s)```sh\n(.*?)```\n\n```text\n…\n(.*?)```").FindStringSubmatch(page)
+	if got := o.run(example[1]); !strings.HasSuffix(got, example[2]) {
+		t.Errorf("got\n%s\nwant it to end with %q", got, example[2])
+	}
 	ready := func() {
 		o.waitFor("all pods are ready", func() bool { return len(o.find("sheaf-", "ready")) == 4 })
 		t.Setenv("SHEAF_ADDR", fmt.Sprintf("https://%s:7610", o.find("sheaf-server-0", "ready")[0].machine.Address))

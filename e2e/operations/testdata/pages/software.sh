@@ -1,15 +1,12 @@
 # A project, and stand-ins for uv and micromamba. Only the environments that they build have python and seqtk.
 mkdir project; cd project
-mkdir data reads
-echo 1,2 > data/a.csv
+mkdir reads
 echo ACGT > reads/a.fq
-echo 'cat "$1"' > main.py
-echo numpy > requirements.txt
 echo 'dependencies: [seqtk]' > environment.yml
 cat > /usr/local/bin/uv <<'END'
 #!/bin/sh
 mkdir -p "$SHEAF_SETUP_DIR/bin"
-printf '#!/bin/sh\nexec sh "$@"\n' > "$SHEAF_SETUP_DIR/bin/python"
+printf '#!/bin/sh\nexec /usr/bin/python3 "$@"\n' > "$SHEAF_SETUP_DIR/bin/python"
 chmod +x "$SHEAF_SETUP_DIR/bin/python"
 END
 cat > /usr/local/bin/micromamba <<'END'

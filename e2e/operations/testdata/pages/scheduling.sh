@@ -1,3 +1,0 @@
-program clean <<'PROGRAM'
-true
-PROGRAM

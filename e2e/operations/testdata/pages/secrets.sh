@@ -1,2 +1,0 @@
-echo key > key.pem
-mkdir -p /etc/sheaf.d

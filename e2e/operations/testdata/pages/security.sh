@@ -1,1 +1,0 @@
-ip addr add 10.0.0.1/32 dev lo

@@ -1,3 +1,0 @@
-mkdir data
-echo one > data/a.txt
-echo two > data/b.txt
