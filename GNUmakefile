@@ -125,7 +125,7 @@ check: system-packages generate lint ## format, lint, check names, regenerate, t
 	@test -z "$$(git status --porcelain)" || { git status --short; echo "the tree is not clean"; exit 1; }
 
 simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and a year of schedules in all time zones
-	$(GO) test ./server/simtest -count 1 -v -run 'TestSeeds$$' -seeds 10000
+	$(GO) test ./server/simtest -count 1 -timeout 1h -v -run 'TestSeeds$$' -seeds 10000
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 

@@ -61,7 +61,7 @@ func (l *leader) plan(r *state.Run) []*fsm.Placement {
 	case need.Split:
 		req.Kind, kind = scheduler.Split, wire.Kind_KIND_SPLIT
 	case need.Merge:
-		if !l.mergeable(r) {
+		if !r.Result.Publishing && !l.mergeable(r) { // a sealed result needs no outputs
 			return nil
 		}
 		req.Kind, kind = scheduler.Merge, wire.Kind_KIND_MERGE
