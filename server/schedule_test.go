@@ -225,7 +225,7 @@ func TestPendingRunsAreExplained(t *testing.T) {
 		job  func(*sheaf.Job)
 		want string
 	}{
-		"driver":     {func(j *sheaf.Job) { j.Task.Driver = "x" }, `none of 3 nodes can take it: 3 nodes: has no driver "x"`},
+		"driver":     {func(j *sheaf.Job) { j.Task.Driver = "x" }, `no node can take it: 3 nodes: has no driver "x"`},
 		"datacenter": {func(j *sheaf.Job) { j.Datacenters = []string{"eu-*"} }, `3 nodes: is in datacenter "dc1"`},
 		"constraint": {func(j *sheaf.Job) {
 			j.Constraints = []sheaf.Constraint{{Attribute: "${node.attr.cpu.arch}", Operator: "=", Value: "arm64"}}

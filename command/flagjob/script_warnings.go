@@ -2,7 +2,6 @@ package flagjob
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -139,11 +137,6 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
 		warnings = append(warnings, optionWarnings(job, t, values, displayName)...)
-		if t.IsShell() {
-			if w := shellscript.PipefailWarning(strings.ReplaceAll(taskArgv(t)[2], "$${", "${"), os.Getenv); w != "" {
-				warnings = append(warnings, fmt.Sprintf("job %q: %s", job.Name, w))
-			}
-		}
 	}
 	b.UI.Warn(warnings...)
 }

@@ -71,9 +71,17 @@ func (a *hclogAdapter) Log(level hclog.Level, msg string, args ...any) {
 }
 func (a *hclogAdapter) Trace(msg string, args ...any) { a.Log(hclog.Trace, msg, args...) }
 func (a *hclogAdapter) Debug(msg string, args ...any) { a.Log(hclog.Debug, msg, args...) }
-func (a *hclogAdapter) Info(msg string, args ...any)  { a.Log(hclog.Info, msg, args...) }
 func (a *hclogAdapter) Warn(msg string, args ...any)  { a.Log(hclog.Warn, msg, args...) }
 func (a *hclogAdapter) Error(msg string, args ...any) { a.Log(hclog.Error, msg, args...) }
+
+// Info logs the orderly exit of a plugin at debug level, like its start.
+func (a *hclogAdapter) Info(msg string, args ...any) {
+	if msg == "plugin process exited" {
+		a.Debug(msg, args...)
+		return
+	}
+	a.Log(hclog.Info, msg, args...)
+}
 
 // Named drops the name: the host's logger already names the driver.
 func (a *hclogAdapter) Named(string) hclog.Logger { return a }

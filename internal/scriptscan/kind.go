@@ -14,12 +14,9 @@ import (
 const maxTextBytes = 256 << 10
 
 var (
-	shellExts  = []string{".bash", ".ksh", ".sh", ".zsh"}
-	scriptExts = append([]string{".awk", ".cjs", ".jl", ".js", ".lua", ".mjs", ".mk", ".php", ".pl", ".pm", ".py", ".r", ".rb", ".ts"},
-		shellExts...)
-	// codeExts adds compiled code, and languages whose paths are not found among their strings.
-	codeExts = append([]string{".go", ".groovy", ".jar", ".java", ".jq", ".m", ".pyx", ".pyz", ".rmd", ".scala", ".sed", ".so", ".sql",
-		".tcl"}, scriptExts...)
+	shellExts = []string{".bash", ".ksh", ".sh", ".zsh"}
+	codeExts  = append([]string{".awk", ".cjs", ".go", ".groovy", ".jar", ".java", ".jl", ".jq", ".js", ".lua", ".m", ".mjs", ".mk", ".php",
+		".pl", ".pm", ".py", ".pyx", ".pyz", ".r", ".rb", ".rmd", ".scala", ".sed", ".so", ".sql", ".tcl", ".ts"}, shellExts...)
 	shellShebang = regexp.MustCompile(`^#!.*\b(ba|da|k|z)?sh\b`)
 )
 
@@ -27,12 +24,6 @@ func ext(name string) string { return strings.ToLower(path.Ext(name)) }
 
 // HasCodeExt reports whether a file's extension is that of code in any language, whether text or not.
 func HasCodeExt(name string) bool { return slices.Contains(codeExts, ext(name)) }
-
-// IsScript reports whether a file is a script or a makefile.
-func IsScript(name, text string) bool {
-	return slices.Contains(scriptExts, ext(name)) ||
-		ext(name) == "" && (strings.HasPrefix(text, "#!") || strings.HasSuffix(name, "akefile"))
-}
 
 // IsShell reports whether a file is a script for a POSIX shell.
 func IsShell(name, text string) bool {

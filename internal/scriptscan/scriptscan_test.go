@@ -11,16 +11,16 @@ import (
 func TestKinds(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range []struct{ name, text, want string }{
-		{"a.R", "1", "code script"}, {"a.zsh", "ls", "code script shell"}, {"Makefile", "all:", "script"}, {"a.sql", "1", "code"},
-		{"run", "#!/usr/bin/env bash\n", "executable script shell"}, {"tool", "#!/usr/bin/python\n# sh\n", "executable script"},
-		{"elf", "\x7fELF\x00", "executable"}, {"a.txt", "#", ""}, {"large.py", strings.Repeat("x", maxTextBytes+1), "code script"},
+		{"a.R", "1", "code"}, {"a.zsh", "ls", "code shell"}, {"a.sql", "1", "code"},
+		{"run", "#!/usr/bin/env bash\n", "executable shell"}, {"tool", "#!/usr/bin/python\n# sh\n", "executable"},
+		{"elf", "\x7fELF\x00", "executable"}, {"a.txt", "#", ""},
 	} {
 		if err := os.WriteFile(c.name, []byte(c.text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for kind, matches := range map[string]bool{"code": HasCodeExt(c.name), "script": IsScript(c.name, ReadText(c.name)),
-			"shell": IsShell(c.name, c.text), "executable": IsExecutable([]byte(c.text))} {
+		for kind, matches := range map[string]bool{"code": HasCodeExt(c.name),
+			"shell": IsShell(c.name, ReadText(c.name)), "executable": IsExecutable([]byte(c.text))} {
 			if matches {
 				got = append(got, kind)
 			}

@@ -102,7 +102,6 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 		}
 	}
 	c.warnOptions()
-	c.warnPipefail(oneArgument)
 	return c, nil
 }
 

@@ -16,14 +16,6 @@ import (
 // mkdirOut matches a command that would fail if {out} existed.
 var mkdirOut = regexp.MustCompile(`\bmkdir\s+["']?\{out\}/?["']?([\s;&|)]|$)`)
 
-var (
-	// archiveCall matches a call that stores whole paths in an archive, and renaming the options that change them.
-	archiveCall = regexp.MustCompile(`\b(tar\s+-?[a-zA-Z]*c[a-zA-Z]*|7z\w?\s+a\s+(-\S+\s+)*-spf2?)\s[^;&|<>\n]*`)
-	renaming    = regexp.MustCompile(`--(transform|xform|strip)`)
-	// tarOption matches an argument whose value may follow.
-	tarOption = regexp.MustCompile(`^(-.|[a-zA-Z]*f[a-zA-Z]*$)`)
-)
-
 // outUse is a path that begins with {out}.
 type outUse struct {
 	modifier modifier.Modifier
@@ -74,25 +66,6 @@ func (c *Command) WritesOut() bool { return len(c.outs) > 0 }
 func (c *Command) ClimbsFromOut() bool { return slices.ContainsFunc(c.outs, outUse.climbs) }
 
 func (u outUse) climbs() bool { return strings.Contains(u.suffix.String()+"/", "/../") }
-
-// ArchivesOut reports whether the command gives tar or 7z a path from {out} as the name of a member.
-func (c *Command) ArchivesOut() bool {
-	text := unquoter.Replace(strings.Join(c.Typed(), " "))
-	if renaming.MatchString(text) {
-		return false
-	}
-	for _, call := range archiveCall.FindAllString(text, -1) {
-		args := strings.Fields(call)
-		for i := 2; i < len(args); i++ {
-			name, _, _ := strings.Cut(args[i], "}")
-			isOutPath := slices.Contains([]string{"{out", "{out.", "{out//"}, name)
-			if isOutPath && !tarOption.MatchString(args[i-1]) {
-				return true
-			}
-		}
-	}
-	return false
-}
 
 // NeedsRelativeOut reports whether the command puts a directory before {out}, as in $PWD/{out}.
 func (c *Command) NeedsRelativeOut() bool {

@@ -3,7 +3,6 @@ package cmdline
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -62,34 +61,3 @@ func programText(args []word) word {
 	}
 	return nil
 }
-
-// warnPipefail warns about a test that the pipefail of defaultShell may reverse: in the only argument, in a line of a list of commands,
-// or in the function that is the program.
-func (c *Command) warnPipefail(oneArgument bool) {
-	warn := func(script string) bool {
-		warning := shellscript.PipefailWarning(script, c.getenv)
-		if warning != "" {
-			c.warnings = append(c.warnings, markers.ReplaceAllString(warning, "{}"))
-		}
-		return warning != ""
-	}
-	column, isList := c.commandColumn()
-	switch {
-	case !oneArgument:
-		warn(c.typed[0].marked())
-	case !isList:
-		warn(c.typed[len(defaultShell())].marked())
-	default:
-		for item := range min(c.list.Len(), maxCheckedCommands) {
-			if member, _ := c.list.Members(item); warn(c.list.Values(member)[column]) {
-				return
-			}
-		}
-	}
-}
-
-// maxCheckedCommands bounds the lines that warnPipefail parses. Longer lists are generated from a few patterns.
-const maxCheckedCommands = 10_000
-
-// markers matches a marker of [word.marked] in a quoted string.
-var markers = regexp.MustCompile(`\\U000f[0-9a-f]{4}`)

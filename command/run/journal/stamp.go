@@ -117,17 +117,6 @@ func (s *fileSet) read(known stamp, whole bool) stamp {
 	return result
 }
 
-// Version returns a number that changes whenever the file or link at a path is written or replaced, even if its content comes back.
-func Version(path string) uint64 {
-	var s fileSet
-	for _, stat := range []func(string) (fs.FileInfo, error){os.Lstat, os.Stat} {
-		if info, err := stat(path); err == nil {
-			s.add(path, info)
-		}
-	}
-	return mix(s.stamp.Visible, s.stamp.Inode)
-}
-
 // awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
 func awaitFileClock(t time.Time, probe string) {
 	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {

@@ -20,9 +20,6 @@ func (o *Out) WarnAboutResults(progress *journal.Progress) {
 	}
 	if command.WritesOut() && o.committed.Load() > 0 {
 		o.warnMisplaced()
-		if command.ArchivesOut() {
-			o.Search.NoteArchive()
-		}
 	}
 	o.ui.Warn(o.Search.Warnings()...)
 }

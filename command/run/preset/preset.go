@@ -137,9 +137,6 @@ func (p *Preset) add(name string) (added bool, err error) {
 // packageFile matches the name of a wheel, a source distribution, or a package or the index of a conda channel.
 var packageFile = regexp.MustCompile(`\.(whl|tar\.gz|zip|conda|tar\.bz2)$|^repodata\.json`)
 
-// IsPackage reports whether a file is one of those that are sent of a directory of packages.
-func IsPackage(name string) bool { return packageFile.MatchString(filepath.Base(name)) }
-
 // addPackages adds the packages in a directory.
 func (p *Preset) addPackages(name, from string) error {
 	entries, err := os.ReadDir(from)

@@ -76,8 +76,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 			}
 		case !explanation.Placeable() && poolSupplies: // the present nodes are not meant for it
 		case !explanation.Placeable():
-			reason := fmt.Sprintf("none of %d nodes can take it: %s", explanation.Nodes, explanation.Text())
-			waits = slices.Insert(waits, firstPassing, reason)
+			waits = slices.Insert(waits, firstPassing, "no node can take it: "+explanation.Text())
 		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
 			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
@@ -89,7 +88,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if reason := e.guaranteeShortage(snap, r); reason != "" {
 		waits = append(waits, reason)
 	} else if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
-		addf("%d executions are on nodes but not reported as running: they are queued, being prepared, or very short", n)
+		addf("its executions on nodes (%d) are queued, being prepared, or very short", n)
 	}
 	return explanation, waits
 }

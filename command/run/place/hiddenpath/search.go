@@ -242,11 +242,6 @@ func (s *Search) checkFile(name string) bool {
 	return true
 }
 
-// NoteArchive notes that the command packs {out} by its path. The search cannot look into every format.
-func (s *Search) NoteArchive() {
-	s.found.CompareAndSwap(nil, new(fmt.Sprintf(hiddenOutFormat, "the command's archive")))
-}
-
 // Joined returns a path that a task has returned, and that has {out} after another directory, or "".
 func (s *Search) Joined() string {
 	if path := s.joined.Load(); path != nil {
