@@ -191,8 +191,9 @@ func (a *Agent) buildComponents() error {
 	if err != nil {
 		return err
 	}
+	port := strconv.Itoa(a.conf.Ports.Gossip)
 	pool, err := gossip.New(gossip.Config{
-		Self: self, Bind: net.JoinHostPort(a.conf.Bind, strconv.Itoa(a.conf.Ports.Gossip)), Join: a.conf.Join,
+		Self: self, Bind: net.JoinHostPort(a.conf.Bind, port), Advertise: net.JoinHostPort(a.conf.Advertise, port), Join: a.conf.Join,
 		Key: key, KeyringFile: keyringFile, Logger: a.log.With("part", "gossip"),
 	})
 	if err != nil {

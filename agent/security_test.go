@@ -472,3 +472,12 @@ func TestSecuredCluster(t *testing.T) {
 	got, err = change(api.KeyRemove, key(first))
 	expect("remove", got, err, api.GossipKey{ID: key(second), Installed: 2, Primary: 2})
 }
+
+// TestGossipAdvertises: with a wildcard to bind, gossip announced an address of its own choice.
+func TestGossipAdvertises(t *testing.T) {
+	a := startAgent(t, Config{Name: "a", Bind: "0.0.0.0", Advertise: "127.0.0.2", Insecure: true, Ports: &Ports{},
+		Server: &ServerConfig{Enabled: true}})
+	if got := a.gossip.Address(); !strings.HasPrefix(got, "127.0.0.2:") || strings.HasSuffix(got, ":0") {
+		t.Errorf("got address %s, want a port of 127.0.0.2", got)
+	}
+}

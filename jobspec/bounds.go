@@ -55,6 +55,7 @@ var intRanges = map[string]intRange{
 	"keep":                         {1, 1000},
 	"split.batch_size":             {1, sheaf.MaxPartitions},
 	"split.partitions":             {1, sheaf.MaxPartitions},
+	"split.rows.count":             {0, sheaf.MaxPartitions},
 	"split.header":                 {1, 1000},
 	"outputs.header":               {1, 1000},
 	"parallelism.constant":         {1, sheaf.MaxPartitions},

@@ -244,6 +244,9 @@ func (c *rowExtractor) valueFrom(first byte, path []string) error {
 		if b == ',' {
 			continue
 		}
+		if b != '"' {
+			return errStop
+		}
 		keyStart := len(c.rest)
 		if err := c.skip(b); err != nil {
 			return err

@@ -111,12 +111,14 @@ func TestRowExtractorIsBounded(t *testing.T) {
 func FuzzRowExtractor(f *testing.F) {
 	f.Add([]byte(`{"job":{"split":{"rows":{"values":[["1","a\"b"],["\u00e9","é"]],"columns":["a"]}}}}`))
 	f.Add([]byte(`{"job":{"a":[{"b":"]}"}],"split":{"rows":{"values":[]}}},"id":-1.5e3}`))
+	f.Add([]byte(`{1}`))
+	f.Add([]byte(`{"job":{a : 1}}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
+		rest, values, err := extractTable(t, bytes.NewReader(body), 1<<20)
 		var want any
 		if !json.Valid(body) || json.Unmarshal(body, &want) != nil || bytes.Count(body, []byte(`"values"`)) > 1 {
 			return
 		}
-		rest, values, err := extractTable(t, bytes.NewReader(body), 1<<20)
 		if err != nil || values == nil {
 			return
 		}

@@ -50,7 +50,12 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 				}
 			}
 		},
-		key: func(x *state.Standing) string { return x.Namespace + "\x00" + x.Name },
+		key: func(x *state.Standing) string {
+			if in.Namespace == "*" {
+				return x.Namespace + "\x00" + x.Name
+			}
+			return x.Name
+		},
 		troubled: func(x *state.Standing) bool {
 			r := snap.Run(x.Run)
 			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed

@@ -149,6 +149,14 @@ func TestResultsAreCheckedAfterSubstitution(t *testing.T) {
 	}
 }
 
+// ?prefix= was compared with the namespace of a standing job.
+func TestPrefixOfStandingJobs(t *testing.T) {
+	s := startWithRedNamespace(t)
+	const job = `{"job":{"name":"nightly","task":{"name":"t","driver":"mock"},"periodic":{"cron":"@yearly"}}}`
+	s.eventually(t, "PUT", "/v1/standing?namespace=red", job, `"namespace":"red"`)
+	s.eventually(t, "GET", "/v1/standing?namespace=red&prefix=night", "", `"nightly"`)
+}
+
 // ?namespace= was accepted and ignored wherever the job is in the body.
 func TestNamespaceParameterAppliesToTheJob(t *testing.T) {
 	s := startWithRedNamespace(t)

@@ -112,7 +112,6 @@ func sendRecord(stream recordStream, req *wire.ReadRecordsRequest, st *store.Run
 }
 
 // sendManifest sends all pieces of a manifest except the last, and returns the message with the last one. m
-// sendManifest sends all pieces of a manifest except the last, and returns the message with the last one. m
 // is the first message.
 func sendManifest(stream recordStream, manifest []byte, m *wire.ReadRecordsReply) (*wire.ReadRecordsReply, error) {
 	for len(manifest) > manifestPiece {

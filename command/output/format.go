@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -91,7 +92,7 @@ func ShellQuote(s string) string {
 func ShellJoin(words []string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
-		quoted[i] = ShellQuote(word)
+		quoted[i] = cmp.Or(ShellQuote(word), "''")
 	}
 	return strings.Join(quoted, " ")
 }

@@ -11,3 +11,9 @@ func TestEscape(t *testing.T) {
 		}
 	}
 }
+
+func TestShellJoin(t *testing.T) {
+	if got, want := ShellJoin([]string{"a", "", "b c"}), "a '' 'b c'"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

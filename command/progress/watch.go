@@ -73,6 +73,7 @@ func poll(ctx context.Context, c *api.Client, run string, d display, refresh tim
 			return s, err
 		}
 		failingSince, index = time.Time{}, meta.Index
+		run = string(s.ID) // a job's name would soon mean a newer run
 		if p := s.Partitions; p.Total > 0 {
 			interval = min(pollInterval, time.Duration(p.Pending+p.Assigned+p.Running)*delayPerPartition)
 		}

@@ -30,7 +30,7 @@ import (
 type Key struct {
 	Source   string // "" if Identity is a digest
 	Identity string
-	Size     int64  // bytes; [Unknown] until fetched
+	Size     int64  // bytes; [UnknownSize] until fetched
 	Origin   string // of sheaf.Origin; not part of the identity
 
 	// Attributes that tasks see. The same content is stored once for each combination.

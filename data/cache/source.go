@@ -44,7 +44,7 @@ func (s *Source) release() { <-s.slots }
 
 // transferrer is a source that reads a listed file with one request.
 type transferrer interface {
-	// Transfer returns a reader of the file at path in the version that its identity names, and its size, or [Unknown].
+	// Transfer returns a reader of the file at path in the version that its identity names, and its size, or [UnknownSize].
 	// Reading fails with [source.ErrChanged] if the source has another version by now. ok is false if the identity is not sufficient; then
 	// the file must be opened.
 	Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool)

@@ -38,7 +38,7 @@ func inSuccessionDir(name, object string) bool {
 	return strings.HasPrefix(name, path.Join(path.Dir(object), "."+path.Base(object)+successionInfix))
 }
 
-// Replace implements Place.
+// Replace implements [Destination].
 func (d *dirDestination) Replace(ctx context.Context, name string, data []byte, version string) error {
 	if err := d.makeDirs(path.Dir(name)); err != nil {
 		return err

@@ -258,3 +258,12 @@ func waitFor(t testing.TB, desc string, cond func() bool) {
 		}
 	}
 }
+
+// TestWorkerCannotStart: the driver crashed instead of returning the error.
+func TestWorkerCannotStart(t *testing.T) {
+	d := newDriver(t, Options{Worker: []string{"/missing"}})
+	_, err := prepare(t, d, newState(t), writeFile(t, "module.wasm", []byte("\x00asm\x01\x00\x00\x00")))
+	if err == nil || !strings.Contains(err.Error(), "start wasm worker") {
+		t.Errorf("got %v, want an error about the worker", err)
+	}
+}

@@ -61,8 +61,8 @@ type workerProcess struct {
 var workerEnv = []string{"GOMAXPROCS=2", "GOGC=200"}
 
 // spawn starts a worker. The caller must close it.
-func (s *spawner) spawn(setup setupMessage) (c *workerProcess, err error) {
-	c = &workerProcess{wake: make(chan *execution, 1), oomKillsAtStart: oomKills()}
+func (s *spawner) spawn(setup setupMessage) (_ *workerProcess, err error) {
+	c := &workerProcess{wake: make(chan *execution, 1), oomKillsAtStart: oomKills()}
 	var childFiles []*os.File
 	defer func() {
 		for _, f := range childFiles {

@@ -125,6 +125,10 @@ func decodeLine(in io.Reader, wanted func(path string) bool, found FileVisitor) 
 			return dec.Decode(&f.SHA256)
 		case "mode":
 			return dec.Decode(&f.Mode)
+		case "modified":
+			return dec.Decode(&f.Modified)
+		case "no_newline":
+			return dec.Decode(&f.NoNewline)
 		case "link":
 			return dec.Decode(&f.Link)
 		case "link_b64":

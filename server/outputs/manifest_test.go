@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -105,5 +107,19 @@ func TestFindBroken(t *testing.T) {
 	}
 	if err := FindFiles(iotest.TimeoutReader(iotest.OneByteReader(bytes.NewReader(manifest()))), "out", "c", found); err == nil {
 		t.Error("read error: got no error, want one")
+	}
+}
+
+// TestFindKeepsFields: ZIP archives had no modification times.
+func TestFindKeepsFields(t *testing.T) {
+	want := sheaf.File{Output: "out", Path: "a", Size: 1, SHA256: "00", Mode: 0o644, Modified: time.Unix(1e9, 0).UTC(), Link: "b",
+		Header: "h\n", NoNewline: true}
+	var got sheaf.File
+	err := FindFiles(bytes.NewReader(want.AppendJSON(nil)), "out", "a", FileVisitor{File: func(f sheaf.File) error {
+		got = f
+		return nil
+	}})
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v, want %+v", got, err, want)
 	}
 }

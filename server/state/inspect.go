@@ -33,7 +33,7 @@ type Section struct {
 var kindNames = map[byte]string{
 	kindMeta: "meta", kindNode: "nodes", kindRun: "runs", kindPage: "partitions", kindChunk: "manifests",
 	kindBackup: "backups", kindCarryover: "carryovers", kindTombstone: "tombstones", kindJoinToken: "join_tokens", kindUpload: "uploads",
-	kindPool: "pools", kindUsage: "usage",
+	kindPool: "pools", kindUsage: "usage", kindRows: "rows", kindNotification: "notifications",
 	kindSecret: "secrets", kindStanding: "standing", kindPolicy: "acl_policies", kindToken: "acl_tokens", kindNamespace: "namespaces",
 }
 

@@ -139,7 +139,7 @@ func (c *commandState) compareFiles() {
 		role := roles[path]
 		old := cmp.Or(c.earlier.history.parts[path], &part{})
 		files := statFilesExcept([]string{path}, role == roleWith, c.run.paths.isIgnored)
-		now := &part{Key: path, Role: role, Generated: old.Generated, Stamp: files.read(old.Stamp, role == roleProgram)}
+		now := &part{Key: path, Role: role, Generated: old.Generated, Stamp: files.readNamed(old.Stamp, role == roleProgram)}
 		if c.earlier.history.exists() {
 			c.compareFile(old, now, files.changed)
 		}

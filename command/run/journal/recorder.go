@@ -223,7 +223,7 @@ func (r *Recorder) watchFiles(ended bool) {
 		}
 		f.Written, f.Stamp = true, stamp{}
 		if ended {
-			f.Stamp = files.read(stamp{}, false)
+			f.Stamp = files.readNamed(stamp{}, false)
 		}
 		r.log.append(f)
 	}

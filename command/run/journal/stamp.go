@@ -117,6 +117,20 @@ func (s *fileSet) read(known stamp, whole bool) stamp {
 	return result
 }
 
+// readNamed is read for what the whole command names, which is compared by content up to the same size as the files of a trace.
+// Earlier releases have recorded the result of read, so that still proves that nothing has changed.
+func (s *fileSet) readNamed(known stamp, whole bool) stamp {
+	result := s.read(known, whole)
+	var size int64
+	for _, f := range s.files {
+		size += f.size
+	}
+	if whole || result.Content == known.Content || size <= maxHashedBytes || size > deps.MaxHashedBytes {
+		return result
+	}
+	return s.read(stamp{}, true)
+}
+
 // awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
 func awaitFileClock(t time.Time, probe string) {
 	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {

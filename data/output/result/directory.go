@@ -6,7 +6,7 @@ import (
 	"path"
 )
 
-// directory is an open directory of the directory. Its files are reached with one call each, while the directory's root would
+// directory is an open directory of a result. Its files are reached with one call each, while the result's root would
 // open every directory of a path again for each name.
 type directory struct {
 	*os.Root

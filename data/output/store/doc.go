@@ -22,7 +22,7 @@
 // grows only with the number of traces in open runs. With a temporary [durable.Disk] nothing is synced, and records are durable
 // only until the process ends.
 //
-// Every byte of a record and of the index is verified when it is read. A corrupted byte is reported as [*Damage],
+// Every byte of a record and of the index is verified when it is read. A corrupted byte is reported as [*Corruption],
 // with the file and the offset. A torn tail after a crash is truncated.
 //
 // All methods may be called concurrently.

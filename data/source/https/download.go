@@ -121,7 +121,7 @@ const singleMember = "file"
 // fetchToPack returns a pack of the single file r, for a file that does not support range requests: its server sends it
 // without a length or with a content coding. The node that lists the file fetches it.
 func (s *baseSource) fetchToPack(ctx context.Context, r resource, v version) (*archive.Files, error) {
-	name := []string{"fetched", r.url.String(), cmp.Or(r.digest, v.tag()), v.coding}
+	name := []string{"fetched", archive.Version, r.url.String(), cmp.Or(r.digest, v.tag()), v.coding}
 	return s.pack(ctx, v, name, func(ctx context.Context, w io.Writer) error {
 		if r.digest != "" && v.coding != "" { // find out which of the two the digest is for
 			dl, err := s.download(ctx, r, v)

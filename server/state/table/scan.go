@@ -110,10 +110,12 @@ func (t *Table) In(s sheaf.PartitionState) iter.Seq2[int, Row] {
 // RowsOn yields the partitions in a state on a node, in order.
 func (t *Table) RowsOn(s sheaf.PartitionState, node uint32) iter.Seq2[int, Row] {
 	return func(yield func(int, Row) bool) {
-		held := t.OnNode(node)
-		left := int(held.Assigned)
-		if s == sheaf.PartitionSucceeded {
-			left = int(held.Committed)
+		left := t.Len() // at most
+		switch s {
+		case sheaf.PartitionAssigned:
+			left = int(t.OnNode(node).Assigned)
+		case sheaf.PartitionSucceeded:
+			left = int(t.OnNode(node).Committed)
 		}
 		if left == 0 {
 			return

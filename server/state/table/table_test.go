@@ -2,6 +2,7 @@ package table
 
 import (
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"testing"
@@ -184,6 +185,12 @@ func check(t *rapid.T, table *Table, m model) {
 		if held != int(c.Assigned) {
 			t.Fatalf("RowsOn: got %d rows, want those of %v", held, c)
 		}
+	}
+	for i, row := range table.In(sheaf.PartitionFailed) { // nodes have no count of these
+		if _, ok := maps.Collect(table.RowsOn(sheaf.PartitionFailed, row.Node))[i]; !ok {
+			t.Fatalf("RowsOn: failed partition %d is missing", i)
+		}
+		break
 	}
 	for _, set := range []States{Set(0), Set(1), Set(3), Set(0, 1, 5)} {
 		if got, want := table.Ranges(set, 0, 0).String(), m.ranges(set).String(); got != want {
