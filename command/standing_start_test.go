@@ -73,11 +73,6 @@ func TestMarkerFile(t *testing.T) {
 		return scriptJob(t, "marked", blocks, "cat $SHEAF_INPUT_IN/data")
 	}
 	writeFile(t, filepath.Join(dir, "data"), "ha")
-	for more, want := range map[string]bool{"": true, `settle = "1s"`: false, `when = "_SUCCESS"`: false} {
-		if got := runCLI(t.Context(), "job", "plan", job(more)); got.code != 0 || strings.Contains(got.err, "half-written") != want {
-			t.Errorf("plan with %q: got %+v, want a warning: %v", more, got, want)
-		}
-	}
 	for _, marker := range []string{"../x", "/x", "*.done", "."} {
 		got := runCLI(t.Context(), "job", "run", job(fmt.Sprintf("when = %q", marker)))
 		if got.code == 0 || !strings.Contains(got.err, "plain path") {
@@ -157,7 +152,7 @@ multiregion {
   }
 }`, dir, usDir)
 	wantOutput(t, "on change of eu", "job", "run", scriptJob(t, "count", blocks, "cat $SHEAF_INPUT_EU/$SHEAF_PARAM_FILE"))
-	for _, want := range []string{"changes the job that the cluster keeps", `parameter file is "log"`, "half-written", "1 partition"} {
+	for _, want := range []string{"changes the job that the cluster keeps", `parameter file is "log"`, "1 partition"} {
 		wantOutput(t, want, "job", "plan", scriptJob(t, "count", blocks, "true"))
 	}
 	if got := runCLI(t.Context(), "job", "plan", "-param", "file=none", scriptJob(t, "count", blocks, "true")); got.code != 2 {

@@ -248,12 +248,9 @@ job "idle" {
 			runs++
 			write(t, dir+"/in/item", fmt.Sprint("run ", runs))
 			out := filepath.Join(t.TempDir(), "out")
-			stderr := a.Run(append([]string{"job", "run", "-o", out, job}, flags...)...).Stderr
+			a.Run(append([]string{"job", "run", "-o", out, job}, flags...)...)
 			if got := read(t, out, "stdout"); got != want+"\n" {
 				t.Errorf("reuse %t, flags %q: got %q, want %q", reuse, flags, got, want)
-			}
-			if warns := strings.HasSuffix(want, "2"); strings.Contains(stderr, "worker of an earlier run") != warns {
-				t.Errorf("reuse %t, %s: got %q, want a warning about the old worker: %t", reuse, want, stderr, warns)
 			}
 		}
 		for _, version := range []string{"old", "newer"} {
@@ -310,9 +307,9 @@ job "idle" {
 	for _, model := range []string{"old", "newer"} {
 		write(t, dir+"/model/w", model)
 		out := filepath.Join(t.TempDir(), "out")
-		stderr := a.Run("job", "run", "-o", out, job).Stderr
-		if got := read(t, out, "stdout"); got != model+"\n" || !strings.Contains(stderr, "empty while a worker starts") {
-			t.Errorf("got %q and %q, want %q and a warning about the start", got, stderr, model)
+		a.Run("job", "run", "-o", out, job)
+		if got := read(t, out, "stdout"); got != model+"\n" {
+			t.Errorf("got %q, want %q", got, model)
 		}
 	}
 }

@@ -200,7 +200,6 @@ func evaluate(src Source, opts Options, limit int) ([]*sheaf.Job, Warnings, Diag
 	job, others := d.document(body, opts, limit)
 	d.complete(job, opts.Local)
 	d.warnMixedNormalization(src)
-	d.warnSchedule(job)
 	jobs := d.pipeline(job, others, opts.Local)
 	d.warnChangedNumbers()
 	return jobs, d.warnings, d.diags.truncate()

@@ -66,7 +66,6 @@ func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bo
 		if b := d.block(x, ""); b.checkLabels(x, 1) {
 			b.job(job)
 			d.complete(job, local)
-			d.warnSchedule(job)
 			blocks = append(blocks, jobBlock{job, d.positions})
 		}
 	}

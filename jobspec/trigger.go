@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/cron"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -58,17 +57,6 @@ func (c *checker) trigger(t *sheaf.Trigger, inputs []sheaf.Input) {
 	}
 	if results > 0 && results == len(t.OnChange) {
 		c.fail("trigger.when", "when has no effect: results of other jobs start a run only when they are complete", "", "leave when out")
-	}
-}
-
-// warnSchedule warns about a schedule that other crons read differently.
-func (d *decoder) warnSchedule(job *sheaf.Job) {
-	if job.Periodic == nil {
-		return
-	}
-	if warning := cron.Ambiguity(job.Periodic.Cron); warning != nil {
-		rng, _ := d.locate(warning.Field)
-		d.warnings = append(d.warnings, d.diagnosticAt(rng, warning))
 	}
 }
 

@@ -3,6 +3,7 @@ package server_test
 import (
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +20,8 @@ import (
 // recordServer is the service of a node that has these manifests, by run and partition.
 type recordServer struct {
 	wire.UnimplementedNodesServer
-	runs map[string]map[uint32][]byte
+	runs     map[string]map[uint32][]byte
+	rejected atomic.Bool // a request named a missing manifest
 }
 
 func (k *recordServer) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.ServerStreamingServer[wire.ReadRecordsReply]) error {
@@ -27,6 +29,7 @@ func (k *recordServer) ReadRecords(req *wire.ReadRecordsRequest, stream grpc.Ser
 		for p := first; p < first+req.Count[i]; p++ {
 			m, ok := k.runs[req.Run][p]
 			if !ok {
+				k.rejected.Store(true)
 				return status.Errorf(codes.OutOfRange, "the manifest of partition %d is too long", p)
 			}
 			if err := stream.Send(&wire.ReadRecordsReply{Partition: p, Attempt: req.Attempt[i], ManifestJson: m}); err != nil {
@@ -88,20 +91,20 @@ func TestOutputsAreComparedAsTheyAreCommitted(t *testing.T) {
 
 	h.submit(t, "apart", six)
 	deadline := time.After(waitTimeout)
-	for len(h.Progress("apart").Warnings) == 0 {
+	for !k.rejected.Load() {
 		select {
 		case <-time.After(time.Millisecond):
 		case <-deadline:
-			t.Fatal("timed out waiting for the warning about unreadable outputs")
+			t.Fatal("timed out waiting for a request for the missing manifest")
 		}
-	}
-	if c := h.Snapshot().Conflict(h.Snapshot().Run("apart")); c != nil {
-		t.Errorf("got conflict %s among uncommitted manifests, want none", c.Text())
 	}
 
 	h.submit(t, "meet", six)
 	h.awaitRun(t, "meet", "the conflict is named", func(r *state.Run) bool { return r.Conflict != nil })
 	snap := h.Snapshot()
+	if c := snap.Conflict(snap.Run("apart")); c != nil {
+		t.Errorf("got conflict %s among uncommitted manifests, want none", c.Text())
+	}
 	c := snap.Conflict(snap.Run("meet"))
 	if c == nil || c.Text() != `output "out": "x" was written by both partitions 0 and 2` {
 		t.Errorf("got conflict %+v, want x in partitions 0 and 2", c)

@@ -43,9 +43,6 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 	}
 	p.Backups = r.Backups
 	p.Regions = describeRegions(t, snap, r, m.Running)
-	if t.Conflicts.Incomplete(r.ID) {
-		p.Warnings = append(p.Warnings, incompleteConflictsWarning)
-	}
 	if low, high, ok := t.Tracker.ETA(snap, r); ok {
 		p.ETA, p.ETALow, p.ETAHigh = true, roundETA(low), roundETA(high)
 	}
@@ -66,10 +63,6 @@ func describeAvoided(snap *state.Snapshot, e scheduler.Explanation) (lines []str
 	}
 	return lines
 }
-
-// incompleteConflictsWarning is the warning for a run with more outputs than the leader compares during the run.
-const incompleteConflictsWarning = "the outputs are too many or too large to compare all of them during the run: " +
-	"the merge finds the remaining conflicts"
 
 // maxETA replaces larger ETAs, which are of no use.
 const maxETA = 365 * 24 * time.Hour

@@ -43,7 +43,6 @@ type Progress struct {
 	Slowest         []sheaf.Partition // longest running, at most 3
 	Waiting         []string          // the reasons why the run waits, in words
 	Backups         int               // running backups of slow partitions
-	Warnings        []string
 	Regions         []sheaf.RunRegion // of a run over several regions
 }
 

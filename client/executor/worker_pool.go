@@ -11,8 +11,6 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/launcher"
-	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,9 +45,8 @@ type workerSlot struct {
 
 // workerHistory is what has happened to the workers of one run on this node.
 type workerHistory struct {
-	failedStarts    int   // in a row
-	startErr        error // set at maxFailedStarts
-	reportedEarlier bool  // it was reported that the run uses a worker of an earlier one
+	failedStarts int   // in a row
+	startErr     error // set at maxFailedStarts
 }
 
 // slot returns the slot of an execution that has a worker.
@@ -76,7 +73,6 @@ func (w *workerPool) start(x *execution.Execution, taskStart *driverpb.Start) {
 		p.close()
 	}
 	if p != nil && p.acceptsRequests() {
-		w.reportEarlierWorker(p, x.Run)
 		w.writeStartLog(slot, x)
 		p.requests <- newWorkerRequest(x, taskStart, p.handled == 0)
 		return
@@ -105,25 +101,6 @@ func (w *workerPool) cancelWait(slot *workerSlot, x *execution.Execution) {
 		slot.process.kill()
 	}
 	w.abandon(slot)
-}
-
-// reportEarlierWorker warns once if a run gets a process of another run.
-func (w *workerPool) reportEarlierWorker(p *workerProcess, r *execution.Run) {
-	d := runState(r)
-	if p.run.BaseID() == r.BaseID() || d.workers.reportedEarlier {
-		return
-	}
-	if strings.HasPrefix(d.job.Meta[launcher.InvocationMeta], launcher.FeedPrefix) { // its runs are meant to share workers
-		return
-	}
-	d.workers.reportedEarlier = true
-	remedy := "change the job's meta to get new workers"
-	if d.job.Reuse { // new workers alone would leave these results in use
-		remedy = "run the job with -rerun, or later runs reuse these results"
-	}
-	warning := fmt.Sprintf("partitions ran in a worker of an earlier run: it still had what it loaded for %s; if that has changed, %s",
-		p.run.BaseID(), remedy)
-	w.link.SendPrepared(&wire.PrepareResult{Run: string(r.BaseID()), Kind: r.Kind(), Warning: warning})
 }
 
 // resume starts the execution that waits in a slot again.

@@ -19,17 +19,6 @@ type Rows func(ctx context.Context, yield func(row []string) error) error
 // shards as its count. The rows of a job come from rows, or from the job itself if rows is nil. Errors are user errors, with their class,
 // or errors of the source.
 func List(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
-	journals := newJournalSearch(job, sources)
-	defer journals.close()
-	stats, err := listShards(ctx, job, rows, sources, func(v *shard.View) error {
-		journals.add(ctx, v)
-		return sink(v)
-	})
-	stats.Warnings = append(stats.Warnings, journals.warnings...)
-	return stats, err
-}
-
-func listShards(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	switch {
 	case len(job.Broadcasts()) > 0:
 		return listWithBroadcasts(ctx, job, rows, sources, sink)

@@ -26,8 +26,6 @@ type Builder struct {
 	ResultDir string
 	// LinkEnvironments means that exec tasks find the environments next to their jobspec as links, so no files of them are sent.
 	LinkEnvironments bool
-	// UploadsInputs means that the inputs on this machine will be uploaded.
-	UploadsInputs bool
 	// Env has the variables that the caller will add to the tasks of a jobspec. The files that they name are sent.
 	Env map[string]string
 	// Local means that the job runs on this machine, so a missing program is an error.

@@ -114,7 +114,7 @@ func isItemReference(ref string) bool {
 // WarnJob warns about parts of a complete job that are probably unintended.
 func (b *Builder) WarnJob(job *sheaf.Job) {
 	resultdir.WarnPublishedInput(b.UI, job)
-	warnings := slices.Concat(sweepWarnings(job.Split), shard.RegionWarnings(job), journalWarnings(job, b.UploadsInputs))
+	warnings := sweepWarnings(job.Split)
 	values, _ := b.Params.Values() // errors are reported when the values are set
 	displayName := func(ref string) string { return "${" + ref + "}" }
 	if b.FromFlags() {

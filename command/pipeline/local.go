@@ -76,7 +76,6 @@ func (l *Local) Run(ctx context.Context) error {
 	if err := CheckDir(l.UI, l.jobs, l.Dir); err != nil {
 		return err
 	}
-	l.warnAliases()
 	return l.open(ctx, func(p *Pipeline, state *statedir.Dir, agent *localagent.Agent) error {
 		marker := filepath.Join(state.Path, unfinishedFile)
 		if err := os.WriteFile(marker, nil, 0o600); err != nil {
@@ -101,7 +100,6 @@ func (l *Local) Run(ctx context.Context) error {
 
 // Plan prints what Run would run.
 func (l *Local) Plan(ctx context.Context) error {
-	l.warnAliases()
 	return l.open(ctx, func(p *Pipeline, _ *statedir.Dir, _ *localagent.Agent) error { return p.Plan(ctx) })
 }
 

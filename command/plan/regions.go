@@ -108,7 +108,7 @@ func (p *Planner) previewAll(ctx context.Context, req api.PreviewRequest, each f
 	if slices.Equal(regions, []string{""}) {
 		return p.Client.Preview(ctx, req, each)
 	}
-	total := api.PreviewTotal{Warnings: shard.RegionWarnings(&req.Job)}
+	var total api.PreviewTotal
 	for _, region := range regions {
 		index := total.Partitions
 		part, err := p.previewRegion(ctx, req, region, cmp.Or(region, p.Conn.Config().Region), func(raw json.RawMessage) error {

@@ -68,44 +68,6 @@ func CheckRegions(job *sheaf.Job) *sheaf.Error {
 	return nil
 }
 
-// RegionWarnings reports how the result of a job may differ from that in one region, because each region splits its inputs separately.
-func RegionWarnings(job *sheaf.Job) (warnings []string) {
-	check := "are compared only by size and time"
-	if job.Split == nil || job.Split.Columns() != nil { // there is no manifest
-		check = "are not compared"
-	}
-	for _, in := range job.Inputs {
-		if job.Multiregion != nil && in.Region == "" && strings.HasPrefix(in.Source, "file:") {
-			warnings = append(warnings, fmt.Sprintf("each region reads input %q from its own nodes, and the copies %s; "+
-				"keep them equal, or use a bucket", in.Name, check))
-		}
-	}
-	regions := InputRegions(job)
-	if job.Split == nil || len(regions) == 1 {
-		return warnings
-	}
-	const separately = "each region splits its own inputs, so "
-	if job.Split.GroupBy != "" {
-		warnings = append(warnings, separately+"group_by makes a separate group in each region that has files with a key; "+
-			"to join them, use a reduce")
-	}
-	if n := job.Split.Partitions; n > 0 {
-		warnings = append(warnings,
-			fmt.Sprintf("%spartitions = %d applies to each: the run has up to %d partitions", separately, n, n*len(regions)))
-	}
-	if dir := sharedAtom(job, func(a, b string) bool { return a != b }); dir != "" {
-		warnings = append(warnings, fmt.Sprintf("%sthe glob makes a partition of each region's part of directory %q", separately, dir))
-	}
-	inPathOrder := slices.IsSortedFunc(inputsByMount(job), func(a, b sheaf.Input) int {
-		return slices.Index(regions, a.Region) - slices.Index(regions, b.Region)
-	})
-	if !inPathOrder && dependsOnOrder(job) {
-		warnings = append(warnings, separately+"partitions are ordered by region, not by path, and so is the result; "+
-			"to get the order of paths, give the inputs of a region adjacent mounts, and declare all inputs in the order of their mounts")
-	}
-	return warnings
-}
-
 func inputsByMount(job *sheaf.Job) []sheaf.Input {
 	return slices.SortedFunc(slices.Values(job.Inputs), func(a, b sheaf.Input) int { return strings.Compare(a.Mount+"/", b.Mount+"/") })
 }
@@ -127,11 +89,4 @@ func sharedAtom(job *sheaf.Job, differ func(a, b string) bool) string {
 		}
 	}
 	return ""
-}
-
-// dependsOnOrder reports whether the order of partitions shows in a job's result. Without outputs, the result is their stdout.
-func dependsOnOrder(job *sheaf.Job) bool {
-	return len(job.Outputs) == 0 || slices.ContainsFunc(job.Outputs, func(o sheaf.Output) bool {
-		return o.Merge != sheaf.MergeUnion || o.OnConflict != sheaf.ConflictError
-	})
 }

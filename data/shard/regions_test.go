@@ -18,39 +18,6 @@ func regionalJob(split sheaf.Split, inputs string, outputs ...sheaf.Output) *she
 	return job
 }
 
-func TestRegionWarnings(t *testing.T) {
-	files := sheaf.Split{Glob: "/*/*"}
-	union := sheaf.Output{Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}
-	local := []sheaf.Input{{Name: "model", Source: "file:///model", Mount: "/model"}}
-	for i, tt := range []struct {
-		job  *sheaf.Job
-		want string
-	}{
-		{&sheaf.Job{Count: 2, Inputs: local, Multiregion: &sheaf.Multiregion{}}, "copies are not compared"},
-		{&sheaf.Job{Split: &files, Inputs: local, Multiregion: &sheaf.Multiregion{}}, "only by size and time"},
-		{&sheaf.Job{Count: 2, Inputs: local}, ""},
-		{regionalJob(files, "/a=eu /b=us"), ""},
-		{regionalJob(files, "/b=eu /a=eu /c=us"), ""},
-		{regionalJob(sheaf.Split{Glob: "/*/*", GroupBy: "(.)$", Partitions: 1}, "/b=us /a=us"), ""},
-		{regionalJob(sheaf.Split{Glob: "/*/*", GroupBy: "(.)$"}, "/a=eu /b=us"), "group_by"},
-		{regionalJob(sheaf.Split{Glob: "/*/*", Partitions: 2}, "/a= /b=us"), "up to 4 partitions"},
-		{regionalJob(sheaf.Split{Glob: "/*"}, "/a=eu /b=us"), ""},
-		{regionalJob(sheaf.Split{Glob: "/*"}, "/in/a=eu /in/b=us"), `directory "/in"`},
-		{regionalJob(sheaf.Split{Glob: "/"}, "/a=eu /b=us"), `directory "/"`},
-		{regionalJob(files, "/b=eu /a=us"), "ordered by region"},
-		{regionalJob(files, "/a=eu /a-b=us"), "ordered by region"},
-		{regionalJob(files, "/a=eu /b=us /c=eu"), "ordered by region"},
-		{regionalJob(files, "/b=eu /a=us", union), ""},
-		{regionalJob(files, "/b=eu /a=us", union, sheaf.Output{Merge: sheaf.MergeConcat}), "ordered by region"},
-		{regionalJob(files, "/b=eu /a=us", sheaf.Output{Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictLast}), "ordered by region"},
-	} {
-		got := RegionWarnings(tt.job)
-		if tt.want == "" && got != nil || tt.want != "" && (len(got) != 1 || !strings.Contains(got[0], tt.want)) {
-			t.Errorf("row %d: got warnings %q, want %q", i, got, tt.want)
-		}
-	}
-}
-
 func TestCheckRegions(t *testing.T) {
 	top, below := sheaf.Split{Glob: "/*"}, sheaf.Split{Glob: "/*", BasePath: "/u"}
 	for i, tt := range []struct {

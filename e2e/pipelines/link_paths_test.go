@@ -29,9 +29,6 @@ func TestPathsThroughLinks(t *testing.T) {
 			ln -s out/j/o/all.txt g.txt; r -o out 2>&1 | grep -c '"g.txt" is a link to .*results'`, "1\na\n1\n"},
 		{"within the input", `mkdir -p d/{runs/B,s/A}; echo A >d/s/A/f; echo B >d/runs/B/f; ln -s ../runs/B d/s/B
 			job d 'split { glob = "s/*/" }' 'cat ${item.path}/f'; r`, "A\nB\n"},
-		{"under two names", `mkdir -p d/m/logs; echo A >d/m/logs/f; ln -s m d/latest
-			for g in '**/f' '*/' 'latest/**/f' 'm/**/f'; do job d "split { glob = \"$g\" }" true
-			r 2>&1 | grep -c 'twice.*"d/latest"'; done; true`, "1\n1\n0\n0\n"},
 		{"beside a linked script", `mkdir -p ../repo/ref s d; ln -s ../../repo/t.sh s; echo x >../repo/list; echo y >../repo/ref/a
 			echo 'd=$(dirname "$(readlink -f "$0")"); . "$d/lib.sh"; : $d/ref/*' >../repo/t.sh; echo 'cat "$d/list"' >../repo/lib.sh
 			job d '' 'bash s/t.sh'; r; echo z >../repo/list; r`, "x\nz\n"},

@@ -139,10 +139,6 @@ END
 	{name: "module of a pipeline", script: `mkdir pk; echo 'print(1)' > pk/m.py
 		printf 'job "j" {\ntask "t" {\ndriver = "exec"\nconfig {\ncommand = "python3"\nargs = ["-m", "pk.m"]\n}\n}\n}' > p.hcl
 		remote p.hcl`, want: "1\n"},
-	{name: "journal in a pipeline", script: `mkdir e; echo 1 > e/x.db; echo 1 > e/x.db-wal
-		for c in 'e *.db' 'e/x.db *' 'e/x.db' '. */' e; do set -f -- $c
-			printf 'job "j" {\ninput "in" { source = "%s" }\n%s\nshell = "true"\n}' $1 "${2:+split { glob = \"$2\" \}}" > p.hcl
-			remote p.hcl 2>&1 | grep -c 'its journal.*x.db-wal'; done | xargs`, want: "1 1 1 0 0\n"},
 	{name: "killed pipeline", script: `job() { printf 'job "killed" { shell = "%s" }' "$1" > p.hcl; }; job 'sleep 600'
 		running() { agent job list -t '{{range .}}{{.name}} {{.status}}{{println}}{{end}}' | grep -c 'killed running'; }
 		agent run -on cluster p.hcl & until running > /dev/null; do sleep 0.05; done; kill -9 $!; wait
@@ -219,17 +215,16 @@ END
 		remote a -n 2 -o 1/t -- sh s {out} {}; remote -shared-fs a -n 2 -o 2/t -- sh s {out} {}; agent run a -n 2 -o 3/t -- sh s {out} {}
 		find [1-3] -type f | LC_ALL=C sort | xargs`, want: "1/qc/a 1/t.log 1/t/a 2/qc/a 2/t.log 2/t/a 3/qc/a 3/t.log 3/t/a\n"},
 	{name: "relative to out", shared: true, script: `mkdir d; touch d/a; c='ln -sr {} {out}; realpath --relative-to={out//} {} > {out}.p'
-		remote d/a -o 1/t -- "$c" 2>&1 | grep -c 'too many'; remote -shared-fs d/a -o 2/t -- "$c" 2>&1 | grep -c 'too many'
+		remote d/a -o 1/t -- "$c"; remote -shared-fs d/a -o 2/t -- "$c"
 		remote d/a -o ../3 -- ln -sr {} {out}; [ ../3/a -ef d/a ] && rm -r ../3 && readlink [12]/t/a; cat 1/t/a.p`,
-		want: "0\n1\n../../d/a\n../../d/a\n../../d/a\n"},
+		want: "../../d/a\n../../d/a\n../../d/a\n"},
 	{name: "above a linked out", script: `touch a; mkdir d; ln -s d l
 		for o in d/t l/t; do remote a -o $o -- 'cp {} {out}; cp {} {out//}/../x' 2>&1 | grep -c 'write above -o'; done`, want: "0\n1\n"},
 	{name: "out after cd", script: worker + `mkdir sub; echo 'cd sub; echo $1 > "${2-$O}"' > s; sed -i 's/; do cp/; do cd sub; cp/' w
 		sed -i 's|cp "|cp "../|; s|; done|; cd ..; done|' w; remote a -o 1 -- sh s 1 {out}; remote a -o 2 -env 'O={out}' -- sh s 2
 		remote URL/a -o 3 -- 'cd sub; echo 3 > {out}'; remote b -o 4 -worker -- sh w; remote a -o 5 -- 'echo 5 > $PWD/{out}'; cat [1-5]/*
-		remote a -o 6 -- 'sh s 6 {out}; false'; agent partition checkout last/0 d; sh d/run.sh; cat d/work/tree/work/.sheaf-out/a
-		remote a -o 7 -- 'echo {out} > {out}' 2>&1 | grep -o 'temporary path\|on its node'`,
-		want: "1\n2\n3\n2\n5\n6\ntemporary path\n"},
+		remote a -o 6 -- 'sh s 6 {out}; false'; agent partition checkout last/0 d; sh d/run.sh; cat d/work/tree/work/.sheaf-out/a`,
+		want: "1\n2\n3\n2\n5\n6\n"},
 	// Four workers wait for each other, so that one of the three nodes has two.
 	{name: "large model", alone: true, script: worker + `head -c MODEL_SIZE /dev/urandom > model; mkdir d; touch d/{1..40}
 		loads=$SIGNALS/loads
@@ -273,9 +268,9 @@ END
 	{name: "unfinished append", script: `echo 1 | tee a > b; r() { remote a b -resume -- 'echo x >> {}; [ {} = a ]'; cat a b | xargs; }
 		r; r; echo 2 >> a; r`, want: "1 x 1\n1 x 1\n1 x 2 x 1\n"},
 	{name: "out after a prefix", shared: true, script: `echo 1 > a; echo 'install -D $1 ./$2' > s; for f in '' -shared-fs; do
-		remote $f a -o o$f -- sh s {} {out} 2>&1 | grep -c 'outside -o'; remote $f a -o o$f -- sh s {} ./{out}; cat o$f/a
-		remote $f a -o o$f -- 'cp {} {out}; ln -s {out} {out}.l; o={out}; tar czf $o.tgz $o' 2>&1 | grep -c 'tgz.*temporary'; cat o$f/a.l
-		done`, want: "1\n1\n1\n1\n1\n1\n1\n1\n"},
+		remote $f a -o o$f -- sh s {} {out} 2>&1 | grep -c 'without a file'; remote $f a -o o$f -- sh s {} ./{out}; cat o$f/a
+		remote $f a -o o$f -- 'cp {} {out}; ln -s {out} {out}.l'; cat o$f/a.l
+		done`, want: "1\n1\n1\n1\n1\n1\n"},
 	{name: "killed append", script: `set -m; echo 1 | tee a > b
 		args=(a b -j1 -resume -env SIGNALS -- 'echo x >> {}; [ {} = a ] || { ` + gate + `; }; echo {}')
 		agent run -on cluster "${args[@]}" > ../out & await '[ -e $SIGNALS/started -a -s ../out ]'; kill -KILL %1; wait %1

@@ -101,33 +101,6 @@ func Extended(cron string) bool {
 	return err == nil && s.extended
 }
 
-// Ambiguity returns a warning if other crons start a valid expression on other dates, or nil. When a field of days begins
-// with a step, as in */2, cronie requires both fields to match. Kubernetes and Nomad require only one.
-func Ambiguity(cron string) *sheaf.Error {
-	s, err := Parse(cron, "")
-	if err != nil || s.dayOrWeekday {
-		return nil
-	}
-	parts := strings.Fields(cron)
-	unrestricted := func(text string) bool { return text == "*" || text == "?" || text == "*/1" }
-	if len(parts) != len(fields) || unrestricted(parts[2]) || unrestricted(parts[4]) {
-		return nil
-	}
-	day, weekday := parts[2], parts[4]
-	if isWildcard(day) {
-		parts[2] = "1-31" + day[1:]
-	}
-	if isWildcard(weekday) {
-		parts[4] = "0-6" + weekday[1:]
-	}
-	return &sheaf.Error{
-		Field: "periodic.cron",
-		Msg: fmt.Sprintf("cron %q starts only on dates that match both day %s and weekday %s; in Kubernetes and Nomad either is enough",
-			cron, day, weekday),
-		Hint: fmt.Sprintf("to start when either matches, write %q", strings.Join(parts, " ")),
-	}
-}
-
 // isWildcard reports whether a field of days does not restrict them. As in cronie, */2 does not make the other field an
 // alternative.
 func isWildcard(text string) bool { return text[0] == '*' || text[0] == '?' }

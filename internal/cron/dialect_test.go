@@ -42,22 +42,6 @@ func TestOtherDialects(t *testing.T) {
 	}
 }
 
-// TestAmbiguity: there is a warning where Kubernetes and Nomad start on other dates, and its remedy has their meaning.
-func TestAmbiguity(t *testing.T) {
-	for cron, remedy := range map[string]string{
-		"0 0 */2 * 1": "0 0 1-31/2 * 1", "0 0 1 * */2": "0 0 1 * 0-6/2", "0 0 */2 * */3": "0 0 1-31/2 * 0-6/3",
-		"0 0 */2 * *": "", "0 0 * * 1": "", "0 0 1 * 1": "", "0 0 */1 * 1": "", "@weekly": "", "nonsense": "",
-	} {
-		got := Ambiguity(cron)
-		if (got == nil) != (remedy == "") || got != nil && !strings.Contains(got.Hint, `"`+remedy+`"`) {
-			t.Errorf("%s: got %#v, want the remedy %q", cron, got, remedy)
-		}
-		if s, err := Parse(remedy, ""); remedy != "" && (err != nil || !s.dayOrWeekday) {
-			t.Errorf("%s: got %v, want a schedule for which either field is enough", remedy, err)
-		}
-	}
-}
-
 // TestNewerZonesWin: a machine with old time zone rules does not shift schedules, and one with newer rules is heeded.
 func TestNewerZonesWin(t *testing.T) {
 	tokyo, err := fs.ReadFile(newZoneDatabase(fstest.MapFS{}).sources[0], "Asia/Tokyo")

@@ -12,7 +12,8 @@ const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 // have loaded code that the user may have edited since.
 const InvocationMeta = "sheaf.invocation"
 
-// FeedPrefix begins the InvocationMeta of the runs of a feed, which are meant to share their workers.
+// FeedPrefix begins the InvocationMeta of the runs of a feed, which are meant to share their workers. Without it, clients of 0.3.0
+// warn about that.
 const FeedPrefix = "feed-"
 
 // StopMargin is how long before the end of a Slurm job a client of `agent run` stops its tasks, at most. They have 30 s to save their

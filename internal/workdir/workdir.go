@@ -11,3 +11,6 @@ const (
 	// ReservedPrefix begins the names in a workspace that are not the user's, such as the directory of {out}.
 	ReservedPrefix = ".sheaf-"
 )
+
+// OutName stands for -o in the working directory of a task on copies. The hidden directories in -o begin with the same name.
+const OutName = ReservedPrefix + "out"

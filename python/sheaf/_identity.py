@@ -1,7 +1,6 @@
 """Identities that a pickle loses: the memory that arrays of numpy share, and the NaNs that `in` and `is` find."""
 
 import functools
-import itertools
 import pickle
 import struct
 import sys
@@ -13,8 +12,6 @@ from . import _worker
 PICKLED_NAN = pickle.BINFLOAT + struct.pack(">d", float("nan"))
 # Views travel with the gaps between their elements, unless those have more bytes than both this and the views.
 _MAX_GAP_BYTES = 4 << 20
-# Of the views in one range of addresses, this many are compared with each other.
-_MAX_COMPARED = 32
 
 
 def nan_name(value: object) -> str | None:
@@ -67,27 +64,20 @@ def overlapping(arrays: Iterable[Any]) -> list[tuple[int, int, list[Any]]]:
     return [(low, high, group) for low, high, group in groups if len(group) > 1 and any(array.flags.writeable for array in group)]
 
 
-def sharing(group: list[Any]) -> list[tuple[Any, Any]]:
-    """Returns pairs that have elements in common, as two columns of a table do not."""
-    largest = sorted(group, key=lambda array: -int(array.size))[:_MAX_COMPARED]
-    return [pair for pair in itertools.combinations(largest, 2) if sys.modules["numpy"].shares_memory(*pair)]
-
-
-def views(arrays: Iterable[Any]) -> tuple[dict[int, Any], bool]:
-    """Returns reductions, by ID, that keep memory shared, and whether some remains that is not. The arrays must outlive them."""
+def views(arrays: Iterable[Any]) -> dict[int, Any]:
+    """Returns reductions, by ID, that keep memory shared. The arrays must outlive them."""
     def view(whole: Any, shape: Any, dtype: Any, offset: int, strides: Any, writeable: bool) -> Any:  # it travels by value
         array = type(whole)(shape, dtype, whole, offset, strides)
         array.flags.writeable = writeable
         return array
 
-    reductions, cut = {}, False
+    reductions = {}
     for low, high, group in overlapping(arrays):
         import ctypes
         numpy, size = sys.modules["numpy"], sum(array.nbytes for array in group)
         if high - low - size > max(size, _MAX_GAP_BYTES):
-            cut |= bool(sharing(group))
             continue
         whole = numpy.frombuffer((ctypes.c_char * (high - low)).from_address(low), "u1")
         for array in group:
             reductions[id(array)] = view, (whole, array.shape, array.dtype, array.ctypes.data - low, array.strides, array.flags.writeable)
-    return reductions, cut
+    return reductions

@@ -28,8 +28,7 @@ Event = dict[str, Any]
 # The end of a crashed task's stderr that its exception quotes.
 _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
-_WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.VIEW_HINT, _worker.settings.SCRIPT_HINT,
-                 _worker.settings.HANDLER_HINT, _worker.copies.LOG_HINT)
+_WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.settings.SCRIPT_HINT, _worker.copies.LOG_HINT)
 _STILL_OPEN = " at the worker's reply: close it first"
 _CLOSE_HINT = "close it before the function returns: use `with open(...)`, or contextlib.closing for a database or a handler of logging"
 _CONFLICT = "two tasks return different content for "

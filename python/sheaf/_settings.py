@@ -5,7 +5,6 @@ from __future__ import annotations
 import functools
 import importlib
 import locale
-import os
 import pickle
 import sys
 from importlib.machinery import SourceFileLoader
@@ -13,7 +12,6 @@ from typing import Any
 
 MODULES = "csv", "decimal", "locale", "logging", "numpy", "pandas", "sklearn", "sys", "torch", "warnings"
 SCRIPT_HINT = "workers do not run that line: do it in the function too, or at the top of a module that it uses"
-HANDLER_HINT = "workers do not get the handlers of your script, and log to stderr: return the values, and log them in the script"
 _PRINT_DEFAULTS = dict(edgeitems=3, threshold=1000, floatmode="maxprec", precision=8, suppress=False, linewidth=75, nanstr="nan",
                        infstr="inf", sign="-", formatter=None, legacy=False)  # of numpy
 _CATEGORIES = [name for name in ("LC_COLLATE", "LC_CTYPE", "LC_MESSAGES", "LC_MONETARY", "LC_NUMERIC", "LC_TIME") if hasattr(locale, name)]
@@ -52,35 +50,7 @@ def _read_logging(module: Any) -> Any:
     handlers = [handler for logger in loggers.values() for handler in logger.handlers if not isinstance(handler, module.NullHandler)]
     formatter = next((handler.formatter for handler in handlers if type(handler.formatter) is module.Formatter), None)
     return ({name: logger.level for name, logger in loggers.items() if logger.level}, module.root.manager.disable,
-            min((handler.level for handler in handlers), default=module.WARNING), formatter,
-            {logger.name: files for logger in loggers.values() if (files := _log_files(logger))})
-
-
-def _log_files(logger: Any) -> dict[str, int]:
-    """Returns the names of the files of a logger's own handlers, with their levels."""
-    return {os.path.basename(handler.baseFilename): handler.level for handler in logger.handlers
-            if isinstance(handler, sys.modules["logging"].FileHandler) and not handler.baseFilename.startswith("/dev/")}
-
-
-_callers_logs: dict[str, dict[str, int]] = {}  # the _log_files of the caller, by logger
-
-
-@functools.lru_cache(maxsize=1)
-def _watch_records(logging: Any) -> None:
-    """Warns at the first record that the caller would have written to a file that this process does not have."""
-    call_handlers, named = logging.Logger.callHandlers, set()
-
-    def calling(logger: Any, record: Any) -> None:
-        above = logger
-        while above:
-            for name, level in _callers_logs.get(above.name, {}).items():
-                if name not in named and record.levelno >= level and name not in _log_files(above):
-                    named.add(name)
-                    sys.stderr.write(f"warning: the workers' records do not reach {name!r}\n{HANDLER_HINT}\n")
-            above = above.propagate and above.parent
-        call_handlers(logger, record)
-
-    logging.Logger.callHandlers = calling
+            min((handler.level for handler in handlers), default=module.WARNING), formatter)
 
 
 def changes(module: Any, settings: Any) -> object:
@@ -121,11 +91,7 @@ def write(module: Any, value: Any) -> None:
         for key, option in value.items():
             module.set_option(key, option)
     else:  # records that find no handler here go to stderr
-        levels, disabled, lowest, formatter, files = value
-        _callers_logs.clear()
-        _callers_logs.update(files)
-        if files:
-            _watch_records(module)
+        levels, disabled, lowest, formatter = value
         for name, level in {"": 0, **levels}.items():
             module.getLogger(name).setLevel(level)
         module.disable(disabled)

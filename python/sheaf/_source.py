@@ -23,7 +23,6 @@ class Uses(NamedTuple):
 
 class Source(NamedTuple):
     """The file of a module, as it is now."""
-    shapes: set[object]
     names: set[str]  # that its top level mentions
     variables: set[str]  # that it assigns
 
@@ -79,18 +78,6 @@ def used_whole(code: types.CodeType) -> set[str]:
     return names
 
 
-@functools.lru_cache(maxsize=4096)
-def shape(code: types.CodeType) -> object:
-    """Returns what does not depend on the place of the code in its file."""
-    return code.co_name, code.co_code, code.co_names, tuple(map(_constant_shape, code.co_consts))
-
-
-def _constant_shape(value: object) -> object:
-    if isinstance(value, types.CodeType):
-        return shape(value)
-    return value if value == value else "nan"  # a NaN would equal nothing
-
-
 def source(module: object) -> Source | None:
     loader = getattr(module, "__loader__", None)
     if type(loader) is not importlib.machinery.SourceFileLoader:  # others may rewrite the code
@@ -106,7 +93,7 @@ def source(module: object) -> Source | None:
 def _compile(path: str, *version: int) -> Source:
     with open(path, "rb") as file:
         code = compile(file.read(), path, "exec", dont_inherit=True)
-    return Source(set(map(shape, nested_code(code))), set(code.co_names),
+    return Source(set(code.co_names),
                   {op.argval for op in dis.get_instructions(code) if op.opname in ("STORE_NAME", "STORE_GLOBAL")})
 
 

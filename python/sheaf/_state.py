@@ -19,8 +19,8 @@ from . import _identity, _memmaps, _objects, _pickler, _script, _settings, _work
 from ._installed import is_installed
 from ._objects import path_of
 from ._show import warn
-from ._source import nested_code, shape, source, used_whole, uses
-from ._worker import ASSIGN, CACHED, COMPARE, DETACH, OUTLINE, SCRIPT, SETTINGS
+from ._source import nested_code, source, used_whole, uses
+from ._worker import ASSIGN, CACHED, COMPARE, OUTLINE, SCRIPT, SETTINGS
 
 # A larger variable is most likely a model or a table that the import loads. An Executor pickles the variables for each call.
 _MAX_VARIABLE_BYTES = 4 << 20
@@ -91,7 +91,6 @@ class Survey:
         self._assigned: set[tuple[str, str]] = set()  # the variables of modules that it sets
         self._seen: dict[int, object] = {}
         self._generators: list[object] = []  # in the last pickle
-        self._arrays: dict[int, Any] = {}  # those of the last _dump_intact, by ID
         self._whole: set[str] = set()  # the names that the code uses as values
         self._aliases: dict[str, set[str]] = {}  # the variables that hold each module
         self._held: set[str] = set()  # the modules within pickles
@@ -132,10 +131,7 @@ class Survey:
         data = dump(visit, {}, False)
         if frames and arrays:  # pandas may share memory only until a write, and its copies would not know that
             _pickler.pickler()(types.SimpleNamespace(write=id), lambda part: arrays.pop(id(part), None)).dump(frames)
-        self._arrays = arrays
-        views, cut = _identity.views(arrays.values())
-        if cut:
-            warn(f"workers get separate copies of arrays that share memory, as views of a far larger one\n{_worker.VIEW_HINT}")
+        views = _identity.views(arrays.values())
         nans = _identity.PICKLED_NAN in data
         return dump(None, views, nans) if views or nans else data
 
@@ -166,24 +162,13 @@ class Survey:
     def state(self) -> _worker.State:
         """Returns each piece of state that the code may use."""
         found: dict[tuple[str, str], tuple[int, bytes]] = {}
-        holders: dict[int, list[tuple[str, str]]] = {}  # the pieces with each of the arrays
-        arrays: dict[int, Any] = {}
         script = self._dump_script()
         while (todo := [piece for piece in self._all_pieces() if piece not in found]) or self._add_subclasses(found):
             for path, name in todo:
                 found[path, name] = self._dump_piece(path, name)
-                if found[path, name][0] != ASSIGN:
-                    continue
-                for key, array in self._arrays.items():
-                    arrays[key] = array
-                    holders.setdefault(key, []).append((path, name))
         self.pieces = set(found)
         if script:
             found["__main__", SCRIPT] = ASSIGN, pickle.dumps(script)
-        for *_, group in _identity.overlapping(arrays.values()):
-            for one, other in _identity.sharing(group):
-                if holders[id(one)] != holders[id(other)]:
-                    found.update({piece: (DETACH, found[piece][1]) for piece in holders[id(one)] + holders[id(other)]})
         self._add_settings(found)
         sources = filter(None, (source(owner) for owner in self.owners.values() if is_own(owner)))
         if self._loads_unknown_code or _ARGV_READERS & self.names.union(*(file.names for file in sources)):
@@ -292,7 +277,7 @@ class Survey:
 
     def _dump_piece(self, path: str, name: str) -> tuple[int, bytes]:
         """The pickle is empty for what is left to the import."""
-        owner, self._generators, self._arrays = self.owners[path], [], {}
+        owner, self._generators = self.owners[path], []
         value = _worker.read(owner, name)
         action = ASSIGN if name in _objects.space(owner) and name != "__dict__" else COMPARE
         if name == CACHED and not value:
@@ -377,10 +362,6 @@ class Survey:
                 for name, members in imports:
                     with contextlib.suppress(ImportError, ValueError):  # the call fails too, if it gets there
                         self._visit_import(importlib.util.resolve_name(name, function.__globals__.get("__package__")), members)
-        if module and is_own(module) and function.__code__.co_filename == module.__file__:
-            if (file := source(module)) and shape(function.__code__) not in file.shapes:
-                warn(f"{module.__file__} was edited after its import, and workers run the new code\n"
-                     "reload the module, or restart Python")
         for cell in function.__closure__ or ():  # a decorator has the user's function there
             with contextlib.suppress(ValueError):  # it is empty
                 if callable(cell.cell_contents):

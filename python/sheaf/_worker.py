@@ -43,7 +43,6 @@ USED = 4  # of no item: the pickle of the packages and the environment variables
 ASSIGN = 0
 COMPARE = 1
 OUTLINE = 2  # compare only outlines
-DETACH = 3  # assign, but warn: it shares memory with another piece
 State = List[Tuple[str, str, int, bytes]]  # the owner, the name, one of those, and the pickle
 SETTINGS = "settings()"  # the name of the state of some modules that are not the user's
 SCRIPT = "script()"  # of what the user's code does to packages
@@ -51,7 +50,6 @@ CACHED = "cached()"  # of the results in a cache of functools
 
 # The caller knows the warnings of workers by these.
 STATE_HINT = "if you have changed it, do that in the module or the function, or pass it with functools.partial"
-VIEW_HINT = "if the function writes to them, create the views in it; if not, use .copy()"
 PATH_HINT = "return a relative path, without resolve() or abspath()"
 
 PLAIN = objects.PLAIN
@@ -360,9 +358,6 @@ class Worker:
                         raise ValueError("it is not sent, since it may depend on the machine")
                 write(owner, name, pickle.loads(data))
                 self.assigned.add((path, name))
-                if action == DETACH:
-                    sys.stderr.write(f"warning: the copy of {path.replace(':', '.')}.{name} no longer shares memory with other variables\n"
-                                     f"{VIEW_HINT}\n")
             except Exception as error:
                 variable = name, data, id(objects.space(owner).get(name, owner))
                 if warned.setdefault(variable, path) == path:

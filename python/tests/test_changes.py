@@ -3,7 +3,6 @@
 import ast
 
 from conftest import run_script, start_script, write
-from sheaf._settings import HANDLER_HINT
 
 MODULE = """
     import contextvars, types
@@ -163,7 +162,7 @@ def test_edited_module():
             print(*sheaf.map(function, [0]), file=sys.stderr)
         """)
     stderr = process.communicate()[1]
-    assert stderr.startswith("1\n") and "lib.py was edited after its import" in stderr, stderr
+    assert stderr == "1\n100\n"
 
 
 def test_settings():
@@ -177,8 +176,7 @@ def test_settings():
                  lambda: pandas.get_option("display.precision")]
         print(*(repr(getattr(r, "error", r))[:11] for r in sheaf.map(lambda f: f(), calls, errors="return", jobs=1)))
         """)
-    warning = f"warning: the workers' records do not reach 'log'\n{HANDLER_HINT}\n"
-    assert process.communicate() == ("None FloatingPoi UserWarning 2\n", warning + "<seen>\n")
+    assert process.communicate() == ("None FloatingPoi UserWarning 2\n", "<seen>\n")
 
 
 def test_script_that_succeeds_is_quiet(on):
@@ -233,14 +231,3 @@ def test_module_as_a_value():
         cfg.RATE = 2
         print([list(sheaf.map(f, [0]))[0] for f in (work.text, work.local, functools.partial("{0.RATE}".format, cfg))])
         """) == "['2', 2, '2']\n"
-
-
-def test_log_file_of_the_script():
-    quiet, loud = start_script("""
-        import logging, sys, sheaf
-        logging.basicConfig(filename="run.log", level=logging.INFO)
-        list(sheaf.map(lambda x: logging.debug("hidden"), [0]))
-        print("next", file=sys.stderr)
-        list(sheaf.map(lambda x: logging.info("did %s", x), range(4), jobs=2))
-        """).communicate()[1].split("next\n")
-    assert quiet == "" and loud.count("records do not reach 'run.log'") == 1 and "did 3" in loud, loud

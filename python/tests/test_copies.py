@@ -110,7 +110,7 @@ def test_views_that_are_cut_off():
         sheaf.map(lambda x: (column, other), []).close()
         """).communicate()
     assert stdout.startswith("(True, ") and "4.0" in stdout, stderr
-    assert "heat.inner no longer shares" in stderr and "of heat.same" not in stderr and stderr.count("separate copies") == 1, stderr
+    assert stderr == ""
 
 
 def test_script_that_leaves_files_to_the_collector(on):

@@ -239,20 +239,6 @@ func (h *Hub) token(holder *sheaf.Node, run sheaf.RunID, outputs *wire.Execution
 	})
 }
 
-// Free ends all executions assigned to a node, without counting them as losses, and makes the node kill them.
-func (h *Hub) Free(ctx context.Context, node sheaf.NodeID) error {
-	snap := h.Snapshot()
-	n := snap.Node(node)
-	if n == nil {
-		return nil
-	}
-	var free []*wire.Executions
-	for r := range snap.LiveRuns() {
-		free = append(free, snap.ValidOn(r, n.Number)...)
-	}
-	return h.free(ctx, n, free)
-}
-
 // CancelBackups ends backups of a run, which must be sorted by partition, without counting them as losses, and makes the node kill them.
 func (h *Hub) CancelBackups(ctx context.Context, run sheaf.RunID, node sheaf.NodeID, backups []*state.Backup) error {
 	snap := h.Snapshot()

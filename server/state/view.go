@@ -5,7 +5,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -212,8 +211,7 @@ func (s *Snapshot) reduceUnreachable(r *Run) bool {
 
 // Warnings returns the warnings of a run: those of its split, and those about its images, its setup and its working directory.
 func (r *Run) Warnings() []string {
-	all := slices.Concat(shard.RegionWarnings(r.Job), shard.WorkerWarnings(r.Job), r.Manifest.Warnings,
-		[]string{r.ImageWarning, r.ReduceImageWarning})
+	all := slices.Concat(r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})
 	needsNode := r.Job.Task.Setup != nil || r.Job.Task.Config[sheaf.WorkDirArgument] != nil
 	if needsNode && len(r.Prepare) > 0 && r.Counts().Succeeded > 0 { // otherwise it may become the run's error
 		lines := strings.Split(r.Prepare[0].Error, "\n") // a warning is one line, and an installer prints the cause last

@@ -74,9 +74,6 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 		return err
 	}
 	f.Output = func(partition int, stderr bool, data []byte) error {
-		if !stderr {
-			c.in.Out.Search.CheckStdout(data)
-		}
 		c.printer.Write(partition, stderr, data)
 		return checkStdout()
 	}
@@ -113,7 +110,7 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 		}
 	}
 	continued := e.State == sheaf.PartitionSucceeded && c.in.Checkpoints.MayHaveContinued(e, s.AnyCheckpoint)
-	c.caveats.add(e, trace, continued, c.printer.HasBegunStdout(e.Partition))
+	c.caveats.add(e, trace, continued)
 	if w.Pieces != nil {
 		w.Pieces.Finish(w.FirstItem(e.Partition)) // frees its disk space
 	}

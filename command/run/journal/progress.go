@@ -103,9 +103,6 @@ func (p *Progress) Continued() (tasks, item int) {
 	return len(p.continued), p.continued[0]
 }
 
-// HasReplays reports whether Replay has anything left to emit.
-func (p *Progress) HasReplays() bool { return len(p.replays) > 0 }
-
 // Replay calls emit, in the order of the list, for each finished task that printed something, has not been replayed, and begins before an
 // item. The task had count items, starting with first. The Recorder must still be open.
 func (p *Progress) Replay(before int, emit func(first, count int, stdout io.Reader) error) error {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
@@ -24,8 +23,6 @@ var ErrSameOut = errors.New("two tasks write")
 type Out struct {
 	// Dir is nil without -o.
 	Dir *outdir.Dir
-	// Search looks through the results for paths that exist no more.
-	Search *hiddenpath.Search
 	// OnTable, if set, gets the path of the table of results once that is written.
 	OnTable func(path string)
 
@@ -37,7 +34,7 @@ type Out struct {
 
 // NewOut returns the destination for planned work. dir is that of OpenDir.
 func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir) (*Out, error) {
-	o := &Out{Dir: dir, ui: ui, work: w, Search: hiddenpath.New(w.Command.WritesOut(), w.Request.OnCopies(), dir)}
+	o := &Out{Dir: dir, ui: ui, work: w}
 	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
 		return o, nil
 	}
@@ -127,11 +124,6 @@ func (o *Out) Commit(partition int) ([]string, error) {
 	if len(files) == 0 {
 		o.empty.Add(1)
 	}
-	paths := make([]string, len(files))
-	for i, name := range files {
-		paths[i] = o.Dir.Path(name)
-	}
-	o.Search.CheckOutputs(paths, func() []string { return o.findNamed(partition) })
 	return files, nil
 }
 
@@ -169,17 +161,4 @@ func (o *Out) explainConflict(err error) error {
 		return fmt.Errorf("%w %q: the other one ran earlier", ErrSameOut, conflict.Path)
 	}
 	return fmt.Errorf("%w %q: the other one is that of %q", ErrSameOut, conflict.Path, o.work.Label(conflict.Owner))
-}
-
-// findNamed returns some of the files that the command names for the first member of a partition in place.
-func (o *Out) findNamed(partition int) (names []string) {
-	w := o.work
-	if w.Plan == nil || w.Once() || w.Request.OnCopies() {
-		return nil
-	}
-	for _, glob := range w.Command.NamedPaths()(w.FirstMember(partition)) {
-		matches, _ := filepath.Glob(glob) // an invalid one has none
-		names = append(names, matches[:min(len(matches), hiddenpath.MaxSearchedFiles)]...)
-	}
-	return names
 }

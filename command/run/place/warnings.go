@@ -8,8 +8,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
-	"github.com/sheaf-run/agent/command/run/place/outdir"
 )
 
 // WarnAboutResults reports results that are probably not what the user expects. progress may be nil.
@@ -21,15 +19,10 @@ func (o *Out) WarnAboutResults(progress *journal.Progress) {
 	if command.WritesOut() && o.committed.Load() > 0 {
 		o.warnMisplaced()
 	}
-	o.ui.Warn(o.Search.Warnings()...)
 }
 
 // warnMisplaced reports tasks whose results may have gone elsewhere. If some have results, the command is more likely a filter.
 func (o *Out) warnMisplaced() {
-	if joined := o.findJoined(); joined != "" {
-		o.ui.Warnf("tasks wrote their results outside -o, such as %q\n%s", joined, hiddenpath.JoinedOutHint)
-		return
-	}
 	empty := o.empty.Load()
 	if empty < o.committed.Load() {
 		return
@@ -40,21 +33,6 @@ func (o *Out) warnMisplaced() {
 		remedy = "{out} is a relative path here: before a cd, save it with o=$(realpath {out})"
 	}
 	o.ui.Warnf("%s succeeded without a file in {out}\n%s", output.Count(int(empty), "task"), remedy)
-}
-
-// findJoined returns a file that a program has written to "./" + {out}, or "".
-func (o *Out) findJoined() string {
-	if returned := o.Search.Joined(); returned != "" {
-		return returned
-	}
-	if cwd, _ := os.Getwd(); cwd == "/" { // there both paths are the same
-		return ""
-	}
-	dir := "." + o.Dir.Hidden("")
-	if _, err := os.Lstat(dir); err != nil {
-		return ""
-	}
-	return outdir.FirstFile(dir)
 }
 
 // warnStale warns about outputs of an earlier run that had more pieces or batches: a glob over -o would count records twice.

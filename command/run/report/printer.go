@@ -33,19 +33,13 @@ type Printer struct {
 	partition              int
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
-	stdoutBegun            bool
 }
 
 // NewPrinter returns the printer of planned work. progress and table may be nil.
 func NewPrinter(ui *output.UI, w *workload.Work, progress *journal.Progress, table *Table) *Printer {
 	p := &Printer{work: w, console: newConsole(ui), table: table}
-	if !w.Request.Resume.SkipsItems() {
-		return p
-	}
-	p.earlier = progress
-	if progress.HasReplays() && appendsToData(ui.Stdout) {
-		ui.Warn("stdout is appended to a file, and the stdout of finished items is printed again, so the file may have it twice\n" +
-			"write > instead of >>: every run prints the whole output")
+	if w.Request.Resume.SkipsItems() {
+		p.earlier = progress
 	}
 	return p
 }
@@ -82,21 +76,13 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 	p.replayBefore(partition)
 	if stderr {
 		_, _ = p.stderrLine.Write(data) // it never fails
-	} else {
-		p.stdoutBegun = true
-		if p.table != nil {
-			_, _ = p.stdoutLine.Write(data)
-		}
+	} else if p.table != nil {
+		_, _ = p.stdoutLine.Write(data)
 	}
 	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
 		p.tag = output.Escape(p.work.Label(partition)) + "\t"
 	}
 	p.noteErr(p.console.write(stderr, p.tag, data))
-}
-
-// HasBegunStdout reports whether some stdout of a partition is printed, and its end is not.
-func (p *Printer) HasBegunStdout(partition int) bool {
-	return p.partition == partition && p.stdoutBegun
 }
 
 // End ends the output of a partition, and returns the last lines of its stdout and its stderr.
@@ -120,7 +106,7 @@ func (p *Printer) Flush() {
 	if !p.work.Once() {
 		p.noteErr(p.console.endLines(p.work.Request.Output.Tag))
 	}
-	p.tag, p.stdoutBegun = "", false
+	p.tag = ""
 	p.stdoutLine, p.stderrLine = resulttable.LastLine{}, resulttable.LastLine{}
 }
 

@@ -3,17 +3,21 @@ package report
 import (
 	"cmp"
 	"errors"
+	"regexp"
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // ErrOutput is the cause of a failure whose task has succeeded.
 var ErrOutput = errors.New("an output cannot be moved into place")
+
+// joinedOut matches the absolute path of {out} after another directory, in the message of a task.
+var joinedOut = regexp.MustCompile(`[^\s/:]//[^'"]*` + regexp.QuoteMeta(workdir.OutName))
 
 // Tally counts the partitions of a run, and groups its failures.
 type Tally struct {
@@ -93,8 +97,8 @@ func (t *Tally) Explain(e api.Ended, message string) string {
 	default:
 		f.message = message
 		f.cause, f.hint = DescribeFailure(t.work, e)
-		if command.WritesOut() && !command.NeedsRelativeOut() && hiddenpath.JoinedOut.MatchString(message) {
-			f.hint = hiddenpath.JoinedOutHint
+		if command.WritesOut() && !command.NeedsRelativeOut() && joinedOut.MatchString(message) {
+			f.hint = "{out} is an absolute path, but the program puts a directory before it: write ./{out}, which is relative if -o is"
 		}
 	}
 	t.failures.add(f)

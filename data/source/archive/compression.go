@@ -54,18 +54,6 @@ func detectCompression(head []byte) *compression {
 	return nil
 }
 
-// OpenCompressed returns the content of compressed data, or nil if it is in none of the formats of archives.
-func OpenCompressed(ctx context.Context, r io.Reader) io.ReadCloser {
-	in := bufio.NewReader(r)
-	head, _ := in.Peek(8) // a shorter one is not compressed
-	if c := detectCompression(head); c != nil {
-		if content, err := c.open(ctx, in); err == nil {
-			return content
-		}
-	}
-	return nil
-}
-
 // trimSuffix returns the name of the unpacked file, and whether it is the name of a tar.
 func (c *compression) trimSuffix(name string) (rest string, isTarName bool) {
 	lower := strings.ToLower(name)

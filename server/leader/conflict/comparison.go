@@ -101,7 +101,6 @@ func (c *comparison) readManifests(ctx context.Context, list []output, visit vis
 			return fmt.Errorf("read outputs on node %s: %w", node, err)
 		}
 		c.Logger.Debug("cannot compare an output before the merge", "run", c.run.ID, "partition", rest[0].partition, "error", err)
-		c.index.skipped = true
 		c.index.markCompared(rest[0].partition)
 		list = rest[1:]
 	}

@@ -23,7 +23,6 @@ type Index struct {
 	rules  map[string]bool // by watched output; true if two files with the same path conflict
 	budget *Budget
 	seen   map[uint64]entry
-	full   bool
 }
 
 // entry is the partition that first had a path, and whether the path was a directory.
@@ -65,9 +64,6 @@ func outputRules(job *sheaf.Job) map[string]bool {
 func New(job *sheaf.Job, budget *Budget) *Index {
 	return &Index{rules: outputRules(job), budget: budget, seen: map[uint64]entry{}}
 }
-
-// Full reports whether the budget did not allow a path. The index does not find conflicts with that path.
-func (x *Index) Full() bool { return x.full }
 
 // Close returns the index's paths to the budget.
 func (x *Index) Close() {
@@ -120,8 +116,7 @@ func (x *Index) insert(output, path string, partition int, dir, strict bool, can
 	key := h.Sum64()
 	first, known := x.seen[key]
 	switch {
-	case !known && x.budget.Left <= 0:
-		x.full = true
+	case !known && x.budget.Left <= 0: // the merge compares it
 	case !known:
 		x.budget.Left--
 		x.seen[key] = newEntry(partition, dir)

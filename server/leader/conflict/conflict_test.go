@@ -139,17 +139,17 @@ func TestAgreesWithTheMerge(t *testing.T) {
 func TestBudget(t *testing.T) {
 	budget := &conflict.Budget{Left: 2}
 	x, y := conflict.New(jobWith(strict), budget), conflict.New(jobWith(strict), budget)
-	if got := x.Add(0, files("u:a", "u:b")); got != nil || x.Full() {
-		t.Fatalf("got %v, full %v; want none, false", got, x.Full())
+	if got := x.Add(0, files("u:a", "u:b")); got != nil {
+		t.Fatalf("got %v, want none", got)
 	}
-	if got := x.Add(1, files("u:a", "u:c")); !slices.Equal(got, []int{0}) || !x.Full() {
-		t.Fatalf("got %v, full %v; want [0], true", got, x.Full())
+	if got := x.Add(1, files("u:a", "u:c")); !slices.Equal(got, []int{0}) {
+		t.Fatalf("got %v, want [0]", got)
 	}
 	if got := x.Add(2, files("u:c")); got != nil {
 		t.Fatalf("got %v, want none", got)
 	}
-	if got := y.Add(0, files("u:z")); got != nil || !y.Full() {
-		t.Fatalf("second index: got %v, full %v; want none, true", got, y.Full())
+	if got := y.Add(0, files("u:z")); got != nil {
+		t.Fatalf("second index: got %v, want none", got)
 	}
 	x.Close()
 	if got := y.Add(1, files("u:z")); got != nil || budget.Left != 1 {

@@ -39,24 +39,22 @@ type Detector struct {
 	budget  Budget
 	indexes map[sheaf.RunID]*runIndex
 
-	mu         sync.Mutex
-	queued     map[sheaf.RunID]bool
-	stale      map[sheaf.RunID]bool // lost outputs, so that their index may be outdated
-	incomplete map[sheaf.RunID]bool // have outputs that only the merge compares
+	mu     sync.Mutex
+	queued map[sheaf.RunID]bool
+	stale  map[sheaf.RunID]bool // lost outputs, so that their index may be outdated
 }
 
 // runIndex is the index of one run's outputs.
 type runIndex struct {
 	*Index
 	compared []uint64 // one bit per partition
-	skipped  bool     // some outputs can never be read
 }
 
 // NewDetector returns the detector of a term. connect returns the service of a node.
 func NewDetector(env control.Env, connect func(sheaf.NodeID) (wire.NodesClient, error)) *Detector {
 	return &Detector{
 		Loop: control.NewLoop(env), connect: connect, budget: Budget{Left: maxPaths}, indexes: map[sheaf.RunID]*runIndex{},
-		queued: map[sheaf.RunID]bool{}, stale: map[sheaf.RunID]bool{}, incomplete: map[sheaf.RunID]bool{},
+		queued: map[sheaf.RunID]bool{}, stale: map[sheaf.RunID]bool{},
 	}
 }
 
@@ -82,13 +80,6 @@ func (d *Detector) Reset(r *state.Run) {
 	d.RunChanged(r)
 }
 
-// Incomplete reports whether only the merge compares some committed outputs of a run.
-func (d *Detector) Incomplete(run sheaf.RunID) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.incomplete[run]
-}
-
 // takeQueued returns the queued runs, ordered by ID.
 func (d *Detector) takeQueued() []sheaf.RunID {
 	d.mu.Lock()
@@ -108,7 +99,6 @@ func (d *Detector) forget(id sheaf.RunID) {
 		index.Close()
 		delete(d.indexes, id)
 	}
-	delete(d.incomplete, id)
 }
 
 // Run compares outputs until ctx is done.
@@ -152,9 +142,6 @@ func (d *Detector) compareBatch(ctx context.Context, id sheaf.RunID) (more bool,
 	}
 	partitions := index.nextBatch(r)
 	err = (&comparison{d, snap, r, index, snap.Origins()}).compare(ctx, partitions)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.incomplete[id] = index.skipped || index.Full()
 	return len(partitions) == batchSize, err
 }
 

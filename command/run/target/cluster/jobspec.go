@@ -64,7 +64,7 @@ func (t *Target) RunJobspec(ctx context.Context) error {
 // loadJobs returns all jobs of the file, and those that have to run.
 func (t *Target) loadJobs(ctx context.Context) (all, jobs []*sheaf.Job, err error) {
 	builder, req := t.env.Builder, t.req
-	builder.ResultDir, builder.UploadsInputs = req.Output.Dir, req.OnCopies()
+	builder.ResultDir = req.Output.Dir
 	if builder.Env, err = req.FlagEnv(); err != nil {
 		return nil, nil, err
 	}

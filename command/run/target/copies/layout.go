@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/place/hiddenpath"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -23,14 +22,14 @@ type layout struct {
 // newLayout puts the directory of a task's {out} beside -o, so that a path which leads above it means what it does here. That needs an -o
 // within the working directory, and no link on the way to it.
 func newLayout(ui *output.UI, w *workload.Work, tree *project.Tree) layout {
-	l := layout{tree: tree, remoteOut: hiddenpath.RemoteOutDir}
+	l := layout{tree: tree, remoteOut: workdir.OutName}
 	if !w.Command.UsesOut() {
 		return l
 	}
 	out := path.Clean(tree.Relative(w.Request.Output.Dir))
 	switch {
 	case out != "." && filepath.IsLocal(out) && hasNoLinks(path.Dir(out)):
-		l.remoteOut, l.localOut = path.Join(path.Dir(out), hiddenpath.RemoteOutDir), out
+		l.remoteOut, l.localOut = path.Join(path.Dir(out), workdir.OutName), out
 	case w.Command.ClimbsFromOut():
 		ui.Warnf("files that tasks write above -o %q come back to the working directory, not to the parent of -o\n"+
 			"use an -o below the working directory, with no link on the way to it", w.Request.Output.Dir)

@@ -142,7 +142,6 @@ func (r *receiver) moveOthers(task returned.Task, d *download, files []returned.
 	if err := r.files.Move(task, files); err != nil {
 		return err
 	}
-	r.out.Search.CheckReturned(files)
 	r.setDirTimes(d)
 	return r.setDirModes(d, d.changes.DirModes)
 }
