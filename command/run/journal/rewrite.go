@@ -89,15 +89,19 @@ func (w *rewrite) commit() error {
 		return nil
 	}
 	path := filepath.Join(w.run.dir, journalFile)
-	err := w.out.Flush()
+	err := errors.Join(w.out.Flush(), w.file.Close()) // Windows cannot rename an open file
 	if err == nil {
 		err = os.Rename(w.file.Name(), path)
 	}
 	if err != nil {
-		return errors.Join(err, w.file.Close(), os.Remove(w.file.Name()))
+		return errors.Join(err, os.Remove(w.file.Name()))
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
 	}
 	w.recorder.stdout.removeOthers(w.run.dir)
-	w.recorder.log.start(w.file, path)
+	w.recorder.log.start(file, path)
 	return nil
 }
 

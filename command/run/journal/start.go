@@ -42,6 +42,8 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	if err == nil {
 		v := &revision{run: r, earlier: e, list: list, compare: c, next: next, progress: p, found: found, resized: command.resized}
 		v.reviseAll(verdict)
+		found.report(p.states, c, verdict)
+		h.close() // Windows cannot replace an open file
 		err = next.commit()
 	}
 	if err != nil {
@@ -49,7 +51,6 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 		return nil, nil, fmt.Errorf("write the state of the run: %w", err)
 	}
 	p.reasons = found.reasons
-	found.report(p.states, c, verdict)
 	return p, rec, nil
 }
 
