@@ -136,9 +136,7 @@ func printQuota(ui *output.UI, q sheaf.QuotaStatus) error {
 	for _, row := range quotaRows(q) {
 		rows = append(rows, []string{row.resource, row.used, cmp.Or(row.guarantee, "-"), cmp.Or(row.limit, "-")})
 	}
-	err := ui.Table(rows)
-	ui.Hintf("cores, memory and devices count while their executions are assigned (running or queued)")
-	return err
+	return ui.Table(rows)
 }
 
 // warnStoredLimit warns if the namespace of a standing job has reached its limit of stored bytes. Older servers have no quotas, and a

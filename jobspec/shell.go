@@ -105,9 +105,9 @@ func shellPrelude(j *sheaf.Job) string {
 			out.Path, links[out.Name] = cmp.Or(out.Path, "/"+out.Name), "SHEAF_OUTPUT_"
 		}
 	}
-	prelude := "set -euo pipefail; "
+	prelude := shellscript.StrictMode
 	for _, name := range slices.Sorted(maps.Keys(links)) { // valid names need no quotes
-		prelude += fmt.Sprintf(`ln -sfn "$%s%s" %s; `, links[name], sheaf.VariableName(name), name)
+		prelude += shellscript.Link(links[name]+sheaf.VariableName(name), name)
 	}
 	return prelude
 }

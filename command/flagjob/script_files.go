@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -43,6 +44,9 @@ func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Sou
 // taskReferences returns what the arguments and variables of a task refer to.
 func taskReferences(t *sheaf.Task, dir string, extraEnv map[string]string) references {
 	args, _ := t.Config["args"].([]any)
+	if t.IsShell() {
+		args = []any{shellscript.WithoutPrelude(fmt.Sprint(args[1]))}
+	}
 	refs := references{root: dir}
 	refs.addCode(".", strings.Join(taskArgv(t), " "), callChain)
 	for _, arg := range args {

@@ -114,7 +114,6 @@ func (o *groupOrderer) finish() (numDropped int64, err error) {
 	for _, k := range keys {
 		all = append(all, o.groups[k])
 	}
-	o.warnIncomplete(keys, all)
 	if o.rest.n > 0 {
 		keys, all = append(keys, ""), append(all, &o.rest)
 	}
@@ -141,34 +140,6 @@ func (o *groupOrderer) finish() (numDropped int64, err error) {
 		all[i] = nil // allows the group to be freed
 	}
 	return numDropped, o.cutter.flush()
-}
-
-const (
-	// IncompleteGroupsWarning begins the warning about groups that are smaller than most.
-	IncompleteGroupsWarning = "files may be missing from groups"
-	// maxSetSize is the size up to which groups are taken for fixed sets, such as paired reads of four lanes. Larger ones vary.
-	maxSetSize = 8
-)
-
-// warnIncomplete warns if most groups have one size, or half of them are pairs, and others are smaller.
-func (o *groupOrderer) warnIncomplete(keys []string, groups []*atomBuffer) {
-	var counts [maxSetSize + 2]int
-	for _, g := range groups {
-		counts[min(g.n, maxSetSize+1)]++
-	}
-	smaller := 0
-	for size := int64(2); size <= maxSetSize; size++ {
-		smaller += counts[size-1]
-		if lead := 2*counts[size] - len(groups); smaller == 0 || lead < 0 || lead == 0 && size > 2 {
-			continue
-		}
-		i := slices.IndexFunc(groups, func(g *atomBuffer) bool { return g.n < size })
-		var paths sample
-		_ = groups[i].replay(&o.inputs, func(a *Atom) error { paths.add(a.Path); return nil }) // only the callback can fail
-		o.cutter.stats.Warnings = append(o.cutter.stats.Warnings, fmt.Sprintf("%s: %d of %d have fewer than the usual %d; %q has only %s",
-			IncompleteGroupsWarning, smaller, len(groups), size, strings.ReplaceAll(keys[i], "\x00", keySeparator), &paths))
-		return
-	}
 }
 
 // keySeparator separates the captures of a key in output for users and tasks.

@@ -173,7 +173,7 @@ func TestSplitRules(t *testing.T) {
 			"2021: /in/2021/a /in/2021/c | 2022: /in/2022/a /in/2022/b | /in/other /in/x/a", ""},
 		{"groups by key, not by path", oneInput, sheaf.Split{Glob: "/**", GroupBy: "/([a-z]+)$", BatchSize: 1},
 			tree(0, "/in/1/b", "/in/2/a", "/in/3/b"),
-			"a: /in/2/a | b: /in/1/b | b: /in/3/b", "fewer than the usual 2"},
+			"a: /in/2/a | b: /in/1/b | b: /in/3/b", ""},
 		{"two captures", oneInput, sheaf.Split{Glob: "/**", GroupBy: "^/(.)/(.)"}, tree(0, "/in/1/b", "/in/1/a", "/in/1/bb"),
 			"1/a: /in/1/a | 1/b: /in/1/b /in/1/bb", `"1/a" has only "/in/1/a"`},
 		{"groups and batches", oneInput, sheaf.Split{Glob: "/**", GroupBy: "^/(.)", BatchSize: 2},

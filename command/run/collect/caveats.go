@@ -10,7 +10,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/data/records"
-	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -61,10 +60,7 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 
 // isRedundant reports whether a flag silences a warning of the agent, or whether warnContinued gives it with the name of an item.
 func (c *caveats) isRedundant(req *request.Request, warning string) bool {
-	switch {
-	case strings.HasPrefix(warning, shard.IncompleteGroupsWarning):
-		return req.Items.Uneven
-	case strings.HasPrefix(warning, records.UnsetHeaderWarning):
+	if strings.HasPrefix(warning, records.UnsetHeaderWarning) {
 		return req.Pieces.Header != nil
 	}
 	return c.continued.count > 0 && strings.Contains(warning, "$"+sheaf.CheckpointVariable)
