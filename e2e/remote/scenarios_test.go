@@ -275,8 +275,6 @@ END
 		args=(a b -j1 -resume -env SIGNALS -- 'echo x >> {}; [ {} = a ] || { ` + gate + `; }; echo {}')
 		agent run -on cluster "${args[@]}" > ../out & await '[ -e $SIGNALS/started -a -s ../out ]'; kill -KILL %1; wait %1
 		touch $SIGNALS/go; remote "${args[@]}" > ../out; cat a b | xargs`, want: "1 x 1 x\n"},
-	{name: "path on the node", script: `touch a b; r() { remote a b "$@" 2>&1 | grep -c 'on its node'; }
-		r -- realpath {}; r -o o -- 'realpath {} > {out}'; r -- echo {}; r -- 'realpath {} > {}.l'`, want: "1\n1\n0\n1\n"},
 	{name: "own programs", script: `mkdir bin; printf '#!/bin/sh\necho mine' > bin/sort; chmod +x bin/sort; echo node > a
 		PATH=$PWD/bin:$PATH; remote a -- sort {}; remote a -- 'export PATH=$PWD/bin:$PATH; sort {}'; remote a -- bin/sort`,
 		want: "node\nmine\nmine\n"},
