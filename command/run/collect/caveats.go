@@ -20,6 +20,7 @@ type caveats struct {
 	continued sample // tasks that have succeeded, and may have continued from a checkpoint
 	untraced  sample // tasks that have succeeded, and should have had a trace
 	gap       string // why the first of those has none
+	repeated  bool   // a task ran again after some of its stdout was printed
 }
 
 // sample counts partitions, and keeps the first as an example.
@@ -32,14 +33,17 @@ func (s *sample) add(partition int) {
 	s.count++
 }
 
-// add notes an ended partition. trace may be nil.
-func (c *caveats) add(e api.Ended, trace *deps.Trace, continued bool) {
+// add must be called for an ended partition before the rest of its output is printed. trace may be nil.
+func (c *caveats) add(e api.Ended, trace *deps.Trace, continued, hasBegunStdout bool) {
 	if continued {
 		c.continued.add(e.Partition)
 	}
 	if trace != nil && trace.Gap != "" && e.State == sheaf.PartitionSucceeded {
 		c.untraced.add(e.Partition)
 		c.gap = cmp.Or(c.gap, trace.Gap)
+	}
+	if e.Attempt > 1 && hasBegunStdout {
+		c.repeated = true
 	}
 }
 
@@ -50,6 +54,10 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 		if !c.isRedundant(w.Request, warning) {
 			ui.WarnEscaped(warning)
 		}
+	}
+	if c.repeated {
+		ui.Warnf("stdout may repeat lines: a task ran again after some of its output was printed\n" +
+			"to print only the last attempt, add -retries 1")
 	}
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {

@@ -110,7 +110,7 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 		}
 	}
 	continued := e.State == sheaf.PartitionSucceeded && c.in.Checkpoints.MayHaveContinued(e, s.AnyCheckpoint)
-	c.caveats.add(e, trace, continued)
+	c.caveats.add(e, trace, continued, c.printer.HasBegunStdout(e.Partition))
 	if w.Pieces != nil {
 		w.Pieces.Finish(w.FirstItem(e.Partition)) // frees its disk space
 	}

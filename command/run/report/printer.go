@@ -33,6 +33,7 @@ type Printer struct {
 	partition              int
 	tag                    string
 	stdoutLine, stderrLine resulttable.LastLine
+	stdoutBegun            bool
 }
 
 // NewPrinter returns the printer of planned work. progress and table may be nil.
@@ -76,13 +77,21 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 	p.replayBefore(partition)
 	if stderr {
 		_, _ = p.stderrLine.Write(data) // it never fails
-	} else if p.table != nil {
-		_, _ = p.stdoutLine.Write(data)
+	} else {
+		p.stdoutBegun = true
+		if p.table != nil {
+			_, _ = p.stdoutLine.Write(data)
+		}
 	}
 	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
 		p.tag = output.Escape(p.work.Label(partition)) + "\t"
 	}
 	p.noteErr(p.console.write(stderr, p.tag, data))
+}
+
+// HasBegunStdout reports whether some stdout of a partition is printed, and its end is not.
+func (p *Printer) HasBegunStdout(partition int) bool {
+	return p.partition == partition && p.stdoutBegun
 }
 
 // End ends the output of a partition, and returns the last lines of its stdout and its stderr.
@@ -106,7 +115,7 @@ func (p *Printer) Flush() {
 	if !p.work.Once() {
 		p.noteErr(p.console.endLines(p.work.Request.Output.Tag))
 	}
-	p.tag = ""
+	p.tag, p.stdoutBegun = "", false
 	p.stdoutLine, p.stderrLine = resulttable.LastLine{}, resulttable.LastLine{}
 }
 
