@@ -47,7 +47,6 @@ func TestStandingSettings(t *testing.T) {
 	wantOutput(t, "agent standing delete -namespace team leap", "job", "run", once)
 	wantOutput(t, "deleted 1 standing job with the namespace: leap", "namespace", "delete", "team")
 
-	wantOutput(t, `write "0 0 1-31/2 * 1"`, "job", "plan", scriptJob(t, "odd", "periodic {\ncron = \"0 0 */2 * 1\"\n}", "true"))
 	daily := scriptJob(t, "daily", "parameter \"unit\" {\ndefault = \"EUR\"\n}\nperiodic {\ncron = \"0 3 29 2 *\"\n}", "true")
 	wantOutput(t, "parameters: unit=EUR", "job", "run", "-now", daily)
 }

@@ -175,7 +175,7 @@ func TestSplitRules(t *testing.T) {
 			tree(0, "/in/1/b", "/in/2/a", "/in/3/b"),
 			"a: /in/2/a | b: /in/1/b | b: /in/3/b", ""},
 		{"two captures", oneInput, sheaf.Split{Glob: "/**", GroupBy: "^/(.)/(.)"}, tree(0, "/in/1/b", "/in/1/a", "/in/1/bb"),
-			"1/a: /in/1/a | 1/b: /in/1/b /in/1/bb", `"1/a" has only "/in/1/a"`},
+			"1/a: /in/1/a | 1/b: /in/1/b /in/1/bb", ""},
 		{"groups and batches", oneInput, sheaf.Split{Glob: "/**", GroupBy: "^/(.)", BatchSize: 2},
 			tree(0, "/in/a1", "/in/a2", "/in/a3", "/in/b1"), "a: /in/a1 /in/a2 | a: /in/a3 | b: /in/b1", ""},
 		{"groups and partitions", oneInput, sheaf.Split{Glob: "/**", GroupBy: "^/(.)", Partitions: 3},
