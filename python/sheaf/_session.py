@@ -145,7 +145,8 @@ class Session:
             fields["items"] = encode_names(map(os.fsencode, paths))
         assert self._process and self._process.stdin
         with self._stdin_lock, contextlib.suppress(OSError, ValueError):  # then "exit" follows
-            self._process.stdin.write(json.dumps(fields).encode() + b"\n")
+            self._process.stdin.write(json.dumps(fields).encode())
+            self._process.stdin.write(b"\n")
             self._process.stdin.flush()
         return number
 
@@ -271,7 +272,10 @@ class Session:
 
 def encode_names(names: Iterable[bytes]) -> str:
     """Returns a list in the form of a request."""
-    return base64.b64encode(b"".join(name + b"\0" for name in names)).decode()
+    joined = bytearray()
+    for name in names:  # join would hold all of them twice
+        joined += name + b"\0"
+    return base64.b64encode(joined).decode()
 
 
 _sessions: "weakref.WeakSet[Session]" = weakref.WeakSet()  # the open ones

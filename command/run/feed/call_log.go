@@ -62,7 +62,7 @@ func (c *CallLog) open(key string) (number int, err error) {
 func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *event) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.names = splitNames(req.Names)
+	c.names, req.Names = splitNames(req.Names), nil // the journal keeps req
 	if c.state == nil || c.recorder != nil || len(req.States) != len(c.names) {
 		return errors.New("resume must follow open, once, and have a state for each name")
 	}

@@ -72,9 +72,9 @@ const (
 // readRequests returns io.EOF at the regular end.
 func readRequests(ctx context.Context, stdin io.Reader, requests chan<- message) error {
 	decoder := json.NewDecoder(stdin)
-	decoder.DisallowUnknownFields()
 	for {
 		var req message
+		decoder.DisallowUnknownFields()
 		switch err := decoder.Decode(&req); {
 		case errors.Is(err, io.EOF):
 			return io.EOF
@@ -82,6 +82,9 @@ func readRequests(ctx context.Context, stdin io.Reader, requests chan<- message)
 			return exit.Usagef("-feed: invalid request on standard input: %v", err)
 		case req.Stop:
 			return io.EOF
+		case req.Resume != nil: // the decoder would keep a buffer of this request's size
+			stdin = io.MultiReader(decoder.Buffered(), stdin)
+			decoder = json.NewDecoder(stdin)
 		}
 		select {
 		case requests <- req:
