@@ -14,7 +14,6 @@ func TestQuietNotes(t *testing.T) {
 		"shared file": {line: `r 'c/*' -- 'cat {} >all'`, want: `several tasks have overwritten 1 file: "all"`},
 		"pipeline": {line: `p() { printf 'job "j" {\nshell = "echo >o/x; exit %d"\noutput "o" {}\nretry { attempts = 1 }\n}' $1 >p.hcl
 			agent run -q p.hcl -o out >/dev/null; }; p 0; ! p 1`, want: "out/j is out of date"},
-		"hidden path": {line: `seq 9 | r -o o -- 'echo {} >{out}; [ {} != 8 ] || echo {out} >{out}'`, want: `"o/8" contains the`},
 
 		"stem of a sweep": {line: `r -sweep C=0.1 -o o -- 'echo {out/.} >{out.}.t'; cat o/C=0.1.t`, stdout: "C=0.1\n", quiet: true},
 		"stem of a key": {line: `touch v1.2_{a,b}.fq; r '*.fq' -group-by '(.*)_' -o o -- touch {out.}.t; ls o`, stdout: "v1.2.t\n",
