@@ -286,3 +286,32 @@ func TestUnsyncedIndexIsRebuilt(t *testing.T) {
 		t.Errorf("got %d records and the corruption %v, want 6 and none", n, s.Corruptions())
 	}
 }
+
+// A power failure left the size of a new segment without its content. It must not be reported later either, when another follows it.
+func TestUnsyncedSegmentIsDropped(t *testing.T) {
+	for _, size := range []int{0, segmentHeaderLen, 4096} {
+		dir := newSmallStore(t, false)
+		must(t, os.WriteFile(segmentName(filepath.Join(dir, "runs", "run-1"), 2), make([]byte, size), 0o600))
+		for attempt := range uint32(2) {
+			s := open(t, dir)
+			if n := countIntact(t, s, "unsynced"); n != 6 || len(s.Corruptions()) > 0 {
+				t.Errorf("%d bytes: got %d records and the corruption %v, want 6 and none", size, n, s.Corruptions())
+			}
+			add(t, run(t, s), record(7, attempt+1), "", "")
+			must(t, s.Sync())
+			crash(s)
+		}
+	}
+}
+
+func TestBlankHeaderOfSyncedSegmentIsReported(t *testing.T) {
+	dir := newSmallStore(t, true)
+	path := segmentName(filepath.Join(dir, "runs", "run-1"), 1)
+	must(t, os.WriteFile(path, make([]byte, 4096), 0o600))
+	s := open(t, dir)
+	defer s.Close()
+	countIntact(t, s, "blank")
+	if d := s.Corruptions(); len(d) == 0 || d[0].File != path {
+		t.Errorf("got the corruption %v, want that of %s", d, path)
+	}
+}

@@ -24,6 +24,9 @@ func (r *Run) open() error {
 	if err != nil {
 		return err
 	}
+	if segs, err = r.dropUnsynced(segs, m.pos); err != nil {
+		return err
+	}
 	name := filepath.Join(r.dir, "index")
 	ix, fresh, err := openIndex(name, m.indexLen > 0)
 	if err != nil {
@@ -58,6 +61,19 @@ func (r *Run) open() error {
 		return err
 	}
 	return nil
+}
+
+// dropUnsynced deletes the last segment if its header never reached the disk, and returns the others. The header is synced with the first
+// batch, so no record of such a segment was durable. A power failure may leave it with any size.
+func (r *Run) dropUnsynced(segs []uint32, verified loc) ([]uint32, error) {
+	if len(segs) == 0 || segs[len(segs)-1] <= verified.seg {
+		return segs, nil
+	}
+	name := segmentName(r.dir, segs[len(segs)-1])
+	if blank, err := hasBlankHeader(name); err != nil || !blank {
+		return segs, err
+	}
+	return segs[:len(segs)-1], os.Remove(name)
 }
 
 // noteCorruption reports whether err is corruption, which a rebuild may repair, and records it.

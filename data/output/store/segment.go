@@ -96,6 +96,20 @@ func openSegment(dir string, n uint32, write bool) (*segment, error) {
 	return &segment{f: f, n: n, salt: binary.LittleEndian.Uint64(b[12:]), size: st.Size()}, nil
 }
 
+// hasBlankHeader reports whether a segment has only zeros, or nothing, in the place of its header.
+func hasBlankHeader(name string) (bool, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return false, err
+	}
+	defer f.Close()
+	var b [segmentHeaderLen]byte
+	if _, err := f.ReadAt(b[:], 0); err != nil && !errors.Is(err, io.EOF) {
+		return false, err
+	}
+	return b == [segmentHeaderLen]byte{}, nil
+}
+
 // reader reads records, usually sequentially, with a read-ahead block. It has its own descriptors and is not safe for
 // concurrent use.
 type reader struct {
