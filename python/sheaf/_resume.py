@@ -1,14 +1,15 @@
 """Decides which calls of a map have to run, and keeps the results of the others."""
 
 import base64
+import itertools
 import os
 import sys
 from array import array
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any
 
 from . import _store, _variables, _worker
+from ._call_list import CallList
 from ._digests import digest, identify, plain_globals, stamps
 from ._items import Items
 from ._session import Event, Session, encode_names
@@ -19,6 +20,8 @@ from ._worker import Record
 
 # What the store has of a call, as the binary takes it.
 _NO_RESULT, _RESULT, _EARLIER_RESULT, _EARLIER_EDIT = range(4)
+# Both processes hold a request several times.
+_NAMES_PER_REQUEST = 10_000
 
 
 def code_parts(function: Any, survey: Survey, memmaps: Iterable[str], options: dict[str, Any]) -> dict[str, bytes]:
@@ -47,15 +50,14 @@ class Resumer:
 
     def __init__(self, session: Session, items: Items, identity: object, parts: dict[str, bytes], usable: dict[str, bytes]) -> None:
         self._session, self._items, self._usable = session, items, usable
-        self._names: list[bytes] = []  # of the calls in the store; an equal item has a NUL and a number after its name
-        self._digests: list[bytes] = []
+        self._calls = CallList()
         self._named: dict[int, list[str]] = {}  # the files that items name
         key = digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex()
         path = os.path.join(_store.directory(), key)
         self._store = _store.Store(f"{path}.{session.ask(open=key).get('copy', 0)}")
         try:
             self._list_calls()
-            states = bytearray(map(self._has_result, range(len(self._names))))
+            states = bytearray(map(self._has_result, range(len(self._calls))))
             changes = self._store.changes(parts, usable)
             if os.path.exists(path):
                 self._upgrade(EarlierStore(path, session, parts, usable), states)
@@ -74,53 +76,56 @@ class Resumer:
 
     def _list_calls(self) -> None:
         if self._items.count is None:
-            self._names, self._digests = list(self._store.rows), [content for _, content in self._store.rows.values()]
-        seen: Counter[bytes] = Counter()
+            for name, (_, content) in self._store.rows.items():
+                self._calls.append(name, content)
         for index, (name, item_digest, files) in enumerate(self._items.identities()):
-            seen[name] += 1
-            self._names.append(name if seen[name] == 1 else b"%s\0%d" % (name, seen[name]))
-            self._digests.append(item_digest)
+            self._calls.append(name, item_digest)
             if files:
                 self._named[index] = files
+        self._calls.number_equal_names()
 
     def _has_result(self, index: int) -> bool:
-        row = self._store.rows.get(self._names[index])
-        return row is not None and row[1] == self._digests[index]
+        row = self._store.rows.get(self._calls.unique_name(index))
+        return row is not None and row[1] == self._calls.digests[index]
 
     def _upgrade(self, earlier: EarlierStore, states: bytearray) -> None:
         """Moves the valid results of 0.3.0 into the store."""
+        calls = self._calls
         if self._items.count is None:
             keys = {len(states) + i: key for i, key in enumerate(earlier.valid)}
-            self._names += [key.hex().encode() for key in keys.values()]
-            self._digests += keys.values()
+            for key in keys.values():
+                calls.append(key.hex().encode(), key)
             states += bytes(len(keys))
         else:
-            keys = {index: earlier.key(item_digest, self._named.get(index, [])) for index, item_digest in enumerate(self._digests)}
+            keys = {index: earlier.key(item_digest, self._named.get(index, [])) for index, item_digest in enumerate(calls.digests)}
         taken = {index: key for index, key in keys.items() if key in earlier.valid and states[index] == _NO_RESULT}
-        self._store.remove(self._names[index] for index in taken)
-        self._store.rows |= self._store.put(((self._names[i], self._digests[i], earlier.get(key)) for i, key in taken.items()), ())
+        self._store.remove(map(calls.unique_name, taken))
+        self._store.rows |= self._store.put(((calls.unique_name(i), calls.digests[i], earlier.get(key)) for i, key in taken.items()), ())
         for index, key in taken.items():
             states[index] = _EARLIER_EDIT if key in earlier.edited else _EARLIER_RESULT
         earlier.close(keys.values())
 
     def _compare(self, states: bytearray, changes: list[str]) -> "array[int]":
         """Returns the indices of the calls that have to run, and removes their old results."""
+        names = iter(self._calls.names)
+        while part := encode_names(itertools.islice(names, _NAMES_PER_REQUEST)):
+            self._session.ask(names=part)
         named = {index: encode_names(map(os.fsencode, files)) for index, files in self._named.items()}
         causes = [name for name in changes if name] or ["the function"]
         reply = self._session.ask(resume={
-            "names": encode_names(name.partition(b"\0")[0] for name in self._names), "states": base64.b64encode(states).decode(),
+            "states": base64.b64encode(states).decode(),
             "named": {} if self._items.kind == "files" else named, "files": self._items.kind == "files",
             "outdated": f"{causes[0]} changed" if changes else ""})
         if _RESULT in states and not self._session.quiet:
             show("stderr", reply["note"] + "\n")
         pending = array("Q", (index for index, runs in enumerate(base64.b64decode(reply.get("data", ""))) if runs))
-        self._store.remove(self._names[index] for index in pending)
+        self._store.remove(map(self._calls.unique_name, pending))
         if changes and not self._named:  # nothing can bring back the results of other items
-            self._store.remove(self._store.rows.keys() - set(self._names))
+            self._store.remove(self._store.rows.keys() - set(map(self._calls.unique_name, range(len(self._calls)))))
         return pending
 
     def get(self, index: int) -> Record:
-        return self._store.get(self._names[index])
+        return self._store.get(self._calls.unique_name(index))
 
     def get_skipped(self, record: Record) -> Record:
         """Returns the result of a URL that a worker has skipped."""
@@ -135,7 +140,7 @@ class Resumer:
                 if self._items.count is None:
                     yield f"{ended['run']}-{ended['partition']}".encode(), record.key, record
                 else:
-                    yield self._names[index], self._digests[index], record
+                    yield self._calls.unique_name(index), self._calls.digests[index], record
 
         def used() -> Iterator[tuple[str, bytes]]:  # it is complete only after the records are read
             yield from ((name, self._usable.get(name, _store.UNSET)) for name in self._session.used)

@@ -58,11 +58,21 @@ func (c *CallLog) open(key string) (number int, err error) {
 	return number, err
 }
 
+// addNames appends to the list of calls.
+func (c *CallLog) addNames(list []byte) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.state == nil || c.recorder != nil {
+		return errors.New("names must come between open and resume")
+	}
+	c.names = append(c.names, splitNames(list)...)
+	return nil
+}
+
 // start compares the calls with the journal. done gets a byte for each, which is 1 if it has to run, and the line that counts them.
 func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *event) (err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.names, req.Names = splitNames(req.Names), nil // the journal keeps req
 	if c.state == nil || c.recorder != nil || len(req.States) != len(c.names) {
 		return errors.New("resume must follow open, once, and have a state for each name")
 	}

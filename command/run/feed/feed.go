@@ -80,6 +80,8 @@ func (f *feed) handle(ctx context.Context, m message, done *event) (err error) {
 		done.Data, done.Files = journal.Digest(f.software.Code(m.Code, m.Code))
 	case m.Open != "":
 		done.Copy, err = f.calls.open(m.Open)
+	case m.Names != nil:
+		err = f.calls.addNames(m.Names)
 	case m.Resume != nil:
 		err = f.calls.start(f.software, m.Resume, done)
 	default:

@@ -23,6 +23,7 @@ type message struct {
 	Stop  bool     `json:"stop"`
 
 	Open   string         `json:"open"`
+	Names  []byte         `json:"names"` // of calls; each ends with NUL
 	Resume *resumeRequest `json:"resume"`
 	Calls  [][]int32      `json:"calls"` // by item
 }
@@ -50,11 +51,10 @@ type event struct {
 	Note  string            `json:"note,omitempty"`
 }
 
-// resumeRequest lists the calls of a program that keeps their results itself. See "Resuming calls" in PROTOCOL.md.
+// resumeRequest describes the calls of a program that keeps their results itself. See "Resuming calls" in PROTOCOL.md.
 type resumeRequest struct {
-	Names    []byte         `json:"names"`  // each ends with NUL
-	States   []byte         `json:"states"` // a callState for each
-	Named    map[int][]byte `json:"named"`  // by call: the paths that its values name, in the form of Names
+	States   []byte         `json:"states"` // a callState for each name
+	Named    map[int][]byte `json:"named"`  // by call: the paths that its values name, in the form of message.Names
 	Files    bool           `json:"files"`
 	Outdated string         `json:"outdated"`
 }
@@ -72,9 +72,9 @@ const (
 // readRequests returns io.EOF at the regular end.
 func readRequests(ctx context.Context, stdin io.Reader, requests chan<- message) error {
 	decoder := json.NewDecoder(stdin)
+	decoder.DisallowUnknownFields()
 	for {
 		var req message
-		decoder.DisallowUnknownFields()
 		switch err := decoder.Decode(&req); {
 		case errors.Is(err, io.EOF):
 			return io.EOF
@@ -82,9 +82,6 @@ func readRequests(ctx context.Context, stdin io.Reader, requests chan<- message)
 			return exit.Usagef("-feed: invalid request on standard input: %v", err)
 		case req.Stop:
 			return io.EOF
-		case req.Resume != nil: // the decoder would keep a buffer of this request's size
-			stdin = io.MultiReader(decoder.Buffered(), stdin)
-			decoder = json.NewDecoder(stdin)
 		}
 		select {
 		case requests <- req:
