@@ -31,9 +31,9 @@ var conda = flag.String("conda", "",
 var recipes = map[string]string{
 	"Align paired reads": `reference 1; pairs
 		example 1; aligned ref/genome.fa '-ax sr' all.bam
-		pair 'reads/a b' 9; ls -i bams > ../before
+		pair 'reads/a b' 9; rewritten bams > /dev/null
 		example 1; aligned ref/genome.fa '-ax sr' all.bam
-		[ "$(ls -i bams | grep -vxFf ../before | sed 's/^ *[0-9]* //')" = 'a b.bam' ]
+		is 'bams/a b.bam' rewritten bams
 		sed -i '2s/^/ACGT/' ref/genome.fa
 		example 1; aligned ref/genome.fa '-ax sr' all.bam
 		rm reads/plain_R2.fq.gz; mark bams

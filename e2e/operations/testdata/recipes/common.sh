@@ -35,6 +35,20 @@ reported() { grep -qF -- "$1" ../stderr; }
 mark() { find "$1" -type f -exec touch -d 2001-01-01 {} +; }
 newer() { find "$1" -type f -newermt 2001-01-02; }
 
+# rewritten DIRECTORY... lists the files there that are new, or were written again, since its last call.
+rewritten() {
+  touch ../stamps
+  find "$@" -type f ! -path '*/.*' -printf '%i %T@ %p\n' | sort > ../stamps.new
+  comm -13 ../stamps ../stamps.new | cut -d ' ' -f 3- | sort | paste -sd ' '
+  mv ../stamps.new ../stamps
+}
+
+# is WANT COMMAND... compares what a command prints.
+is() {
+  local got=$("${@:2}")
+  [ "$got" = "$1" ] || { echo "${*:2}: got '$got', want '$1'" >&2; return 1; }
+}
+
 table() { printf 'name,value\nÄrger,%d\nzebra,20\nApfel,3\n' "$2" > "$1"; }
 log() { printf 'start\nerror %d\n' "$2" > "$1"; }
 pair() { fastq "$2" 1 | gzip > "$1_R1.fq.gz"; fastq "$2" 2 | gzip > "$1_R2.fq.gz"; }

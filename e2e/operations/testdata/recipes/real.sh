@@ -14,20 +14,6 @@ other() {
   (cd ../other && bash -e "$1" > stdout 2> stderr) || { cat ../other/stderr; return 1; }
 }
 
-# rewritten DIRECTORY... lists the files there that are new, or were written again, since its last call.
-rewritten() {
-  touch ../stamps
-  find "$@" -type f ! -path '*/.*' -printf '%i %T@ %p\n' | sort > ../stamps.new
-  comm -13 ../stamps ../stamps.new | cut -d ' ' -f 3- | sort | paste -sd ' '
-  mv ../stamps.new ../stamps
-}
-
-# is WANT COMMAND... compares what a command prints.
-is() {
-  local got=$("${@:2}")
-  [ "$got" = "$1" ] || { echo "${*:2}: got '$got', want '$1'" >&2; return 1; }
-}
-
 # await CONDITION waits for up to three minutes.
 await() {
   for _ in {1..900}; do
