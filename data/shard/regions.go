@@ -60,7 +60,7 @@ func CheckRegions(job *sheaf.Job) *sheaf.Error {
 			WithHint(fmt.Sprintf("remove them, or choose a base_path that also covers %q", inputs[0].Mount))
 	}
 	// A region stages such a directory with both kinds of inputs, but each kind was listed without the other.
-	if dir := sharedAtom(job, func(a, b string) bool { return (a == "") != (b == "") }); dir != "" {
+	if dir := mixedAtom(job, rule); dir != "" {
 		return sheaf.Invalid.Errorf("the glob makes one atom of inputs with and without a region, in directory %q", dir).
 			WithField("split.glob").
 			WithHint("write a glob that matches the mounts or what is below them, or give each of these inputs a region")
@@ -68,23 +68,15 @@ func CheckRegions(job *sheaf.Job) *sheaf.Error {
 	return nil
 }
 
-func inputsByMount(job *sheaf.Job) []sheaf.Input {
-	return slices.SortedFunc(slices.Values(job.Inputs), func(a, b sheaf.Input) int { return strings.Compare(a.Mount+"/", b.Mount+"/") })
-}
-
-// sharedAtom returns a directory that is an atom or within one, and that contains inputs whose regions differ, or "".
-func sharedAtom(job *sheaf.Job, differ func(a, b string) bool) string {
-	rule, err := Compile(job)
-	if err != nil {
-		return "" // the submission reports it
-	}
-	inputs := inputsByMount(job)
+// mixedAtom returns a directory that is an atom or within one, and that contains inputs with and without a region, or "".
+func mixedAtom(job *sheaf.Job, rule *Rule) string {
+	inputs := slices.SortedFunc(slices.Values(job.Inputs), func(a, b sheaf.Input) int { return strings.Compare(a.Mount+"/", b.Mount+"/") })
 	for i, in := range inputs[1:] {
 		dir := inputs[i].Mount
 		for path.Dir(dir) != dir && !strings.HasPrefix(in.Mount+"/", dir+"/") {
 			dir = path.Dir(dir)
 		}
-		if differ(in.Region, inputs[i].Region) && rule.Encloses(dir) {
+		if (in.Region == "") != (inputs[i].Region == "") && rule.Encloses(dir) {
 			return dir
 		}
 	}
