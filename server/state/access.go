@@ -77,14 +77,11 @@ type Namespace struct {
 // Authority returns the ID of the cluster that this one follows: its policies, namespaces and global tokens apply here,
 // and are written only there. Rows that are from that cluster are the same as there. It is empty for a cluster that
 // follows none.
-func (s *Snapshot) Authority() string { return s.meta.Authority }
+func (v *view) Authority() string { return v.meta.Authority }
 
 // Predecessor returns the ID of the cluster whose rules this one has inherited, because it followed it before, or because its state was
 // restored from there.
 func (s *Snapshot) Predecessor() string { return s.meta.Predecessor }
-
-// Authority is like [Snapshot.Authority], within the transaction.
-func (t *Txn) Authority() string { return t.meta.Authority }
 
 // SetAuthority sets the cluster that this one follows, or none.
 func (t *Txn) SetAuthority(cluster string) {
@@ -97,11 +94,11 @@ func (t *Txn) SetAuthority(cluster string) {
 }
 
 // ACLBootstrap returns the index of the entry that created the first management token, or replaced it; 0 if there is none.
-func (s *Snapshot) ACLBootstrap() uint64 { return s.meta.ACLBootstrap }
+func (v *view) ACLBootstrap() uint64 { return v.meta.ACLBootstrap }
 
 // Policy returns the policy with that name, or nil.
-func (s *Snapshot) Policy(name string) *Policy {
-	return first[*Policy](s, tablePolicies, byID, nameKey(name))
+func (v *view) Policy(name string) *Policy {
+	return first[*Policy](v, tablePolicies, byID, nameKey(name))
 }
 
 // Policies returns all policies, by name.
@@ -145,8 +142,8 @@ func (s *Snapshot) Tokens() iter.Seq[*Token] {
 }
 
 // Namespace returns the namespace with that name, or nil. The default namespace always exists.
-func (s *Snapshot) Namespace(name string) *Namespace {
-	n := first[*Namespace](s, tableNamespaces, byID, nameKey(name))
+func (v *view) Namespace(name string) *Namespace {
+	n := first[*Namespace](v, tableNamespaces, byID, nameKey(name))
 	if n == nil && name == sheaf.DefaultNamespace {
 		return defaultNamespace
 	}
@@ -192,22 +189,14 @@ func (s *Snapshot) WatchPolicies() <-chan struct{} { return s.watch(tablePolicie
 // WatchNamespaces returns a channel that is closed when any namespace changes.
 func (s *Snapshot) WatchNamespaces() <-chan struct{} { return s.watch(tableNamespaces) }
 
-// ACLBootstrap is like [Snapshot.ACLBootstrap], within the transaction.
-func (t *Txn) ACLBootstrap() uint64 { return t.meta.ACLBootstrap }
-
 // SetACLBootstrap records that this entry created the first management token.
 func (t *Txn) SetACLBootstrap() { t.meta.ACLBootstrap = t.meta.Index }
-
-// Policy returns a policy for reading, or nil.
-func (t *Txn) Policy(name string) *Policy {
-	return firstIn[*Policy](t, tablePolicies, byID, nameKey(name))
-}
 
 // Policies returns the number of policies.
 func (t *Txn) Policies() int { return t.count(tablePolicies) }
 
 // AllPolicies returns all policies, by name.
-func (t *Txn) AllPolicies() []*Policy { return listIn[*Policy](t, tablePolicies, byID, nil) }
+func (t *Txn) AllPolicies() []*Policy { return list[*Policy](t, tablePolicies, byID, nil) }
 
 // PutPolicy stores p. The caller must not change p afterwards.
 func (t *Txn) PutPolicy(p *Policy) {
@@ -220,16 +209,16 @@ func (t *Txn) DeletePolicy(p *Policy) { must(t.mem.Delete(tablePolicies, p)) }
 
 // Token returns a token for reading, also a revoked one, or nil.
 func (t *Txn) Token(accessor string) *Token {
-	return firstIn[*Token](t, tableTokens, byID, nameKey(accessor))
+	return first[*Token](t, tableTokens, byID, nameKey(accessor))
 }
 
 // TokenBySecret returns a token for reading, also a revoked one, or nil.
 func (t *Txn) TokenBySecret(d SecretDigest) *Token {
-	return firstIn[*Token](t, tableTokens, bySecret, d[:])
+	return first[*Token](t, tableTokens, bySecret, d[:])
 }
 
 // Tokens returns all tokens by accessor, also revoked ones.
-func (t *Txn) Tokens() []*Token { return listIn[*Token](t, tableTokens, byID, nil) }
+func (t *Txn) Tokens() []*Token { return list[*Token](t, tableTokens, byID, nil) }
 
 // PutToken stores x. The caller must not change x afterwards.
 func (t *Txn) PutToken(x *Token) { must(t.mem.Insert(tableTokens, x)) }
@@ -237,20 +226,11 @@ func (t *Txn) PutToken(x *Token) { must(t.mem.Insert(tableTokens, x)) }
 // DeleteToken removes a token.
 func (t *Txn) DeleteToken(x *Token) { must(t.mem.Delete(tableTokens, x)) }
 
-// Namespace returns a namespace for reading, or nil. The default namespace always exists.
-func (t *Txn) Namespace(name string) *Namespace {
-	n := firstIn[*Namespace](t, tableNamespaces, byID, nameKey(name))
-	if n == nil && name == sheaf.DefaultNamespace {
-		return defaultNamespace
-	}
-	return n
-}
-
 // Namespaces returns the number of namespaces, not counting the default one.
 func (t *Txn) Namespaces() int { return t.count(tableNamespaces) }
 
 // AllNamespaces returns the namespaces in the log, by name.
-func (t *Txn) AllNamespaces() []*Namespace { return listIn[*Namespace](t, tableNamespaces, byID, nil) }
+func (t *Txn) AllNamespaces() []*Namespace { return list[*Namespace](t, tableNamespaces, byID, nil) }
 
 // PutNamespace stores n. The caller must not change n afterwards.
 func (t *Txn) PutNamespace(n *Namespace) {
@@ -268,63 +248,17 @@ func (t *Txn) DeleteNamespace(n *Namespace) {
 
 // RunsIn returns the IDs of the runs in a namespace, by job and age.
 func (t *Txn) RunsIn(namespace string) []sheaf.RunID {
-	it, err := t.mem.Get(tableRuns, byJob+"_prefix", nameKey(namespace))
-	must(err)
-	var ids []sheaf.RunID
-	for row := it.Next(); row != nil; row = it.Next() {
-		ids = append(ids, row.(*Run).ID)
-	}
-	return ids
+	return t.runIDs(byJob, nameKey(namespace))
 }
 
 func (t *Txn) count(table string) (n int) {
-	it, err := t.mem.Get(table, byID+"_prefix", []byte(nil))
-	must(err)
-	for it.Next() != nil {
+	for range scan[any](t, table, byID, nil) {
 		n++
 	}
 	return n
 }
 
-// listIn returns the rows of a table whose key in an index starts with prefix.
-func listIn[T any](t *Txn, table, index string, prefix []byte) []T {
-	it, err := t.mem.Get(table, index+"_prefix", prefix)
-	must(err)
-	var rows []T
-	for row := it.Next(); row != nil; row = it.Next() {
-		rows = append(rows, row.(T))
-	}
-	return rows
-}
-
-func firstIn[T any](t *Txn, table, index string, key []byte) T {
-	row, err := t.mem.First(table, index, key)
-	must(err)
-	x, _ := row.(T)
-	return x
-}
-
-// accessSections writes policies, tokens and namespaces.
-func (s *Snapshot) accessSections(f *frameWriter) error {
-	for p := range s.Policies() {
-		if err := f.json(kindPolicy, p); err != nil {
-			return err
-		}
-	}
-	for t := range scan[*Token](s, tableTokens, byID, nil) {
-		if err := f.json(kindToken, t); err != nil {
-			return err
-		}
-	}
-	for n := range scan[*Namespace](s, tableNamespaces, byID, nil) {
-		if err := f.json(kindNamespace, n); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // SecretsIn returns the secrets of a namespace, by name.
 func (t *Txn) SecretsIn(namespace string) []*Secret {
-	return listIn[*Secret](t, tableSecrets, byID, nameKey(namespace))
+	return list[*Secret](t, tableSecrets, byID, nameKey(namespace))
 }

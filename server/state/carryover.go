@@ -38,7 +38,7 @@ func (s *Snapshot) Carryovers(run sheaf.RunID) iter.Seq[*Carryover] {
 // Carryover returns a copy of that of a partition. If there is none, it has only its key.
 func (t *Txn) Carryover(r *RunTxn, partition uint32) Carryover {
 	if r.Carryovers > 0 {
-		if c := firstIn[*Carryover](t, tableCarryovers, byID, backupKey(r.ID, partition)); c != nil {
+		if c := first[*Carryover](t, tableCarryovers, byID, backupKey(r.ID, partition)); c != nil {
 			return *c
 		}
 	}
@@ -54,7 +54,7 @@ func (t *Txn) PutCarryover(r *RunTxn, c Carryover) {
 
 // DeleteCarryover removes that of a partition, if there is one.
 func (t *Txn) DeleteCarryover(r *RunTxn, partition uint32) {
-	if c := firstIn[*Carryover](t, tableCarryovers, byID, backupKey(r.ID, partition)); c != nil {
+	if c := first[*Carryover](t, tableCarryovers, byID, backupKey(r.ID, partition)); c != nil {
 		r.Change().Carryovers--
 		must(t.mem.Delete(tableCarryovers, c))
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 )
@@ -28,44 +29,10 @@ func (s *Snapshot) Digest() string {
 		binary.LittleEndian.PutUint64(b[:], r.hash())
 		_, _ = h.Write(b[:])
 	}
-	for x := range scan[*Backup](s, tableBackups, byID, nil) {
-		row(x)
-	}
-	for x := range scan[*Carryover](s, tableCarryovers, byID, nil) {
-		row(x)
-	}
-	for x := range s.Tombstones() {
-		row(x)
-	}
-	for x := range s.Secrets() {
-		row(x)
-	}
-	for x := range s.AllStanding() {
-		row(x)
-	}
-	for x := range s.Notifications() {
-		row(x)
-	}
-	for x := range s.Uploads() {
-		row(x)
-	}
-	for x := range s.Policies() {
-		row(x)
-	}
-	for x := range scan[*Token](s, tableTokens, byID, nil) {
-		row(x)
-	}
-	for x := range scan[*Namespace](s, tableNamespaces, byID, nil) {
-		row(x)
-	}
-	for x := range s.Pools() {
-		row(x)
-	}
-	for x := range s.JoinTokens() {
-		row(x)
-	}
-	for x := range s.DailyUsage() {
-		row(x)
+	for _, t := range slices.Concat(workTables, accessTables, capacityTables) {
+		for x := range scan[any](s, t.name, byID, nil) {
+			row(x)
+		}
 	}
 	sum := h.Sum128().Bytes()
 	return hex.EncodeToString(sum[:])

@@ -28,7 +28,7 @@ func (followedIndex) FromObject(row any) (bool, [][]byte, error) {
 
 // Followers returns the standing jobs that a new result of a job starts, by name.
 func (t *Txn) Followers(namespace, name string) []*Standing {
-	return listIn[*Standing](t, tableStanding, byFollowed, jobKey(namespace, name))
+	return list[*Standing](t, tableStanding, byFollowed, jobKey(namespace, name))
 }
 
 // RunsAfter returns the runs of a job that were created after r, for reading, the newest first.

@@ -39,8 +39,8 @@ func (t *JoinToken) Admits(n *Node, keyDigest string, nowMs int64) error {
 }
 
 // JoinToken returns the token with that ID, or nil.
-func (s *Snapshot) JoinToken(id string) *JoinToken {
-	return first[*JoinToken](s, tableJoinTokens, byID, nameKey(id))
+func (v *view) JoinToken(id string) *JoinToken {
+	return first[*JoinToken](v, tableJoinTokens, byID, nameKey(id))
 }
 
 // JoinTokens returns all join tokens, by ID.
@@ -51,13 +51,8 @@ func (s *Snapshot) JoinTokens() iter.Seq[*JoinToken] {
 // WatchJoinTokens returns a channel that is closed when a join token is created or deleted.
 func (s *Snapshot) WatchJoinTokens() <-chan struct{} { return s.watch(tableJoinTokens) }
 
-// JoinToken returns the token with that ID, or nil.
-func (t *Txn) JoinToken(id string) *JoinToken {
-	return firstIn[*JoinToken](t, tableJoinTokens, byID, nameKey(id))
-}
-
 // JoinTokens returns all join tokens, by ID.
-func (t *Txn) JoinTokens() []*JoinToken { return listIn[*JoinToken](t, tableJoinTokens, byID, nil) }
+func (t *Txn) JoinTokens() []*JoinToken { return list[*JoinToken](t, tableJoinTokens, byID, nil) }
 
 // PutJoinToken stores x. The caller must not change x afterwards.
 func (t *Txn) PutJoinToken(x *JoinToken) { must(t.mem.Insert(tableJoinTokens, x)) }

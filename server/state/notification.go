@@ -96,7 +96,7 @@ func (s *Snapshot) NotificationError(namespace, job string) string {
 
 // Notification returns a notification for reading, or nil.
 func (t *Txn) Notification(number uint64) *Notification {
-	return firstIn[*Notification](t, tableNotifications, byID, notificationKey(number))
+	return first[*Notification](t, tableNotifications, byID, notificationKey(number))
 }
 
 // CountNotifications returns the number of notifications.
@@ -104,12 +104,12 @@ func (t *Txn) CountNotifications() int { return t.meta.Notifications.Stored }
 
 // OldestNotification returns the oldest notification for reading, or nil.
 func (t *Txn) OldestNotification() *Notification {
-	return firstIn[*Notification](t, tableNotifications, byID+"_prefix", []byte(nil))
+	return first[*Notification](t, tableNotifications, byID+"_prefix", []byte(nil))
 }
 
 // AllNotifications returns all notifications for reading, oldest first.
 func (t *Txn) AllNotifications() []*Notification {
-	return listIn[*Notification](t, tableNotifications, byID, nil)
+	return list[*Notification](t, tableNotifications, byID, nil)
 }
 
 // PutNotification stores n. The caller must not change n afterwards. A new notification gets its number.
@@ -134,11 +134,8 @@ func (t *Txn) CountDropped() { t.meta.Notifications.Dropped++ }
 // EndedLast returns the run of a job that ended last before this entry, for reading, or nil. It ignores cancelled runs, those
 // of other regions, and the run except.
 func (t *Txn) EndedLast(namespace, name string, except sheaf.RunID) *Run {
-	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(namespace, name))
-	must(err)
 	var last *Run
-	for row := it.Next(); row != nil; row = it.Next() {
-		r := row.(*Run)
+	for r := range t.RunsOfJob(namespace, name) {
 		if r.ID == except || r.Share != nil || r.Status != sheaf.RunFailed && r.Status != sheaf.RunSucceeded {
 			continue
 		}

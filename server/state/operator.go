@@ -9,10 +9,7 @@ type Operator struct {
 }
 
 // Operator returns the settings of the servers, or the defaults if nobody has changed them.
-func (s *Snapshot) Operator() Operator { return s.meta.operator() }
-
-// Operator returns the settings of the servers.
-func (t *Txn) Operator() Operator { return t.meta.operator() }
+func (v *view) Operator() Operator { return v.meta.operator() }
 
 // SetOperator changes the settings of the servers.
 func (t *Txn) SetOperator(o Operator) { t.meta.Operator = &o }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-memdb"
@@ -20,6 +21,39 @@ type runRecord struct {
 	*Run
 	Partitions int `json:"partitions"` // 0 while their number is unknown, -1 for none
 }
+
+// plainTable is a table whose rows are sections of a snapshot by themselves.
+type plainTable struct {
+	name   string
+	kind   byte
+	newRow func() any
+}
+
+func newRow[T any]() any { return new(T) }
+
+// Snapshots and digests have these groups in different orders, and both must stay equal to those of earlier releases.
+var (
+	workTables = []plainTable{
+		{tableBackups, kindBackup, newRow[Backup]},
+		{tableCarryovers, kindCarryover, newRow[Carryover]},
+		{tableTombstones, kindTombstone, newRow[Tombstone]},
+		{tableSecrets, kindSecret, newRow[Secret]},
+		{tableStanding, kindStanding, newRow[Standing]},
+		{tableNotifications, kindNotification, newRow[Notification]},
+		{tableUploads, kindUpload, newRow[Upload]},
+	}
+	capacityTables = []plainTable{
+		{tablePools, kindPool, newRow[Pool]},
+		{tableJoinTokens, kindJoinToken, newRow[JoinToken]},
+		{tableUsage, kindUsage, newRow[DailyUsage]},
+	}
+	accessTables = []plainTable{
+		{tablePolicies, kindPolicy, newRow[Policy]},
+		{tableTokens, kindToken, newRow[Token]},
+		{tableNamespaces, kindNamespace, newRow[Namespace]},
+	}
+	plainTables = slices.Concat(workTables, capacityTables, accessTables)
+)
 
 // Persist writes the snapshot with the chunks of the manifests. It needs only as much memory as the largest row. The
 // state may change meanwhile.
@@ -49,58 +83,12 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return fmt.Errorf("run %s: %w", r.ID, err)
 		}
 	}
-	for b := range scan[*Backup](s, tableBackups, byID, nil) {
-		if err := f.json(kindBackup, b); err != nil {
-			return err
+	for _, t := range plainTables {
+		for row := range scan[any](s, t.name, byID, nil) {
+			if err := f.json(t.kind, row); err != nil {
+				return err
+			}
 		}
-	}
-	for c := range scan[*Carryover](s, tableCarryovers, byID, nil) {
-		if err := f.json(kindCarryover, c); err != nil {
-			return err
-		}
-	}
-	for t := range s.Tombstones() {
-		if err := f.json(kindTombstone, t); err != nil {
-			return err
-		}
-	}
-	for x := range s.Secrets() {
-		if err := f.json(kindSecret, x); err != nil {
-			return err
-		}
-	}
-	for x := range s.AllStanding() {
-		if err := f.json(kindStanding, x); err != nil {
-			return err
-		}
-	}
-	for x := range s.Notifications() {
-		if err := f.json(kindNotification, x); err != nil {
-			return err
-		}
-	}
-	for x := range s.Uploads() {
-		if err := f.json(kindUpload, x); err != nil {
-			return err
-		}
-	}
-	for x := range s.Pools() {
-		if err := f.json(kindPool, x); err != nil {
-			return err
-		}
-	}
-	for x := range s.JoinTokens() {
-		if err := f.json(kindJoinToken, x); err != nil {
-			return err
-		}
-	}
-	for x := range s.DailyUsage() {
-		if err := f.json(kindUsage, x); err != nil {
-			return err
-		}
-	}
-	if err := s.accessSections(f); err != nil {
-		return err
 	}
 	return f.section(kindEnd, binary.LittleEndian.AppendUint64(nil, f.count))
 }
@@ -200,32 +188,6 @@ func (l *loader) load(kind byte, data []byte) error {
 		return decodeStrict(data, &l.meta)
 	case kindNode:
 		return insert(l.mem, tableNodes, data, new(Node))
-	case kindBackup:
-		return insert(l.mem, tableBackups, data, new(Backup))
-	case kindCarryover:
-		return insert(l.mem, tableCarryovers, data, new(Carryover))
-	case kindTombstone:
-		return insert(l.mem, tableTombstones, data, new(Tombstone))
-	case kindSecret:
-		return insert(l.mem, tableSecrets, data, new(Secret))
-	case kindStanding:
-		return insert(l.mem, tableStanding, data, new(Standing))
-	case kindNotification:
-		return insert(l.mem, tableNotifications, data, new(Notification))
-	case kindUpload:
-		return insert(l.mem, tableUploads, data, new(Upload))
-	case kindPool:
-		return insert(l.mem, tablePools, data, new(Pool))
-	case kindJoinToken:
-		return insert(l.mem, tableJoinTokens, data, new(JoinToken))
-	case kindUsage:
-		return insert(l.mem, tableUsage, data, new(DailyUsage))
-	case kindPolicy:
-		return insert(l.mem, tablePolicies, data, new(Policy))
-	case kindToken:
-		return insert(l.mem, tableTokens, data, new(Token))
-	case kindNamespace:
-		return insert(l.mem, tableNamespaces, data, new(Namespace))
 	case kindRun:
 		l.finish()
 		return l.begin(data)
@@ -243,6 +205,11 @@ func (l *loader) load(kind byte, data []byte) error {
 			attempt = RowsAttempt
 		}
 		return l.chunks.Put(l.run.ID, attempt, int64(binary.LittleEndian.Uint64(data)), data[8:])
+	}
+	for _, t := range plainTables {
+		if t.kind == kind {
+			return insert(l.mem, t.name, data, t.newRow())
+		}
 	}
 	return fmt.Errorf("%w: it has sections of kind %d", ErrNewer, kind)
 }
@@ -281,7 +248,7 @@ func (l *loader) finish() {
 	l.run, l.pages = nil, nil
 }
 
-func insert[T any](mem *memdb.Txn, table string, data []byte, row *T) error {
+func insert(mem *memdb.Txn, table string, data []byte, row any) error {
 	if err := decodeStrict(data, row); err != nil {
 		return err
 	}

@@ -13,16 +13,13 @@ type Pool struct {
 }
 
 // Pool returns the pool with that name, or nil.
-func (s *Snapshot) Pool(name string) *Pool { return first[*Pool](s, tablePools, byID, nameKey(name)) }
+func (v *view) Pool(name string) *Pool { return first[*Pool](v, tablePools, byID, nameKey(name)) }
 
 // Pools returns all pools, by name.
 func (s *Snapshot) Pools() iter.Seq[*Pool] { return scan[*Pool](s, tablePools, byID, nil) }
 
-// Pool returns the pool with that name, or nil.
-func (t *Txn) Pool(name string) *Pool { return firstIn[*Pool](t, tablePools, byID, nameKey(name)) }
-
 // Pools returns all pools, by name.
-func (t *Txn) Pools() []*Pool { return listIn[*Pool](t, tablePools, byID, nil) }
+func (t *Txn) Pools() []*Pool { return list[*Pool](t, tablePools, byID, nil) }
 
 // PutPool stores x. The caller must not change x afterwards.
 func (t *Txn) PutPool(x *Pool) { must(t.mem.Insert(tablePools, x)) }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -112,13 +110,10 @@ type Quota struct {
 }
 
 // Quota returns the quota of a namespace. It is empty if there is none.
-func (s *Snapshot) Quota(namespace string) Quota { return s.meta.Quotas[namespace] }
+func (v *view) Quota(namespace string) Quota { return v.meta.Quotas[namespace] }
 
 // Quotas returns all quotas by namespace. The caller must not change the map.
 func (s *Snapshot) Quotas() map[string]Quota { return s.meta.Quotas }
-
-// Quota is like [Snapshot.Quota], within the transaction.
-func (t *Txn) Quota(namespace string) Quota { return t.meta.Quotas[namespace] }
 
 // SetQuota replaces the quota of a namespace. An empty one removes it.
 func (t *Txn) SetQuota(namespace string, q Quota) {
@@ -137,9 +132,7 @@ func (t *Txn) SetQuota(namespace string, q Quota) {
 
 // Reserved returns how many executions of a run count against its quota, and what each counts. Splits and merges reserve nothing, and
 // work in another region counts there.
-func (s *Snapshot) Reserved(r *Run) (int, Amounts) { return reserved(s.db.Txn(false), r) }
-
-func reserved(mem *memdb.Txn, r *Run) (int, Amounts) {
+func (v *view) Reserved(r *Run) (int, Amounts) {
 	if r.Status == sheaf.RunReducing {
 		if r.Reduce.Active {
 			return 1, Reservation(r.Job.Reduce.Task.Resources)
@@ -149,9 +142,7 @@ func reserved(mem *memdb.Txn, r *Run) (int, Amounts) {
 	n := r.InFlight()
 	if r.Spread != nil && n > 0 {
 		remote := func(number uint32) bool {
-			row, err := mem.First(tableNodes, byNumber, numberKey(number))
-			must(err)
-			node, _ := row.(*Node)
+			node := v.NodeByNumber(number)
 			return node != nil && node.Remote != ""
 		}
 		for _, c := range r.NodeCounts() {
@@ -159,38 +150,25 @@ func reserved(mem *memdb.Txn, r *Run) (int, Amounts) {
 				n -= int(c.Assigned)
 			}
 		}
-		eachRow(mem, tableBackups, byID, nameKey(r.ID), func(b *Backup) {
+		for b := range scan[*Backup](v, tableBackups, byID, nameKey(r.ID)) {
 			if remote(b.Node) {
 				n--
 			}
-		})
+		}
 	}
 	return n, Reservation(r.Job.Task.Resources)
 }
 
 // Used returns what the assigned executions of a namespace reserve.
-func (s *Snapshot) Used(namespace string) Amounts { return used(s.db.Txn(false), namespace) }
-
-// Used is like [Snapshot.Used], before this entry.
-func (t *Txn) Used(namespace string) Amounts { return used(t.mem, namespace) }
-
-func used(mem *memdb.Txn, namespace string) Amounts {
+func (v *view) Used(namespace string) Amounts {
 	sum := Amounts{Cores: 0, Memory: 0}
-	eachRow(mem, tableRuns, byLive, nil, func(r *Run) {
+	for r := range scan[*Run](v, tableRuns, byLive, nil) {
 		if r.Job.Namespace == namespace && (r.Reduce.Active || r.InFlight() > 0) {
-			n, need := reserved(mem, r)
+			n, need := v.Reserved(r)
 			sum.Add(need, n)
 		}
-	})
-	return sum
-}
-
-func eachRow[T any](mem *memdb.Txn, table, index string, prefix []byte, visit func(T)) {
-	it, err := mem.Get(table, index+"_prefix", prefix)
-	must(err)
-	for row := it.Next(); row != nil; row = it.Next() {
-		visit(row.(T))
 	}
+	return sum
 }
 
 // CheckTask returns an error if a single execution exceeds the limit of its namespace.

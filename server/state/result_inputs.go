@@ -74,8 +74,7 @@ func (t *Txn) Pin(r *Run) error {
 // Pinned returns the job with the results that it reads pinned, as if it were submitted now. It returns a Conflict if the log's
 // level does not allow that.
 func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
-	mem := s.db.Txn(false)
-	if _, err := resolveUploads(mem, &job); err != nil {
+	if _, err := s.resolveUploads(&job); err != nil {
 		return job, nil, err
 	}
 	var after []*Run
@@ -88,7 +87,7 @@ func (s *Snapshot) Pinned(job sheaf.Job) (sheaf.Job, []sheaf.RunID, error) {
 			after = append(after, dependency)
 		}
 	}
-	reads, err := resolveReads(mem, &job, after, level.Newest)
+	reads, err := resolveReads(s.txn(), &job, after, level.Newest)
 	if err != nil || len(reads) == 0 {
 		return job, nil, err
 	}
@@ -185,11 +184,8 @@ func checkOutput(r *Run, output string) *sheaf.Error {
 
 // Readers returns the unfinished runs that read results of other runs, by the ID of the run they read.
 func (t *Txn) Readers() map[sheaf.RunID]sheaf.RunID {
-	it, err := t.mem.Get(tableRuns, byLive+"_prefix", []byte(nil))
-	must(err)
 	var readers map[sheaf.RunID]sheaf.RunID
-	for row := it.Next(); row != nil; row = it.Next() {
-		r := row.(*Run)
+	for r := range scan[*Run](t, tableRuns, byLive, nil) {
 		for _, id := range r.Reads {
 			if readers == nil {
 				readers = map[sheaf.RunID]sheaf.RunID{}

@@ -228,10 +228,8 @@ func allReachable(r *Run, node func(uint32) *Node) bool {
 
 // ReusedBy returns a run that reused outputs of r, or nil. As long as there is one, r cannot be deleted.
 func (t *Txn) ReusedBy(r *Run) *Run {
-	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
-	must(err)
-	for row := it.Next(); row != nil; row = it.Next() {
-		if other := row.(*Run); slices.Contains(other.Reuse.Producers, r.ID) {
+	for other := range t.RunsOfJob(r.Job.Namespace, r.Job.Name) {
+		if slices.Contains(other.Reuse.Producers, r.ID) {
 			return other
 		}
 	}

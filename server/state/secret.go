@@ -31,8 +31,8 @@ func (s *Secret) Stub() sheaf.SecretStub {
 func secretKey(namespace, name string) []byte { return append(nameKey(namespace), nameKey(name)...) }
 
 // Secret returns the secret with that name, or nil.
-func (s *Snapshot) Secret(namespace, name string) *Secret {
-	return first[*Secret](s, tableSecrets, byID, secretKey(namespace, name))
+func (v *view) Secret(namespace, name string) *Secret {
+	return first[*Secret](v, tableSecrets, byID, secretKey(namespace, name))
 }
 
 // Secrets returns all secrets, by namespace and name.
@@ -63,11 +63,6 @@ func firstMissingSecret(job *sheaf.Job, names []string, find func(namespace, nam
 		}
 	}
 	return ""
-}
-
-// Secret returns a secret for reading, or nil.
-func (t *Txn) Secret(namespace, name string) *Secret {
-	return firstIn[*Secret](t, tableSecrets, byID, secretKey(namespace, name))
 }
 
 // PutSecret stores x. The caller must not change x afterwards.

@@ -38,10 +38,7 @@ type Home struct {
 }
 
 // Epoch returns the epoch of this state.
-func (s *Snapshot) Epoch() uint32 { return s.meta.Epoch }
-
-// Epoch returns the epoch of this state.
-func (t *Txn) Epoch() uint32 { return t.meta.Epoch }
+func (v *view) Epoch() uint32 { return v.meta.Epoch }
 
 // Homes returns the states of other regions on which this one relies, by region. The caller must not change the slice.
 func (s *Snapshot) Homes() []Home { return s.meta.Homes }

@@ -4,30 +4,27 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Snapshot is the state after one entry of the log. It never changes.
 type Snapshot struct {
-	db        *memdb.MemDB
-	meta      meta
+	view
 	journal   journal
 	abandoned chan struct{}
 }
 
-// Index returns the raft index of the last entry applied.
-func (s *Snapshot) Index() uint64 { return s.meta.Index }
+// Index returns the raft index of the last entry applied, or of the entry that a transaction applies.
+func (v *view) Index() uint64 { return v.meta.Index }
 
 // TimeMs returns cluster time in Unix milliseconds.
-func (s *Snapshot) TimeMs() int64 { return s.meta.TimeMs }
+func (v *view) TimeMs() int64 { return v.meta.TimeMs }
 
 // Cluster returns the cluster's identity. Its ID is empty before Bootstrap.
-func (s *Snapshot) Cluster() Cluster { return s.meta.Cluster }
+func (v *view) Cluster() Cluster { return v.meta.Cluster }
 
 // Level returns the level of the log; see package level.
-func (s *Snapshot) Level() uint32 { return s.meta.Level }
+func (v *view) Level() uint32 { return v.meta.Level }
 
 // Abandoned returns a channel that is closed when a snapshot from elsewhere replaces the whole state. Channels from earlier Watch calls do
 // not fire anymore then.
@@ -46,7 +43,7 @@ func (s *Snapshot) WatchRun(id sheaf.RunID) (*Run, <-chan struct{}) {
 }
 
 // Runs returns all runs, by ID.
-func (s *Snapshot) Runs() iter.Seq[*Run] { return scan[*Run](s, tableRuns, byID, nil) }
+func (v *view) Runs() iter.Seq[*Run] { return scan[*Run](v, tableRuns, byID, nil) }
 
 // RunsWithPrefix returns the runs whose ID begins with prefix, by ID.
 func (s *Snapshot) RunsWithPrefix(prefix string) iter.Seq[*Run] {
@@ -54,13 +51,13 @@ func (s *Snapshot) RunsWithPrefix(prefix string) iter.Seq[*Run] {
 }
 
 // RunsOfJob returns the runs of a job, oldest first.
-func (s *Snapshot) RunsOfJob(namespace, name string) iter.Seq[*Run] {
-	return scan[*Run](s, tableRuns, byJob, jobKey(namespace, name))
+func (v *view) RunsOfJob(namespace, name string) iter.Seq[*Run] {
+	return scan[*Run](v, tableRuns, byJob, jobKey(namespace, name))
 }
 
 // LatestRun returns the newest run of a job, or nil.
-func (s *Snapshot) LatestRun(namespace, name string) *Run {
-	row, err := s.db.Txn(false).Last(tableRuns, byJob+"_prefix", jobKey(namespace, name))
+func (v *view) LatestRun(namespace, name string) *Run {
+	row, err := v.txn().Last(tableRuns, byJob+"_prefix", jobKey(namespace, name))
 	must(err)
 	r, _ := row.(*Run)
 	return r
@@ -70,13 +67,13 @@ func (s *Snapshot) LatestRun(namespace, name string) *Run {
 func (s *Snapshot) LiveRuns() iter.Seq[*Run] { return scan[*Run](s, tableRuns, byLive, nil) }
 
 // Node returns the node with that ID, or nil.
-func (s *Snapshot) Node(id sheaf.NodeID) *Node {
-	return first[*Node](s, tableNodes, byID, nameKey(id))
+func (v *view) Node(id sheaf.NodeID) *Node {
+	return first[*Node](v, tableNodes, byID, nameKey(id))
 }
 
 // NodeByNumber returns the node with that number, or nil. Columns refer to nodes by number.
-func (s *Snapshot) NodeByNumber(n uint32) *Node {
-	return first[*Node](s, tableNodes, byNumber, numberKey(n))
+func (v *view) NodeByNumber(n uint32) *Node {
+	return first[*Node](v, tableNodes, byNumber, numberKey(n))
 }
 
 // Nodes returns all nodes by ID, including nodes that are down, but not the rows of regions.
@@ -91,13 +88,13 @@ func (s *Snapshot) Nodes() iter.Seq[*Node] {
 }
 
 // NodesNamed is like Nodes, for the nodes with a name.
-func (s *Snapshot) NodesNamed(name string) []*Node {
-	return slices.DeleteFunc(slices.Collect(scan[*Node](s, tableNodes, byName, nameKey(name))), func(n *Node) bool {
+func (v *view) NodesNamed(name string) []*Node {
+	return slices.DeleteFunc(slices.Collect(scan[*Node](v, tableNodes, byName, nameKey(name))), func(n *Node) bool {
 		return n.Name != name
 	})
 }
 
-func (s *Snapshot) allNodes() iter.Seq[*Node] { return scan[*Node](s, tableNodes, byID, nil) }
+func (v *view) allNodes() iter.Seq[*Node] { return scan[*Node](v, tableNodes, byID, nil) }
 
 // Backup returns the second valid attempt at a partition, or nil.
 func (s *Snapshot) Backup(run sheaf.RunID, partition int) *Backup {
@@ -110,8 +107,8 @@ func (s *Snapshot) Backups(run sheaf.RunID) iter.Seq[*Backup] {
 }
 
 // Tombstone returns the tombstone of a deleted run, or nil.
-func (s *Snapshot) Tombstone(run sheaf.RunID) *Tombstone {
-	return first[*Tombstone](s, tableTombstones, byID, nameKey(run))
+func (v *view) Tombstone(run sheaf.RunID) *Tombstone {
+	return first[*Tombstone](v, tableTombstones, byID, nameKey(run))
 }
 
 // Tombstones returns all tombstones that were not reaped yet, by ID.
@@ -134,30 +131,4 @@ func (s *Snapshot) watch(table string) <-chan struct{} {
 	it, err := s.db.Txn(false).Get(table, byID+"_prefix", []byte(nil))
 	must(err)
 	return it.WatchCh()
-}
-
-func first[T any](s *Snapshot, table, index string, key []byte) T {
-	row, err := s.db.Txn(false).First(table, index, key)
-	must(err)
-	t, _ := row.(T)
-	return t
-}
-
-func scan[T any](s *Snapshot, table, index string, prefix []byte) iter.Seq[T] {
-	return func(yield func(T) bool) {
-		it, err := s.db.Txn(false).Get(table, index+"_prefix", prefix)
-		must(err)
-		for row := it.Next(); row != nil; row = it.Next() {
-			if !yield(row.(T)) {
-				return
-			}
-		}
-	}
-}
-
-// must panics on errors of go-memdb, which only an invalid table or index name causes.
-func must(err error) {
-	if err != nil {
-		panic("state: " + err.Error())
-	}
 }

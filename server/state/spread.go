@@ -77,15 +77,10 @@ func (r *Run) ExcludesPartition(i int, n *Node) string {
 	return ""
 }
 
-// Regions returns the regions that have registered with this one, by ID, for reading.
-func (t *Txn) Regions() []*Node {
-	return slices.DeleteFunc(t.allNodes(), func(n *Node) bool { return n.Remote == "" })
-}
-
 // Regions returns the regions that have registered with this one, by ID.
-func (s *Snapshot) Regions() []*Node {
+func (v *view) Regions() []*Node {
 	var all []*Node
-	for n := range s.allNodes() {
+	for n := range v.allNodes() {
 		if n.Remote != "" {
 			all = append(all, n)
 		}

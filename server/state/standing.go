@@ -104,8 +104,8 @@ func (s *Snapshot) Describe(x *Standing) sheaf.Standing {
 }
 
 // Standing returns the standing job with that name, or nil.
-func (s *Snapshot) Standing(namespace, name string) *Standing {
-	return first[*Standing](s, tableStanding, byID, jobKey(namespace, name))
+func (v *view) Standing(namespace, name string) *Standing {
+	return first[*Standing](v, tableStanding, byID, jobKey(namespace, name))
 }
 
 // AllStanding returns all standing jobs, by namespace and name.
@@ -131,11 +131,9 @@ func (s *Snapshot) WatchStanding() <-chan struct{} { return s.watch(tableStandin
 
 // LiveRunsStartedBy returns the unfinished runs that a standing job started, in order of creation.
 func (t *Txn) LiveRunsStartedBy(x *Standing) []sheaf.RunID {
-	it, err := t.mem.Get(tableRuns, byJob+"_prefix", jobKey(x.Namespace, x.Name))
-	must(err)
 	var live []sheaf.RunID
-	for row := it.Next(); row != nil; row = it.Next() {
-		if r := row.(*Run); r.Standing != nil && !r.Status.Terminal() {
+	for r := range t.RunsOfJob(x.Namespace, x.Name) {
+		if r.Standing != nil && !r.Status.Terminal() {
 			live = append(live, r.ID)
 		}
 	}
@@ -144,11 +142,6 @@ func (t *Txn) LiveRunsStartedBy(x *Standing) []sheaf.RunID {
 
 // CountStanding returns the number of standing jobs.
 func (t *Txn) CountStanding() int { return t.count(tableStanding) }
-
-// Standing returns the standing job with that name for reading, or nil.
-func (t *Txn) Standing(namespace, name string) *Standing {
-	return firstIn[*Standing](t, tableStanding, byID, jobKey(namespace, name))
-}
 
 // PutStanding stores x. The caller must not change x afterwards.
 func (t *Txn) PutStanding(x *Standing) {
@@ -161,5 +154,5 @@ func (t *Txn) DeleteStanding(x *Standing) { must(t.mem.Delete(tableStanding, x))
 
 // StandingIn returns the standing jobs of a namespace, by name.
 func (t *Txn) StandingIn(namespace string) []*Standing {
-	return listIn[*Standing](t, tableStanding, byID, nameKey(namespace))
+	return list[*Standing](t, tableStanding, byID, nameKey(namespace))
 }

@@ -78,7 +78,7 @@ func (s *Store) reset(db *memdb.MemDB, m meta) {
 	mem := db.Txn(true)
 	must(mem.Insert(tableTouched, &lastChange{touchedSince, max(m.Index, 1)}))
 	mem.Commit()
-	old := s.now.Swap(&Snapshot{db: db.Snapshot(), meta: m, abandoned: make(chan struct{})})
+	old := s.now.Swap(&Snapshot{view: view{db: db.Snapshot(), meta: m}, abandoned: make(chan struct{})})
 	if old != nil {
 		close(old.abandoned)
 	}

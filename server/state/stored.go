@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,18 +24,18 @@ type storedUse struct {
 
 // StoredBytes returns the size of the sealed results and the uploads of a namespace.
 func (s *Snapshot) StoredBytes(namespace string) int64 {
-	return measureStored(s.db.Txn(false), namespace).total
+	return s.measureStored(namespace).total
 }
 
-func measureStored(mem *memdb.Txn, namespace string) storedUse {
+func (v *view) measureStored(namespace string) storedUse {
 	use := storedUse{packs: map[string]*Run{}}
-	eachRow(mem, tableRuns, byJob, nameKey(namespace), func(r *Run) {
+	for r := range scan[*Run](v, tableRuns, byJob, nameKey(namespace)) {
 		if r.Result.Sealed {
 			use.results += int64(r.Result.Bytes)
 		} else if r.IsPack() && r.Partitions != nil && len(r.Lost) == 0 {
 			use.packs[r.Job.Name] = r
 		}
-	})
+	}
 	use.total = use.results
 	for _, r := range use.packs {
 		use.total += int64(r.Manifest.Bytes)
@@ -46,29 +44,29 @@ func measureStored(mem *memdb.Txn, namespace string) storedUse {
 }
 
 // unusedUploads returns the size of the packs that no run or standing job refers to, and the time by which all of them expire.
-func (use storedUse) unusedUploads(mem *memdb.Txn, namespace string) (size int64, expiry time.Time) {
+func (use storedUse) unusedUploads(v *view, namespace string) (size int64, expiry time.Time) {
 	if len(use.packs) == 0 {
 		return 0, expiry
 	}
 	referenced, needed, usedMs := map[string]bool{}, map[string]bool{}, map[string]int64{}
-	eachRow(mem, tableRuns, byJob, nameKey(namespace), func(r *Run) {
+	for r := range scan[*Run](v, tableRuns, byJob, nameKey(namespace)) {
 		for _, url := range r.Job.Uploads() {
 			referenced[url] = true
 		}
-	})
-	eachRow(mem, tableUploads, byID, nil, func(u *Upload) {
+	}
+	for u := range scan[*Upload](v, tableUploads, byID, nil) {
 		if u.Namespace() != namespace {
-			return
+			continue
 		}
 		inUse := referenced[u.URL]
-		eachRow(mem, tableStanding, byID, nameKey(namespace), func(x *Standing) {
+		for x := range scan[*Standing](v, tableStanding, byID, nameKey(namespace)) {
 			inUse = inUse || bytes.Contains(x.JobJSON, []byte(u.URL))
-		})
+		}
 		for i := range u.Len() {
 			name := PackName(u.Pack(i))
 			needed[name], usedMs[name] = needed[name] || inUse, max(usedMs[name], u.UsedMs)
 		}
-	})
+	}
 	var lastMs int64
 	for name, r := range use.packs {
 		if !needed[name] {
@@ -79,21 +77,13 @@ func (use storedUse) unusedUploads(mem *memdb.Txn, namespace string) (size int64
 }
 
 // CheckStored returns an error if the limit of a namespace has no space for so many more bytes.
-func (s *Snapshot) CheckStored(namespace string, size int64) error {
-	return s.Quota(namespace).checkStored(s.db.Txn(false), namespace, size)
-}
-
-// CheckStored is like [Snapshot.CheckStored], within the transaction.
-func (t *Txn) CheckStored(namespace string, size int64) error {
-	return t.Quota(namespace).checkStored(t.mem, namespace, size)
-}
-
-func (q Quota) checkStored(mem *memdb.Txn, namespace string, size int64) error {
+func (v *view) CheckStored(namespace string, size int64) error {
+	q := v.Quota(namespace)
 	limit, ok := q.Limit[Stored]
 	if !ok {
 		return nil
 	}
-	use := measureStored(mem, namespace)
+	use := v.measureStored(namespace)
 	if use.total < limit && size <= limit-use.total {
 		return nil
 	}
@@ -107,7 +97,7 @@ func (q Quota) checkStored(mem *memdb.Txn, namespace string, size int64) error {
 		parts = append(parts, sheaf.Size(use.results).Rounded()+" in results")
 		remedies = append(remedies, "delete finished runs with `agent job delete`")
 	}
-	unused, expiry := use.unusedUploads(mem, namespace)
+	unused, expiry := use.unusedUploads(v, namespace)
 	if used := use.total - use.results - unused; used > 0 {
 		parts = append(parts, sheaf.Size(used).Rounded()+" in uploads that runs or standing jobs refer to")
 		remedies = append(remedies, "delete what refers to the uploads and wait a day")

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"iter"
 	"slices"
 	"sync/atomic"
 
@@ -14,9 +13,8 @@ import (
 // Txn is the change that one log entry makes. It belongs to one goroutine and ends with Commit or Abort. It returns
 // copies for writing; data that snapshots point to does not change.
 type Txn struct {
+	view
 	store *Store
-	mem   *memdb.Txn
-	meta  meta
 	runs  map[sheaf.RunID]*RunTxn
 	order []*RunTxn // runs in the order of first use, so that nothing depends on the order of a map
 
@@ -26,26 +24,14 @@ type Txn struct {
 
 // Begin starts the change made by the entry at index. It advances cluster time to timeMs, unless it is already later.
 func (s *Store) Begin(index uint64, timeMs int64) *Txn {
-	t := &Txn{store: s, mem: s.db.Txn(true), meta: s.Snapshot().meta, journal: s.Snapshot().journal}
+	t := &Txn{view: view{mem: s.db.Txn(true), meta: s.Snapshot().meta}, store: s, journal: s.Snapshot().journal}
 	t.meta.Index = index
 	t.meta.TimeMs = max(t.meta.TimeMs, timeMs)
 	return t
 }
 
-// Index returns the index of the entry.
-func (t *Txn) Index() uint64 { return t.meta.Index }
-
-// TimeMs returns cluster time.
-func (t *Txn) TimeMs() int64 { return t.meta.TimeMs }
-
-// Cluster returns the cluster's identity.
-func (t *Txn) Cluster() Cluster { return t.meta.Cluster }
-
 // SetCluster sets the cluster's identity.
 func (t *Txn) SetCluster(c Cluster) { t.meta.Cluster = c }
-
-// Level returns the level of the log; see package level.
-func (t *Txn) Level() uint32 { return t.meta.Level }
 
 // SetLevel sets the level of the log.
 func (t *Txn) SetLevel(l uint32) { t.meta.Level = l }
@@ -59,7 +45,7 @@ func (t *Txn) Abort() {
 	old := t.store.Snapshot()
 	m := old.meta
 	m.Index, m.TimeMs = t.meta.Index, t.meta.TimeMs
-	t.store.now.Store(&Snapshot{db: old.db, meta: m, journal: old.journal, abandoned: old.abandoned})
+	t.store.now.Store(&Snapshot{view: view{db: old.db, meta: m}, journal: old.journal, abandoned: old.abandoned})
 }
 
 // Commit makes the change the newest state and wakes its watchers.
@@ -79,7 +65,7 @@ func (t *Txn) Commit() {
 	t.changes = t.mem.Changes()
 	t.mem.Commit()
 	s := t.store
-	s.now.Store(&Snapshot{db: s.db.Snapshot(), meta: t.meta, journal: t.journal, abandoned: s.Snapshot().abandoned})
+	s.now.Store(&Snapshot{view: view{db: s.db.Snapshot(), meta: t.meta}, journal: t.journal, abandoned: s.Snapshot().abandoned})
 }
 
 // Run returns a run for writing, or nil. Further calls return the same.
@@ -87,9 +73,7 @@ func (t *Txn) Run(id sheaf.RunID) *RunTxn {
 	if r, ok := t.runs[id]; ok {
 		return r
 	}
-	row, err := t.mem.First(tableRuns, byID, nameKey(id))
-	must(err)
-	old, _ := row.(*Run)
+	old := t.Peek(id)
 	if old == nil {
 		return nil
 	}
@@ -120,37 +104,24 @@ func (t *Txn) open(r *Run) *RunTxn {
 
 // LiveRuns returns the IDs of the unfinished runs, oldest first.
 func (t *Txn) LiveRuns() []sheaf.RunID {
-	it, err := t.mem.Get(tableRuns, byLive+"_prefix", []byte(nil))
-	must(err)
-	var ids []sheaf.RunID
-	for row := it.Next(); row != nil; row = it.Next() {
-		ids = append(ids, row.(*Run).ID)
-	}
-	return ids
+	return t.runIDs(byLive, nil)
 }
 
 // WaitingRuns returns the IDs of the runs that waited for others before this entry, oldest first.
 func (t *Txn) WaitingRuns() []sheaf.RunID {
-	it, err := t.mem.Get(tableRuns, byWaits+"_prefix", []byte(nil))
-	must(err)
-	var ids []sheaf.RunID
-	for row := it.Next(); row != nil; row = it.Next() {
-		ids = append(ids, row.(*Run).ID)
+	return t.runIDs(byWaits, nil)
+}
+
+func (t *Txn) runIDs(index string, prefix []byte) (ids []sheaf.RunID) {
+	for r := range scan[*Run](t, tableRuns, index, prefix) {
+		ids = append(ids, r.ID)
 	}
 	return ids
 }
 
-// LatestRun returns the newest run of a job before this entry, for reading, or nil.
-func (t *Txn) LatestRun(namespace, name string) *Run {
-	row, err := t.mem.Last(tableRuns, byJob+"_prefix", jobKey(namespace, name))
-	must(err)
-	r, _ := row.(*Run)
-	return r
-}
-
 // Peek returns the run as it was before this entry, for reading, or nil.
 func (t *Txn) Peek(id sheaf.RunID) *Run {
-	return firstIn[*Run](t, tableRuns, byID, nameKey(id))
+	return first[*Run](t, tableRuns, byID, nameKey(id))
 }
 
 // DeleteRun removes a run and leaves the tombstone in its place.
@@ -159,7 +130,7 @@ func (t *Txn) DeleteRun(r *RunTxn, tombstone *Tombstone) {
 	for _, b := range t.Backups(r.ID) {
 		must(t.mem.Delete(tableBackups, b))
 	}
-	for _, c := range listIn[*Carryover](t, tableCarryovers, byID, nameKey(r.ID)) {
+	for _, c := range list[*Carryover](t, tableCarryovers, byID, nameKey(r.ID)) {
 		must(t.mem.Delete(tableCarryovers, c))
 	}
 	must(t.mem.Delete(tableRuns, t.Peek(r.ID)))
@@ -167,38 +138,12 @@ func (t *Txn) DeleteRun(r *RunTxn, tombstone *Tombstone) {
 	must(t.mem.Insert(tableTombstones, tombstone))
 }
 
-// Tombstone returns the tombstone of a deleted run, or nil.
-func (t *Txn) Tombstone(run sheaf.RunID) *Tombstone {
-	return firstIn[*Tombstone](t, tableTombstones, byID, nameKey(run))
-}
-
 // DeleteTombstone removes a tombstone.
 func (t *Txn) DeleteTombstone(x *Tombstone) { must(t.mem.Delete(tableTombstones, x)) }
 
-// Node returns a node for reading, or nil.
-func (t *Txn) Node(id sheaf.NodeID) *Node {
-	return firstIn[*Node](t, tableNodes, byID, nameKey(id))
-}
-
-// NodeByNumber returns a node for reading, or nil.
-func (t *Txn) NodeByNumber(number uint32) *Node {
-	return firstIn[*Node](t, tableNodes, byNumber, numberKey(number))
-}
-
 // Nodes returns all nodes by ID, without the rows of regions, for reading.
 func (t *Txn) Nodes() []*Node {
-	return slices.DeleteFunc(t.allNodes(), func(n *Node) bool { return n.Remote != "" })
-}
-
-// NodesNamed is like Nodes, for the nodes with a name.
-func (t *Txn) NodesNamed(name string) []*Node {
-	return slices.DeleteFunc(t.nodesBy(byName, nameKey(name)), func(n *Node) bool { return n.Name != name })
-}
-
-func (t *Txn) allNodes() []*Node { return t.nodesBy(byID, nil) }
-
-func (t *Txn) nodesBy(index string, prefix []byte) []*Node {
-	return listIn[*Node](t, tableNodes, index, prefix)
+	return slices.DeleteFunc(slices.Collect(t.allNodes()), func(n *Node) bool { return n.Remote != "" })
 }
 
 // PutNode stores n. The caller must not change n afterwards. A new node gets its number.
@@ -218,24 +163,14 @@ func (t *Txn) DeleteNode(n *Node) {
 	t.touch(touchedNodes)
 }
 
-// Runs returns all runs by ID, as they were before this entry, for reading.
-func (t *Txn) Runs() iter.Seq[*Run] {
-	return func(yield func(*Run) bool) {
-		it, err := t.mem.Get(tableRuns, byID+"_prefix", []byte(nil))
-		must(err)
-		for row := it.Next(); row != nil && yield(row.(*Run)); row = it.Next() {
-		}
-	}
-}
-
 // Backup returns the second valid attempt at a partition, or nil.
 func (t *Txn) Backup(run sheaf.RunID, partition uint32) *Backup {
-	return firstIn[*Backup](t, tableBackups, byID, backupKey(run, partition))
+	return first[*Backup](t, tableBackups, byID, backupKey(run, partition))
 }
 
 // Backups returns the backups of a run, by partition.
 func (t *Txn) Backups(run sheaf.RunID) []*Backup {
-	return listIn[*Backup](t, tableBackups, byID, nameKey(run))
+	return list[*Backup](t, tableBackups, byID, nameKey(run))
 }
 
 // PutBackup stores b. The caller must not change b afterwards.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/hashicorp/go-memdb"
-
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -58,10 +56,10 @@ func (s *Snapshot) Upload(url string) *Upload {
 func (s *Snapshot) Uploads() iter.Seq[*Upload] { return scan[*Upload](s, tableUploads, byID, nil) }
 
 // Uploads returns all uploads by URL, for reading.
-func (t *Txn) Uploads() []*Upload { return listIn[*Upload](t, tableUploads, byID, nil) }
+func (t *Txn) Uploads() []*Upload { return list[*Upload](t, tableUploads, byID, nil) }
 
 // AllStanding returns all standing jobs, for reading.
-func (t *Txn) AllStanding() []*Standing { return listIn[*Standing](t, tableStanding, byID, nil) }
+func (t *Txn) AllStanding() []*Standing { return list[*Standing](t, tableStanding, byID, nil) }
 
 // UseUpload stores the upload as used now.
 func (t *Txn) UseUpload(u Upload) {
@@ -73,36 +71,27 @@ func (t *Txn) UseUpload(u Upload) {
 func (t *Txn) DeleteUpload(u *Upload) { must(t.mem.Delete(tableUploads, u)) }
 
 // Pack returns the run that stores a pack and its node, or nil if the pack is lost. It prefers a node that is up.
-func (s *Snapshot) Pack(namespace string, digest []byte) (*Run, *Node) {
-	return findPack(s.db.Txn(false), namespace, digest)
-}
-
-// HasPack reports whether the pack is stored and not known to be lost.
-func (t *Txn) HasPack(namespace string, digest []byte) bool {
-	r, _ := findPack(t.mem, namespace, digest)
-	return r != nil
-}
-
-func findPack(mem *memdb.Txn, namespace string, digest []byte) (run *Run, node *Node) {
-	it, err := mem.Get(tableRuns, byJob+"_prefix", jobKey(namespace, PackName(digest)))
-	must(err)
-	for row := it.Next(); row != nil; row = it.Next() {
-		r := row.(*Run)
+func (v *view) Pack(namespace string, digest []byte) (run *Run, node *Node) {
+	for r := range v.RunsOfJob(namespace, PackName(digest)) {
 		if r.Partitions == nil || len(r.Lost) > 0 {
 			continue
 		}
-		found, err := mem.First(tableNodes, byNumber, numberKey(r.Partitions.Row(0).Node))
-		must(err)
-		if n, _ := found.(*Node); n != nil && (node == nil || n.Status == sheaf.NodeReady) {
+		if n := v.NodeByNumber(r.Partitions.Row(0).Node); n != nil && (node == nil || n.Status == sheaf.NodeReady) {
 			run, node = r, n
 		}
 	}
 	return run, node
 }
 
+// HasPack reports whether the pack is stored and not known to be lost.
+func (v *view) HasPack(namespace string, digest []byte) bool {
+	r, _ := v.Pack(namespace, digest)
+	return r != nil
+}
+
 // UseUploads records that a job refers to its uploads. The error names one that it cannot read.
 func (t *Txn) UseUploads(job *sheaf.Job) error {
-	uploads, err := resolveUploads(t.mem, job)
+	uploads, err := t.resolveUploads(job)
 	for _, u := range uploads {
 		t.UseUpload(*u)
 	}
@@ -110,22 +99,20 @@ func (t *Txn) UseUploads(job *sheaf.Job) error {
 }
 
 // resolveUploads returns the uploads of a job. Its error is the same whether or not another namespace has an upload.
-func resolveUploads(mem *memdb.Txn, job *sheaf.Job) ([]*Upload, error) {
+func (v *view) resolveUploads(job *sheaf.Job) ([]*Upload, error) {
 	var uploads []*Upload
 	for _, url := range job.Uploads() {
 		if namespace, _, _ := sheaf.CutUpload(url); namespace != job.Namespace {
 			return nil, sheaf.Invalid.Errorf("a job of namespace %q cannot read an upload of namespace %q", job.Namespace, namespace).
 				WithField("source").WithHintf("upload the files with -namespace %s", job.Namespace)
 		}
-		row, err := mem.First(tableUploads, byID, nameKey(url))
-		must(err)
-		u, _ := row.(*Upload)
+		u := first[*Upload](v, tableUploads, byID, nameKey(url))
 		if u == nil {
 			return nil, sheaf.Invalid.Errorf("this region has no %s: it has expired, or belongs to another region", url).
 				WithField("source").WithHint("upload the files again, to the region that runs the job")
 		}
 		for i := range u.Len() {
-			if r, _ := findPack(mem, job.Namespace, u.Pack(i)); r == nil {
+			if !v.HasPack(job.Namespace, u.Pack(i)) {
 				return nil, sheaf.Invalid.Errorf("%s is lost", url).WithField("source").WithHint(sheaf.HintUploadAgain)
 			}
 		}

@@ -97,7 +97,7 @@ func (t *Txn) addDailyUsage(r *RunTxn) {
 // addStoredUsage adds the stored sum with the same key to u, and reports whether there is one.
 func (t *Txn) addStoredUsage(u *DailyUsage) bool {
 	key, _ := u.key()
-	old := firstIn[*DailyUsage](t, tableUsage, byID, key)
+	old := first[*DailyUsage](t, tableUsage, byID, key)
 	if old != nil {
 		u.Totals.Add(old.Totals)
 	}
@@ -108,7 +108,7 @@ func (t *Txn) addStoredUsage(u *DailyUsage) bool {
 func (t *Txn) foldOldestDay() {
 	it, err := t.mem.LowerBound(tableUsage, byID, dayKey(EarlierDays+1))
 	must(err)
-	for _, old := range listIn[*DailyUsage](t, tableUsage, byID, dayKey(it.Next().(*DailyUsage).Day)) {
+	for _, old := range list[*DailyUsage](t, tableUsage, byID, dayKey(it.Next().(*DailyUsage).Day)) {
 		u := &DailyUsage{EarlierDays, old.Namespace, sheaf.OtherSubmitters, old.Totals}
 		t.addStoredUsage(u)
 		must(t.mem.Insert(tableUsage, u))
