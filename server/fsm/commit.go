@@ -93,13 +93,13 @@ func (s *step) commitOne(b *batch, i int) wire.Verdict {
 	}
 	if row.State != sheaf.PartitionAssigned && row.Attempt == attempt && row.State != sheaf.PartitionSucceeded &&
 		outcome == sheaf.OutcomeFailed && row.Failures > 0 {
-		if faultDoubleCount {
+		if PlantedFault == faultDoubleCount {
 			row.Failures++
 			t.Set(p, row)
 		}
 		return wire.Verdict_VERDICT_RECORDED // this failure is on record already; the answer was lost
 	}
-	if !s.valid(r, row, p, attempt, b.node) && !(faultNoFence && b.node != nil && outcome == sheaf.OutcomeSucceeded) {
+	if !s.valid(r, row, p, attempt, b.node) && !(PlantedFault == faultNoFence && b.node != nil && outcome == sheaf.OutcomeSucceeded) {
 		return invalidVerdict(r)
 	}
 	if !b.currentSession {

@@ -59,7 +59,7 @@ func (s *step) reserveQuota(r *state.RunTxn, n *state.Node) func() bool {
 		return func() bool { return true }
 	}
 	used := s.quotaUsed[namespace]
-	if used == nil || faultStaleQuota {
+	if used == nil || PlantedFault == faultStaleQuota {
 		if s.quotaUsed == nil {
 			s.quotaUsed = map[string]state.Amounts{}
 		}

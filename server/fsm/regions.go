@@ -355,7 +355,7 @@ func (s *step) removeRegion(c *RemoveRegion) error {
 
 // nextAttempt returns the number of the next attempt at a partition.
 func (s *step) nextAttempt(r *state.RunTxn, fence uint32) uint32 {
-	if r.Spread != nil && !faultNoEpoch {
+	if r.Spread != nil && PlantedFault != faultNoEpoch {
 		fence = max(fence, s.Epoch()*epochAttempts)
 	}
 	return fence + 1

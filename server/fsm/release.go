@@ -21,7 +21,7 @@ func (s *step) release(c *Release) error {
 		n.Joined, n.NewBoot = true, false
 		s.PutNode(&n)
 	}
-	if !faultLostRelease {
+	if PlantedFault != faultLostRelease {
 		for _, e := range c.Free {
 			s.endExecutions(e, old, endFree{})
 		}

@@ -111,7 +111,7 @@ func (s *step) acceptHome(c *Share) error {
 		s.SetHome(current)
 		return nil
 	}
-	if accepted != current && !faultNoEpoch {
+	if accepted != current && PlantedFault != faultNoEpoch {
 		reason := "it continues from a restored snapshot"
 		if accepted.Cluster != current.Cluster {
 			reason = "it is another cluster than before"

@@ -64,7 +64,7 @@ func (b *batch) needsPush(i int) bool {
 	if b.Executor != "" {
 		return !b.holder.CanHold()
 	}
-	if b.node.Transient == nil || b.Kind == wire.Kind_KIND_SPLIT || faultNoPush {
+	if b.node.Transient == nil || b.Kind == wire.Kind_KIND_SPLIT || PlantedFault == faultNoPush {
 		return false
 	}
 	outcome := sheaf.Outcome(b.Outcome[i])

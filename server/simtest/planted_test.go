@@ -9,16 +9,18 @@ import (
 // TestPlantedFaultsAreFound runs the simulation with bugs planted in the state machine, and expects it to fail:
 // otherwise its success would prove nothing.
 func TestPlantedFaultsAreFound(t *testing.T) {
-	for _, c := range []struct{ tag, finding string }{
-		{"planted_nofence", "may not commit"},
-		{"planted_doublecount", "different ones were reported"},
-		{"planted_nopush", "counts before a lasting client has it"},
-		{"planted_stalequota", "exceeds its limit"},
-		{"planted_lostrelease", "after 300 s without faults"},
+	for _, c := range []struct{ fault, finding string }{
+		{"nofence", "may not commit"},
+		{"doublecount", "different ones were reported"},
+		{"nopush", "counts before a lasting client has it"},
+		{"stalequota", "exceeds its limit"},
+		{"lostrelease", "after 300 s without faults"},
 	} {
-		t.Run(c.tag, func(t *testing.T) {
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$",
-				"-seeds", "200", ".").CombinedOutput()
+		t.Run(c.fault, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", "planted", "-count=1",
+				"-run", "^TestSeeds$", "-seeds", "200", ".")
+			cmd.Env = append(cmd.Environ(), "SHEAF_PLANTED_FAULT="+c.fault)
+			out, err := cmd.CombinedOutput()
 			if err == nil {
 				t.Fatalf("got no violation in 200 seeds, want one:\n%s", out)
 			}

@@ -327,7 +327,7 @@ func (l *leader) checkSilentRegions(r *state.Run) {
 		c := &fsm.RegionSilent{Run: string(r.ID), Region: x.Name}
 		if n := l.snap().Node(sheaf.RegionNode(x.Name)); n != nil {
 			since, away := l.disconnectedAt[n.Remote]
-			if faultEarly {
+			if fsm.PlantedFault == faultEarly {
 				since = l.w.contact[pair(l.name, n.Remote)]
 			}
 			if !away || l.w.now-since < graceMs {
@@ -362,3 +362,6 @@ func (l *leader) blockRegion(region string) {
 		})
 	}
 }
+
+// faultEarly is a planted fault: the silence of a region counts from its last message, even if no leader tried to reach it since.
+const faultEarly = "early"

@@ -76,14 +76,16 @@ func TestFormerFailures(t *testing.T) {
 // TestPlantedFaultsAreFound runs the simulation with planted faults, and expects it to fail. Some take many seeds, so it
 // begins shortly before one that finds them.
 func TestPlantedFaultsAreFound(t *testing.T) {
-	for _, c := range []struct{ tag, from, finding string }{
-		{"planted_nofence", "420", "its home has committed"},
-		{"planted_noepoch", "75", "without faults"},
-		{"planted_early", "0", "counts as silent"},
+	for _, c := range []struct{ fault, from, finding string }{
+		{"nofence", "420", "its home has committed"},
+		{"noepoch", "75", "without faults"},
+		{"early", "0", "counts as silent"},
 	} {
-		t.Run(c.tag, func(t *testing.T) {
-			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", c.tag, "-run", "^TestSeeds$",
-				"-from", c.from, "-seeds", "300", ".").CombinedOutput()
+		t.Run(c.fault, func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-ldflags=-w", "-tags", "planted", "-count=1",
+				"-run", "^TestSeeds$", "-from", c.from, "-seeds", "300", ".")
+			cmd.Env = append(cmd.Environ(), "SHEAF_PLANTED_FAULT="+c.fault)
+			out, err := cmd.CombinedOutput()
 			if err == nil {
 				t.Fatalf("got no violation in 300 seeds, want one:\n%s", out)
 			}
