@@ -3,9 +3,10 @@ package jobspec
 import (
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -45,7 +46,7 @@ const (
 // intRange is the range of an integer argument.
 type intRange struct{ min, max int64 }
 
-func (s intRange) String() string { return formatThousands(s.min) + " to " + formatThousands(s.max) }
+func (s intRange) String() string { return humanize.Comma(s.min) + " to " + humanize.Comma(s.max) }
 
 // intRanges has the range of every integer argument, by its JSON path without indexes. Decoders and rules use the same
 // row.
@@ -121,16 +122,4 @@ func withoutIndexes(path string) string {
 		}
 		path = path[:i] + path[j+1:]
 	}
-}
-
-// formatThousands formats n with commas between groups of digits.
-func formatThousands(n int64) string {
-	if n < 0 {
-		return "-" + formatThousands(-n)
-	}
-	s := strconv.FormatInt(n, 10)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -51,8 +53,8 @@ func validate(job *sheaf.Job, drivers map[string]sheaf.ConfigSchema, allowUnread
 	if b, err := json.Marshal(withoutRowValues(job)); err != nil {
 		c.fail("", "the job has no JSON form", "", "remove values that are neither strings nor numbers")
 	} else if len(b) > MaxJob {
-		c.fail("", fmt.Sprintf("the job is %s bytes long in its JSON form", formatThousands(int64(len(b)))),
-			formatThousands(MaxJob)+" bytes",
+		c.fail("", fmt.Sprintf("the job is %s bytes long in its JSON form", humanize.Comma(int64(len(b)))),
+			humanize.Comma(MaxJob)+" bytes",
 			"move long scripts and lists into files and name these as inputs")
 	}
 	slices.SortStableFunc(c.errs, func(a, b *sheaf.Error) int {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -32,8 +34,8 @@ func (c *checker) execLimits(path string, t *sheaf.Task) {
 		}
 		total += len(s) + execOverhead
 		if len(s) > maxExecString {
-			c.fail(path, fmt.Sprintf("%s is %s bytes long, more than Linux passes to a program", kind, formatThousands(int64(len(s)))),
-				formatThousands(maxExecString)+" bytes", "put the text into a file and read that as an input")
+			c.fail(path, fmt.Sprintf("%s is %s bytes long, more than Linux passes to a program", kind, humanize.Comma(int64(len(s)))),
+				humanize.Comma(maxExecString)+" bytes", "put the text into a file and read that as an input")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(t.Config)) {
@@ -54,7 +56,7 @@ func (c *checker) execLimits(path string, t *sheaf.Task) {
 	}
 	if total > maxExecTotal {
 		c.fail(path, fmt.Sprintf("the arguments and variables take %s bytes, more than Linux passes to a program",
-			formatThousands(int64(total))),
-			formatThousands(maxExecTotal)+" bytes", "put them into a file and read that as an input")
+			humanize.Comma(int64(total))),
+			humanize.Comma(maxExecTotal)+" bytes", "put them into a file and read that as an input")
 	}
 }

@@ -3,6 +3,8 @@ package jobspec
 import (
 	"fmt"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -49,7 +51,7 @@ func (c *checker) failure(f *sheaf.Failure) {
 
 func (c *checker) threshold(path, name string, t sheaf.Threshold) {
 	if t.Count < 0 || t.Count > sheaf.MaxPartitions || t.Percent < 0 || t.Percent > 100 {
-		c.fail(path, fmt.Sprintf("%s is %s", name, t), fmt.Sprintf("0 to %s, or 0%% to 100%%", formatThousands(sheaf.MaxPartitions)),
+		c.fail(path, fmt.Sprintf("%s is %s", name, t), fmt.Sprintf("0 to %s, or 0%% to 100%%", humanize.Comma(sheaf.MaxPartitions)),
 			`write a whole number of partitions, or a share such as "1%"`)
 	}
 }

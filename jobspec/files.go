@@ -13,6 +13,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -85,7 +87,7 @@ func (b *block) rawStringArg(name string) (string, bool) {
 
 func (c *checker) files(field string, files []sheaf.JobFile) {
 	if len(files) > MaxFiles {
-		c.fail(field, fmt.Sprintf("the task has %s files", formatThousands(int64(len(files)))), formatThousands(MaxFiles),
+		c.fail(field, fmt.Sprintf("the task has %s files", humanize.Comma(int64(len(files)))), humanize.Comma(MaxFiles),
 			"pack them into an archive, or make their directory an input")
 		return
 	}
@@ -165,10 +167,10 @@ func checkFileSizes(files []FileSize, limit int64) error {
 	sorted := slices.SortedStableFunc(slices.Values(files), func(a, b FileSize) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	var largest []string
 	for _, f := range sorted[:min(named, len(sorted))] {
-		largest = append(largest, fmt.Sprintf("%s with %s", quoted(f.Path), formatThousands(f.Bytes)))
+		largest = append(largest, fmt.Sprintf("%s with %s", quoted(f.Path), humanize.Comma(f.Bytes)))
 	}
 	return sheaf.Invalid.Errorf("the files that travel with the job have %s bytes, the largest of them %s",
-		formatThousands(total), strings.Join(largest, ", ")).WithLimit(formatThousands(limit) + " bytes in all").
+		humanize.Comma(total), strings.Join(largest, ", ")).WithLimit(humanize.Comma(limit) + " bytes in all").
 		WithHint("make large files an input, as in -upload -input ./data:/in")
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -48,7 +50,7 @@ func (c *checker) setup(path string, t *sheaf.Task) {
 	case strings.IndexByte(s.Command, 0) >= 0:
 		c.fail(path+".command", "the command of setup contains a NUL byte", "", "remove it")
 	case len(s.Command) > maxSetupCommand:
-		c.fail(path+".command", "the command of setup is too long", formatThousands(maxSetupCommand)+" bytes",
+		c.fail(path+".command", "the command of setup is too long", humanize.Comma(maxSetupCommand)+" bytes",
 			"put it into a script, and add that to files")
 	case relative && !strings.ContainsAny(name, "\t\n;&|<>()$`\\\"'*?[") && !s.Uses(name):
 		c.fail(path+".command", fmt.Sprintf("setup runs %s, which is not among its files", quoted(program)), "",
@@ -57,7 +59,7 @@ func (c *checker) setup(path string, t *sheaf.Task) {
 		c.setupScript(path+".command", t, name)
 	}
 	if len(s.Files) > MaxFiles {
-		c.fail(path+".files", fmt.Sprintf("setup has %s files", formatThousands(int64(len(s.Files)))), formatThousands(MaxFiles),
+		c.fail(path+".files", fmt.Sprintf("setup has %s files", humanize.Comma(int64(len(s.Files)))), humanize.Comma(MaxFiles),
 			"pack them into an archive")
 		return
 	}

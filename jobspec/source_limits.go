@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
@@ -30,8 +32,8 @@ func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 		return nil, Diagnostics{{File: name, Problem: p}}
 	}
 	if len(data) > maxJSON || len(data)-base64LiteralBytes(data) > limit {
-		return reject(sheaf.TooLarge.Errorf("%s is %s bytes long", kind, formatThousands(int64(len(data)))).
-			WithLimit(formatThousands(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
+		return reject(sheaf.TooLarge.Errorf("%s is %s bytes long", kind, humanize.Comma(int64(len(data)))).
+			WithLimit(humanize.Comma(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
 		return reject(sheaf.Invalid.New(kind + " is empty").WithHint(`begin with job "NAME" { … }; "agent job init" writes an example`))
@@ -210,7 +212,7 @@ func checkVariables(opts Options) Diagnostics {
 	}
 	if total > maxVariables {
 		ds = append(ds, Diagnostic{File: "-var", Problem: sheaf.TooLarge.New("the values of variables are too large").
-			WithLimit(formatThousands(maxVariables) + " bytes")})
+			WithLimit(humanize.Comma(maxVariables) + " bytes")})
 	}
 	return ds
 }

@@ -3,6 +3,8 @@ package jobspec
 import (
 	"slices"
 	"strings"
+
+	"github.com/agext/levenshtein"
 )
 
 // Nearest returns the known name that was probably meant, or "" if none is similar: at most a third of the letters may
@@ -16,32 +18,11 @@ func Nearest(name string, known []string) string {
 		if strings.EqualFold(k, name) {
 			return k
 		}
-		if d := editDistance(name, k); d < bestDistance || d == bestDistance && best == "" && len(name) > 2 {
+		if d := levenshtein.Distance(name, k, nil); d < bestDistance || d == bestDistance && best == "" && len(name) > 2 {
 			best, bestDistance = k, d
 		}
 	}
 	return best
-}
-
-// editDistance returns the number of letters to insert, delete or replace (Levenshtein).
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := diagonal
-			if a[i] != b[j] {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }
 
 // didYouMean returns a hint with the most similar known name, or with all of them.
