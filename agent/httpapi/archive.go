@@ -67,7 +67,7 @@ func (z *resultArchive) add(ctx context.Context, output, dir string) error {
 	}
 	var file sheaf.File
 	var content io.Writer
-	return outputs.FindFiles(&pieceReader{recv: stream.Recv, node: node}, output, dir, outputs.FileVisitor{
+	return outputs.FindFiles(readPieces(node, stream.Recv), output, dir, outputs.FileVisitor{
 		File: func(f sheaf.File) (err error) {
 			file = f
 			z.files++

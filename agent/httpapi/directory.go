@@ -61,7 +61,7 @@ func (a *API) listDirectory(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	if err := outputs.ScanSizes(&pieceReader{recv: stream.Recv, node: node}, page.add); err != nil {
+	if err := outputs.ScanSizes(readPieces(node, stream.Recv), page.add); err != nil {
 		return nil, withLossHint(run, err)
 	}
 	if page.next != "" {

@@ -36,7 +36,7 @@ func (a *API) mergedFile(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	var file *sheaf.File
 	body := &startedWriter{to: w}
-	err = outputs.FindFiles(&pieceReader{recv: stream.Recv, node: node}, output, path, outputs.FileVisitor{
+	err = outputs.FindFiles(readPieces(node, stream.Recv), output, path, outputs.FileVisitor{
 		File: func(f sheaf.File) error {
 			if f.Path != path || f.Link != "" {
 				return missing
@@ -83,10 +83,7 @@ func (a *API) copyPart(ctx context.Context, w io.Writer, snap *state.Snapshot, r
 			Offset: uint64(offset),
 			Length: uint64(length),
 		})
-		return io.NopCloser(&pieceReader{node: p.Node, recv: func() (*wire.ResultPiece, error) {
-			piece, err := stream.Recv()
-			return &wire.ResultPiece{Data: piece.GetData()}, err
-		}}), nodeError(p.Node, err)
+		return io.NopCloser(readPieces(p.Node, stream.Recv)), nodeError(p.Node, err)
 	})
 	if err != nil {
 		return err

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
@@ -71,7 +70,7 @@ func (a *API) provenance(w http.ResponseWriter, r *http.Request, in *struct {
 	if err != nil {
 		return err
 	}
-	manifest := &pieceReader{recv: stream.Recv, node: node}
+	manifest := readPieces(node, stream.Recv)
 	if err := outputs.FindFiles(manifest, o.file.Output, o.file.Path, outputs.FileVisitor{File: o.addFile, Part: o.addPart}); err != nil {
 		return withLossHint(run, err)
 	}
@@ -289,28 +288,4 @@ func (o *provenanceBuilder) complete(p *api.ProvenancePart) {
 	if current := o.snap.Partition(o.run, p.Partition); current.Attempt == p.Attempt {
 		p.MadeBy, p.Started, p.Ended = current.MadeBy, current.Started, current.Ended
 	}
-}
-
-// pieceReader reads the manifest that a node streams.
-type pieceReader struct {
-	recv func() (*wire.ResultPiece, error)
-	node sheaf.NodeID
-	rest []byte
-}
-
-// Read implements io.Reader.
-func (r *pieceReader) Read(b []byte) (int, error) {
-	for len(r.rest) == 0 {
-		p, err := r.recv()
-		if err != nil {
-			if nodeErr := nodeError(r.node, err); nodeErr != nil {
-				return 0, nodeErr
-			}
-			return 0, io.EOF
-		}
-		r.rest = p.GetData()
-	}
-	n := copy(b, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
 }

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -100,6 +102,14 @@ func (l *ndjsonWriter) finish(err error) error {
 func toStreamError(err error) api.StreamError {
 	p := toProblem(err)
 	return api.StreamError{Error: &sheaf.Error{Class: p.Code, Msg: p.Detail, Field: p.Field, Limit: p.Limit, Hint: p.Hint}}
+}
+
+// readPieces returns a reader of the data that a node streams.
+func readPieces[P interface{ GetData() []byte }](node sheaf.NodeID, recv func() (P, error)) io.Reader {
+	return wire.NewDataReader(func() ([]byte, error) {
+		piece, err := recv()
+		return piece.GetData(), cmp.Or(nodeError(node, err), err)
+	})
 }
 
 // nodeError converts a node's gRPC error to a sheaf.Error.

@@ -55,27 +55,17 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 		done()
 		return nil, err
 	}
-	return &remoteFile{recv: stream.Recv, release: func() { cancel(); done() }}, nil
+	content := wire.NewDataReader(func() ([]byte, error) {
+		piece, err := stream.Recv()
+		return piece.GetData(), err
+	})
+	return &remoteFile{Reader: content, release: func() { cancel(); done() }}, nil
 }
 
 // remoteFile reads a file from another node.
 type remoteFile struct {
-	recv    func() (*wire.FilePiece, error)
+	io.Reader
 	release func()
-	rest    []byte
-}
-
-func (r *remoteFile) Read(b []byte) (int, error) {
-	for len(r.rest) == 0 {
-		p, err := r.recv()
-		if err != nil {
-			return 0, err
-		}
-		r.rest = p.GetData()
-	}
-	n := copy(b, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
 }
 
 func (r *remoteFile) Close() error {

@@ -80,7 +80,7 @@ func (c *Checkpoint) manifest(ctx context.Context) ([]byte, error) {
 // remoteFile returns the content of a file on another node. The first read requests it.
 func remoteFile(ctx context.Context, peer wire.NodesClient, run string, k store.Key, f sheaf.File) io.Reader {
 	var stream wire.Nodes_ReadFileClient
-	return &messageReader{next: func() (_ []byte, err error) {
+	return wire.NewDataReader(func() (_ []byte, err error) {
 		if stream == nil {
 			req := &wire.ReadFileRequest{Run: run, Partition: uint32(k.Partition), Attempt: k.Attempt, Output: f.Output,
 				Path: []byte(f.Path)}
@@ -90,5 +90,5 @@ func remoteFile(ctx context.Context, peer wire.NodesClient, run string, k store.
 		}
 		p, err := stream.Recv()
 		return p.GetData(), err
-	}}
+	})
 }

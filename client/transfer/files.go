@@ -93,21 +93,3 @@ func createFile(root *os.Root, f sheaf.File, from io.Reader) error {
 	}
 	return errors.Join(w.Flush(), to.Chmod(os.FileMode(f.Mode)&0o777), to.Close())
 }
-
-// messageReader reads the data of a stream's messages. next returns that of the next message.
-type messageReader struct {
-	next func() ([]byte, error)
-	rest []byte
-}
-
-// Read implements io.Reader.
-func (r *messageReader) Read(b []byte) (n int, err error) {
-	for len(r.rest) == 0 {
-		if r.rest, err = r.next(); err != nil {
-			return 0, err
-		}
-	}
-	n = copy(b, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
-}

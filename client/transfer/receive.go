@@ -46,7 +46,7 @@ func (r *Receiver) Receive(to *store.Store) (written []bool, err error) {
 	if r.run, err = to.Run(sheaf.RunID(r.Results.Run)); err != nil {
 		return nil, err
 	}
-	r.in = bufio.NewReader(&messageReader{next: func() ([]byte, error) {
+	r.in = bufio.NewReader(wire.NewDataReader(func() ([]byte, error) {
 		m, err := r.Next()
 		if errors.Is(err, io.EOF) { // the format says where the data ends
 			err = sheaf.Unavailable.New("the push ended early")
@@ -55,7 +55,7 @@ func (r *Receiver) Receive(to *store.Store) (written []bool, err error) {
 			r.traced = m
 		}
 		return m.GetData(), err
-	}})
+	}))
 	keys := r.Keys()
 	for i, k := range keys {
 		var wrote bool
