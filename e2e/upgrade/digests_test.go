@@ -16,6 +16,8 @@ import (
 type digestChecker struct {
 	c       *cluster
 	mayRise atomic.Bool
+	// halting is a server that will exit at an entry. Until then, it may report that entry's index without its effect.
+	halting atomic.Pointer[harness.Agent]
 
 	mu       sync.Mutex
 	seen     map[uint64]map[string]string // index, server, digest
@@ -37,7 +39,7 @@ func watchDigests(t *testing.T, c *cluster) *digestChecker {
 					return
 				case <-time.After(50 * time.Millisecond):
 				}
-				if !s.Running() {
+				if !s.Running() || s == d.halting.Load() {
 					continue
 				}
 				if st, err := harness.Probe(s.API.State); err == nil {

@@ -215,6 +215,7 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 		l, err := harness.Probe(stale.Levels)
 		return err == nil && l.Level == level.Newest
 	})
+	u.halting.Store(down)
 	down.Binary = u.from.agent
 	down.Spawn()
 	select {
@@ -225,6 +226,7 @@ func (u *rollingUpgrade) raiseLevelWhileDown(down, last *harness.Agent) {
 	if output := down.Process().Tail(); !strings.Contains(output, "start a newer one") {
 		u.t.Errorf("got log\n%s\nwant the reason why the earlier release exits", output)
 	}
+	u.halting.Store(nil)
 	u.restart(down, harness.Binary)
 	u.checkStable()
 }
@@ -247,15 +249,17 @@ func (u *rollingUpgrade) checkDowngrade(s *harness.Agent) {
 func (u *rollingUpgrade) upgradeClients(halfway func()) {
 	u.t.Helper()
 	u.restart(u.Clients[0], harness.Binary)
-	halfway()
-	u.drain(u.Clients[0])
-	u.drain(u.Clients[1])
-	if harness.Long {
+	if harness.Long { // before halfway: releases without transient clients cannot read the records of their results
+		u.drain(u.Clients[0])
+		u.drain(u.Clients[1])
 		u.checkStable()
 		u.restart(u.Clients[0], u.from.agent)
 		u.checkStable()
 		u.restart(u.Clients[0], harness.Binary)
 	}
+	halfway()
+	u.drain(u.Clients[0])
+	u.drain(u.Clients[1])
 	u.restart(u.Clients[1], harness.Binary)
 }
 
