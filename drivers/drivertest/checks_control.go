@@ -158,6 +158,7 @@ func wantNeighborAlive(t *testing.T, b *fixture, neighbor string) {
 
 func testUsage(t *testing.T, b *fixture) {
 	const mib = 24
+	b = open(t, b.Subject, t.TempDir()) // the first task must not follow those of other checks, whose peak may hide its own
 	first := b.succeed(t, b.start(t, "exit", "0")).Exited
 	x := b.succeed(t, b.start(t, "grow", fmt.Sprint(mib))).Exited
 	if got := x.GetPeakMemoryBytes(); got < mib<<20 || got > b.Memory*2 {
