@@ -11,21 +11,21 @@ import (
 	"testing"
 )
 
-// testedPackages are the packages whose tests depend on the kernel, on systemd or on containerd. Tests in skip name
-// an address outside the machine.
+// testedPackages are the packages whose tests depend on the kernel, on systemd or on containerd. skip is a pattern for
+// those of their tests that cannot run in the machine.
 var testedPackages = []struct{ pkg, skip string }{
 	{"drivers/cgroup", ""},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
-	{"drivers/trace", ""},
-	{"drivers/wasm", "TestPrepareRejectsLocations"},
+	{"drivers/trace", "TestGaps/100,000"},           // an emulated processor takes milliseconds for each traced call
+	{"drivers/wasm", "TestPrepareRejectsLocations"}, // it names an address outside the machine
 }
 
 // TestPackages runs the tests of packages in the machine.
 func TestPackages(t *testing.T) {
 	m := startMachine(t)
 	for _, p := range testedPackages {
-		t.Run(p.pkg, func(t *testing.T) { (&node{t, m}).testPackage(p.pkg, "-test.skip", "^("+p.skip+")$") })
+		t.Run(p.pkg, func(t *testing.T) { (&node{t, m}).testPackage(p.pkg, "-test.skip", p.skip) })
 	}
 }
 
