@@ -60,7 +60,8 @@ func offersTheUnitsLimits(n *node) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	if r := nodes[0].Resources; r.Memory > 1<<30 || r.CPU != int(1.5*processor) {
+	machineMHz := int(2 * processor) // the node rounds this sum down first
+	if r := nodes[0].Resources; r.Memory > 1<<30 || r.CPU != machineMHz*3/4 {
 		n.t.Errorf("got %v of memory and %d MHz, want at most 1 GiB, and 1.5 CPUs of %v MHz", r.Memory, r.CPU, processor)
 	}
 }
