@@ -62,7 +62,9 @@ func TestNoTaskOutlivesLocalRun(t *testing.T) {
 				if err := syscall.Kill(-cmd.Process.Pid, signal); err != nil {
 					t.Fatal(err)
 				}
-				_ = cmd.Wait() // it fails
+				if err := cmd.Wait(); err == nil {
+					t.Error("got a run that has succeeded, want it to end at the signal")
+				}
 				for field := range strings.FieldsSeq(string(pids)) {
 					pid, _ := strconv.Atoi(field)
 					if !harness.Eventually(harness.Timeout, func() bool { return !isAlive(pid) }) {

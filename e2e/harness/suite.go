@@ -15,7 +15,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -58,6 +60,9 @@ func (s Suite) Main(m *testing.M) {
 	flag.BoolVar(&detectRaces, "agent-race", false, "build the agent with the race detector")
 	flag.Parse()
 	probeTimeout = cmp.Or(s.ProbeTimeout, probeTimeout)
+	if signal.Ignored(syscall.SIGHUP) { // under nohup. Children would inherit that, but they do not inherit a handler
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	code, err := s.run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
