@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/sheaf-run/agent/e2e/sshtest"
 )
@@ -70,13 +71,15 @@ func (s shellBench) hostCache(ctx context.Context, network *sshtest.Network) err
 		sent() { awk '$1 == "h1:" { printf "%%.0f\n", $10 }' /proc/net/dev; }
 		search; sent; search; sent`, s.scaled(sshDatabaseBytes)))
 	network.Enter(cmd)
-	out, err := cmd.CombinedOutput()
+	var stderr strings.Builder // a slow upload shows its progress there
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	var before, after float64
 	if err == nil {
 		_, err = fmt.Sscan(string(out), &before, &after)
 	}
 	if err != nil {
-		return fmt.Errorf("-host-cache: %w: %s", err, tail(string(out)))
+		return fmt.Errorf("-host-cache: %w: %s", err, tail(stderr.String()))
 	}
 	s.add(Figure{Key: "ssh.cache", Name: "-host-cache: sent by a second command with a database of 1 GiB", Value: (after - before) / 1e6,
 		Unit: "MB", Target: 1, AtMost: true})
