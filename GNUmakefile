@@ -184,7 +184,7 @@ upgrade-test: system-packages ## upgrade clusters of each release in every order
 
 CONTAINERDS := $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd
 
-vm-test: $(CONTAINERDS) ## test the package, its unit and the drivers in a virtual machine with cgroup v2; takes minutes
+vm-test: $(CONTAINERDS) ## test the package, its unit and the drivers in a virtual machine with cgroup v2; takes about an hour
 	@./e2e/vm/install-packages
 	$(MAKE) packages ARCHS=amd64 FORMATS=deb
 	$(GO) test -tags $(TAGS),vm -timeout 2h -count 1 -v ./e2e/vm
@@ -196,7 +196,7 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 bench-peers: ## install the Debian packages that make bench compares with
 	@./e2e/bench/install-peers
 
-bench: build bench-peers ## measure performance against targets, limits and peers; takes minutes
+bench: build bench-peers ## measure performance against targets, limits and peers; takes up to an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
 	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,rate,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,placement,files,containers,tails
 
