@@ -66,7 +66,7 @@ func (t *slot) background(e *execution, c *child) []int {
 			return err == nil && id != session || pid == os.Getpid()
 		})
 	}
-	return t.orphans.find(func(orphan int) []int {
+	return t.orphans.find(session, func(orphan int) []int {
 		switch startTime := statField(orphan, statStartTime); {
 		case startTime != 0 && startTime < c.since:
 			return nil

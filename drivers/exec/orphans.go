@@ -108,15 +108,21 @@ func (s *orphanReaper) close() {
 
 // reap reaps the exited orphans and returns the others.
 func (s *orphanReaper) reap() []int {
+	return slices.DeleteFunc(proctree.Orphans(), func(pid int) bool { return !isReapable(pid) || reapIfExited(pid) })
+}
+
+// isReapable reports whether nothing else in this process waits for a child. Programs start in their own sessions: others have
+// started the processes in this one.
+func isReapable(pid int) bool {
 	ownSession, _ := unix.Getsid(0)
-	return slices.DeleteFunc(proctree.Orphans(), func(pid int) bool {
-		// Programs start in their own sessions: others have started the processes in this one.
-		if session, err := unix.Getsid(pid); err != nil || session == ownSession || proctree.IsHelper(pid) {
-			return true
-		}
-		ended, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
-		return ended == pid || errors.Is(err, syscall.ECHILD)
-	})
+	session, err := unix.Getsid(pid)
+	return err == nil && session != ownSession && !proctree.IsHelper(pid)
+}
+
+// reapIfExited reports whether a child is gone.
+func reapIfExited(pid int) bool {
+	ended, err := syscall.Wait4(pid, nil, syscall.WNOHANG, nil)
+	return ended == pid || errors.Is(err, syscall.ECHILD)
 }
 
 // inSession returns the orphans in a session. s may be nil.
@@ -133,30 +139,42 @@ func hasSession(pid, session int) bool {
 }
 
 // find returns the first processes that a function finds for a running orphan. An orphan may exit during the search and leave new ones, so
-// the result is empty only after a list without those. s may be nil.
-func (s *orphanReaper) find(processes func(orphan int) []int) []int {
+// the search repeats until a list has no new orphan that could leave any in the session. Other orphans do not count, because other
+// executions may never stop leaving them. s may be nil.
+func (s *orphanReaper) find(session int, processes func(orphan int) []int) []int {
 	if s == nil {
 		return nil
 	}
 	reapMu.Lock()
 	defer reapMu.Unlock()
-	seen := map[int]bool{}
-	for count := -1; count < len(seen); {
-		count = len(seen)
+	var searched map[int]bool
+	for {
+		listed, again := map[int]bool{}, false
 		for _, pid := range proctree.Orphans() {
-			if seen[pid] {
+			listed[pid] = true
+			if searched[pid] || proctree.IsHelper(pid) {
 				continue
 			}
-			seen[pid] = true
-			if proctree.HasExited(pid) || proctree.IsHelper(pid) {
+			again = again || mayComeFrom(pid, session)
+			// Zombies would make each list longer, and so more likely to be outdated.
+			if isReapable(pid) && reapIfExited(pid) || proctree.HasExited(pid) {
 				continue
 			}
 			if found := processes(pid); len(found) > 0 {
 				return found
 			}
 		}
+		if !again {
+			return nil
+		}
+		searched = listed
 	}
-	return nil
+}
+
+// mayComeFrom reports whether a process is in a session or may have been. A process leaves its session only to lead a new one.
+func mayComeFrom(pid, session int) bool {
+	id, err := unix.Getsid(pid)
+	return err != nil || id == session || id == pid
 }
 
 // orphanMatcher identifies the processes of one execution.

@@ -173,7 +173,7 @@ func (t *slot) hasLeftovers(e *execution, c *child) bool {
 	if t.group != nil {
 		return !t.group.Alone() && slices.ContainsFunc(t.group.Processes(), func(pid int) bool { return pid != os.Getpid() })
 	}
-	found := t.orphans.find(func(orphan int) []int {
+	found := t.orphans.find(c.session, func(orphan int) []int {
 		if t.matcher(e, c).owns(orphan) {
 			return []int{orphan}
 		}
