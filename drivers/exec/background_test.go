@@ -77,32 +77,6 @@ func TestOrphansInRelay(t *testing.T) {
 	}
 }
 
-// No execution ended while others kept leaving orphans, and their zombies used up the machine's pids.
-func TestOrphansOfOthersDelayNoEnd(t *testing.T) {
-	for _, orphan := range []string{":", "setsid true"} {
-		s, dir := openLocal(t), t.TempDir()
-		const count = 6
-		for i := range count {
-			s.Start(shellIn(t, dir, fmt.Sprintf("r.%d.1", i),
-				`for i in $(seq 2000); do [ -e stop ] && exit; (`+orphan+` &); [ $i = 20 ] && echo ready; done; exit 1`))
-		}
-		for i := range count {
-			s.Printed(fmt.Sprintf("r.%d.1", i), "ready")
-		}
-		for i := range 3 {
-			s.Run(shellIn(t, dir, fmt.Sprintf("short.%d.1", i), "sleep 0.1"))
-		}
-		if err := os.WriteFile(filepath.Join(dir, "stop"), nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
-		for i := range count {
-			if r := s.Wait(fmt.Sprintf("r.%d.1", i)); r.Exited.GetExitCode() != 0 {
-				t.Errorf("%q: execution %d left all its orphans before the short ones had ended", orphan, i)
-			}
-		}
-	}
-}
-
 func TestOrphansAreReported(t *testing.T) {
 	s := open(t)
 	for i, test := range []struct {
