@@ -28,7 +28,7 @@ func TestOrphansOfOthersDoNotProlongASearch(t *testing.T) {
 		t.Fatal(err)
 	}
 	for !proctree.HasExited(zombie) {
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond) // polls another process: waiting for it would reap it
 	}
 	running := []int{leaveOrphan(t)}
 	const emptySession, limit = -1, 20
