@@ -26,6 +26,7 @@ var releases = []*release{
 	{version: "0.1.0", commit: "b77c3661ca659ce4a14a7aaeb3035d0a99b1b030", level: level.First},
 	{version: "0.2.0", commit: "97760dd8427e5598bf232025a64e44323c728013", level: level.Starts},
 	{version: "0.3.0", commit: "4b6ace1fda2b0135068904b9071900b038715a74", level: level.Teams},
+	{version: "0.4.0", commit: "ed84eb7f693a5df9dc6e2f88841e015ce4790ef3", level: level.Traces},
 }
 
 // hasOlderLevel reports whether an upgrade from the release raises the level. If not, its servers can always go back.
