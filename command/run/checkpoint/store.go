@@ -15,8 +15,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/statedir"
 )
@@ -24,7 +24,7 @@ import (
 // Store holds the checkpoints of a run, beside its journal. Partition numbers change between runs, so checkpoints are stored by task key.
 // A task may save that path.
 //
-//	KEY/checkpoint       of the task with that journal.TaskKey
+//	KEY/checkpoint       of the task with that uptodate.TaskKey
 //	KEY/checkpoint.lock  see lockScript
 //	run/PARTITION        a link to KEY, for this run
 //	run/PARTITION.kept   exists if an attempt of this run has found a checkpoint
@@ -35,9 +35,9 @@ type Store struct {
 	work *workload.Work
 	dir  string
 
-	keys     []string             // by partition
-	restored map[int]bool         // partitions that start with the checkpoint of an earlier command
-	files    *journal.Checkpoints // nil without -checkpoint or a journal
+	keys     []string              // by partition
+	restored map[int]bool          // partitions that start with the checkpoint of an earlier command
+	files    *uptodate.Checkpoints // nil without -checkpoint or a journal
 }
 
 // Open removes the checkpoints that a run must not use, and finds those that it continues. It precedes the start of any task.
@@ -74,7 +74,7 @@ func Open(ui *output.UI, w *workload.Work, state resume.State) (*Store, error) {
 }
 
 // taskKeys returns the key of each partition.
-func taskKeys(w *workload.Work, progress *journal.Progress) (keys []string) {
+func taskKeys(w *workload.Work, progress *uptodate.Progress) (keys []string) {
 	for partition := range w.Plan.Len() {
 		keys = append(keys, progress.TaskKey(w.Plan.Items(partition)))
 	}
@@ -82,7 +82,7 @@ func taskKeys(w *workload.Work, progress *journal.Progress) (keys []string) {
 }
 
 // removeChanged removes the checkpoints of tasks whose files have changed, and marks the partitions of the others as restored.
-func (s *Store) removeChanged(dir string, progress *journal.Progress) (err error) {
+func (s *Store) removeChanged(dir string, progress *uptodate.Progress) (err error) {
 	if s.files, err = progress.Checkpoints(); err != nil {
 		return fmt.Errorf("compare the files of checkpoints: %w", err)
 	}
@@ -100,7 +100,7 @@ func (s *Store) removeChanged(dir string, progress *journal.Progress) (err error
 }
 
 // removeStale removes the links of the earlier run, and all its checkpoints if this one starts over.
-func (s *Store) removeStale(dir string, progress *journal.Progress) error {
+func (s *Store) removeStale(dir string, progress *uptodate.Progress) error {
 	stale := filepath.Join(dir, "run")
 	if progress.StartsOver() {
 		stale = dir

@@ -14,10 +14,10 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -33,8 +33,8 @@ type CallLog struct {
 
 	mu       sync.Mutex
 	state    *statedir.Dir
-	recorder *journal.Recorder // nil before start
-	trace    *deps.Request     // for calls that are recorded; nil if they cannot be traced
+	recorder *uptodate.Recorder // nil before start
+	trace    *deps.Request      // for calls that are recorded; nil if they cannot be traced
 	names    []string
 	warned   bool // of a call without a trace
 }
@@ -78,7 +78,7 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	}
 	command := tools.Code(nil, slices.DeleteFunc(slices.Clone(c.req.Resume.With), isReserved))
 	command.Matched, command.Ignore, command.Outdated = c.req.Resume.Matched, c.req.Resume.Ignore, req.Outdated
-	earlier, err := journal.Open(c.state.Path, journal.Options{Mode: journal.Resume, Command: command, Warn: c.ui.WarnLines,
+	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command, Warn: c.ui.WarnLines,
 		Notify: func(message string) { done.Note = output.Escape(message) }})
 	if err != nil {
 		return err
@@ -95,9 +95,9 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	done.Data = make([]byte, len(c.names))
 	for i, state := range req.States {
 		switch {
-		case progress.State(i) == journal.Done:
+		case progress.State(i) == uptodate.Done:
 		case callState(state) >= hasValidResult:
-			recorder.Record(journal.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
+			recorder.Record(uptodate.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
 		default:
 			done.Data[i] = 1
 		}
@@ -113,13 +113,13 @@ func splitNames(list []byte) []string {
 // isReserved reports whether a path is in a directory of Sheaf's own.
 func isReserved(path string) bool { return strings.HasPrefix(path, workdir.ReservedPrefix) }
 
-func (c *CallLog) plan(req *resumeRequest) journal.Plan {
+func (c *CallLog) plan(req *resumeRequest) uptodate.Plan {
 	isFile := make([]bool, len(c.names))
 	for i := 0; !req.Files && i < len(c.names); i++ {
 		info, err := os.Stat(c.names[i])
 		isFile[i] = err == nil && info.Mode().IsRegular()
 	}
-	return journal.Plan{Items: len(c.names), Units: len(c.names), Files: req.Files,
+	return uptodate.Plan{Items: len(c.names), Units: len(c.names), Files: req.Files,
 		Traced: c.req.CanTrace(), OnCopies: c.req.OnCopies(), Remote: c.req.Remote.SharedFS,
 		Name:   func(i int) string { return c.names[i] },
 		Paths:  func(i int) []string { return c.names[i : i+1] },

@@ -15,12 +15,12 @@ import (
 	"github.com/sheaf-run/agent/command/run/checkpoint"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/jobdef"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
@@ -77,7 +77,7 @@ func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *s
 func (f *feed) handle(ctx context.Context, m message, done *event) (err error) {
 	switch {
 	case m.Code != nil:
-		done.Data, done.Files = journal.Digest(f.software.Code(m.Code, m.Code))
+		done.Data, done.Files = uptodate.Digest(f.software.Code(m.Code, m.Code))
 	case m.Open != "":
 		done.Copy, err = f.calls.open(m.Open)
 	case m.Names != nil:

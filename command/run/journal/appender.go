@@ -4,14 +4,17 @@ import (
 	"fmt"
 	"os"
 	"time"
+
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // heartbeatInterval is how often a run updates the journal's modification time, which shows when a killed run ended.
 const heartbeatInterval = 250 * time.Millisecond
 
-// appender appends entries to the journal. After an error it warns once, and drops the rest.
-type appender struct {
-	warn func(string)
+// Appender appends entries to the journal. After an error it warns once, and drops the rest.
+type Appender struct {
+	Warn func(string)
 	file *os.File // nil if nothing can be recorded
 	path string
 	buf  []byte
@@ -20,7 +23,7 @@ type appender struct {
 }
 
 // start takes over the file of a running command.
-func (a *appender) start(file *os.File, path string) {
+func (a *Appender) start(file *os.File, path string) {
 	a.file, a.path = file, path
 	quit, stopped := make(chan struct{}), make(chan struct{})
 	a.stopHeartbeat = func() {
@@ -42,9 +45,11 @@ func (a *appender) start(file *os.File, path string) {
 	}()
 }
 
-func (a *appender) isOpen() bool { return a.file != nil }
+// IsOpen reports whether entries are recorded.
+func (a *Appender) IsOpen() bool { return a.file != nil }
 
-func (a *appender) append(entries ...entry) {
+// Append writes entries in one piece.
+func (a *Appender) Append(entries ...Entry) {
 	if a.file == nil {
 		return
 	}
@@ -53,23 +58,33 @@ func (a *appender) append(entries ...entry) {
 		a.buf = appendEntry(a.buf, e)
 	}
 	if _, err := a.file.Write(a.buf); err != nil {
-		a.warn(fmt.Sprintf("cannot record finished items, so -resume would run them again: %v", err))
+		a.Warn(fmt.Sprintf("cannot record finished items, so -resume would run them again: %v", err))
 		_ = a.file.Close() // the error was reported
 		a.file = nil
 	}
 }
 
-// end records when the run ended, and closes the file.
-func (a *appender) end(at time.Time) {
+// End records when the run ended, and closes the file.
+func (a *Appender) End(at time.Time) {
 	if a.stopHeartbeat != nil {
 		a.stopHeartbeat()
 	}
-	a.append(new(endTime(at.UnixNano())))
+	a.Append(new(endTime(at.UnixNano())))
 	if a.file == nil {
 		return
 	}
 	if err := a.file.Close(); err != nil {
-		a.warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
+		a.Warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
 	}
 	awaitFileClock(at, a.path) // what the user writes next is not of this run
+}
+
+// awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
+func awaitFileClock(t time.Time, probe string) {
+	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {
+		if os.Chtimes(probe, now, now) != nil || stamp.StatFile(probe).Changed > t.UnixNano() {
+			return
+		}
+		time.Sleep(time.Millisecond) // nothing signals a tick of that clock
+	}
 }

@@ -1,3 +1,7 @@
+// Package journal is the log of a command of `agent run`: its entries, their encoding, and the saved stdout. It decides nothing.
+//
+// A run reads the [History], writes what is still needed to a [Draft], and then uses an [Appender]. The journal survives kill -9 at any
+// moment. Methods must not be called concurrently.
 package journal
 
 import (
@@ -7,6 +11,7 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -35,77 +40,6 @@ var (
 	errCorrupt = errors.New("its content is invalid")
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
-
-// header is the first entry.
-type header struct {
-	Files      bool     // the items are files
-	Generation int64    // names the file that has the stdout
-	Runs       []period // when this command ran; the last is the run that wrote the journal, and has no end
-	Changed    string   // the change of the command that made successes outdated
-	PieceBytes int64    // see Plan
-	Since      int64    // the start of the last run that started over
-	Traced     bool     // the last run had its tasks traced
-}
-
-// period is a time span in nanoseconds since 1970.
-type period struct {
-	Start, End int64
-	OnCopies   bool // see Plan
-}
-
-// success describes a task that succeeded.
-type success struct {
-	Signature uint64 // of its first unit
-	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
-	Outdated  bool   // the command has changed since
-	Unlisted  bool   // a run without its items has followed since its files were compared
-	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
-	Partial   bool   // Stdout is also that of items that are no longer among Members
-	Shrunk    bool   // it counted only because the mode was OnlyFailed, although it has lost members
-	Resized   bool   // the size of batches has changed since
-	Stdout    extent
-	Outputs   []string
-	Written   stamp // of the outputs
-	Members   []member
-	Run       int64 // the start of its run
-	// Versions has the version of each output, unless Written stands for all; see outputVersions.
-	Versions []uint64
-	// Trace is an encoded deps.Trace, or empty. One with a Gap has only the files that its task is known to have written.
-	Trace []byte
-}
-
-// storedSet is a set that traces refer to.
-type storedSet struct {
-	ID    deps.SetID
-	Files []deps.Access
-}
-
-// extent is a part of the file that has the stdout. A Size of -1 means that the stdout was not kept.
-type extent struct {
-	Offset, Size int64
-	Sum          uint64
-}
-
-// member is an item of a task, in its state after the task.
-type member struct {
-	Name     string
-	Repeat   int64  // how many earlier items of the list have the same name
-	Modified bool   // the task changed or deleted it
-	Emptied  bool   // it is a file that the task has written and left empty
-	Modes    uint64 // see fileSet
-	Stamp    stamp
-	Named    []namedFile // those of Plan.Named that exist
-
-	otherModes bool // its permissions differ at the start of the present run
-}
-
-// namedFile is a file, directory or glob that the command derives from an item, in its state after the task.
-type namedFile struct {
-	Index   int64 // in Plan.Named
-	Count   int64 // of its files
-	Written bool  // it changed during the run
-	Stamp   stamp
-}
 
 // codec encodes or decodes fields, so that one function defines both directions.
 type codec struct {
@@ -197,32 +131,33 @@ func list[T any](c *codec, v *[]T, element func(*T)) {
 	}
 }
 
-// entry is the content of an entry.
-type entry interface {
+// Entry is the content of an entry.
+type Entry interface {
 	kind() byte
 	fields(*codec)
 }
 
 type (
-	names    []string
+	// Names has some items of the run's list.
+	Names    []string
 	endTime  int64
 	obsolete struct{}
 )
 
-func (*header) kind() byte            { return kindHeader }
-func (*names) kind() byte             { return kindNames }
-func (*part) kind() byte              { return kindPart }
-func (*success) kind() byte           { return kindSuccess }
+func (*Header) kind() byte            { return kindHeader }
+func (*Names) kind() byte             { return kindNames }
+func (*Part) kind() byte              { return kindPart }
+func (*Success) kind() byte           { return kindSuccess }
 func (*endTime) kind() byte           { return kindEnd }
-func (*unfinishedBatches) kind() byte { return kindBatches }
-func (*storedSet) kind() byte         { return kindSet }
+func (*UnfinishedBatches) kind() byte { return kindBatches }
+func (*StoredSet) kind() byte         { return kindSet }
 func (*obsolete) kind() byte          { return 0 }
 
 func (*obsolete) fields(*codec) {}
 
-func (b *unfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
+func (b *UnfinishedBatches) fields(c *codec) { list(c, (*[]int64)(b), c.int) }
 
-func (s *storedSet) fields(c *codec) {
+func (s *StoredSet) fields(c *codec) {
 	c.hash((*uint64)(&s.ID))
 	if !c.decoding {
 		c.buf = deps.AppendSet(c.buf, s.Files)
@@ -233,10 +168,10 @@ func (s *storedSet) fields(c *codec) {
 	c.invalid = c.invalid || err != nil
 }
 
-func (h *header) fields(c *codec) {
+func (h *Header) fields(c *codec) {
 	c.bool(&h.Files)
 	c.int(&h.Generation)
-	list(c, &h.Runs, func(p *period) {
+	list(c, &h.Runs, func(p *Period) {
 		c.int(&p.Start)
 		c.int(&p.End)
 	})
@@ -252,19 +187,19 @@ func (h *header) fields(c *codec) {
 	}
 }
 
-func (n *names) fields(c *codec) { list(c, (*[]string)(n), c.string) }
+func (n *Names) fields(c *codec) { list(c, (*[]string)(n), c.string) }
 
 func (t *endTime) fields(c *codec) { c.int((*int64)(t)) }
 
-func (f *part) fields(c *codec) {
+func (f *Part) fields(c *codec) {
 	c.string(&f.Key)
 	c.int((*int64)(&f.Role))
 	c.bool(&f.Generated)
 	c.bool(&f.Written)
-	f.Stamp.fields(c)
+	c.stamp(&f.Stamp)
 }
 
-func (s *success) fields(c *codec) {
+func (s *Success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
 	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk)
@@ -272,18 +207,18 @@ func (s *success) fields(c *codec) {
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
 	list(c, &s.Outputs, c.string)
-	s.Written.fields(c)
-	list(c, &s.Members, func(m *member) {
+	c.stamp(&s.Written)
+	list(c, &s.Members, func(m *Member) {
 		c.string(&m.Name)
 		c.int(&m.Repeat)
 		c.bools(&m.Modified, &m.Emptied)
 		c.hash(&m.Modes)
-		m.Stamp.fields(c)
-		list(c, &m.Named, func(f *namedFile) {
+		c.stamp(&m.Stamp)
+		list(c, &m.Named, func(f *NamedFile) {
 			c.int(&f.Index)
 			c.int(&f.Count)
 			c.bool(&f.Written)
-			f.Stamp.fields(c)
+			c.stamp(&f.Stamp)
 		})
 	})
 	c.int(&s.Run)
@@ -293,14 +228,14 @@ func (s *success) fields(c *codec) {
 	}
 }
 
-func (s *stamp) fields(c *codec) {
+func (c *codec) stamp(s *stamp.Stamp) {
 	c.hash(&s.Visible)
 	c.hash(&s.Inode)
 	c.hash(&s.Content)
 }
 
 // appendEntry appends an entry with its frame.
-func appendEntry(buf []byte, e entry) []byte {
+func appendEntry(buf []byte, e Entry) []byte {
 	c := codec{buf: append(append(buf, make([]byte, frameBytes)...), e.kind())}
 	e.fields(&c)
 	frame, body := c.buf[len(buf):], c.buf[len(buf)+frameBytes:]
@@ -312,7 +247,7 @@ func appendEntry(buf []byte, e entry) []byte {
 
 // readEntries visits the entries of a journal of the given size, and returns the size of its valid part. An incomplete last entry is
 // no error.
-func readEntries(file io.ReaderAt, size int64, visit func(entry)) (valid int64, err error) {
+func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, size), bufferBytes)
 	body := make([]byte, len(magic))
 	if _, err := io.ReadFull(r, body); err != nil || string(body) != magic {
@@ -344,23 +279,23 @@ func readEntries(file io.ReaderAt, size int64, visit func(entry)) (valid int64, 
 }
 
 // decodeEntry returns nil if the bytes are invalid.
-func decodeEntry(body []byte) entry {
-	var e entry
+func decodeEntry(body []byte) Entry {
+	var e Entry
 	switch body[0] {
 	case kindHeader:
-		e = new(header)
+		e = new(Header)
 	case kindNames:
-		e = new(names)
+		e = new(Names)
 	case kindPart:
-		e = new(part)
+		e = new(Part)
 	case kindSuccess:
-		e = new(success)
+		e = new(Success)
 	case kindEnd:
 		e = new(endTime)
 	case kindBatches:
-		e = new(unfinishedBatches)
+		e = new(UnfinishedBatches)
 	case kindSet:
-		e = new(storedSet)
+		e = new(StoredSet)
 	default:
 		if body[0] == 0 || body[0] > kindSet {
 			return nil

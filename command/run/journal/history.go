@@ -8,27 +8,37 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// history is the journal of the earlier run. It is read again whenever entries are needed, because it may have millions.
-type history struct {
-	header
+const (
+	// FileName is the name of the journal in the state of a command.
+	FileName = "journal"
+	// KillSlack is how long after the last heartbeat the tasks of a killed run may have written files.
+	KillSlack = time.Second
+)
+
+// History is the journal of the earlier run. It is read again whenever entries are needed, because it may have millions.
+type History struct {
+	Header
 	file        *os.File // nil if there is none
 	size        int64
-	parts       map[string]*part
-	sets        deps.Sets
-	listed      map[uint64]bool // hashes of the paths in sets; see isOnlyListed
-	stdoutBytes int64
-	batches     unfinishedBatches
+	Parts       map[string]*Part
+	Sets        deps.Sets
+	listed      map[uint64]bool // hashes of the paths in sets; see IsOnlyListed
+	StdoutBytes int64
+	Batches     UnfinishedBatches
 
-	ended     bool // it was not killed
-	hasTraces bool
-	unwatched bool // a task of its last run has succeeded in place without a trace
+	Ended     bool // it was not killed
+	HasTraces bool
+	Unwatched bool // a task of its last run has succeeded in place without a trace
 }
 
-func (h *history) load(path string) error {
-	f, err := os.Open(path)
+// Load reads the journal in a directory. After an error, it has the part before that, if it exists.
+func (h *History) Load(dir string) error {
+	f, err := os.Open(filepath.Join(dir, FileName))
 	if err != nil {
 		return err
 	}
@@ -36,30 +46,30 @@ func (h *history) load(path string) error {
 	complete := false // the parts follow the list, and end with one without a key
 	info, err := f.Stat()
 	if err == nil {
-		end, h.parts, h.sets = info.ModTime().Add(killSlack).UnixNano(), map[string]*part{}, deps.Sets{}
-		h.size, err = readEntries(f, info.Size(), func(e entry) {
+		end, h.Parts, h.Sets = info.ModTime().Add(KillSlack).UnixNano(), map[string]*Part{}, deps.Sets{}
+		h.size, err = readEntries(f, info.Size(), func(e Entry) {
 			switch e := e.(type) {
-			case *header:
-				h.header = *e
-			case *part:
+			case *Header:
+				h.Header = *e
+			case *Part:
 				if e.Key == "" {
 					complete = true
 				} else {
-					h.parts[e.Key] = e
+					h.Parts[e.Key] = e
 				}
-			case *success:
+			case *Success:
 				h.countSuccess(e)
-			case *storedSet:
-				h.sets[e.ID] = e.Files
-			case *unfinishedBatches:
-				h.batches = *e
+			case *StoredSet:
+				h.Sets[e.ID] = e.Files
+			case *UnfinishedBatches:
+				h.Batches = *e
 			case *endTime:
-				end, h.ended = int64(*e), true
+				end, h.Ended = int64(*e), true
 			}
 		})
 	}
 	if !complete || len(h.Runs) == 0 {
-		*h = history{}
+		*h = History{}
 		_ = f.Close() // only read
 		if err == nil {
 			err = errCorrupt
@@ -70,84 +80,89 @@ func (h *history) load(path string) error {
 	return err
 }
 
-func (h *history) countSuccess(s *success) {
-	h.stdoutBytes += max(s.Stdout.Size, 0)
+func (h *History) countSuccess(s *Success) {
+	h.StdoutBytes += max(s.Stdout.Size, 0)
 	switch {
 	case len(s.Trace) > 0:
-		h.hasTraces = true
-	case len(h.Runs) > 0 && s.Run == h.lastRun().Start:
-		h.unwatched = true
+		h.HasTraces = true
+	case len(h.Runs) > 0 && s.Run == h.LastRun().Start:
+		h.Unwatched = true
 	}
 }
 
-func (h *history) exists() bool { return h.file != nil }
+// Exists reports whether there is a journal.
+func (h *History) Exists() bool { return h.file != nil }
 
-// visit calls name for each item of the earlier list, and then finished for each success. Either may be nil.
-func (h *history) visit(name func(string), finished func(*success)) {
+// Visit calls name for each item of the earlier list, and then finished for each success. Either may be nil.
+func (h *History) Visit(name func(string), finished func(*Success)) {
 	if h.file == nil {
 		return
 	}
 	// This part was valid before. If it cannot be read now, the remaining items count as unfinished.
-	_, _ = readEntries(h.file, h.size, func(e entry) {
-		if list, ok := e.(*names); ok && name != nil {
+	_, _ = readEntries(h.file, h.size, func(e Entry) {
+		if list, ok := e.(*Names); ok && name != nil {
 			for _, n := range *list {
 				name(n)
 			}
-		} else if s, ok := e.(*success); ok && finished != nil {
+		} else if s, ok := e.(*Success); ok && finished != nil {
 			finished(s)
 		}
 	})
 }
 
-// visitSuccesses is like visit, and numbers the successes.
-func (h *history) visitSuccesses(visit func(number int, s *success)) {
+// VisitSuccesses is like Visit, and numbers the successes.
+func (h *History) VisitSuccesses(visit func(number int, s *Success)) {
 	number := -1
-	h.visit(nil, func(s *success) {
+	h.Visit(nil, func(s *Success) {
 		number++
 		visit(number, s)
 	})
 }
 
-// isOnlyListed reports whether a path is gone, but a listing may have its name. It must then remain known as an output.
-func (h *history) isOnlyListed(path string) bool {
+// IsOnlyListed reports whether a path is gone, but a listing may have its name. It must then remain known as an output.
+func (h *History) IsOnlyListed(path string) bool {
 	if h.listed == nil {
 		h.listed = map[uint64]bool{}
-		for _, set := range h.sets {
+		for _, set := range h.Sets {
 			for _, a := range set {
 				h.listed[xxh3.HashString(a.Path)] = true
 			}
 		}
 	}
-	return h.listed[xxh3.HashString(filepath.Base(path))] && isGone(path)
+	return h.listed[xxh3.HashString(filepath.Base(path))] && runpath.IsGone(path)
 }
 
-func (h *history) close() {
+// Close releases the file, and empties the history.
+func (h *History) Close() {
 	if h.file != nil {
 		_ = h.file.Close() // only read
 	}
-	*h = history{}
+	*h = History{}
 }
 
-func (h *history) lastRun() period { return h.Runs[len(h.Runs)-1] }
+// LastRun returns the run that has written the journal.
+func (h *History) LastRun() Period { return h.Runs[len(h.Runs)-1] }
 
-// changedDuringRun reports whether a file was last written while tasks of this command ran in place. Some programs set the modification
+// ChangedDuringRun reports whether a file was last written while tasks of this command ran in place. Some programs set the modification
 // time of their output, and chmod sets the change time.
-func (h *history) changedDuringRun(path string) bool {
+func (h *History) ChangedDuringRun(path string) bool {
 	info, err := os.Stat(path)
 	if err != nil {
 		return false
 	}
-	changed := changeTime(info)
-	return slices.ContainsFunc(h.Runs, func(p period) bool {
-		return p.mayHaveWritten(changed) || p.mayHaveWritten(info.ModTime().UnixNano())
+	changed := stamp.ChangeTime(info)
+	return slices.ContainsFunc(h.Runs, func(p Period) bool {
+		return p.MayHaveWritten(changed) || p.MayHaveWritten(info.ModTime().UnixNano())
 	})
 }
 
-func (p period) has(t int64) bool { return p.Start < t && t <= p.End }
+// Has reports whether a time is in the period.
+func (p Period) Has(t int64) bool { return p.Start < t && t <= p.End }
 
-// mayHaveWritten reports whether a change at a time may be that of a task. On copies, all changes of tasks are recorded.
-func (p period) mayHaveWritten(t int64) bool { return p.has(t) && !p.OnCopies }
+// MayHaveWritten reports whether a change at a time may be that of a task. On copies, all changes of tasks are recorded.
+func (p Period) MayHaveWritten(t int64) bool { return p.Has(t) && !p.OnCopies }
 
-func anyHas(periods []period, t int64) bool {
-	return slices.ContainsFunc(periods, func(p period) bool { return p.has(t) })
+// AnyHas reports whether a time is in one of some periods.
+func AnyHas(periods []Period, t int64) bool {
+	return slices.ContainsFunc(periods, func(p Period) bool { return p.Has(t) })
 }

@@ -12,17 +12,17 @@ import (
 
 const (
 	stdoutPrefix = "stdout-"
-	// maxStdoutBytes bounds the stdout that a run keeps. The items whose stdout does not fit run again.
-	maxStdoutBytes = 1 << 30
+	// MaxStdoutBytes bounds the stdout that a run keeps. The items whose stdout does not fit run again.
+	MaxStdoutBytes = 1 << 30
 	// minGarbageBytes is how much stdout of void successes is not worth copying the rest.
 	minGarbageBytes = 16 << 20
 )
 
-// stdoutStore keeps the stdout of successes in one file. The journal refers only to bytes that are already written.
-type stdoutStore struct {
+// StdoutStore keeps the stdout of successes in one file. The journal refers only to bytes that are already written.
+type StdoutStore struct {
 	file    *os.File
 	earlier *os.File // the file of the earlier run; it may be the same as file, or nil
-	limit   int64    // what may still be added
+	Limit   int64    // what may still be added
 	current extent   // being written
 	reader  *bufio.Reader
 }
@@ -31,14 +31,14 @@ func stdoutPath(dir string, generation int64) string {
 	return filepath.Join(dir, stdoutPrefix+strconv.FormatInt(generation, 10))
 }
 
-// open continues the file of the earlier run, or begins a new one if that is mostly garbage. It returns the generation.
-func (s *stdoutStore) open(dir string, h *history, discard, readOnly bool) (generation int64, err error) {
-	if h.exists() {
+// Open continues the file of the earlier run, or begins a new one if that is mostly garbage. It returns the generation.
+func (s *StdoutStore) Open(dir string, h *History, discard, readOnly bool) (generation int64, err error) {
+	if h.Exists() {
 		s.earlier, _ = os.OpenFile(stdoutPath(dir, h.Generation), os.O_RDWR, 0) // without it, the items that printed run again
 	}
 	if s.earlier != nil {
 		s.current.Offset, err = s.earlier.Seek(0, io.SeekEnd)
-		isMostlyGarbage := discard || s.current.Offset >= 2*h.stdoutBytes+minGarbageBytes
+		isMostlyGarbage := discard || s.current.Offset >= 2*h.StdoutBytes+minGarbageBytes
 		isUsable := err == nil && (s.current.Offset == 0 || !isMostlyGarbage)
 		if isUsable || readOnly {
 			s.file = s.earlier
@@ -52,8 +52,8 @@ func (s *stdoutStore) open(dir string, h *history, discard, readOnly bool) (gene
 	return h.Generation + 1, err
 }
 
-// reopen continues the file of a generation.
-func (s *stdoutStore) reopen(dir string, generation int64) (err error) {
+// Reopen continues the file of a generation.
+func (s *StdoutStore) Reopen(dir string, generation int64) (err error) {
 	if s.file, err = os.OpenFile(stdoutPath(dir, generation), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return err
 	}
@@ -61,8 +61,8 @@ func (s *stdoutStore) reopen(dir string, generation int64) (err error) {
 	return err
 }
 
-// removeOthers removes the files of other generations.
-func (s *stdoutStore) removeOthers(dir string) {
+// RemoveOthers removes the files of other generations.
+func (s *StdoutStore) RemoveOthers(dir string) {
 	if s.earlier != nil && s.earlier != s.file {
 		_ = s.earlier.Close() // only read
 	}
@@ -76,8 +76,8 @@ func (s *stdoutStore) removeOthers(dir string) {
 	}
 }
 
-// adopt verifies stdout of the earlier run, and returns where it is from now on.
-func (s *stdoutStore) adopt(e extent) extent {
+// Adopt verifies stdout of the earlier run, and returns where it is from now on.
+func (s *StdoutStore) Adopt(e extent) extent {
 	if e.Size <= 0 {
 		return e
 	}
@@ -89,7 +89,7 @@ func (s *stdoutStore) adopt(e extent) extent {
 	}
 	s.reader.Reset(struct{ io.Reader }{io.NewSectionReader(s.earlier, e.Offset, e.Size)})
 	if s.earlier != s.file {
-		copied := s.add(func(w io.Writer) error {
+		copied := s.Add(func(w io.Writer) error {
 			_, err := s.reader.WriteTo(w)
 			return err
 		})
@@ -102,25 +102,25 @@ func (s *stdoutStore) adopt(e extent) extent {
 	if n, _ := s.reader.WriteTo(sum); n != e.Size || uint64(sum.Sum32()) != e.Sum {
 		return extent{Size: -1}
 	}
-	s.limit -= e.Size
+	s.Limit -= e.Size
 	return e
 }
 
-// add keeps what write writes, if it fits.
-func (s *stdoutStore) add(write func(io.Writer) error) extent {
+// Add keeps what write writes, if it fits.
+func (s *StdoutStore) Add(write func(io.Writer) error) extent {
 	s.current = extent{Offset: s.current.Offset + s.current.Size}
 	if write(s) != nil {
 		s.current.Size = 0
 		return extent{Size: -1}
 	}
-	s.limit -= s.current.Size
+	s.Limit -= s.current.Size
 	return s.current
 }
 
 // Write adds to the current extent.
-func (s *stdoutStore) Write(p []byte) (int, error) {
+func (s *StdoutStore) Write(p []byte) (int, error) {
 	e := &s.current
-	if e.Size+int64(len(p)) > s.limit {
+	if e.Size+int64(len(p)) > s.Limit {
 		return 0, io.ErrShortWrite
 	}
 	n, err := s.file.WriteAt(p, e.Offset+e.Size)
@@ -128,7 +128,13 @@ func (s *stdoutStore) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (s *stdoutStore) close() {
+// Read returns a part of the file.
+func (s *StdoutStore) Read(offset, size int64) io.Reader {
+	return io.NewSectionReader(s.file, offset, size)
+}
+
+// Close closes the files.
+func (s *StdoutStore) Close() {
 	if s.earlier != nil && s.earlier != s.file {
 		_ = s.earlier.Close() // only read
 	}

@@ -1,9 +1,13 @@
 package journal
 
-import "github.com/sheaf-run/agent/internal/deps"
+import (
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
+)
 
-// trace returns the decoded trace of a success, or nil. One that is invalid has a difference.
-func (s *success) trace() *deps.Trace {
+// DecodeTrace returns the decoded trace of a success, or nil. One that is invalid has a difference.
+func (s *Success) DecodeTrace() *deps.Trace {
 	if len(s.Trace) == 0 {
 		return nil
 	}
@@ -14,12 +18,14 @@ func (s *success) trace() *deps.Trace {
 	return t
 }
 
-// needsFallback reports whether a success is compared as a result without a trace. t is its trace.
-func (s *success) needsFallback(t *deps.Trace) bool { return t == nil || t.Gap != "" || s.Continued }
+// NeedsFallback reports whether a success is compared as a result without a trace. t is its trace.
+func (s *Success) NeedsFallback(t *deps.Trace) bool { return t == nil || t.Gap != "" || s.Continued }
 
-func (s *success) hasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }
+// HasResults reports whether a task has printed something or has written to {out}.
+func (s *Success) HasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }
 
-func (s *success) anyMember(f func(*member) bool) bool {
+// AnyMember reports whether f is true for a member.
+func (s *Success) AnyMember(f func(*Member) bool) bool {
 	for i := range s.Members {
 		if f(&s.Members[i]) {
 			return true
@@ -28,23 +34,29 @@ func (s *success) anyMember(f func(*member) bool) bool {
 	return false
 }
 
-func (s *success) modifiedItems() bool {
-	return s.anyMember(func(m *member) bool { return m.Modified })
+// ModifiedItems reports whether a task has changed or deleted an item.
+func (s *Success) ModifiedItems() bool {
+	return s.AnyMember(func(m *Member) bool { return m.Modified })
 }
 
-// consumedItems reports whether a task has moved, deleted or emptied an item. What it has made from that may be the only copy.
-func (s *success) consumedItems() bool { return s.anyMember((*member).isConsumed) }
+// ConsumedItems reports whether a task has moved, deleted or emptied an item. What it has made from that may be the only copy.
+func (s *Success) ConsumedItems() bool { return s.AnyMember((*Member).IsConsumed) }
 
-// editedInPlace reports whether a task's only result is its changed item. In a directory, tasks more likely add their outputs.
-func (s *success) editedInPlace() bool {
-	return len(s.Outputs) == 0 && s.anyMember(func(m *member) bool { return m.isEdited() && !isDir(m.Name) })
+// EditedInPlace reports whether a task's only result is its changed item. In a directory, tasks more likely add their outputs.
+func (s *Success) EditedInPlace() bool {
+	return len(s.Outputs) == 0 && s.AnyMember(func(m *Member) bool { return m.IsEdited() && !runpath.IsDir(m.Name) })
 }
 
-func (m *member) isDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
+// IsDeleted reports whether the task has moved or deleted its item.
+func (m *Member) IsDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }
 
-func (m *member) isConsumed() bool { return m.isDeleted() || m.Emptied }
+// IsConsumed reports whether the task has moved, deleted or emptied its item.
+func (m *Member) IsConsumed() bool { return m.IsDeleted() || m.Emptied }
 
-func (m *member) isEdited() bool { return m.Modified && !m.isConsumed() }
+// IsEdited reports whether the task has changed its item, and has not consumed it.
+func (m *Member) IsEdited() bool { return m.Modified && !m.IsConsumed() }
 
-// looksUnchanged reports whether the file of an item has the size and the modification time that its task has left.
-func (m *member) looksUnchanged() bool { return statFile(m.Name).stamp.Visible == m.Stamp.Visible }
+// LooksUnchanged reports whether the file of an item has the size and the modification time that its task has left.
+func (m *Member) LooksUnchanged() bool {
+	return stamp.StatFile(m.Name).Stamp.Visible == m.Stamp.Visible
+}

@@ -16,8 +16,8 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
 
@@ -56,9 +56,9 @@ func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *req
 	case s.HasItems():
 	case usesItems && !isTerminal(ui.Stdin):
 		s.fromStdin, o.Stdin = true, ui.Stdin
-	case req.Resume.Mode == journal.OnlyFailed: // the journal has the list that was piped into the earlier run
+	case req.Resume.Mode == uptodate.OnlyFailed: // the journal has the list that was piped into the earlier run
 		s.fromStdin, o.Stdin = true, strings.NewReader("")
-	case req.Resume.Mode == journal.Resume:
+	case req.Resume.Mode == uptodate.Resume:
 		return nil, exit.Usagef("-resume needs items, but this command runs once\nomit the flag, or name files before --")
 	}
 	return s, nil
@@ -71,7 +71,7 @@ func (s *Source) HasItems() bool {
 }
 
 // List lists the items. j may be nil. concurrency is the number of tasks that the target runs at a time.
-func (s *Source) List(ctx context.Context, earlier *journal.Earlier, concurrency int) (workload.Selection, error) {
+func (s *Source) List(ctx context.Context, earlier *uptodate.Earlier, concurrency int) (workload.Selection, error) {
 	o := s.options
 	o.Streams = []io.Writer{s.ui.Stdout, s.ui.Stderr}
 	if s.req.Resume.SkipsItems() && !s.req.Pieces.IsSet() {

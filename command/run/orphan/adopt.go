@@ -14,12 +14,12 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -59,7 +59,7 @@ func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *r
 type adoption struct {
 	ui      *output.UI
 	conn    *connection.Settings
-	journal *journal.Earlier
+	journal *uptodate.Earlier
 	outDir  string
 	orphan  inPlaceRun
 }
@@ -142,7 +142,7 @@ func (a *adoption) collect(ctx context.Context, client *api.Client, end time.Tim
 type collector struct {
 	run     string
 	client  *api.Client
-	earlier *journal.Orphan
+	earlier *uptodate.Orphan
 	out     *outdir.Dir // nil if the run has no {out}
 }
 

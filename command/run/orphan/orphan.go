@@ -13,8 +13,8 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -138,8 +138,8 @@ func (t *Tracker) AddInPlace(in target.Inputs, run sheaf.RunID, region string) (
 		r.Staging, r.KeepReplaced = in.Out.Dir.StagingName(), in.Out.Dir.KeepReplaced
 	}
 	if r.Run != "" && !r.Pieces {
-		err = in.State.Recorder.SaveTasks(w.Plan.Len(), func(partition int) journal.Task {
-			task := journal.Task{Units: w.Plan.Items(partition)}
+		err = in.State.Recorder.SaveTasks(w.Plan.Len(), func(partition int) uptodate.Task {
+			task := uptodate.Task{Units: w.Plan.Items(partition)}
 			if r.Staging != "" {
 				task.Out = w.Plan.Out(partition)
 			}
@@ -162,5 +162,5 @@ func (t *Tracker) ClearInPlace() {
 	// After an error, the next run finds nothing to add.
 	_ = t.save()
 	_ = os.Remove(filepath.Join(t.dir, inPlaceFile))
-	journal.ForgetTasks(t.dir)
+	uptodate.ForgetTasks(t.dir)
 }

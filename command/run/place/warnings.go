@@ -7,11 +7,11 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 )
 
 // WarnAboutResults reports results that are probably not what the user expects. progress may be nil.
-func (o *Out) WarnAboutResults(progress *journal.Progress) {
+func (o *Out) WarnAboutResults(progress *uptodate.Progress) {
 	command := o.work.Command
 	if command.UsesOut() {
 		o.warnStale(progress)
@@ -36,7 +36,7 @@ func (o *Out) warnMisplaced() {
 }
 
 // warnStale warns about outputs of an earlier run that had more pieces or batches: a glob over -o would count records twice.
-func (o *Out) warnStale(progress *journal.Progress) {
+func (o *Out) warnStale(progress *uptodate.Progress) {
 	w := o.work
 	var name, noun string
 	switch {
@@ -51,7 +51,7 @@ func (o *Out) warnStale(progress *journal.Progress) {
 }
 
 // findStaleBatch returns an output with the number after that of the last batch, or "".
-func (o *Out) findStaleBatch(progress *journal.Progress) string {
+func (o *Out) findStaleBatch(progress *uptodate.Progress) string {
 	req, next := o.work.Request, strconv.Itoa(o.work.List.Len()+1)
 	entries, _ := os.ReadDir(req.Output.Dir) // a missing directory has none
 	for _, e := range entries {
@@ -63,7 +63,7 @@ func (o *Out) findStaleBatch(progress *journal.Progress) string {
 		if err != nil {
 			continue
 		}
-		if req.Resume.Mode == journal.Resume && progress.WrittenEarlier(info) { // the journal reports its own leftovers
+		if req.Resume.Mode == uptodate.Resume && progress.WrittenEarlier(info) { // the journal reports its own leftovers
 			continue
 		}
 		return filepath.Join(req.Output.Dir, e.Name())

@@ -5,13 +5,13 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.
-func PrintCommands(ui *output.UI, w *workload.Work, progress *journal.Progress) error {
-	if w.Request.Resume.Mode == journal.Resume {
+func PrintCommands(ui *output.UI, w *workload.Work, progress *uptodate.Progress) error {
+	if w.Request.Resume.Mode == uptodate.Resume {
 		for partition := range w.Plan.Len() {
 			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(progress.Reason(w.Plan.Items(partition))))
 		}

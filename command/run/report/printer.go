@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
@@ -23,8 +23,8 @@ const replayBufferSize = 64 << 10
 type Printer struct {
 	work    *workload.Work
 	console *console
-	earlier *journal.Progress // nil unless it has items to replay
-	table   *Table            // nil without results.csv
+	earlier *uptodate.Progress // nil unless it has items to replay
+	table   *Table             // nil without results.csv
 
 	stdoutErr atomic.Pointer[error]
 	buffer    []byte // for replays
@@ -37,7 +37,7 @@ type Printer struct {
 }
 
 // NewPrinter returns the printer of planned work. progress and table may be nil.
-func NewPrinter(ui *output.UI, w *workload.Work, progress *journal.Progress, table *Table) *Printer {
+func NewPrinter(ui *output.UI, w *workload.Work, progress *uptodate.Progress, table *Table) *Printer {
 	p := &Printer{work: w, console: newConsole(ui), table: table}
 	if w.Request.Resume.SkipsItems() {
 		p.earlier = progress

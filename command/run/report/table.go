@@ -15,10 +15,10 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/resulttable"
 	"github.com/sheaf-run/agent/sheaf"
@@ -41,14 +41,14 @@ type Table struct {
 }
 
 // NewTable returns the table of planned work, with the items that earlier runs have finished. It returns nil if the run has none.
-func NewTable(w *workload.Work, progress *journal.Progress) *Table {
+func NewTable(w *workload.Work, progress *uptodate.Progress) *Table {
 	if !place.HasTable(w) {
 		return nil
 	}
 	t := &Table{work: w, results: slices.Repeat([]result{{exitCode: -1, state: sheaf.PartitionPending}}, w.List.Len())}
 	if w.Request.Resume.SkipsItems() {
 		for item := range t.results {
-			if progress.State(item) == journal.Done {
+			if progress.State(item) == uptodate.Done {
 				t.results[item] = result{state: sheaf.PartitionSucceeded}
 			}
 		}

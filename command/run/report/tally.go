@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -39,7 +39,7 @@ type rejection struct {
 }
 
 // NewTally returns the tally of planned work. progress may be nil.
-func NewTally(w *workload.Work, progress *journal.Progress) *Tally {
+func NewTally(w *workload.Work, progress *uptodate.Progress) *Tally {
 	t := &Tally{work: w, rejected: map[int]rejection{}}
 	if w.Request.Resume.SkipsItems() {
 		t.Counts.Reused = progress.FinishedTasks()

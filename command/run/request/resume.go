@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 )
 
 // Resume chooses which items run again.
 type Resume struct {
-	Mode           journal.Mode
+	Mode           uptodate.Mode
 	NoTrace, Prune bool
 	With           []string // the values of -with that are paths
 	Matched        []string // the matches of those that are globs
@@ -40,10 +40,10 @@ func (f *Resume) check() error {
 		return exit.Usagef("-resume and -only-failed cannot be combined\n-resume runs the failed items too")
 	}
 	if f.resume {
-		f.Mode = journal.Resume
+		f.Mode = uptodate.Resume
 	}
 	if f.onlyFailed {
-		f.Mode = journal.OnlyFailed
+		f.Mode = uptodate.OnlyFailed
 	}
 	if f.Prune && !f.resume {
 		return exit.Usagef("-prune needs -resume\nadd -resume")
@@ -82,4 +82,4 @@ func (f *Resume) expandGlobs() error {
 func (f *Resume) Shared() []string { return slices.Concat(f.With, f.Matched) }
 
 // SkipsItems reports whether items that an earlier run has finished may be left out.
-func (f *Resume) SkipsItems() bool { return f.Mode != journal.All }
+func (f *Resume) SkipsItems() bool { return f.Mode != uptodate.All }

@@ -14,9 +14,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
 )
 
@@ -24,11 +24,11 @@ import (
 type Earlier struct {
 	// Dir and Journal are nil if the run cannot be resumed.
 	Dir     *statedir.Dir
-	Journal *journal.Earlier
+	Journal *uptodate.Earlier
 
 	ui       *output.UI
 	req      *request.Request
-	recorder *journal.Recorder // for Close, once Plan has started it
+	recorder *uptodate.Recorder // for Close, once Plan has started it
 }
 
 // None stands for the earlier runs of a command that cannot be resumed.
@@ -51,7 +51,7 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earl
 		return e, nil
 	}
 	e.Dir = dir
-	e.Journal, err = journal.Open(dir.Path, journal.Options{
+	e.Journal, err = uptodate.Open(dir.Path, uptodate.Options{
 		Mode:    req.Resume.Mode,
 		Command: describeCommand(req, env),
 		DryRun:  req.Output.DryRun,
@@ -110,7 +110,7 @@ func isPath(arg string) bool {
 }
 
 // describeCommand returns what all tasks depend on.
-func describeCommand(req *request.Request, env *software.Environment) journal.Command {
+func describeCommand(req *request.Request, env *software.Environment) uptodate.Command {
 	c := env.Code(req.Command, req.Resume.With)
 	c.OutDir, c.Matched, c.Ignore = req.Output.Dir, req.Resume.Matched, req.Resume.Ignore
 	for _, name := range req.Tasks.EnvArgs { // no variable has the name NAME=VALUE

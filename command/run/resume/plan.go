@@ -7,9 +7,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -47,14 +47,14 @@ func (e *Earlier) wantsTrace() bool {
 		return false
 	case e.req.OnCopies():
 		return true // to report the files that tasks have missed
-	case e.req.Resume.Mode == journal.OnlyFailed:
+	case e.req.Resume.Mode == uptodate.OnlyFailed:
 		return e.Journal.WasTraced()
 	}
-	return e.req.Resume.Mode == journal.Resume
+	return e.req.Resume.Mode == uptodate.Resume
 }
 
 // NewTraceRequest returns what the nodes need to trace tasks. progress may be nil.
-func NewTraceRequest(req *request.Request, progress *journal.Progress) *deps.Request {
+func NewTraceRequest(req *request.Request, progress *uptodate.Progress) *deps.Request {
 	if progress == nil || req.OnCopies() { // the paths of this machine mean nothing there
 		return new(deps.Request)
 	}
@@ -90,12 +90,12 @@ func (e *Earlier) start(w *workload.Work, traced bool, out *outdir.Dir) (State, 
 	s.noteChangedVariables(e.ui, e.req)
 	return s, nil
 }
-func planPending(w *workload.Work, progress *journal.Progress) *items.Plan {
+func planPending(w *workload.Work, progress *uptodate.Progress) *items.Plan {
 	if !w.Request.Resume.SkipsItems() {
 		return w.Command.Plan(nil)
 	}
 	if !w.List.Batched() || w.List.Numbered() {
-		return w.Command.Plan(func(item int) bool { return progress.State(item) == journal.Pending })
+		return w.Command.Plan(func(item int) bool { return progress.State(item) == uptodate.Pending })
 	}
 	pending, total := progress.Batches()
 	plan := w.List.PlanBatches(total)
@@ -107,10 +107,10 @@ func planPending(w *workload.Work, progress *journal.Progress) *items.Plan {
 
 // describeList describes the list to the journal, whose items are the list's members and whose units are the list's items. readsIndex
 // says that tasks read their number from a variable.
-func describeList(w *workload.Work, readsIndex bool) journal.Plan {
+func describeList(w *workload.Work, readsIndex bool) uptodate.Plan {
 	l, req := w.List, w.Request
 	usesNumber, usesOut := w.Command.UsesNumber() || readsIndex, w.Command.UsesOut()
-	p := journal.Plan{
+	p := uptodate.Plan{
 		Units:     l.Len(),
 		Range:     l.Members,
 		Name:      func(member int) string { return strings.Join(l.Values(member), "\x00") },

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -15,7 +15,7 @@ import (
 type LogOpener func(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error)
 
 // NewResult describes the success of a partition to the journal.
-func NewResult(ctx context.Context, e api.Ended, units []int32, trace *deps.Trace, openLog LogOpener) journal.Result {
+func NewResult(ctx context.Context, e api.Ended, units []int32, trace *deps.Trace, openLog LogOpener) uptodate.Result {
 	stdout := func(w io.Writer) error {
 		if _, err := w.Write(e.Stdout); err != nil || !e.More {
 			return err
@@ -27,7 +27,7 @@ func NewResult(ctx context.Context, e api.Ended, units []int32, trace *deps.Trac
 		_, err = io.Copy(w, rest)
 		return errors.Join(err, rest.Close())
 	}
-	return journal.Result{Units: units, Stdout: stdout, Trace: trace, Started: e.Started,
+	return uptodate.Result{Units: units, Stdout: stdout, Trace: trace, Started: e.Started,
 		Duration: time.Duration(e.DurationMs) * time.Millisecond}
 }
 

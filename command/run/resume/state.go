@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -18,8 +18,8 @@ type State struct {
 
 	// These are nil if the run cannot be resumed.
 	Dir      *statedir.Dir
-	Progress *journal.Progress
-	Recorder *journal.Recorder
+	Progress *uptodate.Progress
+	Recorder *uptodate.Recorder
 }
 
 // CanResume reports whether the run has a journal.

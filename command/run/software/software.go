@@ -9,9 +9,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -103,8 +103,8 @@ func (e *Environment) readFiles(req *request.Request, p *preset.Preset) error {
 }
 
 // Code returns what the journal compares of a command that runs in this environment and reads the paths of with.
-func (e *Environment) Code(command, with []string) journal.Command {
-	return journal.Command{Args: command, With: slices.Concat(with, e.paths), Modules: slices.Concat(e.Imported, e.sources),
+func (e *Environment) Code(command, with []string) uptodate.Command {
+	return uptodate.Command{Args: command, With: slices.Concat(with, e.paths), Modules: slices.Concat(e.Imported, e.sources),
 		Env: slices.Clone(e.settings)}
 }
 

@@ -12,10 +12,10 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/upload"
@@ -41,7 +41,7 @@ type receiver struct {
 
 func newReceiver(in target.Inputs, l layout, tasks []returned.Task, keeper *upload.Keeper) *receiver {
 	return &receiver{work: in.Work, out: in.Out, layout: l, tasks: tasks, keeper: keeper, files: returned.NewReceiver(l.tree, in.OnReturn),
-		missed: l.tree.NewMissed(journal.NewScope(in.Work.Request.Resume.Ignore)), deleted: map[string]int{}}
+		missed: l.tree.NewMissed(runpath.NewScope(in.Work.Request.Resume.Ignore)), deleted: map[string]int{}}
 }
 
 func (r *receiver) NoteEnd(e api.Ended, trace *deps.Trace) error {

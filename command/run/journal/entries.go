@@ -1,0 +1,80 @@
+package journal
+
+import (
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// Header is the first entry.
+type Header struct {
+	Files      bool     // the items are files
+	Generation int64    // names the file that has the stdout
+	Runs       []Period // when this command ran; the last is the run that wrote the journal, and has no end
+	Changed    string   // the change of the command that made successes outdated
+	PieceBytes int64    // see uptodate.Plan
+	Since      int64    // the start of the last run that started over
+	Traced     bool     // the last run had its tasks traced
+}
+
+// Period is a time span in nanoseconds since 1970.
+type Period struct {
+	Start, End int64
+	OnCopies   bool // see uptodate.Plan
+}
+
+// Success describes a task that succeeded.
+type Success struct {
+	Signature uint64 // of its first unit
+	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
+	Outdated  bool   // the command has changed since
+	Unlisted  bool   // a run without its items has followed since its files were compared
+	Continued bool   // it started from a checkpoint, so Stdout may lack its beginning
+	Partial   bool   // Stdout is also that of items that are no longer among Members
+	Shrunk    bool   // it counted only because the mode was OnlyFailed, although it has lost members
+	Resized   bool   // the size of batches has changed since
+	Stdout    extent
+	Outputs   []string
+	Written   stamp.Stamp // of the outputs
+	Members   []Member
+	Run       int64 // the start of its run
+	// Versions has the version of each output, unless Written stands for all.
+	Versions []uint64
+	// Trace is an encoded deps.Trace, or empty. One with a Gap has only the files that its task is known to have written.
+	Trace []byte
+}
+
+// StoredSet is a set that traces refer to.
+type StoredSet struct {
+	ID    deps.SetID
+	Files []deps.Access
+}
+
+// extent is a part of the file that has the stdout. A Size of -1 means that the stdout was not kept.
+type extent struct {
+	Offset, Size int64
+	Sum          uint64
+}
+
+// Member is an item of a task, in its state after the task.
+type Member struct {
+	Name     string
+	Repeat   int64  // how many earlier items of the list have the same name
+	Modified bool   // the task changed or deleted it
+	Emptied  bool   // it is a file that the task has written and left empty
+	Modes    uint64 // see stamp.Set
+	Stamp    stamp.Stamp
+	Named    []NamedFile // those of Plan.Named that exist
+
+	OtherModes bool // its permissions differ at the start of the present run
+}
+
+// NamedFile is a file, directory or glob that the command derives from an item, in its state after the task.
+type NamedFile struct {
+	Index   int64 // in Plan.Named
+	Count   int64 // of its files
+	Written bool  // it changed during the run
+	Stamp   stamp.Stamp
+}
+
+// UnfinishedBatches has, for each name of the list, the number from 1 of the batch that the run has planned for it, or 0.
+type UnfinishedBatches []int64

@@ -1,0 +1,91 @@
+package runpath
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/scriptscan"
+)
+
+// MaxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
+const MaxListed = 2000
+
+// RealPath returns a path without links, or as it is if it does not exist.
+func RealPath(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil && path != "" {
+		return resolved
+	}
+	return path
+}
+
+// IsCommon reports whether an absolute path is a directory that all programs use.
+func IsCommon(path string) bool {
+	return IsWithin(path, "/dev", "/proc", "/sys") ||
+		slices.Contains([]string{"/", "/tmp", "/var/tmp", "/bin", "/usr/bin", filepath.Clean(os.TempDir())}, path)
+}
+
+// IsWithin reports whether a clean path is one of some directories, or is below one.
+func IsWithin(path string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return deps.IsBelow(path, dir) })
+}
+
+// IsDir reports whether a path leads to a directory.
+func IsDir(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+// IsGone reports whether nothing is at a path.
+func IsGone(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// IsInput reports whether a path is a regular file to which the output of this process is not redirected.
+func IsInput(path string) bool {
+	info, err := os.Stat(path)
+	stdout, stderr := outputStreams()
+	return err == nil && info.Mode().IsRegular() && !os.SameFile(info, stdout) && !os.SameFile(info, stderr)
+}
+
+var outputStreams = sync.OnceValues(func() (stdout, stderr fs.FileInfo) {
+	stdout, _ = os.Stdout.Stat() // SameFile accepts nil
+	stderr, _ = os.Stderr.Stat()
+	return stdout, stderr
+})
+
+// IsScript reports whether a file has a script's extension or begins with #!.
+func IsScript(path string) bool {
+	return scriptscan.HasCodeExt(path) || bytes.HasPrefix(ReadHead(path), []byte("#!"))
+}
+
+// ReadHead returns the first bytes of a regular file.
+func ReadHead(path string) []byte {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }() // only read
+	head := make([]byte, 256)
+	n, _ := io.ReadFull(f, head)
+	return head[:n]
+}
+
+// Unescape returns the path that a glob without wildcards matches.
+func Unescape(glob string) string {
+	if !strings.Contains(glob, `\`) {
+		return glob
+	}
+	return escapedCharacter.ReplaceAllString(glob, "$1")
+}
+
+var escapedCharacter = regexp.MustCompile(`\\(.)`)

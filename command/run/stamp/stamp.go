@@ -1,0 +1,134 @@
+// Package stamp describes the state of items, outputs and the files that a command names, so that a later run can compare it.
+package stamp
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+const (
+	// maxHashedBytes is the size of the largest file that is always read. A larger one is identified by its inode and change time.
+	maxHashedBytes = 1 << 20
+	// sqlitePage divides the size of every SQLite database.
+	sqlitePage = 512
+)
+
+// Stamp is the state of some files. It is zero if none exists. See "Stamps" in RATIONALE.md.
+type Stamp struct {
+	Visible uint64 // of sizes and modification times
+	Inode   uint64 // of inodes and change times; while both stay, so does the content. 0 if they are too recent to prove that
+	Content uint64
+}
+
+// Set is a list of regular files, as they were when it was built.
+type Set struct {
+	Files   []File
+	Changed int64  // the latest change time
+	Stamp   Stamp  // without Content
+	Modes   uint64 // a hash of the permissions
+	names   uint64 // a hash of the subdirectories, and of where links lead
+
+	skip func(path string) bool // the files below a directory that do not count; may be nil
+}
+
+// File is a file of a set.
+type File struct {
+	Path    string
+	size    int64
+	Inode   uint64
+	Changed int64
+}
+
+// StatFile is Stat for one path that does not count if it is a directory.
+func StatFile(path string) Set { return Stat([]string{path}, false) }
+
+// ChangeTime returns when the inode of a file last changed.
+func ChangeTime(info fs.FileInfo) int64 {
+	_, changed := deps.InodeState(info)
+	return changed
+}
+
+// Stat finds the regular files among paths and, with trees, in the directories among them.
+func Stat(paths []string, trees bool) Set { return StatExcept(paths, trees, nil) }
+
+// StatExcept is Stat without the files below a directory for which skip is true.
+func StatExcept(paths []string, trees bool, skip func(path string) bool) Set {
+	s := Set{skip: skip}
+	for _, path := range paths {
+		switch info, target, err := StatTarget(path); {
+		case err != nil:
+		case info.Mode().IsRegular():
+			s.AddFile(path, target, info)
+		case info.IsDir() && trees:
+			s.addLink(path, target)
+			s.Stamp.Visible, s.Modes = deps.Mix(s.Stamp.Visible), deps.Mix(s.Modes, uint64(info.Mode())) // an empty directory exists too
+			s.addTree(path)
+		}
+	}
+	if deps.IsRecent(s.Changed) {
+		s.Stamp.Inode = 0
+	}
+	return s
+}
+
+func (s *Set) add(path string, info fs.FileInfo) {
+	number, changed := deps.InodeState(info)
+	inode := deps.Mix(number, uint64(changed))
+	s.Files, s.Changed = append(s.Files, File{path, info.Size(), inode, changed}), max(s.Changed, changed)
+	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
+}
+
+// AddFile adds a regular file, given the results of StatTarget. An open SQLite database has its latest changes in a second file beside
+// its real path. Readers leave that empty.
+func (s *Set) AddFile(path, target string, info fs.FileInfo) {
+	s.add(path, info)
+	s.addLink(path, target)
+	if size := info.Size(); size == 0 || size%sqlitePage != 0 {
+		return
+	}
+	path = cmp.Or(target, path)
+	if info, err := os.Stat(path + "-wal"); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		changed := max(s.Changed, info.ModTime().UnixNano()) // a reader that is root sets the owner, and so the change time
+		s.add(path+"-wal", info)
+		s.Changed = changed
+	}
+}
+
+// Read returns the complete stamp. It reads large files only if whole is set, and none if they are provably as in known.
+func (s *Set) Read(known Stamp, whole bool) Stamp {
+	result := s.Stamp
+	if result.Inode != 0 && result.Inode == known.Inode && result.Visible == known.Visible {
+		return known
+	}
+	result.Content = s.names
+	for _, f := range s.Files {
+		sum := f.Inode
+		if whole || f.size <= maxHashedBytes {
+			if content, err := deps.HashFile(f.Path, f.size); err == nil {
+				sum = content
+			}
+		}
+		result.Content = deps.Mix(result.Content, xxh3.HashString(f.Path), sum)
+	}
+	return result
+}
+
+// ReadNamed is Read for what the whole command names, which is compared by content up to the same size as the files of a trace.
+// Earlier releases have recorded the result of read, so that still proves that nothing has changed.
+func (s *Set) ReadNamed(known Stamp, whole bool) Stamp {
+	result := s.Read(known, whole)
+	var size int64
+	for _, f := range s.Files {
+		size += f.size
+	}
+	if whole || result.Content == known.Content || size <= maxHashedBytes || size > deps.MaxHashedBytes {
+		return result
+	}
+	return s.Read(Stamp{}, true)
+}

@@ -1,0 +1,123 @@
+package uptodate
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/untraced"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// comparer compares the successes of earlier runs with the present files. Its methods return why one no longer counts, or "". Those
+// named revalidate also update the stamps of a success that still counts, for the new journal.
+//
+// A task that has edited its item in place (member.Modified) does not run again for a change to anything but that item's content, because
+// it would apply its edit twice.
+type comparer struct {
+	run      *run
+	earlier  *Earlier
+	list     *itemList
+	change   commandChange
+	fallback *untraced.Fallback
+}
+
+func newComparer(r *run, e *Earlier, list *itemList, change commandChange) *comparer {
+	return &comparer{run: r, earlier: e, list: list, change: change, fallback: e.fallback}
+}
+
+// hasStaleCheckpoints reports whether checkpoints exist and are invalid. They have no trace, so a change to any script, or to an
+// untraced input, invalidates them.
+func (c *comparer) hasStaleCheckpoints() bool {
+	saved, _ := fs.Glob(os.DirFS(c.run.dir), "checkpoints/*/checkpoint/*") // the pattern is valid
+	if len(saved) == 0 {
+		return false
+	}
+	return c.change.untraced != "" || c.fallback.LastScriptChange().IsAfter(c.earlier.history.LastRun().Start)
+}
+
+// compareCommand compares what all members of a success depend on, apart from its trace t and its {out}.
+func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason string) {
+	h := &c.earlier.history
+	switch {
+	case c.change.all != "":
+		return c.change.all
+	case s.Outdated:
+		return cmp.Or(c.change.untraced, h.Changed, "the command changed")
+	case !s.NeedsFallback(t):
+		return ""
+	}
+	began := s.Run
+	if s.Continued { // its checkpoint is older
+		began = min(began, h.Since)
+	}
+	if script := c.fallback.LastScriptChange(); script.IsAfter(began) {
+		return fmt.Sprintf("%q changed", script.Path)
+	}
+	return c.change.untraced
+}
+
+// revalidateOutputs compares the outputs of a success with what its task has left. It drops their versions if it replaces their stamp.
+func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
+	p := c.run.out
+	now := p.stampOutputs(s.Outputs, s.Written)
+	if now.Content == s.Written.Content {
+		isOneFile := now.Visible != 0 && len(s.Outputs) == 1
+		if isOneFile || !slices.ContainsFunc(s.Outputs, p.isOutputGone) {
+			if now.Visible != s.Written.Visible {
+				s.Versions = nil
+			}
+			s.Written = now
+			return ""
+		}
+	}
+	versions, anyIgnored := p.outputVersions(s), false
+	for i, name := range s.Outputs {
+		switch path := p.OutputPath(name); {
+		case p.IsIgnored(path):
+			anyIgnored = true
+		case p.isOutputGone(name):
+			return fmt.Sprintf("%q is gone", path)
+		case p.outputVersion(name) != versions[i]:
+			return fmt.Sprintf("%q changed", path)
+		}
+	}
+	if anyIgnored {
+		return ""
+	}
+	// The stamp of all outputs differs, but their versions do not show which one has changed.
+	return fmt.Sprintf("%q changed", p.OutputPath(s.Outputs[0]))
+}
+
+// revalidateMember compares an item with its state after its task. It also sets m.otherModes.
+func (c *comparer) revalidateMember(s *journal.Success, t *deps.Trace, m *journal.Member, item int) (reason string) {
+	plan := c.run.plan
+	files := plan.statItem(item)
+	m.OtherModes = plan.Files && files.Modes != m.Modes
+	now, changed := m.Stamp, true
+	if files.Stamp.Visible == m.Stamp.Visible {
+		now = files.Read(m.Stamp, m.Modified)
+		changed = now.Content != m.Stamp.Content
+	}
+	if changed || (m.OtherModes && !m.Modified) {
+		return fmt.Sprintf("%q changed", plan.label(m.Name))
+	}
+	m.Stamp = now
+	if m.IsConsumed() || !s.NeedsFallback(t) {
+		return ""
+	}
+	return cmp.Or(c.fallback.RevalidateNamed(s, m, plan.namedGlobs(item)), c.fallback.CompareProducts(m))
+}
+
+// mayHaveWrittenOutsideOut reports whether a task may have written files outside {out}. item is any item of the list.
+func (c *comparer) mayHaveWrittenOutsideOut(s *journal.Success, item int) bool {
+	if t := s.DecodeTrace(); t != nil {
+		return slices.ContainsFunc(t.Accesses, func(a deps.Access) bool {
+			return a.IsWritten() && deps.Stem(a.Path) == untraced.StemOf(s.Members[0].Name)
+		})
+	}
+	return !c.earlier.history.Ended || len(c.fallback.Products) > 0 || len(c.run.plan.namedGlobs(item)) > 0
+}

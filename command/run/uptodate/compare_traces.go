@@ -1,0 +1,110 @@
+package uptodate
+
+import (
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// checkTraces compares the traces of the earlier run with the present files.
+func (c *comparer) checkTraces() deps.Verdict {
+	e, scope := c.earlier, c.run.paths.Scope
+	if e.opts.Mode == All || !e.history.HasTraces {
+		return deps.Verdict{}
+	}
+	items := sync.OnceValue(c.resolvedItems)
+	tasks := func(yield func(deps.Task) bool) {
+		more := true
+		e.history.VisitSuccesses(func(number int, s *journal.Success) {
+			if more && !s.Void {
+				more = yield(c.describeTask(number, s))
+			}
+		})
+	}
+	disk := c.run.disk()
+	disk.Uncached = disk.Uncached && deps.IsOnNetwork(scope.Dir)
+	return deps.Check(deps.Run{
+		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope,
+		IsItem:   func(name string) bool { return items()[xxh3.HashString(name)] },
+		IsOutput: e.fallback.Origins.IsUntracedOutput,
+	}, disk)
+}
+
+// resolvedItems returns hashes of the paths of the present and the earlier items.
+func (c *comparer) resolvedItems() map[uint64]bool {
+	items := map[uint64]bool{}
+	add := func(name string) {
+		for _, path := range c.itemPaths(name) {
+			items[xxh3.HashString(path)] = true
+		}
+	}
+	for i := range c.run.plan.Items {
+		add(c.run.plan.Name(i))
+	}
+	c.earlier.history.Visit(add, func(s *journal.Success) {
+		for _, m := range s.Members {
+			add(m.Name)
+		}
+	})
+	return items
+}
+
+// itemPaths returns the paths that an item or its values may be, in the form of traces.
+func (c *comparer) itemPaths(name string) (paths []string) {
+	for value := range strings.SplitSeq(name, "\x00") {
+		if value == "" {
+			continue
+		}
+		mayBePath := c.run.plan.Files || filepath.Base(value) == value || !runpath.IsGone(filepath.Dir(value))
+		if mayBePath {
+			paths = append(paths, c.run.paths.Resolve(value))
+		}
+	}
+	return paths
+}
+
+func (c *comparer) describeTask(number int, s *journal.Success) deps.Task {
+	listed := s.AnyMember(func(m *journal.Member) bool { return c.list.find(m.Name, m.Repeat) >= 0 })
+	if !listed {
+		isEditedRow := !c.run.plan.Files && !c.run.plan.Sweep && !s.Unlisted
+		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return isEditedRow }}
+	}
+	task := deps.Task{
+		Number:  number,
+		Pinned:  s.ConsumedItems() || s.EditedInPlace(),
+		Repeats: func() bool { return c.wouldRepeat(s) },
+		Trace:   s.DecodeTrace(),
+	}
+	if task.Trace != nil && len(task.Trace.Listings) > 0 {
+		for _, m := range s.Members {
+			task.Items = append(task.Items, c.itemPaths(m.Name)...)
+		}
+	}
+	return task
+}
+
+// wouldRepeat reports whether a listed success runs again for a reason outside its trace.
+func (c *comparer) wouldRepeat(s *journal.Success) bool {
+	t, plan := s.DecodeTrace(), c.run.plan
+	switch {
+	case s.ConsumedItems(), c.run.opts.Mode == OnlyFailed:
+		return false
+	case c.compareCommand(s, t) != "" && !s.EditedInPlace():
+		return true
+	case c.revalidateOutputs(s) != "":
+		return true
+	}
+	return s.AnyMember(func(m *journal.Member) bool {
+		item := c.list.find(m.Name, m.Repeat)
+		if item < 0 || plan.isLost(item) || c.revalidateMember(s, t, m, item) != "" {
+			return true
+		}
+		return !plan.Batches && plan.hasOtherLine(item, s)
+	})
+}

@@ -1,0 +1,139 @@
+package uptodate
+
+import (
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// Tasks that work on copies see the files as they were at the submission, and change only those that they return. Their traces only
+// select paths. An absolute one stands for the user's file at that path, which the node may share or lack.
+
+// maxLinks is the number of links after which Linux gives up on a path.
+const maxLinks = 40
+
+// copies translates what tasks have done to their copies into the user's files.
+type copies struct {
+	run       *run
+	returned  map[uint64]bool // hashes of the resolved paths that tasks have returned
+	returning []string        // those since the last success
+}
+
+func (c *copies) noteReturn(name string) {
+	name = c.run.paths.Resolve(name)
+	c.returned[xxh3.HashString(name)] = true
+	c.returning = append(c.returning, name)
+}
+
+// isReturned reports whether a task of this run has returned a file, or the target of its link.
+func (c *copies) isReturned(name string) bool {
+	return c.returned[xxh3.HashString(c.run.paths.Resolve(name))] || c.returned[xxh3.HashString(c.run.paths.ResolveDir(name))]
+}
+
+// hasUserChange reports whether the user has changed one of some files during this run on copies.
+func (c *copies) hasUserChange(files []stamp.File) bool {
+	return c.run.plan.OnCopies && slices.ContainsFunc(files, func(f stamp.File) bool {
+		if f.Changed <= c.run.started || c.isReturned(f.Path) {
+			return false
+		}
+		return c.run.paths.Scope.Counts(c.run.paths.Resolve(f.Path), 0) && runpath.IsInput(f.Path)
+	})
+}
+
+// submittedAccesses returns an access to a copy as accesses to the user's file, and to the links that lead there.
+func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
+	if a.Use&deps.Temporary != 0 { // nothing has come back
+		return nil
+	}
+	isOutput := a.IsWritten() && a.Stamp.Kind != deps.Absent // deletions do not come back either
+	use := a.Use &^ deps.Truncated                           // each task has truncated its own copy
+	if !isOutput {
+		use &= deps.Opened
+	}
+	if path.IsAbs(a.Path) && !isOutput {
+		a.Stamp = deps.Stamp{} // that the node has a file says nothing about this machine
+	}
+	name := c.run.paths.Resolve(a.Path)
+	if name != a.Path && !isOutput { // a link above it may get another target
+		list = append(list, deps.Access{Path: a.Path, Stamp: c.submittedStamp(a.Path, a.Stamp)})
+	}
+	for range maxLinks {
+		stamp := c.submittedStamp(name, a.Stamp)
+		if isOutput {
+			stamp = deps.Disk{Settled: true}.Stamp(name, deps.Stamp{})
+		}
+		target, err := os.Readlink(name)
+		if err != nil || (isOutput && a.Stamp.Kind == deps.Link) {
+			return append(list, deps.Access{Path: name, Use: use, Stamp: stamp})
+		}
+		list = append(list, deps.Access{Path: name, Use: use & deps.Opened, Stamp: stamp})
+		if !path.IsAbs(target) {
+			target = path.Dir(name) + "/" + target
+		}
+		name = c.run.paths.Resolve(target)
+	}
+	return list
+}
+
+// submittedStamp returns the state of the user's file at the submission. onNode is that of its copy.
+func (c *copies) submittedStamp(name string, onNode deps.Stamp) deps.Stamp {
+	now := deps.Disk{}.Stamp(name, deps.Stamp{})
+	wasDeleted := now.Kind == deps.Absent && (onNode.Kind == deps.File || onNode.Kind == deps.LargeFile)
+	if wasDeleted || (now.Kind != deps.Dir && c.changedSinceStart(name)) {
+		return deps.Stamp{Kind: deps.Unknown}
+	}
+	return now
+}
+
+func (c *copies) changedSinceStart(name string) bool {
+	info, err := os.Lstat(name)
+	return err == nil && stamp.ChangeTime(info) > c.run.started
+}
+
+// submittedNames returns the names in the user's directory at the submission. seen has those that a task has found in its copy.
+func (c *copies) submittedNames(dir string, seen []deps.Access) []deps.Access {
+	if path.IsAbs(dir) {
+		seen = nil
+	}
+	names := slices.Clone(seen)
+	for _, name := range (deps.Disk{}).Names(dir) {
+		_, found := slices.BinarySearchFunc(seen, name, func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })
+		entry := path.Join(dir, name)
+		if !found && (runpath.IsDir(entry) || !c.changedSinceStart(entry)) {
+			names = append(names, deps.Access{Path: name})
+		}
+	}
+	deps.SortAccesses(names)
+	return names
+}
+
+// addReturned adds the files that have come back since the last success as outputs, other than those of {out}. It sorts the list, and
+// leaves each path once.
+func (c *copies) addReturned(list []deps.Access, outputs []string) []deps.Access {
+	byPath := map[string]deps.Access{}
+	for _, a := range list {
+		if !byPath[a.Path].IsWritten() {
+			byPath[a.Path] = a
+		}
+	}
+	for _, name := range c.returning {
+		if a := byPath[name]; !a.IsWritten() {
+			byPath[name] = deps.Access{Path: name, Use: deps.Written, Stamp: deps.Disk{Settled: true}.Stamp(name, deps.Stamp{})}
+		}
+	}
+	for _, name := range outputs {
+		delete(byPath, c.run.paths.Resolve(c.run.paths.OutputPath(name)))
+	}
+	c.returning = nil
+	list = slices.Collect(maps.Values(byPath))
+	deps.SortAccesses(list)
+	return list
+}

@@ -1,0 +1,111 @@
+// Package uptodate decides which successes in the journal of `agent run` still count, and records new ones.
+//
+//	Open → [Earlier] → Start → [Progress]   which items are done, and their stdout
+//	                         → [Recorder]   appends the successes of this run
+//
+// A task without an entry runs again. Methods must not be called concurrently, unless their comment allows it.
+package uptodate
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/untraced"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Mode selects the items that run.
+type Mode int
+
+// The modes.
+const (
+	All        Mode = iota
+	Resume          // those that are new or unfinished, or whose files or command have changed
+	OnlyFailed      // those of the earlier run that have no success
+)
+
+// Options configure a journal.
+type Options struct {
+	Mode    Mode
+	Command Command
+	DryRun  bool // nothing is written
+	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
+	Order func(paths []string) func(a, b string) int
+	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
+	Notify, Warn func(message string)
+	// Quiet leaves out the line that counts the items.
+	Quiet bool
+}
+
+func (o *Options) warnAll(warnings []string) {
+	for _, warning := range warnings {
+		o.Warn(warning)
+	}
+}
+
+// Earlier is what the earlier runs of one command have left.
+type Earlier struct {
+	opts  *Options
+	dir   string
+	paths *runpath.Paths
+
+	history  journal.History
+	writers  *deps.Writers // which tasks have written which files
+	fallback *untraced.Fallback
+
+	// These are computed once, when they are first needed.
+	amendment  amendment
+	words      *words
+	readsCount bool // see ReadsPlace
+
+	stdoutLimit int64
+}
+
+// Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
+func Open(dir string, opts Options) (*Earlier, error) {
+	e := &Earlier{opts: &opts, dir: dir, paths: runpath.New(opts.Command.Ignore, opts.Command.OutDir, dir),
+		stdoutLimit: journal.MaxStdoutBytes}
+	path := filepath.Join(dir, journal.FileName)
+	switch err := e.history.Load(dir); {
+	case err == nil, errors.Is(err, fs.ErrNotExist):
+	case e.history.Exists():
+		opts.Warn(fmt.Sprintf("discarded the end of %s, which is corrupt; the items in that part count as unfinished", path))
+	default:
+		opts.Warn(fmt.Sprintf("discarded the state of the earlier run: %s is corrupt or unreadable: %v", path, err))
+	}
+	if !e.history.Exists() && opts.Mode == OnlyFailed {
+		return nil, noEarlierRun()
+	}
+	e.indexWriters()
+	return e, nil
+}
+
+func noEarlierRun() error {
+	return sheaf.NotFound.New("-only-failed: no earlier run of this command on these items is known in this directory").
+		WithHint("use the same directory, items and command as before, or omit -only-failed to run everything")
+}
+
+// Close releases the earlier journal. Start does that too.
+func (e *Earlier) Close() {
+	e.history.Close()
+	e.writers, e.fallback = nil, nil
+}
+
+// WasTraced reports whether the earlier run had its tasks traced.
+func (e *Earlier) WasTraced() bool { return e.history.Traced }
+
+// IsUntraceable reports whether the tracer has ever killed a task of this command.
+func (e *Earlier) IsUntraceable() bool { return e.history.Parts[journal.UntraceableKey] != nil }
+
+// PieceBytes returns the size of the pieces of the run that this one continues, or 0. e may be nil.
+func (e *Earlier) PieceBytes() int64 {
+	if e == nil || e.opts.Mode == All {
+		return 0
+	}
+	return e.history.PieceBytes
+}

@@ -1,0 +1,154 @@
+package uptodate
+
+import (
+	"os"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+)
+
+// outputSet tracks the files that came through {out}, to find those that no longer belong to a result.
+type outputSet struct {
+	run      *run
+	counting map[uint64]bool   // hashes of the outputs that count; nil if no others can exist
+	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
+	replaced examples          // those outputs that this run has written
+}
+
+func (o *outputSet) add(names ...string) {
+	if o.counting == nil {
+		return
+	}
+	for _, name := range names {
+		o.counting[xxh3.HashString(name)] = true
+	}
+}
+
+// noteForeign notes the outputs of an earlier success whose files this run leaves out. Below -o, the paths of other items may be the same
+// now, because they begin at the common directory of the list.
+func (o *outputSet) noteForeign(s *journal.Success, list *itemList) {
+	if !o.run.plan.Files || len(s.Outputs) == 0 || len(s.Members) == 0 {
+		return
+	}
+	item := s.Members[0].Name
+	listed := s.AnyMember(func(m *journal.Member) bool { return list.has(m.Name) })
+	omitted := !listed && o.run.plan.isOmitted(item)
+	for _, name := range s.Outputs {
+		delete(o.foreign, name)
+		if omitted && !o.run.out.isOutputGone(name) {
+			o.foreign[name] = item
+		}
+	}
+}
+
+// addSuccess adds the outputs of a new success, and notes those that belonged to another item.
+func (o *outputSet) addSuccess(s *journal.Success) {
+	o.add(s.Outputs...)
+	for _, name := range s.Outputs {
+		item, found := o.foreign[name]
+		if !found {
+			continue
+		}
+		other, _ := os.Stat(item) // SameFile accepts nil
+		isSameItem := s.AnyMember(func(m *journal.Member) bool {
+			own, _ := os.Stat(m.Name)
+			return os.SameFile(own, other)
+		})
+		if !isSameItem {
+			o.replaced.add(o.run.paths.OutputPath(name) + " of " + item)
+		}
+	}
+}
+
+func (o *outputSet) warnReplaced() {
+	o.run.opts.warnAll(o.replaced.appendTo(nil,
+		"replaced %s of other items\nto keep all, run on all items together, or use another -o for each list", "output"))
+}
+
+// isLeftover reports whether an output of a void success still exists, and no success that counts has written it.
+func (o *outputSet) isLeftover(name string) bool {
+	return !o.counting[xxh3.HashString(name)] && !o.run.out.isOutputGone(name)
+}
+
+// hasMovedUp reports whether an output of a void success was written again at a shorter path, as in a run on a subdirectory. A run on all
+// items needs it.
+func (o *outputSet) hasMovedUp(s *journal.Success, name string) bool {
+	if len(o.foreign) == 0 || len(s.Members) == 0 || runpath.IsGone(s.Members[0].Name) {
+		return false
+	}
+	for i := range len(name) {
+		if os.IsPathSeparator(name[i]) && o.counting[xxh3.HashString(name[i+1:])] {
+			return true
+		}
+	}
+	return false
+}
+
+// handleLeftovers implements [Recorder.HandleLeftovers].
+func (o *outputSet) handleLeftovers(prune bool) {
+	if o.counting == nil {
+		return
+	}
+	var h journal.History
+	_ = h.Load(o.run.dir) // the next run reports what is corrupt
+	defer h.Close()
+	failed := countFailed(&h)
+	isOmitted := func(m *journal.Member) bool {
+		_, listed := failed[xxh3.HashString(m.Name)]
+		return !listed && o.run.plan.isOmitted(m.Name)
+	}
+	h.Visit(nil, func(s *journal.Success) {
+		if len(s.Outputs) > 0 && s.AnyMember(isOmitted) {
+			o.add(s.Outputs...)
+		}
+	})
+
+	p := o.run.out
+	var leftovers, ofFailed examples
+	h.Visit(nil, func(s *journal.Success) {
+		if !s.Void {
+			return
+		}
+		hasFailed := s.AnyMember(func(m *journal.Member) bool { return failed[xxh3.HashString(m.Name)] > 0 })
+		for i, name := range s.Outputs {
+			if !o.isLeftover(name) {
+				continue
+			}
+			o.add(name) // so that it is handled once
+			switch path := p.OutputPath(name); {
+			case hasFailed:
+				ofFailed.add(path)
+			case o.hasMovedUp(s, name), p.IsIgnored(path), p.IsItem(path):
+			default:
+				removed := prune && p.outputVersion(name) == s.Versions[i] && p.removeOutput(name)
+				if !removed {
+					leftovers.add(path)
+				}
+			}
+		}
+	})
+	remedy := "to remove them, run with -resume -prune"
+	if prune {
+		remedy = "they were edited, or cannot be removed: remove them yourself"
+	}
+	warnings := ofFailed.appendTo(nil, "items that failed still have %s from an earlier run", "output")
+	warnings = leftovers.appendTo(warnings,
+		"kept %s that earlier runs wrote, but that a new run on these items would not\n"+remedy, "output")
+	o.run.opts.warnAll(warnings)
+}
+
+// countFailed returns, by the hash of each name in a journal's list, how many items of that name have no success.
+func countFailed(h *journal.History) map[uint64]int {
+	failed := map[uint64]int{}
+	h.Visit(func(name string) { failed[xxh3.HashString(name)]++ }, func(s *journal.Success) {
+		for _, m := range s.Members {
+			hash := xxh3.HashString(m.Name)
+			if _, listed := failed[hash]; listed && !s.Void {
+				failed[hash]--
+			}
+		}
+	})
+	return failed
+}

@@ -1,0 +1,236 @@
+package uptodate
+
+import (
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/command/run/untraced"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// Recorder appends the successes of a run to its journal. If that cannot be written, the run continues with a warning.
+type Recorder struct {
+	run      *run
+	log      *journal.Appender
+	stdout   *journal.StdoutStore
+	traces   *traceStore
+	copies   *copies
+	outputs  *outputSet
+	products *untraced.ProductSearch
+	named    *untraced.NamedFinder
+	watched  []*journal.Part // see commandState
+}
+
+// newRecorder returns a recorder whose journal and stdout are not open yet.
+func newRecorder(r *run, watched []*journal.Part, stdoutLimit int64) *Recorder {
+	log, onCopies := &journal.Appender{Warn: r.opts.Warn}, &copies{run: r, returned: map[uint64]bool{}}
+	return &Recorder{
+		run:      r,
+		log:      log,
+		stdout:   &journal.StdoutStore{Limit: stdoutLimit},
+		traces:   newTraceStore(r, log, onCopies),
+		copies:   onCopies,
+		outputs:  &outputSet{run: r, foreign: map[string]string{}},
+		products: &untraced.ProductSearch{Paths: r.paths, Started: r.started},
+		named:    untraced.NewNamedFinder(r.paths),
+		watched:  watched,
+	}
+}
+
+// Close ends the run. No task may be running any more.
+func (r *Recorder) Close() {
+	now := time.Now()
+	if plan := r.run.plan; r.log.IsOpen() && plan.Files {
+		r.log.Append(r.products.Find(plan.Items, plan.Name, maps.Keys(r.run.words.seen))...)
+	}
+	r.outputs.warnReplaced()
+	r.traces.warnOverwritten()
+	r.watchFiles(true)
+	r.log.End(now)
+	r.stdout.Close()
+}
+
+// NoteTrace stores what a trace has for other tasks. Call it for each task that ends, before its files are moved into place.
+func (r *Recorder) NoteTrace(t *deps.Trace) {
+	if r.log.IsOpen() {
+		r.traces.add(t)
+	}
+}
+
+// NoteReturn notes that a file of a task on copies has been moved into place, or deleted for it.
+func (r *Recorder) NoteReturn(name string) { r.copies.noteReturn(name) }
+
+// HandleLeftovers finds the outputs of earlier runs that a run from nothing would not have written, and those of items that have failed
+// since. With prune it removes the former, unless they were edited. It warns about the rest. Call it when all partitions have ended.
+func (r *Recorder) HandleLeftovers(prune bool) {
+	if r.log.IsOpen() {
+		r.outputs.handleLeftovers(prune)
+	}
+}
+
+// Result describes a task that has succeeded.
+type Result struct {
+	Units     []int32
+	Outputs   []string              // the names of its files below Command.OutDir
+	Stdout    func(io.Writer) error // may be nil
+	Edited    bool                  // it has changed its item before this run
+	Continued bool                  // it has started from a checkpoint
+	Trace     *deps.Trace           // nil or with a Gap if it has none. NoteTrace must have seen it
+	Started   time.Time
+	Duration  time.Duration
+}
+
+func (r *Result) isTraced() bool { return r.Trace != nil && r.Trace.Gap == "" }
+
+// Record notes a success. A task that ran on copies is not recorded if the user has changed its files meanwhile.
+func (r *Recorder) Record(result Result) {
+	if !r.log.IsOpen() {
+		return
+	}
+	plan, out := r.run.plan, r.run.out
+	trace := r.traces.localTrace(result.Trace, result.Outputs)
+	s := journal.Success{
+		Signature: plan.signature(int(result.Units[0])),
+		Outputs:   result.Outputs,
+		Written:   out.stampOutputs(result.Outputs, stamp.Stamp{}),
+		Continued: result.Continued,
+		Run:       r.run.started,
+	}
+	if len(s.Outputs) > 1 {
+		s.Versions = out.outputVersions(&s)
+	}
+	for item := range plan.items(result.Units) {
+		m, overtaken := r.newMember(item, &result, trace)
+		if overtaken {
+			return
+		}
+		s.Members = append(s.Members, m)
+	}
+	if trace != nil {
+		s.Trace = trace.Encode()
+		r.traces.truncations.Add(trace, result.Started, result.Duration)
+	} else {
+		r.products.Needed = true
+	}
+	if result.Stdout != nil {
+		s.Stdout = r.stdout.Add(result.Stdout)
+	}
+	r.outputs.addSuccess(&s)
+	r.watchFiles(false)
+	r.log.Append(&s)
+}
+
+// RecordCalls records each unit of a worker's request as a task of its own. t is the trace of the request, or nil.
+func (r *Recorder) RecordCalls(units []int32, t *deps.Trace, started time.Time, duration time.Duration) {
+	if len(units) > 1 { // only their traces show which of them has written a file
+		r.copies.returning = nil
+	}
+	duration /= time.Duration(len(units))
+	for i := range units {
+		result := Result{Units: units[i : i+1], Started: started.Add(time.Duration(i) * duration), Duration: duration}
+		if t != nil && len(t.Calls) == len(units) {
+			result.Trace = t.Calls[i]
+		}
+		r.Record(result)
+	}
+}
+
+// newMember returns the state of an item after its task, and cuts its files from the local trace, which may be nil. overtaken means that
+// the task ran on copies, and that the user has changed their originals since.
+func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace) (m journal.Member, overtaken bool) {
+	plan := r.run.plan
+	files := plan.statItem(item)
+	m = journal.Member{Name: plan.Name(item), Repeat: r.run.repeats[int32(item)], Modes: files.Modes, Modified: result.Edited}
+	if plan.isFile(item) {
+		isDeleted := files.Stamp.Visible == 0 && runpath.IsGone(m.Name)
+		m.Modified = m.Modified || isDeleted || r.hasChanged(&files, result.Outputs)
+		if trace != nil {
+			written, isKnown := r.traces.cutItem(trace, m.Name)
+			if isKnown && !plan.OnCopies {
+				m.Modified = written
+			}
+		}
+	}
+	if !result.isTraced() || result.Continued {
+		m.Named, overtaken = r.stampNamed(item)
+	}
+	if overtaken || r.copies.hasUserChange(files.Files) {
+		return m, true
+	}
+	m.Emptied = m.Modified && r.wasEmptied(m.Name, result.isTraced())
+	m.Stamp = files.Read(stamp.Stamp{}, m.Modified)
+	return m, false
+}
+
+// hasChanged reports whether files have changed during this run. It does not count that one has become an output by a hard link.
+func (r *Recorder) hasChanged(files *stamp.Set, outputs []string) bool {
+	started, paths := r.run.started, r.run.paths
+	if files.Changed <= started {
+		return false
+	}
+	linked := map[uint64]bool{}
+	for _, name := range outputs {
+		path := paths.OutputPath(name)
+		info, err := os.Lstat(path)
+		if err == nil && info.ModTime().UnixNano() <= started {
+			number, changed := deps.InodeState(info)
+			linked[deps.Mix(number, uint64(changed))] = !paths.IsItem(path)
+		}
+	}
+	return slices.ContainsFunc(files.Files, func(f stamp.File) bool { return f.Changed > started && !linked[f.Inode] })
+}
+
+// wasEmptied reports whether a task has left a modified item empty. Without a trace, it may have changed only the attributes of a file
+// that was empty before.
+func (r *Recorder) wasEmptied(path string, traced bool) bool {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() > 0 {
+		return false
+	}
+	return traced || info.ModTime().UnixNano() > r.run.started
+}
+
+// stampNamed returns the state of the files that the command derives from an item. overtaken is as for newMember.
+func (r *Recorder) stampNamed(item int) (named []journal.NamedFile, overtaken bool) {
+	for i, glob := range r.run.plan.namedGlobs(item) {
+		set := r.named.Find(glob)
+		if set.Count == 0 && !set.Several {
+			continue
+		}
+		changed := set.Changed > r.run.started
+		named = append(named, journal.NamedFile{Index: int64(i), Count: set.Count, Written: changed || set.Stale,
+			Stamp: set.Read(stamp.Stamp{})})
+		if changed && r.copies.hasUserChange(set.All) {
+			overtaken = true
+		}
+	}
+	return named, overtaken
+}
+
+// watchFiles notes the named data files that have changed since the run began, such as a log. When the run has ended, it notes their
+// state, so that a later change counts.
+func (r *Recorder) watchFiles(ended bool) {
+	for _, f := range r.watched {
+		if f.Written && !ended {
+			continue
+		}
+		files := stamp.StatFile(f.Key)
+		if !f.Written && files.Stamp.Visible == f.Stamp.Visible && files.Changed <= r.run.started {
+			continue
+		}
+		if r.run.plan.OnCopies && !r.copies.isReturned(f.Key) { // the user has changed it
+			continue
+		}
+		f.Written, f.Stamp = true, stamp.Stamp{}
+		if ended {
+			f.Stamp = files.ReadNamed(stamp.Stamp{}, false)
+		}
+		r.log.Append(f)
+	}
+}

@@ -1,0 +1,273 @@
+package uptodate
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// revision decides which successes of the earlier run still count. It fills in the progress, and passes them to the new journal.
+type revision struct {
+	run      *run
+	earlier  *Earlier
+	list     *itemList
+	compare  *comparer
+	next     *rewrite
+	progress *Progress
+	found    *findings
+	resized  bool // see commandState
+
+	batcher *batcher // nil unless the plan has batches
+}
+
+func (r *revision) reviseAll(verdict deps.Verdict) {
+	h, plan, p := &r.earlier.history, r.run.plan, r.progress
+	r.found.hadSuccess = make([]bool, plan.Items)
+	if plan.Batches {
+		r.batcher = &batcher{plan: plan, list: r.list, history: h, resized: r.resized, labels: make([]int32, plan.Items),
+			lost: map[uint64]int32{}}
+	}
+	hasVoid, number := false, 0
+	h.Visit(r.next.keepName, func(s *journal.Success) {
+		r.next.outputs.noteForeign(s, r.list)
+		if s.Void {
+			hasVoid = true
+		} else {
+			r.revise(s, verdict.Differences[number])
+		}
+		number++
+	})
+	if hasVoid { // their outputs are leftovers unless a success that counts has them, so they come last
+		h.Visit(nil, r.next.keepVoid)
+	}
+	slices.SortFunc(p.replays, func(a, b replay) int { return int(a.item - b.item) })
+	if r.batcher == nil {
+		return
+	}
+	if r.run.opts.Mode != All && slices.Contains(p.states, Pending) {
+		r.batcher.labelUnfinished(r.found.hadSuccess)
+	}
+	p.batches = r.batcher.form(p.states)
+	r.next.put(numberUnfinished(p.batches, p.states))
+	r.found.warnings = r.batcher.appendWarning(r.found.warnings)
+}
+
+// candidate is a success that has items in the list.
+type candidate struct {
+	*journal.Success
+	decoded *deps.Trace // its trace, or nil
+	items   []int       // the positions of its members in the list, or -1
+	stale   string      // why it no longer counts for any member, or ""
+}
+
+// revise handles a success that counted in the earlier run. difference is that of its trace.
+func (r *revision) revise(s *journal.Success, difference deps.Difference) {
+	t, change := s.DecodeTrace(), r.compare.change
+	if change.all != "" || (change.untraced != "" && s.NeedsFallback(t)) {
+		s.Outdated = true
+	}
+	s.Resized = s.Resized || r.resized
+	items := r.findMembers(s)
+	switch {
+	case len(items) == 0 || slices.Max(items) < 0:
+		r.next.keepUnlisted(s, t)
+		return
+	case slices.ContainsFunc(items, r.run.plan.isLost):
+		for _, m := range s.Members {
+			r.found.noteRepeated(&m)
+		}
+		r.next.void(s)
+		return
+	case r.run.opts.Mode == All:
+		r.next.voidReplaced(s)
+		return
+	}
+
+	c := &candidate{Success: s, decoded: t, items: items, stale: cmp.Or(r.compare.compareCommand(s, t), difference.String())}
+	done := r.doneMembers(c)
+	repeats := !slices.Contains(done, true)
+	if r.batcher != nil {
+		r.batcher.addSuccess(s, items, repeats, r.compare)
+	}
+	for i, m := range s.Members {
+		if items[i] >= 0 && !done[i] {
+			r.found.noteRepeated(&m)
+		}
+	}
+	if repeats {
+		r.next.void(s)
+	} else {
+		r.keep(c, done)
+	}
+}
+
+// findMembers returns the positions of the members of a success in the list. It has -1 for those that the list lacks, and for those for
+// which another success counts.
+func (r *revision) findMembers(s *journal.Success) []int {
+	items := make([]int, len(s.Members))
+	for i, m := range s.Members {
+		item := r.list.find(m.Name, m.Repeat)
+		if item >= 0 && r.progress.states[item] == Pending {
+			r.found.hadSuccess[item] = true
+		} else {
+			item = -1
+		}
+		items[i] = item
+	}
+	return items
+}
+
+// keep makes a success count for the members that are done.
+func (r *revision) keep(c *candidate, done []bool) {
+	p, mode := r.progress, r.run.opts.Mode
+	var kept, dropped []journal.Member
+	first := r.run.plan.Items
+	for i, m := range c.Members {
+		if !done[i] {
+			dropped = append(dropped, m)
+			continue
+		}
+		kept = append(kept, m)
+		p.states[c.items[i]] = Done
+		first = min(first, c.items[i])
+		wouldRepeat := c.stale != "" || m.OtherModes
+		if wouldRepeat && m.IsEdited() && mode == Resume {
+			r.found.held.add(m.Name)
+		}
+	}
+	if len(dropped) > 0 {
+		c.Shrunk = c.Shrunk || !c.ModifiedItems()
+		c.Partial = c.Partial || c.Stdout.Size > 0
+	}
+	if c.Stdout.Size > 0 {
+		if c.Partial {
+			r.found.staleStdout.add(kept[0].Name)
+		}
+		p.replays = append(p.replays, replay{int32(first), int32(len(kept)), c.Stdout.Offset, c.Stdout.Size})
+	}
+	if c.Continued {
+		p.continued = append(p.continued, first)
+	}
+	p.finished++
+	if c.NeedsFallback(c.decoded) {
+		r.found.reusesUntraced = true
+	}
+	r.next.outputs.add(c.Outputs...)
+	for _, name := range c.Outputs {
+		r.run.plan.KeepOutput(name)
+	}
+	r.next.void(&journal.Success{Members: dropped})
+	c.Members, c.Unlisted = kept, c.Unlisted && mode == OnlyFailed
+	r.next.carry(c.Success, c.decoded)
+}
+
+// doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
+func (r *revision) doneMembers(c *candidate) []bool {
+	unchanged, consumed := r.compareMembers(c)
+	counts := slices.Contains(unchanged, true) && r.stillCounts(c, unchanged)
+	if r.run.plan.Groups && (slices.Contains(consumed, false) || !r.run.plan.isSameUnit(c.Success, c.items)) {
+		clear(consumed) // its task reports the missing files
+	}
+	if counts || slices.Contains(consumed, true) {
+		c.Stdout = r.progress.stdout.Adopt(c.Stdout)
+	}
+	if counts && c.Stdout.Size >= 0 {
+		return unchanged
+	}
+	reason := "its batch or group changed"
+	if counts {
+		reason = "its stdout was not kept (the limit is 1 GiB)"
+	}
+	for i, m := range c.Members {
+		if consumed[i] {
+			r.found.cannotRunAgain.add(m.Name)
+		} else if unchanged[i] {
+			r.found.noteReason(c.items[i], reason)
+		}
+	}
+	return consumed
+}
+
+// compareMembers returns which members of a success have no reason of their own to run again, and which cannot because their task has
+// consumed them.
+func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
+	onlyFailed := r.run.opts.Mode == OnlyFailed
+	held := c.stale != "" && c.EditedInPlace() // nothing is a reason to edit a file twice, because its original is gone
+	common := r.commonReason(c, held)
+	if onlyFailed && common != "" { // it only reports changes
+		r.found.noteKept(common)
+		common, held = "", false
+	}
+	keepsChanged := onlyFailed && !r.run.plan.hasPieces() // pieces of two versions of a file must not be mixed
+
+	unchanged, consumed = make([]bool, len(c.items)), make([]bool, len(c.items))
+	for i, item := range c.items {
+		if item < 0 {
+			continue
+		}
+		m, reason := &c.Members[i], common
+		switch {
+		case reason != "":
+		case held && !m.Modified:
+			reason = c.stale
+		default:
+			reason = r.compare.revalidateMember(c.Success, c.decoded, m, item)
+		}
+		unchanged[i], consumed[i] = reason == "" || keepsChanged, r.earlier.staysConsumed(m)
+		switch {
+		case reason == "":
+		case keepsChanged:
+			r.found.noteKept(reason)
+		case !consumed[i]:
+			r.found.noteReason(item, reason)
+		}
+	}
+	return unchanged, consumed
+}
+
+// commonReason returns why all members of a success run again, or "". With held, its being stale is no such reason.
+func (r *revision) commonReason(c *candidate, held bool) string {
+	if c.stale != "" && !held {
+		return c.stale
+	}
+	if reason := r.compare.revalidateOutputs(c.Success); reason != "" {
+		return reason
+	}
+	plan := r.run.plan
+	if r.run.opts.Mode != Resume || plan.Batches || c.ModifiedItems() {
+		return ""
+	}
+	usesPosition := plan.Key(plan.unit(slices.Max(c.items))) != ""
+	if usesPosition && (slices.Contains(c.items, -1) || !plan.isSameUnit(c.Success, c.items)) {
+		return "its number or its {out} changed" // with another {#}, the command names the files of another item
+	}
+	return ""
+}
+
+// stillCounts reports whether a success counts for its unchanged members. Nobody knows which part of what a task has written belongs
+// to which member, so they count for all or none, unless running again would modify items twice.
+func (r *revision) stillCounts(c *candidate, unchanged []bool) bool {
+	plan, all := r.run.plan, !slices.Contains(unchanged, false)
+	switch {
+	case plan.Groups:
+		return all && plan.isSameUnit(c.Success, c.items)
+	case r.run.opts.Mode == OnlyFailed, c.ModifiedItems():
+		return true
+	case !plan.Batches:
+		return all && plan.isSameUnit(c.Success, c.items)
+	case c.Resized && c.HasResults():
+		for _, item := range c.items {
+			r.found.noteReason(item, "-n or -max-bytes changed")
+		}
+		return false
+	case !all || c.Shrunk:
+		return false
+	}
+	return c.Stdout.Size == 0 || isConsecutive(c.items) // its stdout needs one position among that of other items
+}
+
+func isConsecutive(items []int) bool {
+	return slices.IsSorted(items) && items[len(items)-1]-items[0] == len(items)-1
+}

@@ -1,0 +1,72 @@
+package uptodate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+)
+
+// maxRuns bounds the periods in the header. Beyond it, the oldest two are joined.
+const maxRuns = 256
+
+// Start decides which items are done, reports that, and replaces the journal by one that has only what still counts. With DryRun, the
+// Recorder records nothing.
+func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
+	defer e.Close()
+	h, r := &e.history, e.newRun(plan)
+	list := newItemList(r, e)
+	r.repeats = list.repeats()
+	p := &Progress{run: r, states: make([]State, plan.Items), earlierRuns: h.Runs, since: h.Since}
+	found := &findings{run: r, notes: e.amendment.notes, warnings: e.amendment.warnings}
+	if err := list.check(p.states, found); err != nil {
+		return nil, nil, err
+	}
+
+	command := compareCommand(r, e)
+	c := newComparer(r, e, list, command.change)
+	p.startsOver = e.opts.Mode == All || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
+	verdict := c.checkTraces()
+
+	r.started = time.Now().UnixNano()
+	if p.startsOver {
+		p.since = r.started
+	}
+	rec := newRecorder(r, command.watched, e.stdoutLimit)
+	rec.products.Follow(e.fallback)
+	p.stdout = rec.stdout
+	next, err := beginRewrite(c, rec, nextHeader(h, p, command.change), p.states, command.parts)
+	if err == nil {
+		v := &revision{run: r, earlier: e, list: list, compare: c, next: next, progress: p, found: found, resized: command.resized}
+		v.reviseAll(verdict)
+		found.report(p.states, c, verdict)
+		h.Close() // Windows cannot replace an open file
+		err = next.commit()
+	}
+	if err != nil {
+		rec.stdout.Close()
+		return nil, nil, fmt.Errorf("write the state of the run: %w", err)
+	}
+	p.reasons = found.reasons
+	return p, rec, nil
+}
+
+// nextHeader returns the header of the new journal, without its Generation.
+func nextHeader(h *journal.History, p *Progress, change commandChange) journal.Header {
+	runs := slices.Clone(h.Runs)
+	if len(runs) >= maxRuns {
+		runs[1].Start, runs[1].OnCopies = runs[0].Start, false
+		runs = runs[1:]
+	}
+	plan := p.run.plan
+	return journal.Header{
+		Files:      plan.Files,
+		Runs:       append(runs, journal.Period{Start: p.run.started, OnCopies: plan.OnCopies}),
+		Changed:    cmp.Or(change.all, change.untraced, h.Changed),
+		PieceBytes: plan.PieceBytes,
+		Since:      p.since,
+		Traced:     plan.Traced,
+	}
+}

@@ -1,0 +1,51 @@
+package uptodate
+
+import (
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/untraced"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// indexWriters finds what the tasks of earlier runs are known to have written.
+func (e *Earlier) indexWriters() {
+	e.writers = &deps.Writers{}
+	e.fallback = untraced.New(&e.history, e.writers, e.paths, e.opts.Command.Args, e.opts.Command.Modules)
+	e.history.VisitSuccesses(e.addWriter)
+}
+
+func (e *Earlier) addWriter(number int, s *journal.Success) {
+	committed := make([]string, len(s.Outputs))
+	for i, name := range s.Outputs {
+		committed[i] = e.paths.Resolve(e.paths.OutputPath(name))
+	}
+	t := s.DecodeTrace()
+	if !s.Void && !s.Unlisted {
+		e.writers.Add(number, t, committed)
+		return
+	}
+	for _, name := range committed {
+		e.writers.AddFormer(name)
+	}
+	if t == nil {
+		return
+	}
+	// Another task that replaces a file of an unlisted success takes its place. One that updates the file shares it.
+	var shared []deps.Access
+	for _, a := range t.Accesses {
+		switch {
+		case !s.Void && a.Use&(deps.Opened|deps.Appended|deps.Shared|deps.Temporary) != 0:
+			shared = append(shared, a)
+		case !a.IsWritten():
+		case !s.Void, isAsLeft(a), e.history.IsOnlyListed(a.Path):
+			e.writers.AddFormer(a.Path)
+		}
+	}
+	t.Accesses = shared
+	e.writers.Add(number, t, nil)
+}
+
+// isAsLeft reports whether an output still exists, and nobody has changed it.
+func isAsLeft(a deps.Access) bool {
+	now := deps.Disk{}.Stamp(a.Path, a.Stamp)
+	return now.Kind != deps.Absent && (now.Equal(a.Stamp) || a.Use&(deps.Appended|deps.Shared) != 0)
+}
