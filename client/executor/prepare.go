@@ -52,6 +52,7 @@ type runAssets struct {
 	programs    [sha256.Size]byte
 	tracedPaths *driverpb.Tracing
 	tracedHost  string
+	verdicts    bool // see tracing
 	response    *driverpb.PrepareResponse
 }
 
@@ -114,7 +115,7 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 		a.programs = workerVersion(r.ID, job, sources)
 	}
 	if !d.reduce {
-		a.tracedPaths = tracedPaths(job, sources, p.cfg.Dir)
+		a.tracedPaths, a.verdicts = tracedPaths(job, sources, p.cfg.Dir), needsVerdicts(job)
 	}
 	if p.cfg.Transient {
 		a.tracedHost = p.cfg.Node.Attributes["hostname"]
@@ -143,7 +144,7 @@ func (d *runData) install(a runAssets) {
 		d.environment.Release()
 		d.environment = a.environment
 	}
-	d.programs, d.tracing.paths, d.tracing.host = a.programs, a.tracedPaths, a.tracedHost
+	d.programs, d.tracing.paths, d.tracing.host, d.tracing.verdicts = a.programs, a.tracedPaths, a.tracedHost, a.verdicts
 }
 
 // checkSharedDirs returns an error if the tasks of a run would not find the submitter's directories.

@@ -130,6 +130,9 @@ func (t Task) Scope(clientDir string) *deps.Scope {
 	if home, _ := t.getenv("HOME"); path.IsAbs(home) {
 		scope.Home = resolver.ResolveDir(home)
 	}
+	if temp, _ := t.getenv("TMPDIR"); path.IsAbs(temp) {
+		scope.Temp = resolver.ResolveDir(temp)
+	}
 	workDir, _ := t.Config["work_dir"].(string)
 	virtualEnv, _ := t.getenv("VIRTUAL_ENV")
 	condaEnv, _ := t.getenv("CONDA_PREFIX")

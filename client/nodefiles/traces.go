@@ -21,7 +21,7 @@ type Traces struct {
 	writers deps.Writers
 }
 
-// Add adds the encoded trace of a task that has succeeded, and reports whether it has one.
+// Add adds the encoded trace of a task that has succeeded, and reports whether it has a complete one.
 func (t *Traces) Add(encoded []byte) (traced bool) {
 	key := xxh3.Hash(encoded)
 	if traced, known := t.seen[key]; known {
@@ -33,7 +33,7 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 	trace, err := deps.Decode(encoded)
 	traced = err == nil && trace.Gap == ""
 	t.seen[key] = traced
-	if !traced {
+	if err != nil {
 		return false
 	}
 	isSetAside := t.SetAside != nil && t.SetAside(trace.Host, encoded)
@@ -42,7 +42,7 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 		t.writers.Add(len(t.list), trace, nil)
 		t.list = append(t.list, trace)
 	}
-	return true
+	return traced
 }
 
 // Check returns the first difference between the traces and the present files of a task, or the zero value.

@@ -43,7 +43,7 @@ func TestMissed(t *testing.T) {
 		"own":               {probing("p.hcl", "out", "out/a/res/1"), false, ""},
 		"elsewhere":         {probing(filepath.Join(dir, "a.txt"), "..", "."), false, ""},
 		"found":             {&deps.Trace{Accesses: []deps.Access{{Path: "a.txt", Stamp: deps.Stamp{Kind: deps.File}}}}, false, ""},
-		"removed":           {&deps.Trace{Accesses: []deps.Access{{Path: "a.txt", Use: deps.Written}}}, false, ""},
+		"removed":           {&deps.Trace{Accesses: []deps.Access{{Path: "a.txt", Use: deps.Changed}}}, false, ""},
 		"listed":            {listing("d", "1", false), false, `"d/2"`},
 		"working directory": {listing(".", "a.txt", false), false, ""},
 		"modules":           {listing("lib", "m.py", true), false, ""},

@@ -271,7 +271,7 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 	if err != nil {
 		return err
 	}
-	if err := c.tracing.begin(start, c.dir, attr.Env); err != nil {
+	if err := c.tracing.begin(start, c.dir, attr); err != nil {
 		return err
 	}
 	c.pid, err = syscall.ForkExec(program, append([]string{cfg.Command}, cfg.Args...), attr)

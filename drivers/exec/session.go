@@ -140,7 +140,10 @@ func (s *session) start(start *driverpb.Start) {
 	s.running[start.GetExecution()] = e
 	traced := start.GetTracing() != nil
 	for i, slot := range slices.Backward(s.idle) {
-		if (slot.tracing != nil) == traced {
+		if slot.tracing.isOrphaned() {
+			s.idle = slices.Delete(s.idle, i, i+1)
+			close(slot.next)
+		} else if (slot.tracing != nil) == traced {
 			s.idle = slices.Delete(s.idle, i, i+1)
 			s.mu.Unlock()
 			slot.next <- e

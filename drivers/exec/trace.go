@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/trace"
@@ -16,6 +18,7 @@ import (
 type tracing struct {
 	tracer   *trace.Tracer
 	hidden   []string       // see [Isolation]
+	replaced []string       // the directories of which each view has its own
 	thread   *trace.Thread  // that has forked the last program; nil if tracing is unavailable
 	settings trace.Settings // of that program
 	place    place          // of the next
@@ -24,8 +27,9 @@ type tracing struct {
 
 // place has the directories of an execution.
 type place struct {
-	hostDir string   // its working directory outside its mounts; "" if it works in place
-	own     []string // the temporary directories of all slots, and the targets of its mounts
+	hostDir         string   // its working directory outside its mounts; "" if it works in place
+	own             []string // the temporary directories of all slots, and the targets of its mounts
+	masked, mounted []string // see trace.Settings
 }
 
 // setPlace notes where the slot's next program runs.
@@ -40,8 +44,15 @@ func (t *slot) setPlace(hostDir string, inPlace bool, mounts []*driverpb.Mount) 
 	if t.tmp != nil {
 		p.own = append(p.own, filepath.Dir(t.tmp.path))
 	}
-	for i := 0; t.hostNS >= 0 && i < len(mounts); i++ {
-		p.own = append(p.own, mounts[i].GetTarget())
+	if t.hostNS >= 0 {
+		p.own, p.masked = append(p.own, t.tracing.replaced...), slices.Concat(t.tracing.hidden, t.tracing.replaced)
+		for _, m := range mounts {
+			if p.own = append(p.own, m.GetTarget()); m.GetTarget() == m.GetSource() {
+				p.mounted = append(p.mounted, m.GetTarget())
+			} else {
+				p.masked = append(p.masked, m.GetTarget())
+			}
+		}
 	}
 	t.tracing.place = p
 }
@@ -50,12 +61,21 @@ func (s *session) newTracing() *tracing {
 	t := &tracing{tracer: &s.tracer}
 	if isolation := s.driver.isolation; isolation != nil {
 		t.hidden = isolation.Hidden
+		if isolation.Users {
+			t.replaced = memoryTempDirs
+		}
 	}
 	return t
 }
 
-// begin prepares the calling thread to fork a traced program with a working directory and variables. t may be nil.
-func (t *tracing) begin(start *driverpb.Start, dir string, env []string) error {
+// isOrphaned reports whether the slot's tracer has died. t may be nil.
+func (t *tracing) isOrphaned() bool { return t != nil && t.thread.IsOrphaned() }
+
+// noRing keeps libuv from opening files through io_uring, which the tracer does not see.
+const noRing = "UV_USE_IO_URING"
+
+// begin prepares the calling thread to fork a traced program in a working directory, and completes its variables. t may be nil.
+func (t *tracing) begin(start *driverpb.Start, dir string, attr *syscall.ProcAttr) error {
 	if t == nil || t.err != nil {
 		return nil
 	}
@@ -65,7 +85,10 @@ func (t *tracing) begin(start *driverpb.Start, dir string, env []string) error {
 			return nil
 		}
 	}
-	settings := t.settingsFor(start, dir, env)
+	if !slices.ContainsFunc(attr.Env, func(assignment string) bool { return strings.HasPrefix(assignment, noRing+"=") }) {
+		attr.Env = append(slices.Clip(attr.Env), noRing+"=0")
+	}
+	settings := t.settingsFor(start, dir, attr.Env)
 	if settings.User == 0 && reflect.DeepEqual(settings, t.settings) { // saves a round trip; with a user, the directory is opened
 		return nil
 	}
@@ -75,11 +98,11 @@ func (t *tracing) begin(start *driverpb.Start, dir string, env []string) error {
 
 func (t *tracing) settingsFor(start *driverpb.Start, dir string, env []string) trace.Settings {
 	request := start.GetTracing()
-	s := trace.Settings{Run: start.GetHandle(), Dir: dir, Home: getenv(env, "HOME"), User: start.GetUser(),
-		Roots: toStrings(request.GetRoots()), Own: toStrings(request.GetOwn())}
+	s := trace.Settings{Run: start.GetHandle(), Dir: dir, Home: getenv(env, "HOME"), Temp: getenv(env, "TMPDIR"),
+		User: start.GetUser(), Masked: t.place.masked, Mounted: t.place.mounted,
+		Roots: toStrings(request.GetRoots()), Own: append(toStrings(request.GetOwn()), t.place.own...)}
 	if copies := string(request.GetCopy()); copies != "" {
 		s.Kind, s.Private, s.HostPrivate = trace.OnCopies, copies, copies
-		s.Own = append(s.Own, t.place.own...)
 		return s
 	}
 	s.Own = append(s.Own, t.hidden...)
@@ -87,7 +110,7 @@ func (t *tracing) settingsFor(start *driverpb.Start, dir string, env []string) t
 		s.Own = append(s.Own, m.GetSource())
 	}
 	if request.GetReuse() {
-		s.Kind, s.Path, s.Own = trace.Job, string(request.GetPath()), append(s.Own, t.place.own...)
+		s.Kind, s.Path = trace.Job, string(request.GetPath())
 		if t.place.hostDir != "" && dir != "/" {
 			s.Private, s.HostPrivate = dir, t.place.hostDir
 		}

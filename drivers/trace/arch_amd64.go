@@ -4,7 +4,7 @@ import "golang.org/x/sys/unix"
 
 const nativeArch = unix.AUDIT_ARCH_X86_64
 
-// emptyPathFlags has the calls that stand for fstat if they have the flag AT_EMPTY_PATH, with the index of their flags.
+// emptyPathFlags has the calls that may stand for fstat if they have the flag AT_EMPTY_PATH, with the index of their flags.
 var emptyPathFlags = map[uint32]uint32{unix.SYS_NEWFSTATAT: 3, unix.SYS_STATX: 2}
 
 var archHandlers = map[uint32]func(call){
@@ -30,3 +30,11 @@ var archHandlers = map[uint32]func(call){
 func decodeRegisters(r *unix.PtraceRegs) (number uint32, args [6]uint64) {
 	return uint32(r.Orig_rax), [6]uint64{r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8, r.R9}
 }
+
+// followsLeakChecks says that the functions below are implemented.
+const followsLeakChecks = true
+
+func clearUntraced(r *unix.PtraceRegs) { r.Rdi &^= unix.CLONE_UNTRACED }
+
+// skipCall has a system call return a result without being made.
+func skipCall(r *unix.PtraceRegs, result int64) { r.Orig_rax, r.Rax = ^uint64(0), uint64(result) }

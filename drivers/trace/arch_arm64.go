@@ -4,7 +4,7 @@ import "golang.org/x/sys/unix"
 
 const nativeArch = unix.AUDIT_ARCH_AARCH64
 
-// emptyPathFlags has the calls that stand for fstat if they have the flag AT_EMPTY_PATH, with the index of their flags.
+// emptyPathFlags has the calls that may stand for fstat if they have the flag AT_EMPTY_PATH, with the index of their flags.
 var emptyPathFlags = map[uint32]uint32{unix.SYS_FSTATAT: 3, unix.SYS_STATX: 2}
 
 var archHandlers = map[uint32]func(call){

@@ -19,11 +19,11 @@ type call struct {
 // cwd takes the place of the index of a directory's descriptor, in calls that have none.
 const cwd = -1
 
-// handlers has all system calls that the filter traps, by their numbers.
+// handlers has the system calls that are recorded, by their numbers.
 var handlers = func() map[uint32]func(call) {
 	table := map[uint32]func(call){
 		unix.SYS_OPENAT:     func(c call) { c.task.open(c.path(0, 1), c.args[2]) },
-		unix.SYS_OPENAT2:    func(c call) { c.task.open(c.path(0, 1), c.readWord(c.args[2])) },
+		unix.SYS_OPENAT2:    call.openHow,
 		unix.SYS_STATX:      func(c call) { c.probeAt(c.args[2]) },
 		unix.SYS_FACCESSAT:  func(c call) { c.probeAt(0) },
 		unix.SYS_FACCESSAT2: func(c call) { c.probeAt(c.args[3]) },
@@ -41,13 +41,12 @@ var handlers = func() map[uint32]func(call) {
 		unix.SYS_UNLINKAT:  func(c call) { c.task.remove(c.path(0, 1)) },
 		unix.SYS_RENAMEAT2: func(c call) { c.task.rename(c.path(0, 1), c.path(2, 3), c.args[4]) },
 
-		unix.SYS_IO_URING_SETUP: func(c call) { c.task.noteGap("it uses io_uring") },
+		unix.SYS_IO_URING_SETUP: call.setUpRing,
 		unix.SYS_MOUNT:          call.changeMounts,
 		unix.SYS_MOVE_MOUNT:     call.changeMounts,
 		unix.SYS_CHROOT:         call.changeMounts,
 		unix.SYS_PIVOT_ROOT:     call.changeMounts,
 		unix.SYS_SETNS:          call.changeMounts,
-		unix.SYS_PTRACE:         func(c call) { c.task.abort("it calls ptrace") },
 	}
 	maps.Copy(table, archHandlers)
 	return table
@@ -61,24 +60,52 @@ type name struct {
 
 // path returns the path that the arguments with two indexes name: a directory's descriptor, and a string.
 func (c call) path(dirIndex, textIndex int) name {
-	text, err := c.readString(c.args[textIndex])
-	if err != nil {
-		c.noteError(err)
+	text, ok := c.text(textIndex)
+	if !ok {
 		return name{}
 	}
-	if filepath.IsAbs(text) {
-		return name{path: text}
-	}
-	fd := unix.AT_FDCWD
-	if dirIndex != cwd {
-		fd = int(int32(c.args[dirIndex]))
-	}
-	dir, err := c.descriptorPath(fd)
+	return c.locate(dirIndex, text)
+}
+
+func (c call) text(index int) (text string, ok bool) {
+	text, err := c.readString(c.args[index])
 	c.noteError(err)
-	if dir == "" {
-		return name{}
+	return text, err == nil
+}
+
+func (c call) locate(dirIndex int, text string) name {
+	link, rest, relative := "cwd", text, !filepath.IsAbs(text)
+	if !relative {
+		if link, rest = cutOwnLink(text); link == "" {
+			return name{path: text}
+		}
+	} else if dirIndex != cwd {
+		link = descriptorLink(int(int32(c.args[dirIndex])))
 	}
-	return name{strings.TrimSuffix(dir, "/") + "/" + text, true}
+	dir, err := c.linkedPath(link)
+	c.noteError(err)
+	if dir == "" || rest == "" {
+		return name{dir, relative}
+	}
+	return name{absolute(dir, rest), relative}
+}
+
+// cutOwnLink divides a path that begins with a link of the process itself, such as /proc/self/cwd or /dev/fd/3. link is below /proc/PID.
+func cutOwnLink(path string) (link, rest string) {
+	for _, prefix := range [...]string{"/proc/self/", "/proc/thread-self/", "/dev/"} {
+		inner, found := strings.CutPrefix(path, prefix)
+		if !found {
+			continue
+		}
+		switch link, rest, _ = strings.Cut(inner, "/"); {
+		case link == "fd" && rest != "":
+			number, rest, _ := strings.Cut(rest, "/")
+			return "fd/" + number, strings.TrimLeft(rest, "/")
+		case prefix != "/dev/" && (link == "cwd" || link == "root"):
+			return link, strings.TrimLeft(rest, "/")
+		}
+	}
+	return "", ""
 }
 
 // noteError handles an error in reading the tracee. Most mean that the call itself will fail.
@@ -88,10 +115,37 @@ func (c call) noteError(err error) {
 	}
 }
 
-func (c call) probeAt(flags uint64) { c.task.probe(c.path(0, 1), flags&unix.AT_SYMLINK_NOFOLLOW == 0) }
+func (c call) probeAt(flags uint64) {
+	if text, _ := c.text(1); text != "" { // without a name it stands for fstat, and the file is known
+		c.task.probe(c.locate(0, text), flags&unix.AT_SYMLINK_NOFOLLOW == 0)
+	}
+}
+
+// openHow handles openat2.
+func (c call) openHow() {
+	const resolveOffset = 16 // in struct open_how
+	flags := c.readWord(c.args[2])
+	if c.readWord(c.args[2]+resolveOffset)&unix.RESOLVE_IN_ROOT == 0 {
+		c.task.open(c.path(0, 1), flags)
+		return
+	}
+	if text, ok := c.text(1); ok {
+		if root := c.locate(0, ""); root.path != "" {
+			c.task.open(c.task.resolveInRoot(root.path, text, flags&unix.O_NOFOLLOW == 0), flags|unix.O_NOFOLLOW)
+		}
+	}
+}
+
+// setUpRing handles io_uring_setup. Most rings only wait for events. The one that libuv opens files with has a thread in the kernel.
+func (c call) setUpRing() {
+	const flagsOffset, setupSQPoll = 8, 2 // in struct io_uring_params
+	if c.readWord(c.args[1]+flagsOffset)&setupSQPoll != 0 {
+		c.task.noteGap("it uses io_uring")
+	}
+}
 
 func (c call) list() {
-	dir, err := c.descriptorPath(int(int32(c.args[0])))
+	dir, err := c.linkedPath(descriptorLink(int(int32(c.args[0]))))
 	c.noteError(err)
 	if dir != "" {
 		c.task.list(dir, c.isPython)
@@ -101,8 +155,6 @@ func (c call) list() {
 // execute handles execve. argv is the address of its arguments. A search of PATH leaves the bare name in the first.
 func (c call) execute(program name, argv uint64) {
 	first, _ := c.readString(c.readWord(argv)) // there may be none
-	dir, _ := c.descriptorPath(unix.AT_FDCWD)  // path has reported the error
+	dir, _ := c.linkedPath("cwd")              // path has reported the error
 	c.task.execute(program, dir, first == filepath.Base(program.path))
 }
-
-func (c call) changeMounts() { c.task.noteGap("it changes its mounts") }

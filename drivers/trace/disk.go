@@ -12,12 +12,14 @@ import (
 // disk gives the tracer the files of a task. The task's own directory may have another path outside its mounts, and one that its user
 // cannot walk.
 type disk struct {
-	dir, hostDir string   // both "" if the task works in place
-	opened       *os.File // keeps hostDir valid until the next task, or the collector; nil for a task without a user
+	dir, hostDir    string   // both "" if the task works in place
+	opened          *os.File // keeps hostDir valid until the next task, or the collector; nil for a task without a user
+	masked, mounted []string // see Settings
 }
 
 func openDisk(s Settings) (disk, error) {
-	d := disk{dir: resolveLinks(s.Private), hostDir: resolveLinks(s.HostPrivate)}
+	d := disk{dir: resolveLinks(s.Private), hostDir: resolveLinks(s.HostPrivate),
+		masked: resolveAll(s.Masked), mounted: resolveAll(s.Mounted)}
 	if s.User == 0 || d.dir == "" {
 		return d, nil
 	}
@@ -38,35 +40,34 @@ func (d disk) close() {
 // isPrivate reports whether a path is in the task's own directory.
 func (d disk) isPrivate(path string) bool { return d.dir != "" && deps.IsBelow(path, d.dir) }
 
-// hostPath returns where the tracer finds a path of the task.
+// hostPath returns where the tracer finds a path of the task. It is "" if the tracer would find something else there than the task does.
 func (d disk) hostPath(path string) string {
-	if d.dir == d.hostDir || !d.isPrivate(path) {
-		return path
+	switch {
+	case d.isPrivate(path) && d.dir != d.hostDir:
+		return d.hostDir + path[len(d.dir):]
+	case !d.isPrivate(path) && deps.LongestAbove(path, d.masked) > deps.LongestAbove(path, d.mounted):
+		return ""
 	}
-	return d.hostDir + path[len(d.dir):]
+	return path
 }
 
-// kindOnly stamps a file whose content does not matter.
-func (d disk) kindOnly(path string) deps.Stamp {
+// kindAt returns what is at a path.
+func (d disk) kindAt(path string) deps.Kind {
 	info, err := os.Lstat(d.hostPath(path))
 	if err != nil {
-		return deps.Stamp{}
+		return deps.Absent
 	}
-	return deps.Stamp{Kind: deps.KindOf(info.Mode())}
+	return deps.KindOf(info.Mode())
 }
 
-// attributesOnly stamps a file without reading it. Such stamps only show whether the task has changed the file.
-func (d disk) attributesOnly(path string) deps.Stamp {
+func (d disk) isEmpty(path string) bool {
 	info, err := os.Lstat(d.hostPath(path))
-	if err != nil {
-		return deps.Stamp{}
-	}
-	stamp := deps.Stamp{Kind: deps.KindOf(info.Mode())}
-	if stamp.Kind == deps.File {
-		inode, changed := deps.InodeState(info)
-		stamp.Content = deps.Mix(uint64(info.Size()), inode, uint64(changed))
-	}
-	return stamp
+	return err == nil && info.Size() == 0
+}
+
+// attributes stamps a path without reading it.
+func (d disk) attributes(path string) deps.Stamp {
+	return deps.Disk{}.Take(d.hostPath(path), deps.AttributesOnly, deps.Stamp{})
 }
 
 // walk visits a path and all that can be read below it, until visit returns false.
@@ -74,7 +75,7 @@ func (d disk) walk(root string, visit func(path string) bool) bool {
 	if !visit(root) {
 		return false
 	}
-	if d.kindOnly(root).Kind != deps.Dir {
+	if d.kindAt(root) != deps.Dir {
 		return true
 	}
 	for _, name := range (deps.Disk{}).Names(d.hostPath(root)) {

@@ -12,8 +12,8 @@ import (
 // Offsets in struct seccomp_data. The low half of an argument comes first.
 const numberOffset, archOffset, argsOffset = 0, 4, 16
 
-// buildFilter returns a program that stops a thread for its tracer at the calls of handlers. It reads no argument of other calls, so
-// the kernel caches their result. Programs of other architectures pass; executing one is a gap.
+// buildFilter returns a program that stops a thread for its tracer at the calls of handlers, and at those of a leak check. It reads no
+// argument of most calls, so the kernel caches their result. Programs of other architectures pass; executing one is a gap.
 func buildFilter() []unix.SockFilter {
 	load := func(offset uint32) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: offset}
@@ -22,21 +22,28 @@ func buildFilter() []unix.SockFilter {
 	branch := func(test uint16, value uint32, skipTrue, skipFalse uint8) unix.SockFilter {
 		return unix.SockFilter{Code: unix.BPF_JMP | test, K: value, Jt: skipTrue, Jf: skipFalse}
 	}
+	argument := func(index uint32) unix.SockFilter { return load(argsOffset + 8*index) }
 	allow := unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW}
 	trap := unix.SockFilter{Code: unix.BPF_RET, K: unix.SECCOMP_RET_TRACE}
 
-	program := []unix.SockFilter{load(archOffset), branch(unix.BPF_JEQ, nativeArch, 1, 0), allow, load(numberOffset)}
-	for _, number := range slices.Sorted(maps.Keys(handlers)) {
-		body := []unix.SockFilter{trap}
-		if flags, found := emptyPathFlags[number]; found { // some programs set the flag with a path too, but then use AT_FDCWD
-			workingDir := int32(unix.AT_FDCWD)
-			body = []unix.SockFilter{
-				load(argsOffset + 8*flags), branch(unix.BPF_JSET, unix.AT_EMPTY_PATH, 0, 3),
-				load(argsOffset), branch(unix.BPF_JEQ, uint32(workingDir), 1, 0),
-				allow, trap,
-			}
+	bodies := map[uint32][]unix.SockFilter{
+		unix.SYS_PTRACE: {trap},
+		unix.SYS_CLONE:  {argument(0), branch(unix.BPF_JSET, unix.CLONE_UNTRACED, 0, 1), trap, allow},
+		unix.SYS_WAIT4:  {argument(2), branch(unix.BPF_JEQ, unix.WALL, 0, 1), trap, allow},
+	}
+	for number := range handlers {
+		bodies[number] = []unix.SockFilter{trap}
+	}
+	for number, flags := range emptyPathFlags { // the standard streams are no directories, so the call has no name
+		bodies[number] = []unix.SockFilter{
+			argument(flags), branch(unix.BPF_JSET, unix.AT_EMPTY_PATH, 0, 3),
+			argument(0), branch(unix.BPF_JGT, uint32(unix.Stderr), 1, 0),
+			allow, trap,
 		}
-		program = append(append(program, branch(unix.BPF_JEQ, number, 0, uint8(len(body)))), body...)
+	}
+	program := []unix.SockFilter{load(archOffset), branch(unix.BPF_JEQ, nativeArch, 1, 0), allow, load(numberOffset)}
+	for _, number := range slices.Sorted(maps.Keys(bodies)) {
+		program = append(append(program, branch(unix.BPF_JEQ, number, 0, uint8(len(bodies[number])))), bodies[number]...)
 	}
 	return append(program, allow)
 }

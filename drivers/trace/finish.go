@@ -14,6 +14,7 @@ const MaxBytes = 4 << 20
 // part is the trace of a task, a request or a call, before its sets are attached.
 type part struct {
 	gap      string
+	minor    bool // see deps.Trace
 	accesses []deps.Access
 	sets     []*set
 	listings []describedListing
@@ -21,12 +22,12 @@ type part struct {
 
 // finish returns the result of the task or request. The recorder then records the next one.
 func (r *recorder) finish(e Ending) Result {
-	accesses := r.classifyAll()
+	accesses := r.collectFacts()
 	result := Result{AbortCause: r.abortCause, Changed: r.findUnrepeatable(accesses, e.Items)}
 	var whole part
 	var calls []part
 	if e.Continues || r.memory != nil {
-		whole = r.cut(accesses, e.Items)
+		whole = r.cut(accesses, e.Items, r.memory == nil || len(r.memory.calls) == 0)
 		calls, r.memory.calls = r.memory.calls, nil
 	} else {
 		whole = r.share(accesses)
@@ -42,54 +43,49 @@ func (r *recorder) finish(e Ending) Result {
 	return result
 }
 
-// classifyAll returns the paths that count, by their absolute paths.
-func (r *recorder) classifyAll() map[string]deps.Access {
+// collectFacts returns the accesses so far, by their absolute paths.
+func (r *recorder) collectFacts() map[string]deps.Access {
 	accesses := make(map[string]deps.Access, len(r.entries))
 	for path, entry := range r.entries {
-		if a, counts := r.classify(path, entry); counts {
+		if a, counts := r.describe(path, entry); counts {
 			accesses[path] = a
 		}
 	}
 	return accesses
 }
 
-// classify decides whether a path is an input, an output or a temporary file.
-func (r *recorder) classify(path string, e *entry) (a deps.Access, counts bool) {
+// describe returns the facts about a path at the end of the task. It leaves out what cannot matter to any other.
+func (r *recorder) describe(path string, e *entry) (a deps.Access, counts bool) {
 	a = deps.Access{Path: r.relative(path), Use: e.use, Stamp: e.first}
-	if !e.mayWrite {
+	switch {
+	case !e.mayWrite():
 		return a, true
-	}
-	if r.isScratch(path) {
+	case r.isScratch(path):
 		return a, false
+	case a.IsTemporary(): // what is there now belongs to another task
+		a.Before, a.Stamp = e.first, deps.Stamp{}
+		return a, !r.isUnique(path)
 	}
-	var last deps.Stamp
-	switch {
-	case e.created && e.removed: // what is there now belongs to another task
-	case e.use&deps.Appended != 0:
-		last = r.kindOnly(path)
-	case r.kind == OnCopies && !r.isPrivate(path):
-		last = r.attributesOnly(path)
-	default:
-		last = deps.Disk{Settled: true}.Stamp(r.hostPath(path), e.first)
-	}
-	switch {
-	case e.created && e.removed, e.first.Kind == deps.Absent && last.Kind == deps.Absent:
-		if r.isUnique(path) {
-			return a, false
+	now := r.attributes(path)
+	hasAppeared := e.use&deps.Created != 0 && e.first.Kind == deps.Absent && now.Kind != deps.Absent // even if another task was faster
+	if now.Kind == e.beforeWrite.Kind && now.Version == e.beforeWrite.Version && !hasAppeared {
+		if isIdleAppend := e.use&(deps.Opened|deps.Appended) == deps.Appended; e.isFirstWrite && !isIdleAppend && now.Kind.IsFile() {
+			a.Stamp = r.stamp(path, deps.InputMethod(e.use))
 		}
-		a.Use |= deps.Written | deps.Temporary
-	case e.removed && last.Kind != deps.Absent: // the removal has failed
-	case e.replaced || !last.Equal(e.first):
-		a.Use |= deps.Written
+		return a, now.Kind != deps.Absent || !r.isUnique(path)
 	}
-	a.Stamp = last
+	a.Use, a.Before, a.Stamp = a.Use|deps.Changed, e.first, now
+	isLog := e.use&deps.Appended != 0 && !r.isEmpty(path) // each task would read all of it
+	if !isLog && (r.kind != OnCopies || r.isPrivate(path)) {
+		a.Stamp = deps.Disk{Settled: true}.Take(r.hostPath(path), deps.AsOutput, e.first)
+	}
 	return a, true
 }
 
 // isUnique reports whether a temporary file has a name that no other task could use meanwhile, or is in a directory with one.
 func (r *recorder) isUnique(path string) bool {
 	for e := r.entries[path]; e != nil && path != "/"; e = r.entries[path] {
-		if e.exclusive && e.removed {
+		if e.exclusive && e.use&deps.Removed != 0 {
 			return true
 		}
 		path = filepath.Dir(path)
@@ -113,10 +109,9 @@ func (r *recorder) relative(path string) string {
 
 // share returns the part of a task that has a process of its own.
 func (r *recorder) share(accesses map[string]deps.Access) part {
-	p, inputs := part{gap: r.gap, listings: r.describeListings()}, make(map[string]deps.Access, len(accesses))
-	if p.gap != "" {
-		return p
-	}
+	r.noteExtensions()
+	p := part{gap: r.gap, minor: r.minorGap, listings: r.describeListings(r.listings)}
+	inputs := make(map[string]deps.Access, len(accesses))
 	for _, a := range accesses {
 		if a.IsWritten() {
 			p.accesses = append(p.accesses, a)
@@ -152,11 +147,8 @@ func (r *run) buildTrace(whole part, calls []part, succeeded bool) *deps.Trace {
 }
 
 func (p part) trace(attach func(*set) deps.SetID) *deps.Trace {
-	if p.gap != "" {
-		return &deps.Trace{Gap: p.gap}
-	}
 	deps.SortAccesses(p.accesses)
-	t := &deps.Trace{Accesses: p.accesses}
+	t := &deps.Trace{Gap: p.gap, Minor: p.minor, Accesses: p.accesses}
 	for _, s := range p.sets {
 		t.Shared = append(t.Shared, attach(s))
 	}
@@ -167,7 +159,7 @@ func (p part) trace(attach func(*set) deps.SetID) *deps.Trace {
 	return t
 }
 
-// findUnrepeatable returns a file that a task in place has appended to, or one of its items that it has changed, or "".
+// findUnrepeatable returns a file that keeps an aborted task in place from starting again, or "".
 func (r *recorder) findUnrepeatable(accesses map[string]deps.Access, items []string) string {
 	if r.kind == OnCopies || r.abortCause == "" {
 		return ""
@@ -179,7 +171,11 @@ func (r *recorder) findUnrepeatable(accesses map[string]deps.Access, items []str
 	for _, path := range slices.Sorted(maps.Keys(accesses)) {
 		a := accesses[path]
 		isItem := slices.ContainsFunc(paths, func(item string) bool { return deps.IsBelow(path, item) && !deps.IsBelow(r.scope.Dir, item) })
-		if a.IsWritten() && (a.Use&deps.Appended != 0 || isItem && r.entries[path].first.Kind != deps.Absent) {
+		isEarlier := a.Before.Kind.IsFile() || isItem && a.Before.Kind != deps.Absent
+		wasEmptied := a.Use&deps.Truncated != 0 && a.Use&deps.Replaced == 0
+		// A second attempt would add to a new log or database too.
+		grows := a.Use&deps.Appended != 0 || a.Use&deps.Updated != 0 && !wasEmptied
+		if a.IsWritten() && (isEarlier && (isItem || !wasEmptied) || grows && a.Stamp.Kind.IsFile() && !r.isEmpty(path)) {
 			return a.Path
 		}
 	}

@@ -20,6 +20,7 @@ type listing struct {
 	names      *set
 	python     bool     // see deps.Listing
 	extensions []string // likewise
+	isOld      bool     // it is of an earlier call of a worker
 }
 
 // describedListing is a listing in the form of a trace, before its set is attached.
@@ -51,7 +52,7 @@ func (r *recorder) list(dir string, isPython func() bool) {
 
 // countsListing reports whether a listing is noted. That of a directory which the task has created is not.
 func (r *recorder) countsListing(dir string) bool {
-	e := r.find(name{path: dir}, 0, r.stamp)
+	e := r.find(name{path: dir}, 0)
 	if r.isScratch(dir) { // at its top, tasks list their own files
 		return r.entries[dir] == nil && dir != r.dir
 	}
@@ -72,19 +73,15 @@ func (r *run) snapshot(dir, hostDir string) snapshot {
 	if version != 0 && s.version == version || s.count >= maxSnapshots {
 		return s
 	}
-	names := deps.Disk{}.Names(hostDir)
+	list := deps.Disk{}.Listing(hostDir)
+	hasModules := slices.ContainsFunc(list, func(a deps.Access) bool { return deps.IsModule(a.Path) })
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	list := make([]deps.Access, 0, len(names))
-	for _, name := range names {
-		if !r.created[xxh3.HashString(absolute(dir, name))] {
-			list = append(list, deps.Access{Path: name})
-		}
-	}
+	list = slices.DeleteFunc(list, func(a deps.Access) bool { return r.created[xxh3.HashString(absolute(dir, a.Path))] })
 	s = r.snapshots[dir]
 	if s.names == nil || !slices.Equal(s.names.files, list) {
-		s.names, s.hasModules = newSet(list), slices.ContainsFunc(names, deps.IsModule)
+		s.names, s.hasModules = newSet(list), hasModules
 		s.count++
 	}
 	s.version = version
@@ -92,14 +89,10 @@ func (r *run) snapshot(dir, hostDir string) snapshot {
 	return s
 }
 
-// describeListings returns the listings so far, sorted by their directories.
-func (r *recorder) describeListings() (list []describedListing) {
-	if len(r.listings) == 0 {
-		return nil
-	}
-	r.noteExtensions()
-	for _, dir := range slices.Sorted(maps.Keys(r.listings)) {
-		l := r.listings[dir]
+// describeListings returns listings sorted by their directories.
+func (r *recorder) describeListings(listings map[string]*listing) (list []describedListing) {
+	for _, dir := range slices.Sorted(maps.Keys(listings)) {
+		l := listings[dir]
 		described := describedListing{deps.Listing{Dir: r.relative(dir), Python: l.python}, l.names}
 		if l.python {
 			described.Extensions = slices.Sorted(slices.Values(l.extensions))
@@ -111,6 +104,9 @@ func (r *recorder) describeListings() (list []describedListing) {
 
 // noteExtensions notes the extensions of the files that the task has read in listed directories, other than modules.
 func (r *recorder) noteExtensions() {
+	if len(r.listings) == 0 {
+		return
+	}
 	for path, e := range r.entries {
 		if e.use&deps.Opened == 0 || e.first.Kind == deps.Absent || deps.IsModule(path) {
 			continue

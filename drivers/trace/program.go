@@ -49,7 +49,7 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 		if resolved != r.resolve(n, false, use) { // the link is what PATH has found
 			use &^= deps.InPath
 		}
-		r.find(resolved, use, r.stamp)
+		r.find(resolved, use)
 		switch p := r.run.program(r.hostPath(resolved.path), &stat); {
 		case p.interpreter != "":
 			n, use = name{path: absolute(dir, p.interpreter)}, use&^deps.InPath

@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,92 +11,118 @@ import (
 // maxCalls bounds the calls of one request.
 const maxCalls = 1 << 20
 
-// memory has what a worker has read so far, and may have kept. It is a few sets, each smaller than the one before, so that a request costs
-// only its own paths.
-type memory struct {
-	kept  map[string]deps.Access // the latest of each path
-	sets  []*set
-	calls []part // of the present request
-}
-
-// add adds inputs.
-func (m *memory) add(inputs []deps.Access) {
-	var added []deps.Access
-	for _, a := range inputs {
-		if old, known := m.kept[a.Path]; !known || a.Use&^old.Use != 0 || !old.Stamp.Equal(a.Stamp) {
-			a.Use |= old.Use
-			m.kept[a.Path], added = a, append(added, a)
-		}
-	}
-	if len(added) == 0 {
-		return
-	}
-	n := len(m.sets)
-	for ; n > 0 && len(m.sets[n-1].files) <= len(added); n-- {
-		added = append(added, m.sets[n-1].files...)
-	}
-	deps.SortAccesses(added)
-	m.sets = append(m.sets[:n:n], newSet(added)) // earlier parts have the old list
-}
-
 // handleMark reports whether a probed path is deps.StartMark or begins with deps.CallMark. After the latter, it records the next call.
 func (r *recorder) handleMark(path string) bool {
 	if path == deps.StartMark {
 		for _, e := range r.entries {
-			e.atStart = e.mayWrite
+			e.atStart = true
 		}
 		return true
 	}
-	items, isMark := strings.CutPrefix(path, deps.CallMark)
+	values, isMark := strings.CutPrefix(path, deps.CallMark)
 	if isMark && (r.memory == nil || len(r.memory.calls) < maxCalls) {
-		call := r.cut(r.classifyAll(), strings.Split(items, "/"))
+		items := strings.Split(values, "/")
+		for i, item := range items {
+			items[i] = strings.ReplaceAll(item, deps.MarkSlash, "/")
+		}
+		call := r.cut(r.collectFacts(), items, true)
 		r.memory.calls = append(r.memory.calls, call)
 	}
 	return isMark
 }
 
-// cut ends a worker's request or call, and prepares the recorder for the next one. That depends on all that the worker has read, except
-// for the files that are named after the items so far.
-func (r *recorder) cut(accesses map[string]deps.Access, items []string) part {
+// cut ends a worker's request or call, and prepares the recorder for the next one. Without isCall, it is what follows the last call.
+func (r *recorder) cut(accesses map[string]deps.Access, items []string, isCall bool) part {
 	isFirst := r.memory == nil
 	var open map[string]bool
 	if isFirst {
-		open = r.openFiles()
-		r.memory = &memory{kept: map[string]deps.Access{}}
+		open, r.memory = r.openFiles(), newMemory()
 	}
-	stems := map[string]bool{}
-	for _, item := range items {
-		stems[deps.Stem(item)] = true
+	m, values := r.memory, newItemValues(items)
+	if isCall {
+		m.count++
 	}
-	p := part{gap: r.gap, listings: r.describeListings()}
-	var inputs []deps.Access
+	p, earlier := part{gap: r.gap, minor: r.minorGap}, m.recall(values)
 	watched := map[string]*entry{}
 	for path, a := range accesses {
-		e, isOwn := r.entries[path], stems[deps.Stem(path)]
-		// What the worker has made for itself is no output of an item. It often removes that when it exits.
-		if a.IsWritten() && a.Use&deps.Appended == 0 && !isOwn && (e.atStart || open[path]) {
-			a.Use |= deps.Temporary
+		e, found := r.entries[path], match{}
+		if !e.atStart && !e.untouched {
+			found = r.findValues(values, path)
+		}
+		isNamed := found.pattern != ""
+		// What the worker has made for itself is no output of an item.
+		if a.IsWritten() && a.Use&deps.Appended == 0 && !isNamed && (e.atStart || open[path]) {
+			a.Use |= deps.Resident
 		}
 		switch {
-		case a.IsWritten(), isOwn && !e.untouched:
+		case isNamed:
+			p.accesses = append(p.accesses, a)
+			m.addNamed(namedFile{a, path, found})
+		case a.IsWritten():
 			p.accesses = append(p.accesses, a)
 		case !e.untouched:
-			inputs = append(inputs, a)
+			m.common.add(a)
 		}
 		// A worker in place may keep a log or a database open from its start. After a second request has written it, it is shared.
-		isWritable := e.mayWrite && a.Stamp.Kind == deps.File && a.Use&deps.Appended == 0
-		mayStayOpen := isFirst && isWritable && !isOwn && r.kind != OnCopies
+		mayStayOpen := isFirst && e.mayWrite() && a.Stamp.Kind.IsFile() && !isNamed && r.kind != OnCopies
 		if mayStayOpen || e.watched && !a.IsWritten() {
-			watched[path] = &entry{first: a.Stamp, mayWrite: true, watched: true, untouched: true}
+			now := r.attributes(path)
+			watched[path] = &entry{use: deps.Updated | e.use&deps.Appended, first: a.Stamp, beforeWrite: now,
+				watched: true, untouched: true}
 		}
 	}
-	r.memory.add(inputs)
-	p.sets = slices.Clip(r.memory.sets)
-	for dir := range r.listings {
-		if stems[deps.Stem(dir)] {
+	for _, file := range earlier {
+		now, isUsed := accesses[file.absolute]
+		if isUsed && (now.IsWritten() || file.Use&^now.Use == 0 && now.Stamp.Equal(file.Stamp)) {
+			continue
+		}
+		if m.index(file); m.isUsed(file.pattern) { // otherwise the call inherits it with its pattern
+			p.accesses = append(p.accesses, file.Access)
+		}
+	}
+	r.inherit(&p, values, isCall)
+	r.reset(watched)
+	return p
+}
+
+// inherit adds the listings and the sets to the part of a call.
+func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
+	m, listings := r.memory, map[string]*listing{}
+	r.noteExtensions()
+	for dir, l := range r.listings {
+		if l.isOld {
+			continue
+		}
+		l.isOld = true
+		if found := r.findValues(values, dir); found.pattern != "" {
+			listings[dir] = l
+			m.addListing(found.pattern, dir, l)
 			delete(r.listings, dir)
 		}
 	}
-	r.reset(watched)
-	return p
+	m.evict(r.listings)
+	maps.Copy(listings, r.listings)
+	p.sets = slices.Clone(m.common.flush())
+	for _, f := range m.unused() {
+		switch {
+		case !isCall:
+		case !f.overflow:
+			p.sets = append(p.sets, f.flush()...)
+			maps.Copy(listings, f.listings)
+		case p.gap == "":
+			p.gap, p.minor = "its worker may have kept the files of too many other items", true
+		}
+	}
+	p.listings = r.describeListings(listings)
+}
+
+// findValues returns how a path is named after some items. The name of the working directory does not count.
+func (r *recorder) findValues(values itemValues, path string) match {
+	switch {
+	case len(values.all) == 0:
+		return match{}
+	case deps.IsBelow(path, r.scope.Dir):
+		return values.find(path, len(r.scope.Dir))
+	}
+	return values.find(path, 0)
 }

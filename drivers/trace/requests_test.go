@@ -8,7 +8,8 @@ import (
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
-// TestCallsOfRequests: a mark ends the trace of a call. That has what the worker has read before, except for files of earlier items.
+// TestCallsOfRequests: a mark ends the trace of a call. That has what the worker has read before, except for the files of earlier items
+// in whose place it uses its own.
 func TestCallsOfRequests(t *testing.T) {
 	for name, tc := range map[string]struct {
 		requests []string // "end a/b" is the mark of a call with the items a and b
@@ -16,24 +17,32 @@ func TestCallsOfRequests(t *testing.T) {
 	}{
 		"no mark":  {[]string{"cat model"}, []string{"read:model"}},
 		"no files": {[]string{"end a; end"}, []string{"", "", ""}},
-		"own files": {[]string{"cat a.txt d/a.meta; end a.txt; cat b.txt; end b.txt"},
-			[]string{"read:a.txt read:d/a.meta", "read:b.txt", ""}},
-		"several items": {[]string{"cat a.txt b.txt; end a/b; end c"}, []string{"read:a.txt read:b.txt", "", ""}},
+		"own files": {[]string{"cat a.txt d/a.meta; end a.txt; cat b.txt d/b.meta; end b.txt"},
+			[]string{"read:a.txt read:d/a.meta", "read-absent:d/b.meta read:b.txt", ""}},
+		"a kind of file that only an earlier call has read": {[]string{"cat a.txt d/a.meta; end a.txt; cat b.txt; end b.txt"},
+			[]string{"read:a.txt read:d/a.meta", "read:b.txt read:d/a.meta", ""}},
+		"a cached file of the same value": {[]string{"cat model a.txt; end model/a.txt; cat b.txt; end model/b.txt"},
+			[]string{"read:a.txt read:model", "read:b.txt read:model", ""}},
+		"several items": {[]string{"cat a.txt b.txt; end a/b; end c"}, []string{"read:a.txt read:b.txt", "read:a.txt read:b.txt", ""}},
+		"numbers within names": {[]string{"cat x1_7; end 1/7; cat x2_7; end 2/7"},
+			[]string{"read-absent:x1_7", "read-absent:x2_7", ""}},
+		"equal names in other directories": {[]string{"cat x/r; end x$'\x1f'r; cat y/r; end y$'\x1f'r"},
+			[]string{"read-absent:x/r", "read-absent:y/r", ""}},
 		"only later calls inherit": {[]string{"end a; cat model; test -e no; end b; end c"},
 			[]string{"", "probe-absent:no read:model", "probe-absent:no read:model", "probe-absent:no read:model"}},
 		"a file of a later item": {[]string{"cat b.txt; end a; end b"}, []string{"read:b.txt", "read:b.txt", "read:b.txt"}},
-		"a file of an earlier item, read again": {[]string{"cat a.txt; end a; cat a.txt; end b"},
-			[]string{"read:a.txt", "read:a.txt", "read:a.txt"}},
-		"across requests": {[]string{"cat model a.txt; end a", "cat b.txt; end b", "end c"}, []string{"read:model", "read:model"}},
+		"a file of the start with an item's name": {[]string{"cat a.txt; test -e " + deps.StartMark + "; end a; cat b.txt; end b"},
+			[]string{"read:a.txt", "read:a.txt read:b.txt", "read:a.txt"}},
+		"across requests": {[]string{"cat model a.txt; end a", "cat b.txt; end b"}, []string{"read:b.txt read:model", "read:model"}},
 		"outputs are not inherited": {[]string{"end a; echo >result; echo >>log; end b; end c"},
 			[]string{"", "append:log truncate:result", "", ""}},
 		"a file that stays open": {[]string{"exec 3>db; end a; end b; echo x >&3; end c"}, []string{"temp:db", "", "write:db", ""}},
 		"a file of the start":    {[]string{"echo >x; test -e " + deps.StartMark + "; echo >y; end a"}, []string{"temp:x truncate:y", ""}},
-		"listings": {[]string{"echo d/*; end d; end a; echo d/*; end b"},
-			[]string{"list:d probe:d", "", "list:d probe:d", "list:d probe:d"}},
+		"listings": {[]string{"echo d/*; end d; echo e/*; end e; end a"},
+			[]string{"list:d probe:d", "list:e probe:e", "list:d list:e probe:d probe:e", ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSlot(t, "mkdir d; touch model a.txt b.txt d/a.meta")
+			s := newSlot(t, "mkdir d e; touch model a.txt b.txt d/a.meta")
 			var trace *deps.Trace
 			for _, script := range tc.requests {
 				_, _, trace = s.run("end() { test -e "+deps.CallMark+"${1:+/$1}; }; "+script, Ending{Continues: true})
@@ -81,5 +90,19 @@ func TestMemoryKeepsEachVersion(t *testing.T) {
 	}
 	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
 		t.Errorf("got the contents %v, want %v", got, want)
+	}
+}
+
+// TestCallsAreNotQuadratic: neither a value that all items have, nor values that libraries have in their names, make calls grow.
+func TestCallsAreNotQuadratic(t *testing.T) {
+	s := newSlot(t, "")
+	const script = "for i in {1..300}; do test -e lib$i.so.all; done; " +
+		"for i in {1..300}; do test -e all/$i.csv; test -e " + deps.CallMark + "/all/$i; done"
+	_, _, trace := s.run(script, Ending{Continues: true})
+	last := trace.Calls[len(trace.Calls)-1]
+	got := s.describe(last)
+	if strings.Count(got, ".csv") != 1 || strings.Count(got, ".so") != 300 || len(last.Accesses)+len(last.Shared) > 12 {
+		t.Errorf("got %d accesses and %d sets with %s, want a few with one table and all libraries",
+			len(last.Accesses), len(last.Shared), got)
 	}
 }

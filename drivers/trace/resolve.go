@@ -81,7 +81,7 @@ func (r *recorder) resolveDir(dir string, budget *int) string {
 	if target := r.readLink(path, 0, budget); target != "" {
 		resolved = r.resolveDir(absolute(parent, target), budget)
 	}
-	if r.kindOnly(resolved).Kind == deps.Dir {
+	if r.kindAt(resolved) == deps.Dir {
 		r.dirs[dir], r.dirs[path] = resolved, resolved
 	}
 	return resolved
@@ -89,7 +89,10 @@ func (r *recorder) resolveDir(dir string, budget *int) string {
 
 // readLink notes a link and returns its target. It returns "" for anything else.
 func (r *recorder) readLink(path string, use deps.Use, budget *int) string {
-	if e := r.entries[path]; *budget == 0 || e != nil && !e.mayWrite && e.first.Kind != deps.Link {
+	if e := r.entries[path]; *budget == 0 || e != nil && !e.mayWrite() && e.first.Kind != deps.Link {
+		return ""
+	}
+	if deps.IsVirtual(path) { // the tracer has other links there, and may read more of them
 		return ""
 	}
 	target, err := os.Readlink(r.hostPath(path))
@@ -97,8 +100,30 @@ func (r *recorder) readLink(path string, use deps.Use, budget *int) string {
 		return ""
 	}
 	*budget--
-	r.find(name{path: path}, use, r.stamp)
+	r.find(name{path: path}, use)
 	return target
+}
+
+// resolveInRoot resolves the path of a call that treats a directory as the root, and notes each link on the way.
+func (r *recorder) resolveInRoot(root, rest string, follow bool) name {
+	inner, budget := "/", maxLinks
+	for rest != "" {
+		var element string
+		element, rest, _ = strings.Cut(rest, "/")
+		next, target := filepath.Join(inner, element), ""
+		if rest != "" || follow {
+			target = r.readLink(filepath.Join(root, next), 0, &budget)
+		}
+		switch {
+		case target == "":
+			inner = next
+		case filepath.IsAbs(target):
+			inner, rest = "/", target+"/"+rest
+		default:
+			rest = target + "/" + rest
+		}
+	}
+	return name{filepath.Join(root, inner), true}
 }
 
 // absolute is like filepath.Join, which would resolve .. before the links.

@@ -48,12 +48,12 @@ func store[K comparable, V any](cache map[K]V, key K, value V) {
 }
 
 // stamp returns the present state of a path.
-func (r *run) stamp(path string) deps.Stamp {
+func (r *run) stamp(path string, method deps.Method) deps.Stamp {
 	r.mu.Lock()
 	known := r.stamps[path]
 	r.mu.Unlock()
-	now := deps.Disk{}.Stamp(path, known)
-	if now != known && now.Version != 0 {
+	now := deps.Disk{}.Take(path, method, known)
+	if now != known && now.Version != 0 && (now.Kind == deps.File || now.Kind == deps.SampledFile) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		store(r.stamps, path, now)

@@ -18,7 +18,7 @@ const (
 	maxRuns = 16
 )
 
-// Main is the main function of the tracer process. It serves the driver on stdin, and returns the exit code.
+// Main is the main function of the tracer process. It serves the driver on stdin, and returns the exit code. Its tasks die with it.
 func Main() int {
 	s := &service{watchers: map[int]*watcher{}}
 	server := rpc.NewServer()
@@ -26,10 +26,6 @@ func Main() int {
 		return 1
 	}
 	server.ServeConn(os.Stdin)
-	s.mu.Lock()
-	for _, w := range s.watchers { // without a tracer, their system calls would fail
-		w.killTracees()
-	}
 	return 0
 }
 

@@ -108,11 +108,14 @@ func (s *slot) describe(trace *deps.Trace) string {
 		for _, v := range []struct {
 			use  deps.Use
 			verb string
-		}{{deps.Opened, "read"}, {deps.Executed, "run"}, {deps.InPath, "find"}, {deps.Written, "write"}, {deps.Truncated, "truncate"},
-			{deps.Appended, "append"}, {deps.Temporary, "temp"}} {
-			if a.Use&v.use != 0 {
+		}{{deps.Opened, "read"}, {deps.Executed, "run"}, {deps.InPath, "find"}, {deps.Appended, "idle"}, {deps.Changed, "write"},
+			{deps.Changed | deps.Truncated, "truncate"}, {deps.Changed | deps.Appended, "append"}} {
+			if a.Use&v.use == v.use {
 				verb = v.verb
 			}
+		}
+		if a.IsTemporary() {
+			verb = "temp"
 		}
 		if a.Stamp.Kind == deps.Absent && verb != "temp" {
 			verb += "-absent"
@@ -133,6 +136,9 @@ func (s *slot) describe(trace *deps.Trace) string {
 const project = `mkdir d bin; echo a >a; echo x >d/x; echo 1 >t.csv; ln -s d l; ln -s l/x k; cp /bin/cat bin/cat2
 	printf '#!bin/cat2\n' >s; chmod +x s; mkdir .cache; ln -s /dev/null null`
 
+// libc begins a script in Python that has the C library as c.
+const libc = `python3 -ISc 'import ctypes, os; c = ctypes.CDLL(None); `
+
 func TestAccesses(t *testing.T) {
 	for script, want := range map[string]string{
 		"cat a; test -e no; cat .cache/x /etc/passwd": "probe-absent:no read:a",
@@ -141,12 +147,19 @@ func TestAccesses(t *testing.T) {
 		"cat l/../a":                                  "probe:l read:a",
 		"./s":                                         "run:bin/cat2 run:s",
 		"PATH=$PWD/bin:$PATH; cat2 a":                 "find:bin/cat2 read:a",
-		"echo >n; echo >>n; echo >>log; echo >null": "append:log probe:null truncate:n",
-		"exec 3<>a; exec 4<>t.csv; echo 2 >&4":      "read:a write:t.csv",
-		"sed -i s/a/b/ a":                           "write:a",
-		"rm a; rm -f no; rmdir d":                   "probe-absent:no probe:d write-absent:a",
-		"echo >fixed; rm fixed; rm $(mktemp -p .)":  "temp:fixed",
-		"t=$(mktemp -dp .); echo >$t/f; mv $t res":  "write:res write:res/f",
+		"echo >n; echo >>n; echo >>log; echo >null":                            "append:log probe:null truncate:n",
+		"exec 3<>a; exec 4<>t.csv; echo 2 >&4":                                 "read:a write:t.csv",
+		"exec 3>>a; echo >no/such; mkdir d":                                    "idle:a probe-absent:no/such probe:d",
+		"cat /proc/self/cwd/a /dev/fd/3/x 3<d":                                 "read:a read:d read:d/x",
+		"python3 -ISc 'import os; os.open(\"no\", os.O_RDWR)'":                 "read-absent:no",
+		libc + `c.fstatat(os.open("d", os.O_PATH), b"x", bytes(256), 0x1000)'`: "probe:d probe:d/x",
+		"ln -s /x d/k; " + libc + `c.syscall(437, os.open("d", os.O_PATH), b"../k", ` +
+			`bytes(16) + bytes([16]) + bytes(7), 24)'`: "probe:d read:d/x write:d/k",
+		libc + `c.syscall(425, 1, bytes(120)); open("a")'`: "read:a",
+		"sed -i s/a/b/ a":                          "write:a",
+		"rm a; rm -f no; rmdir d":                  "probe-absent:no probe:d write-absent:a",
+		"echo >fixed; rm fixed; rm $(mktemp -p .)": "temp:fixed",
+		"t=$(mktemp -dp .); echo >$t/f; mv $t res": "write:res write:res/f",
 		"mv d e":                            "write-absent:d write-absent:d/x write:e write:e/x",
 		"mkdir -p d new; ln a b; ln -s a c": "probe:d read:a write:b write:c write:new",
 		"rm l; ln -s bin l; cat l/cat2 >/dev/null":       "read:bin/cat2 write:l",
@@ -157,7 +170,7 @@ func TestAccesses(t *testing.T) {
 	} {
 		t.Run(script, func(t *testing.T) {
 			s := newSlot(t, project)
-			if output, _, trace := s.run(script, Ending{}); s.describe(trace) != want {
+			if output, _, trace := s.run(script, Ending{}); s.describe(trace)+trace.Gap != want {
 				t.Errorf("got %s%s, want %s\n%s", s.describe(trace), trace.Gap, want, output)
 			}
 		})
@@ -197,25 +210,30 @@ func TestTasksShareSets(t *testing.T) {
 }
 
 func TestWorkerRequests(t *testing.T) {
-	s := newSlot(t, "touch model a.txt a.meta b.txt lazy")
+	s := newSlot(t, "touch model a.txt a.meta b.txt b.meta lazy")
 	s.run("cat model a.txt a.meta; echo >log; echo >a.out", Ending{Continues: true, Items: []string{"a.txt"}})
-	_, _, trace := s.run("cat b.txt lazy", Ending{Continues: true, Items: []string{"b.txt"}})
-	if got, want := s.describe(trace), "read:b.txt read:lazy read:model"; got != want {
+	_, _, trace := s.run("cat b.txt b.meta lazy", Ending{Continues: true, Items: []string{"b.txt"}})
+	if got, want := s.describe(trace), "read:b.meta read:b.txt read:lazy read:model"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
 
+// TestGaps: a trace with a gap keeps what was seen.
 func TestGaps(t *testing.T) {
-	const call = `python3 -ISc 'import ctypes; c = ctypes.CDLL(None); `
-	for script, want := range map[string]string{
-		call + `c.syscall(425, 0, 0)'`:             "io_uring",
-		call + `c.chroot(b"no")'`:                  "mounts",
-		`for i in {0..100000}; do [ -e $i ]; done`: "100,000",
+	for want, script := range map[string]string{
+		"io_uring":                  libc + `c.syscall(425, 1, bytes(8) + bytes([2]) + bytes(111))'`,
+		"changes its mounts":        libc + `c.unshare(0x10000000); c.chroot(b"d"); open("x")'`,
+		"program with other mounts": "unshare -rm cat d/x",
+		"100,000":                   `for i in {0..100000}; do [ -e $i ]; done`,
 	} {
 		t.Run(want, func(t *testing.T) {
-			s := newSlot(t, "")
-			if _, r, trace := s.run(script, Ending{}); !strings.Contains(trace.Gap, want) || trace.Aborted || r.AbortCause != "" {
-				t.Errorf("got %+v, want a gap with %q", trace, want)
+			s := newSlot(t, project)
+			_, r, trace := s.run("cat a; "+script+"; cat t.csv", Ending{})
+			if !strings.Contains(trace.Gap, want) || trace.Minor != (want == "changes its mounts") || trace.Aborted || r.AbortCause != "" {
+				t.Errorf("got the gap %q, minor: %t, want one with %q", trace.Gap, trace.Minor, want)
+			}
+			if got := s.describe(trace); want != "100,000" && got != "read:a read:t.csv" {
+				t.Errorf("got %s, want only the files that were read with the task's own mounts", got)
 			}
 			if _, _, next := s.run("true", Ending{}); next.Gap != "" {
 				t.Errorf("the next task: got the gap %q, want none", next.Gap)
@@ -224,12 +242,59 @@ func TestGaps(t *testing.T) {
 	}
 }
 
+// TestMaskedPaths: where a task has other files than the tracer, nothing of the tracer's reaches the trace.
+func TestMaskedPaths(t *testing.T) {
+	s := newSlot(t, "mkdir -p masked/mounted; touch masked/secret masked/mounted/x; ln -s ../target masked/link")
+	check(t, s.thread.Begin(Settings{Dir: s.dir, Masked: []string{s.dir + "/masked"}, Mounted: []string{s.dir + "/masked/mounted"}}))
+	_, _, trace := s.run("cat masked/link masked/mounted/x; ls masked; mv masked moved", Ending{})
+	got := s.describe(trace)
+	if strings.Contains(got, "secret") || strings.Contains(got, "target") || !strings.Contains(got, "read:masked/mounted/x") {
+		t.Errorf("got %s, want only the names that the task has given", got)
+	}
+}
+
+// TestLeakCheck: LeakSanitizer stops all threads with ptrace, and needs their registers to tell a leak from a pointer that is in use.
+func TestLeakCheck(t *testing.T) {
+	const source = `#include <pthread.h>
+#include <stdlib.h>
+#include <unistd.h>
+void *hold(void *p) { for (;;) { access("t.csv", F_OK); usleep(100); *(volatile char *)p = 0; } }
+int main(int argc, char **argv) {
+	pthread_t thread;
+	for (int i = 0; i < 4; i++) pthread_create(&thread, 0, hold, malloc(8));
+	for (int i = 1; i < argc * argc; i++) *(volatile char *)malloc(8) = 0;
+	return access("a", F_OK);
+}`
+	s := newSlot(t, project+"; gcc -fsanitize=address -xc - -o check <<'END'\n"+source+"\nEND")
+	output, r, trace := s.run("for i in {1..10}; do ./check || exit; done; ./check leak 2>&1 | grep -c 'detected memory leaks'", Ending{})
+	if !followsLeakChecks && r.AbortCause != "" {
+		return
+	}
+	if output != "1\n<nil>" || trace.Gap != "" || !strings.Contains(s.describe(trace), "probe:a") {
+		t.Errorf("got %q, the gap %q and %s, want one report of a leak and a trace", output, trace.Gap, s.describe(trace))
+	}
+}
+
+// TestDeathOfTracer: without a tracer, each call that the filter traps would fail.
+func TestDeathOfTracer(t *testing.T) {
+	s := newSlot(t, "")
+	var err error
+	s.do(func() {
+		err = s.command(`kill -9 $(awk '/^Tgid/ { print $2 }' /proc/$(awk '/^TracerPid/ { print $2 }' /proc/$$/status)/status)
+			while :; do :; done`).Run()
+	})
+	if _, finishErr := s.thread.Finish(Ending{}); fmt.Sprint(err) != "signal: killed" || finishErr == nil || !s.thread.IsOrphaned() {
+		t.Errorf("got %v and %v, want a killed task and an error", err, finishErr)
+	}
+}
+
 func TestAbort(t *testing.T) {
 	const ptrace = `python3 -ISc 'import ctypes; ctypes.CDLL(None).ptrace(0, 0, 0, 0)'`
 	for script, want := range map[string]string{"./setid": "", ptrace: "", "echo >out; ./setid": "", "echo >>log; ./setid": "log",
-		"sed -i p item; ./setid": "item"} {
+		"sed -i p item; ./setid": "item", "echo x 1<>db; ./setid": "db", "echo x 1<>new; ./setid": "new", "sed -i p db; ./setid": "db",
+		"echo x >db; touch new; exec 3<>item; ./setid": ""} {
 		t.Run(script, func(t *testing.T) {
-			s := newSlot(t, "cp /bin/true setid; chmod u+s setid; echo >item")
+			s := newSlot(t, "cp /bin/true setid; chmod u+s setid; echo >item; echo >db")
 			output, r, trace := s.run(script+"; touch after", Ending{Items: []string{"item", "out", "."}})
 			_, err := os.Stat(s.dir + "/after")
 			if !errors.Is(err, os.ErrNotExist) || !trace.Aborted || r.AbortCause == "" || r.Changed != want {

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -31,6 +32,13 @@ func (t tracee) read(address uint64, size int) ([]byte, error) {
 	return t.buf[:max(n, 0)], err
 }
 
+// write writes to the tracee's memory. If that fails, the tracee has exited or has passed an invalid address.
+func (t tracee) write(address uint64, data []byte) {
+	local := []unix.Iovec{{Base: unsafe.SliceData(data)}}
+	local[0].SetLen(len(data))
+	_, _ = unix.ProcessVMWritev(t.pid, local, []unix.RemoteIovec{{Base: uintptr(address), Len: len(data)}}, 0)
+}
+
 func (t tracee) readString(address uint64) (string, error) {
 	for _, size := range [...]int{firstRead, len(t.buf)} {
 		data, err := t.read(address, size)
@@ -52,14 +60,18 @@ func (t tracee) readWord(address uint64) uint64 {
 	return 0
 }
 
-// descriptorPath returns the path of an open file, or of the working directory for AT_FDCWD. It is "" for a pipe or a socket.
-func (t tracee) descriptorPath(fd int) (string, error) {
-	name := "cwd"
-	if fd != unix.AT_FDCWD {
-		name = "fd/" + strconv.Itoa(fd)
+// descriptorLink returns the link below /proc/PID for an open file, or for the working directory with AT_FDCWD.
+func descriptorLink(fd int) string {
+	if fd == unix.AT_FDCWD {
+		return "cwd"
 	}
-	path, err := t.readLink(name)
-	if !filepath.IsAbs(path) {
+	return "fd/" + strconv.Itoa(fd)
+}
+
+// linkedPath returns the path that a link below /proc/PID leads to. It is "" for a pipe, a socket, or a file that has no name any more.
+func (t tracee) linkedPath(link string) (string, error) {
+	path, err := t.readLink(link)
+	if !filepath.IsAbs(path) || strings.HasSuffix(path, " (deleted)") {
 		return "", err
 	}
 	return path, nil

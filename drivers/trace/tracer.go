@@ -34,12 +34,15 @@ type Settings struct {
 	Run  string // tasks with the same value share sets, and do not see each other's new files in listings
 	Dir  string // the working directory
 	Home string
+	Temp string // $TMPDIR
 	User uint32 // the task's user and group; 0 is the driver's
 	Path string // the PATH that a later comparison searches; only for a Job
 	Kind Kind
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
 	Private, HostPrivate string
 	Roots, Own           []string // see deps.Scope
+	// Masked has the paths where the task's mounts show other files than the tracer's, except at Mounted. The tracer reads none there.
+	Masked, Mounted []string
 }
 
 // Ending describes the end of a task, or of a request to a worker.
@@ -56,7 +59,7 @@ type Result struct {
 	Trace []byte // an encoded deps.Trace
 	// AbortCause, unless it is "", says why the tracer has killed the task.
 	AbortCause string
-	// Changed is a file that keeps an aborted task from starting again: its item, or one that it has appended to.
+	// Changed is a file that keeps an aborted task from starting again: its item, or one that it has changed without truncating it.
 	Changed string
 }
 
@@ -65,18 +68,17 @@ type Tracer struct {
 	Binary string // the agent's, which calls [Main]
 
 	mu      sync.Mutex
-	process *process // nil before the first use, and after its failure
+	process *process // nil before the first use
 }
 
 // process is a running tracer.
 type process struct {
 	*rpc.Client
-	wait func() error
+	exited chan struct{}
 }
 
 // Thread is a thread of this process whose descendants are traced.
 type Thread struct {
-	tracer  *Tracer
 	process *process
 	tid     int
 }
@@ -88,7 +90,7 @@ func (t *Tracer) Attach() (*Thread, error) {
 	if err != nil {
 		return nil, err
 	}
-	thread := &Thread{t, p, unix.Gettid()}
+	thread := &Thread{p, unix.Gettid()}
 	if err := thread.call("Attach", thread.tid, new(bool)); err != nil {
 		return nil, err
 	}
@@ -101,7 +103,7 @@ func (t *Tracer) Attach() (*Thread, error) {
 func (t *Tracer) start() (*process, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.process != nil {
+	if t.process != nil && !t.process.hasExited() {
 		return t.process, nil
 	}
 	switch status, _ := os.ReadFile("/proc/self/status"); {
@@ -128,36 +130,50 @@ func (t *Tracer) start() (*process, error) {
 		return nil, errors.Join(fmt.Errorf("start the tracer: %w", err), ours.Close())
 	}
 	_ = unix.Prctl(unix.PR_SET_PTRACER, uintptr(cmd.Process.Pid), 0, 0, 0) // fails without Yama
-	t.process = &process{rpc.NewClient(ours), wait}
-	return t.process, nil
+	p := &process{rpc.NewClient(ours), make(chan struct{})}
+	go func() {
+		_ = errors.Join(wait(), p.Close()) // it may have been killed
+		close(p.exited)
+	}()
+	t.process = p
+	return p, nil
+}
+
+func (p *process) hasExited() bool {
+	select {
+	case <-p.exited:
+		return true
+	default:
+		return false
+	}
+}
+
+// stop closes the connection, which ends the process.
+func (p *process) stop() {
+	_ = p.Close() // it may have exited
+	<-p.exited
 }
 
 // Close ends the tracer process. Call it when the attached threads are no longer used.
 func (t *Tracer) Close() {
 	t.mu.Lock()
-	p := t.process
-	t.mu.Unlock()
-	t.discard(p)
-}
-
-// discard ends a process, unless another has replaced it.
-func (t *Tracer) discard(p *process) {
-	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p != nil && t.process == p {
-		_ = errors.Join(p.Close(), p.wait()) // it may have been killed
-		t.process = nil
+	if t.process != nil {
+		t.process.stop()
 	}
 }
 
 // IsCurrent reports whether t is the calling thread. t may be nil.
 func (t *Thread) IsCurrent() bool { return t != nil && t.tid == unix.Gettid() }
 
+// IsOrphaned reports whether the tracer of a thread has exited, so that it cannot start any program. t may be nil.
+func (t *Thread) IsOrphaned() bool { return t != nil && t.process.hasExited() }
+
 // Begin describes the tasks that the thread starts from now on, one at a time.
 func (t *Thread) Begin(s Settings) error { return t.call("Begin", BeginRequest{t.tid, s}, new(bool)) }
 
 // Finish returns the trace of the task whose processes have exited, or of the request that a worker has replied to. An error means that
-// the tracer has died, so that system calls of the task and of the thread may have failed.
+// the tracer has died, so that the task was killed, and system calls of the thread fail.
 func (t *Thread) Finish(e Ending) (r Result, err error) {
 	err = t.call("Finish", FinishRequest{t.tid, e}, &r)
 	return r, err
@@ -168,6 +184,6 @@ func (t *Thread) call(method string, request, reply any) error {
 	if _, replied := errors.AsType[rpc.ServerError](err); err == nil || replied {
 		return err
 	}
-	t.tracer.discard(t.process)
+	t.process.stop()
 	return fmt.Errorf("the tracer has exited: %w", err)
 }

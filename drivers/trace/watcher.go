@@ -16,14 +16,27 @@ import (
 
 // watcher is a thread of the tracer process. It traces one thread of the driver, and so all processes that this one starts.
 type watcher struct {
-	tid    int // its own
-	parent int // the driver's
-	buf    [unix.PathMax]byte
+	tid      int // its own
+	parent   int // the driver's
+	buf      [unix.PathMax]byte
+	leaks    leakChecks
+	deferred []event // the stops of threads that a leak check has released
 
 	mu   sync.Mutex
 	task *recorder // nil before the first
 	user uint32    // see Settings
 }
+
+// event is a stop or the exit of a tracee.
+type event struct {
+	pid    int
+	status unix.WaitStatus
+}
+
+// kind returns the PTRACE_EVENT of a stop, or 0 for a signal.
+func (e event) kind() int { return int(e.status) >> 16 }
+
+const traceOptions = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACEVFORK | unix.PTRACE_O_TRACECLONE
 
 func ptrace(request, pid int, data uintptr) error {
 	if _, _, errno := unix.RawSyscall6(unix.SYS_PTRACE, uintptr(request), uintptr(pid), 0, data, 0, 0); errno != 0 {
@@ -34,57 +47,69 @@ func ptrace(request, pid int, data uintptr) error {
 
 // seize makes the calling thread the tracer of a thread of the driver. Unlike PTRACE_TRACEME, that leaves job control intact.
 func seize(parent int) (*watcher, error) {
-	const options = unix.PTRACE_O_TRACESECCOMP | unix.PTRACE_O_TRACEFORK | unix.PTRACE_O_TRACEVFORK | unix.PTRACE_O_TRACECLONE
-	return &watcher{tid: unix.Gettid(), parent: parent}, ptrace(unix.PTRACE_SEIZE, parent, options)
+	return &watcher{tid: unix.Gettid(), parent: parent, leaks: newLeakChecks()}, ptrace(unix.PTRACE_SEIZE, parent, traceOptions)
 }
 
 // watch handles the stops of the tracees until none is left.
 func (w *watcher) watch() {
 	for {
-		var status unix.WaitStatus
-		pid, err := unix.Wait4(-1, &status, unix.WALL|unix.WNOTHREAD, nil)
-		if errors.Is(err, unix.ECHILD) {
+		var e event
+		var err error
+		if len(w.deferred) > 0 {
+			e, w.deferred = w.deferred[0], w.deferred[1:]
+		} else if e.pid, err = unix.Wait4(-1, &e.status, unix.WALL|unix.WNOTHREAD, nil); errors.Is(err, unix.ECHILD) {
 			return
 		}
-		if err != nil || !status.Stopped() {
-			continue
+		if err == nil && !w.noteLeakCheck(e) && e.status.Stopped() {
+			w.handleStop(e)
 		}
-		request, signal := unix.PTRACE_CONT, uintptr(0)
-		switch event := int(status) >> 16; {
-		case event == 0:
-			signal = uintptr(status.StopSignal())
-		case event == unix.PTRACE_EVENT_STOP && status.StopSignal() != unix.SIGTRAP:
-			request = unix.PTRACE_LISTEN // it stays stopped until SIGCONT
-		case event == unix.PTRACE_EVENT_SECCOMP && pid != w.parent:
-			w.handleCall(pid)
-		}
-		_ = ptrace(request, pid, signal) // fails if it was killed meanwhile
 	}
 }
 
-// handleCall records the system call that a tracee is about to make.
-func (w *watcher) handleCall(pid int) {
+func (w *watcher) handleStop(e event) {
+	request, signal := unix.PTRACE_CONT, uintptr(0)
+	switch {
+	case e.kind() == 0:
+		signal = uintptr(e.status.StopSignal())
+	case e.kind() == unix.PTRACE_EVENT_STOP && e.status.StopSignal() != unix.SIGTRAP:
+		request = unix.PTRACE_LISTEN // it stays stopped until SIGCONT
+	case e.kind() == unix.PTRACE_EVENT_SECCOMP && e.pid != w.parent:
+		if waits := w.handleCall(e.pid); waits {
+			return
+		}
+	}
+	_ = ptrace(request, e.pid, signal) // fails if it was killed meanwhile
+}
+
+// handleCall records the system call that a tracee is about to make. It reports whether the tracee has to stay stopped.
+func (w *watcher) handleCall(pid int) (waits bool) {
 	var regs unix.PtraceRegs
 	if unix.PtraceGetRegs(pid, &regs) != nil { // it was killed
-		return
+		return false
 	}
 	number, args := decodeRegisters(&regs)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	handle := handlers[number]
-	if handle == nil || w.task == nil { // a filter of the task's own has stopped it
-		return
+	if w.task == nil {
+		return false
 	}
-	err := fsuser.Do(w.user, func() error {
-		handle(call{tracee{pid, &w.buf}, args, w.task})
-		return nil
-	})
-	if err != nil {
-		w.task.noteGap(err.Error())
+	if number == unix.SYS_EXECVE {
+		// Without a tracer its calls would fail, so it dies with that. Its children inherit the option, which the driver must not have.
+		_ = ptrace(unix.PTRACE_SETOPTIONS, pid, traceOptions|unix.PTRACE_O_EXITKILL)
+	}
+	switch c, handle := (call{tracee{pid, &w.buf}, args, w.task}), handlers[number]; {
+	case number == unix.SYS_PTRACE, number == unix.SYS_WAIT4, number == unix.SYS_CLONE && args[0]&unix.CLONE_UNTRACED != 0:
+		waits = w.handleLeakCheck(c, number, new(regs))
+	case handle == nil: // a filter of the task's own has stopped it
+	case c.hasOwnMounts(number):
+		if err := fsuser.Do(w.user, func() error { handle(c); return nil }); err != nil {
+			w.task.noteGap(err.Error())
+		}
 	}
 	if w.task.abortCause != "" {
 		w.killTracees()
 	}
+	return waits
 }
 
 // tracees returns the processes that the watcher traces, other than the driver.

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/sheaf-run/agent/e2e/harness"
 )
@@ -26,6 +25,8 @@ expand() {
 		include) expand "inc/$argument.h" ;;
 		result) cat "src/$argument.res" 2>/dev/null || echo "no $argument" ;;
 		notes) echo src/*.note ;;
+		update) cat 0<>"inc/$argument.db" ;;
+		list) perl -e 'open F, "+>>", shift; seek F, 0, 0; print <F>' "opt/$name.list" ;;
 		items) cat src/*.in | cksum ;;
 		*) echo "$word $argument" ;;
 		esac
@@ -39,7 +40,13 @@ cksum <"$name.tmp" | tee "$2"
 rm "$name.tmp"
 `
 
-// sharedFiles ends the task if it runs in place. On copies, two tasks must not return one path.
+// ownState ends the task if it runs in place. None of its files counts.
+const ownState = `[ -p "$name.pipe" ] || mkfifo "$name.pipe"
+: >>opt/lock
+echo "$name" >"$HOME/.state-$name"
+`
+
+// sharedFiles follows that on some targets. On copies, two tasks must not return one path.
 const sharedFiles = `echo "$name" >>log; echo "$name" >last`
 
 const (
@@ -57,7 +64,7 @@ func TestOracle(t *testing.T) {
 	env := cluster.UserEnv()
 	for i, target := range []target{
 		{name: "in order", flags: "-j 1", isOrdered: true},
-		{name: "concurrently", flags: "-j 3"},
+		{name: "concurrently", flags: "-j 3", shares: true},
 		{name: "on copies", flags: "-j 3 -on cluster", onCopies: true},
 	} {
 		for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
@@ -77,6 +84,7 @@ type target struct {
 	name, flags string
 	isOrdered   bool // tasks may read the results of earlier ones
 	onCopies    bool // tasks do not see other items
+	shares      bool // tasks write shared files, so that no success is held
 }
 
 // oracle is a project, and a model of what -resume knows about it.
@@ -104,7 +112,8 @@ func (o *oracle) play() {
 	o.addItem() // it counts only for the listing of the task that has read all items
 	o.resume()
 	edits := []func(){o.addItem, o.editItem, o.touchItem, o.deleteItem, o.editHeader, o.editHeader, o.editOptions, o.editNote,
-		o.editOutput, o.deleteOutput, o.rewriteFiles, o.editUnrelated, o.editShared}
+		o.editOutput, o.deleteOutput, o.rewriteFiles, o.editUnrelated, o.editShared,
+		o.editDatabase, o.editList, o.editOwnState, o.changeMode}
 	edits = slices.Concat(edits, edits)
 	o.random.Shuffle(len(edits), func(i, j int) { edits[i], edits[j] = edits[j], edits[i] })
 	signals := []syscall.Signal{syscall.SIGINT, syscall.SIGKILL}
@@ -117,17 +126,53 @@ func (o *oracle) play() {
 		}
 	}
 	o.resume()
+	o.accept()
+	o.undo()
+	clear(o.records)
+	o.resume("-rerun")
+}
+
+// accept makes a change that alters no result, and has it accepted.
+func (o *oracle) accept() {
+	o.changeMode()
+	for _, r := range o.records {
+		for file := range r.files {
+			r.files[file] = o.state(file)
+		}
+	}
+	o.touchItem()
+	o.resume("-accept")
+	o.resume()
+}
+
+// undo interrupts the run that follows an edit of all headers, and then takes the edit back.
+func (o *oracle) undo() {
+	before := map[string]string{}
+	for n := range headers {
+		name := fmt.Sprintf("inc/%d.h", n)
+		before[name] = o.read(name)
+		o.set(name, edited)
+	}
+	o.interrupt(syscall.SIGINT)
+	for name, content := range before {
+		o.set(name, content)
+	}
+	o.resume()
 }
 
 func (o *oracle) create() {
 	script := strings.ReplaceAll(compiler, "ROOT", o.root)
 	if !o.onCopies {
+		script += ownState
+	}
+	if o.shares {
 		script += sharedFiles
 	}
 	o.write("compile.sh", script)
 	o.write("../calls", "")
 	o.check(os.Chmod(o.path("../calls"), 0o666)) // the node may have another user
-	o.write("opt/README", "")
+	o.write("opt/lock", "")
+	o.write("inc/0.db", o.newText())
 	for n := range headers - 1 {
 		o.write(fmt.Sprintf("inc/%d.h", n), o.newHeader(n))
 	}
@@ -135,7 +180,7 @@ func (o *oracle) create() {
 		o.addItem()
 	}
 	if !o.onCopies {
-		o.set("src/"+o.pick(o.items())+".in", "items\n")
+		o.set("src/"+o.pick(o.items())+".in", "items\nupdate 0\nlist\n")
 	}
 }
 
@@ -144,14 +189,14 @@ func (o *oracle) line(flags string) string {
 }
 
 // resume runs the command to its end.
-func (o *oracle) resume() {
+func (o *oracle) resume(flags ...string) {
 	want := o.invalidate()
 	// The name of a temporary file is free for the user.
 	finished := slices.Collect(maps.Keys(o.records))
 	for _, name := range finished {
 		o.write(name+".tmp", "mine")
 	}
-	got := o.mustRun(o.line(o.flags))
+	got := o.mustRun(o.line(o.flags + " " + strings.Join(flags, " ")))
 	for _, name := range finished {
 		o.check(os.RemoveAll(o.path(name + ".tmp")))
 	}
@@ -208,7 +253,7 @@ func (o *oracle) findStale() (stale []string) {
 		r, isValid := o.records[name]
 		isValid = isValid && r.version == o.versions[name]
 		for file, content := range r.files {
-			isValid = isValid && o.read(file) == content
+			isValid = isValid && o.state(file) == content
 		}
 		for glob, names := range r.globs {
 			isValid = isValid && o.glob(glob) == names
@@ -220,11 +265,13 @@ func (o *oracle) findStale() (stale []string) {
 	return stale
 }
 
-// invalidate is findStale for a run that starts.
+// invalidate is findStale for a run that starts. A record that it holds counts again if the files are restored.
 func (o *oracle) invalidate() []string {
 	stale := o.findStale()
 	for _, name := range stale {
-		delete(o.records, name)
+		if o.shares {
+			delete(o.records, name)
+		}
 	}
 	return stale
 }
@@ -239,7 +286,7 @@ func (o *oracle) finish(got, want []string, finished int) {
 		o.expand(&r, name, "src/"+name+".in")
 		o.expand(&r, name, "opt/"+name+".conf")
 		for _, output := range outputs(name) {
-			r.files[output] = o.read(output)
+			r.files[output] = o.state(output)
 		}
 		o.records[name] = r
 	}
@@ -247,19 +294,23 @@ func (o *oracle) finish(got, want []string, finished int) {
 
 // expand adds what the compiler uses for a file of an item.
 func (o *oracle) expand(r *record, item, file string) {
-	r.files[file] = o.read(file)
-	for line := range strings.Lines(r.files[file]) {
+	r.files[file] = o.state(file)
+	for line := range strings.Lines(o.read(file)) {
 		switch word, argument, _ := strings.Cut(strings.TrimSpace(line), " "); word {
 		case "include":
 			o.expand(r, item, "inc/"+argument+".h")
 		case "result":
-			r.files["src/"+argument+".res"], r.writers = o.read("src/"+argument+".res"), append(r.writers, argument)
+			r.files["src/"+argument+".res"], r.writers = o.state("src/"+argument+".res"), append(r.writers, argument)
+		case "update":
+			r.files["inc/"+argument+".db"] = o.state("inc/" + argument + ".db")
+		case "list":
+			r.files["opt/"+item+".list"] = o.state("opt/" + item + ".list")
 		case "notes": // neither outputs nor items count
 			r.globs["src/*.note"] = o.glob("src/*.note")
 		case "items": // there is always another item
 			r.globs["src/*.note"], r.globs["src/*.in"] = o.glob("src/*.note"), o.glob("src/*.in")
 			for _, other := range o.items() {
-				r.files["src/"+other+".in"] = o.read("src/" + other + ".in")
+				r.files["src/"+other+".in"] = o.state("src/" + other + ".in")
 			}
 		}
 	}
@@ -276,124 +327,16 @@ func (o *oracle) read(name string) string {
 	return harness.ReadFile(o.t, o.path(name))
 }
 
+// state returns what counts of a file: its content, and of a header also whether it is executable.
+func (o *oracle) state(name string) string {
+	if info, err := os.Stat(o.path(name)); err == nil && filepath.Ext(name) == ".h" {
+		return fmt.Sprint(info.Mode()&0o100, o.read(name))
+	}
+	return o.read(name)
+}
+
 func (o *oracle) glob(pattern string) string {
 	names, err := filepath.Glob(o.path(pattern))
 	o.check(err)
 	return strings.Join(names, " ")
-}
-
-// The edits. Contents have few values, so that they also change back.
-
-func (o *oracle) pick(list []string) string { return list[o.random.IntN(len(list))] }
-
-func (o *oracle) newText() string { return fmt.Sprintf("text %d\n", o.random.IntN(3)) }
-
-// newHeader returns the content of a header, which may include a later one.
-func (o *oracle) newHeader(n int) string {
-	if next := n + 1 + o.random.IntN(headers); next < headers {
-		return o.newText() + fmt.Sprintf("include %d\n", next)
-	}
-	return o.newText()
-}
-
-// set writes a file, or deletes it.
-func (o *oracle) set(name, content string) {
-	o.t.Logf("set %s to %.80q", name, content)
-	if content == absent {
-		o.check(os.RemoveAll(o.path(name)))
-	} else {
-		o.write(name, content)
-	}
-}
-
-// toggle writes a file, or deletes one that exists in a third of the cases.
-func (o *oracle) toggle(name, content string) {
-	if o.exists(name) && o.random.IntN(3) == 0 {
-		content = absent
-	}
-	o.set(name, content)
-}
-
-func (o *oracle) writeItem(name string) {
-	o.versions[name]++
-	content := fmt.Sprintf("version %d\n", o.versions[name]) + o.pick([]string{"", "include 0\n", "include 1\n", "include 2\n"})
-	switch position, kind := slices.Index(o.items(), name), o.random.IntN(6); {
-	case kind < 2:
-		content += "notes\n"
-	case kind == 2 && !o.onCopies:
-		content += "items\n"
-	case kind > 2 && position > 0 && o.isOrdered:
-		content += "result " + o.pick(o.items()[:position]) + "\n"
-	}
-	o.set("src/"+name+".in", content)
-}
-
-func (o *oracle) addItem() {
-	name := fmt.Sprint(10 + o.random.IntN(90))
-	if slices.Contains(o.used, name) {
-		o.addItem()
-		return
-	}
-	o.used = append(o.used, name)
-	o.writeItem(name)
-}
-
-func (o *oracle) editItem() { o.writeItem(o.pick(o.items())) }
-
-// touchItem repeats an item, because items are also compared by their times, but not the tasks that have read it.
-func (o *oracle) touchItem() {
-	name := o.pick(o.items())
-	o.versions[name]++
-	o.t.Logf("touch %s", name)
-	info, err := os.Stat(o.path("src/" + name + ".in"))
-	o.check(err)
-	o.check(os.Chtimes(o.path("src/"+name+".in"), info.ModTime(), info.ModTime().Add(-time.Second)))
-}
-
-// deleteItem also deletes the outputs that -prune does not remove.
-func (o *oracle) deleteItem() {
-	name := o.pick(o.items())
-	delete(o.versions, name)
-	delete(o.records, name)
-	o.set("src/"+name+".in", absent)
-	o.set("src/"+name+".res", absent)
-	if out := "out/" + name + ".in"; o.read(out) == edited {
-		o.set(out, absent)
-	}
-}
-
-func (o *oracle) editHeader() {
-	n := o.random.IntN(headers)
-	o.toggle(fmt.Sprintf("inc/%d.h", n), o.newHeader(n))
-}
-
-func (o *oracle) editOptions() { o.toggle("opt/"+o.pick(o.items())+".conf", o.newHeader(0)) }
-
-func (o *oracle) editNote() { o.toggle("src/"+o.pick([]string{"x", "y"})+".note", o.newText()) }
-
-func (o *oracle) editOutput() { o.set(o.pick(outputs(o.pick(o.items()))), edited) }
-
-func (o *oracle) deleteOutput() { o.set(o.pick(outputs(o.pick(o.items()))), absent) }
-
-// rewriteFiles replaces the inputs other than items by new files with the same content.
-func (o *oracle) rewriteFiles() {
-	for name, content := range o.tree() {
-		if slices.Contains([]string{".h", ".conf", ".note", ".sh"}, filepath.Ext(name)) {
-			o.set(name, absent)
-			o.set(name, content)
-		}
-	}
-}
-
-func (o *oracle) editUnrelated() {
-	for _, name := range []string{"plot.py", "inc/unused.h", "opt/unused.conf"} {
-		o.toggle(name, o.newText())
-	}
-}
-
-// editShared edits the file that tasks append to, and the one that they overwrite if several finished tasks have.
-func (o *oracle) editShared() {
-	if o.toggle("log", o.newText()); len(o.records) > 1 {
-		o.toggle("last", o.newText())
-	}
 }

@@ -130,7 +130,7 @@ func (p *project) tree() map[string]string {
 		if err == nil && e.IsDir() && strings.HasPrefix(e.Name(), ".sheaf") {
 			files[name] = "staging"
 			return fs.SkipDir
-		} else if err == nil && !e.IsDir() {
+		} else if err == nil && !e.IsDir() && e.Type() != fs.ModeNamedPipe {
 			files[name] = harness.ReadFile(p.t, p.path(name))
 		}
 		return err

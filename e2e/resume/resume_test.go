@@ -212,8 +212,8 @@ func TestSteps(t *testing.T) {
 		},
 		"a file that tasks append to": {
 			{line: appending, calls: all},
-			{line: `rm err; ` + appending, stderr: `have added to: "err"`},
-			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `have added to: "all", "err"`},
+			{line: `rm err; ` + appending + ` 2>&1`, stdout: "3 of 3 items done, 0 to run\n"}, // it was empty
+			{line: `rm all; touch d.txt; ` + appending, calls: "d.txt", stderr: `have added to: "all"`},
 			{line: `echo >all; ` + appending + ` 2>&1`, stdout: "4 of 4 items done, 0 to run\n"},
 		},
 		"a task is killed after it changed the file of its row": {

@@ -22,7 +22,7 @@ func TestTransparency(t *testing.T) {
 			script: `python3 -c "import time; b = b\"x\" * 2**28; time.sleep(600)"; echo ended`},
 		{name: "a background process", script: "(sleep 0.2; cat {} > late) & echo early; wait; cat late", stdout: "early\n1\n"},
 		{name: "a process that outlives its shell", script: "(sleep 0.2; cat {}) &", stdout: "1\n"},
-		{name: "Node", script: `UV_USE_IO_URING=0 node -e "fs.promises.readFile(process.argv[1], \"utf8\").then(console.log)" {}`,
+		{name: "Node", script: `node -e "fs.promises.readFile(process.argv[1], \"utf8\").then(console.log)" {}`,
 			stdout: "1\n\n"},
 		{name: "set-ID", script: "./id -u; cat {}", stdout: "0\n1\n", untraced: true},
 		{name: "strace", script: "strace -qq -e trace=none cat {}", stdout: "1\n", untraced: true},

@@ -40,7 +40,7 @@ func selectScenarios[T any](all []T, n int) []T {
 // project is a user's working directory, with a home and an installation of its own. Tests of local state observe only which tasks
 // ran, their results and exit codes. They know neither the format of the state nor the wording of messages.
 //
-// Tasks use the directory $CONTROL, which is outside the project. Each appends its name to "calls". It fails if "fail-NAME" exists,
+// Tasks use the directory $CONTROL, which no release compares. Each appends its name to "calls". It fails if "fail-NAME" exists,
 // and hangs if "hang-NAME" does.
 type project struct {
 	t                  *testing.T
@@ -51,7 +51,8 @@ type project struct {
 // newProject creates a project, and installs a release.
 func newProject(t *testing.T, from *release, files map[string]string) *project {
 	t.Helper()
-	p := &project{t: t, dir: filepath.Join(harness.TempDir(t), "project"), home: harness.TempDir(t), control: harness.TempDir(t)}
+	p := &project{t: t, dir: filepath.Join(harness.TempDir(t), "project"), home: harness.TempDir(t)}
+	p.control = filepath.Join(p.home, ".cache", "control")
 	for name, content := range files {
 		harness.WriteFile(t, filepath.Join(p.dir, name), content)
 	}

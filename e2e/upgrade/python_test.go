@@ -117,6 +117,41 @@ func TestPythonResultsStayResumable(t *testing.T) {
 	})
 }
 
+// readsScript has calls that read a common file and one of their own, and look for a third.
+const readsScript = `import os
+import sheaf
+
+def call(name):
+    with open(os.environ["CONTROL"] + "/calls", "a") as calls:
+        print(name, file=calls)
+    return "".join(open(path).read().strip() for path in ["all.cfg", name + ".cfg", name + ".opt"] if os.path.exists(path))
+
+print(*sheaf.map(call, ["a", "b"], resume="key", jobs=1, batch_size=1))
+`
+
+// TestPythonResultsNoticeEdits: the files that a release has recorded for its results still count in each later run.
+func TestPythonResultsNoticeEdits(t *testing.T) {
+	t.Parallel()
+	eachLocalRelease(t, func(t *testing.T, from *release) {
+		source := harness.TempDir(t)
+		if err := checkOut(from.commit, source, "python/sheaf"); err != nil {
+			t.Fatal(err)
+		}
+		p := newPythonTest(t, from, source, "", "")
+		harness.WriteFile(t, filepath.Join(p.dir, "map.py"), readsScript)
+		p.shell("echo 1 >all.cfg; echo 2 >a.cfg; echo 3 >b.cfg")
+		p.check(p.line, outcome{calls: []string{"a", "b"}, stdout: "12 13\n"})
+		p.upgrade()
+		for _, step := range []struct{ edit, calls, stdout string }{
+			{"true", "", "12 13"}, {"echo 4 >b.cfg", "b", "12 14"}, {"true", "", "12 14"}, {"echo 5 >all.cfg", "a b", "52 54"},
+			{"true", "", "52 54"},
+		} {
+			p.shell(step.edit)
+			p.check(p.line, outcome{calls: strings.Fields(step.calls), stdout: step.stdout + "\n"})
+		}
+	})
+}
+
 // pythonTest is a project with mapScript and a virtualenv.
 type pythonTest struct {
 	*project

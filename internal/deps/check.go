@@ -16,7 +16,7 @@ type Cause uint8
 
 // The causes.
 const (
-	Changed Cause = iota + 1
+	Modified Cause = iota + 1
 	Gone
 	Appeared
 	OtherProgram // PATH finds another program of its name
@@ -28,11 +28,13 @@ const (
 type Difference struct {
 	Path  string
 	Cause Cause
+	// Unread says that the task has only listed or probed the path.
+	Unread bool
 }
 
 func (d Difference) String() string {
 	switch d.Cause {
-	case Changed:
+	case Modified:
 		return fmt.Sprintf("%q changed", d.Path)
 	case Gone:
 		return fmt.Sprintf("%q is gone", d.Path)
@@ -55,6 +57,8 @@ type Task struct {
 	Items  []string // in the form of Access.Path
 	// Pinned says that it is not repeated for a difference, because it has changed its item or is no part of the next run.
 	Pinned bool
+	// Held says that it was due to run again, so that its outputs may be half rewritten.
+	Held bool
 	// Repeats reports whether it runs again for a reason outside its trace. It is called only if another task has read its outputs.
 	Repeats func() bool
 }
@@ -65,6 +69,8 @@ type Run struct {
 	Sets    Sets
 	Writers *Writers // of all those tasks
 	Scope   *Scope
+	// Accept leaves only the differences that new stamps would not mend: outputs that are gone, or will be written again.
+	Accept bool
 	// IsItem reports whether a path is or was an item.
 	IsItem func(path string) bool
 	// IsOutput reports whether a task without a trace is known to have written a path.
@@ -81,7 +87,7 @@ type Verdict struct {
 
 // Check compares the record of a run with the present files.
 func Check(run Run, files Files) Verdict {
-	c := checker{Run: run, files: files, stamps: map[string]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
+	c := checker{Run: run, files: files, stamps: map[stampKey]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
 		listings: map[listingKey]*listingChanges{}, names: map[string][]string{}, readers: map[int][]reader{},
 		openedItems: map[listingKey][]string{}}
 	differences, shared := map[int]Difference{}, map[string][]int{}
@@ -114,7 +120,7 @@ func Check(run Run, files Files) Verdict {
 type checker struct {
 	Run
 	files    Files
-	stamps   map[string]Stamp
+	stamps   map[stampKey]Stamp
 	programs map[string]string
 	sets     map[SetID]*setState
 	listings map[listingKey]*listingChanges
@@ -122,6 +128,12 @@ type checker struct {
 	readers  map[int][]reader // by the task that has written what they read
 
 	openedItems map[listingKey][]string // by a directory and a set of inputs
+}
+
+// stampKey has the Kind of a recorded stamp, which selects the method.
+type stampKey struct {
+	path string
+	kind Kind
 }
 
 // reader is a task that has read an output of another.
@@ -171,8 +183,10 @@ func (c *checker) compareSet(id SetID) *setState {
 	for _, a := range inputs {
 		if c.Writers.Has(a.Path) {
 			state.outputs = append(state.outputs, a)
-		} else if state.difference = c.compareAccess(a); state.difference.Cause != 0 {
-			break
+		} else if !c.Accept && FindRole(a, Unchanged, c.Scope) == InputRole {
+			if state.difference = c.compareAccess(a); state.difference.Cause != 0 {
+				break
+			}
 		}
 	}
 	return state
@@ -180,46 +194,54 @@ func (c *checker) compareSet(id SetID) *setState {
 
 func (c *checker) compareAccesses(task Task, list []Access) Difference {
 	for _, a := range list {
-		owner, isOutput := c.Writers.owner(a.Path)
-		isOwn := isOutput && owner == task.Number
-		isShared := a.Use&(Appended|Shared|Temporary) != 0 || isOutput && (owner == sharedFile || owner == transientFile)
-		if isShared || isOwn && !a.IsWritten() { // Sheaf has committed the latter since
+		w := c.Writers.find(a.Path)
+		role, isOwn := FindRole(a, w.change, c.Scope), a.change() != Unchanged
+		wasCommitted := !isOwn && w.change == ChangedByOne && int(w.task) == task.Number // since the task saw it
+		if role != InputRole && role != OutputRole || wasCommitted {
 			continue
 		}
-		if d := c.compareAccess(a); d.Cause != 0 {
-			return d
+		if !c.Accept || isOwn {
+			if d := c.compareAccess(a); d.Cause != 0 && (!c.Accept || task.Held || d.Cause == Gone) {
+				return d
+			}
 		}
-		hasContent := a.Stamp.Kind != Absent && a.Stamp.Kind != Dir
-		if isOutput && !a.IsWritten() && hasContent && !c.Scope.IsIgnored(a.Path) {
-			c.readers[owner] = append(c.readers[owner], reader{task.Number, a.Path, task.Pinned})
+		switch {
+		case isOwn, a.Stamp.Kind == Absent, a.Stamp.Kind == Dir:
+		case role == OutputRole:
+			c.readers[int(w.task)] = append(c.readers[int(w.task)], reader{task.Number, a.Path, task.Pinned})
+		case task.Held && w.due && !c.Scope.IsHidden(a.Path):
+			return Difference{Path: a.Path, Cause: Rewritten}
 		}
 	}
 	return Difference{}
 }
 
 func (c *checker) compareAccess(a Access) Difference {
-	counts := func(use Use) bool { return c.Scope.Counts(a.Path, use) }
-	cause := Cause(0)
+	d := Difference{Path: a.Path, Unread: a.Use == 0 && (a.Stamp.Kind == Absent || a.Stamp.Kind.IsFile())}
 	switch now := c.stamp(a); {
-	case now.Equal(a.Stamp), c.Scope.SkipsSystemPrograms && !counts(a.Use&^Executed):
-		if a.Use&InPath != 0 && c.lookPath(path.Base(a.Path)) != a.Path {
-			cause = OtherProgram
+	case now.Equal(a.Stamp), c.Scope.SkipsSystemPrograms && !c.Scope.Counts(a.Path, a.Use&^Executed):
+		if a.Use&InPath == 0 || c.lookPath(path.Base(a.Path)) == a.Path {
+			return Difference{}
 		}
+		d.Cause = OtherProgram
 	case now.Kind == Absent:
-		cause = Gone
-	case a.Stamp.Kind == Absent:
-		cause = Appeared
-	default:
-		cause = Changed
-	}
-	if cause == 0 || !counts(a.Use) {
+		d.Cause = Gone
+	case a.Stamp.Kind != Absent:
+		d.Cause = Modified
+	case c.Scope.omits(a.Path, now):
 		return Difference{}
+	default:
+		d.Cause = Appeared
 	}
-	return Difference{a.Path, cause}
+	return d
 }
 
 func (c *checker) stamp(a Access) Stamp {
-	now, known := c.stamps[a.Path]
+	if !a.Stamp.Kind.IsFile() { // any file differs, so it need not be read
+		a.Stamp = Stamp{Kind: UnreadFile}
+	}
+	key := stampKey{a.Path, a.Stamp.Kind}
+	now, known := c.stamps[key]
 	if known {
 		return now
 	}
@@ -227,7 +249,7 @@ func (c *checker) stamp(a Access) Stamp {
 		clear(c.stamps)
 	}
 	now = c.files.Stamp(a.Path, a.Stamp)
-	c.stamps[a.Path] = now
+	c.stamps[key] = now
 	return now
 }
 
@@ -241,9 +263,10 @@ func (c *checker) lookPath(name string) string {
 }
 
 func (c *checker) isMissingShared(a Access) bool {
-	owner, _ := c.Writers.owner(a.Path)
-	return owner == sharedFile && a.Stamp.Kind != Absent && a.Stamp.Kind != Dir && c.stamp(a).Kind == Absent &&
-		c.Scope.Counts(a.Path, a.Use)
+	if c.Writers.find(a.Path).change != ChangedByMany || a.Stamp.Kind == Absent || a.Stamp.Kind == Dir || a.Stamp.isEmpty() {
+		return false
+	}
+	return c.Scope.IsWorthWarning(a.Path) && a.Stamp.Kind != Special && c.stamp(Access{Path: a.Path}).Kind == Absent
 }
 
 // propagate adds a difference for each task that has read an output of one that runs again.
@@ -261,7 +284,7 @@ func (c *checker) propagate(repeated []int, differences map[int]Difference) {
 			if differences[r.task].Cause != 0 {
 				continue
 			}
-			differences[r.task] = (Difference{r.path, Rewritten})
+			differences[r.task] = Difference{Path: r.path, Cause: Rewritten}
 			if !r.pinned {
 				repeated = append(repeated, r.task)
 			}

@@ -14,6 +14,9 @@ import (
 type memory map[string]string
 
 func (m memory) Stamp(name string, _ Stamp) Stamp {
+	if m[name] == socket {
+		return Stamp{Kind: Special}
+	}
 	if content, found := m[name]; found {
 		return Stamp{Kind: File, Content: xxh3.HashString(content)}
 	}
@@ -45,17 +48,20 @@ func (m memory) LookPath(name string) string {
 // gone as the content of a change deletes a file.
 const gone = "\x00"
 
+// socket as the content of a file makes it one.
+const socket = "\x01"
+
 // usage is what a task has done: "read:a list:." and so on.
 type usage string
 
-var verbs = map[string]Use{"probe": 0, "read": Opened, "run": Executed, "find": Executed | InPath, "write": Written,
-	"temp": Written | Temporary, "append": Written | Appended}
+var verbs = map[string]Use{"probe": 0, "read": Opened, "run": Executed, "find": Executed | InPath, "write": Changed,
+	"temp": Created | Removed, "append": Changed | Appended, "open-append": Appended, "open": Opened | Updated}
 
 func (u usage) trace(files memory, sets Sets) *Trace {
 	t := &Trace{}
 	for word := range strings.FieldsSeq(string(u)) {
 		verb, name, _ := strings.Cut(word, ":")
-		a := Access{name, verbs[strings.TrimPrefix(verb, "all-")], files.Stamp(name, Stamp{})}
+		a := Access{Path: name, Use: verbs[strings.TrimPrefix(verb, "all-")], Stamp: files.Stamp(name, Stamp{})}
 		switch {
 		case verb == "list", verb == "import":
 			var names []Access
@@ -76,7 +82,8 @@ func (u usage) trace(files memory, sets Sets) *Trace {
 func TestCheck(t *testing.T) {
 	before := memory{"a.in": "a", "b.in": "b", "conf": "1", "a.out": "A", "b.out": "B", "log": "ab", "res/": "", "m.py": "", "t.csv": "",
 		"/usr/bin/cc": "1", "/usr/lib/libc": "1", "/usr/local/x": "1", "/home/u/.cache/x": "1", "/etc/named": "1", "/state/x": "1",
-		"__pycache__/m.pyc": "1", "x.tmp": "1", "env/site-packages/p.py": "1"}
+		"__pycache__/m.pyc": "1", "x.tmp": "1", "env/site-packages/p.py": "1",
+		"/home/u/.app/state": "1", "/dev/shm/table": "1", "/dev/shm/segment": "1", ".words_cache": "1", "pipe": socket}
 	for name, c := range map[string]struct {
 		tasks   []usage
 		change  memory
@@ -91,6 +98,18 @@ func TestCheck(t *testing.T) {
 		"what counts among them": {tasks: []usage{"run:/usr/bin/cc", "read:/usr/local/x", "read:/etc/named"},
 			change: memory{"/usr/bin/cc": "", "/usr/local/x": "", "/etc/named": ""},
 			want:   `"/usr/bin/cc" changed|"/usr/local/x" changed|"/etc/named" changed`},
+		"opened, but not changed": {tasks: []usage{"open:conf", "open-append:log"}, change: memory{"conf": "", "log": ""},
+			want: `"conf" changed`},
+		"a program's own state": {tasks: []usage{"write:/home/u/.app/state", "read:/home/u/.app/state"},
+			change: memory{"/home/u/.app/state": gone}},
+		"hidden files that are only read": {tasks: []usage{"read:/home/u/.app/state"}, change: memory{"/home/u/.app/state": ""},
+			want: `"/home/u/.app/state" changed`},
+		"shared memory": {tasks: []usage{"read:/dev/shm/table", "write:/dev/shm/segment", "read:/dev/shm/segment list:/dev/shm"},
+			change: memory{"/dev/shm/table": "", "/dev/shm/segment": "", "/dev/shm/new": ""}, want: `"/dev/shm/table" changed`},
+		"sockets": {tasks: []usage{"probe:pipe probe:new list:res"}, change: memory{"pipe": gone, "new": socket, "res/new": socket}},
+		"caches": {tasks: []usage{"probe:.ruff_cache list:.", "read:.words_cache"},
+			change: memory{".ruff_cache/": "", ".words_cache": ""}, want: `|".words_cache" changed`},
+		"files of editors": {tasks: []usage{"list:."}, change: memory{".conf.swp": "", "conf~": "", "#conf#": "", ".DS_Store": ""}},
 		"packages":         {tasks: []usage{"list:env/site-packages"}, change: memory{"env/site-packages/new": ""}},
 		"a temporary file": {tasks: []usage{"temp:t", "probe:t", "write:t"}, change: memory{"t": ""}},
 		"inputs": {tasks: []usage{"read:conf", "all-read:conf", "probe:new", "probe:res", "read:a.in", "read:b.in"},

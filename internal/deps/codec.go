@@ -12,11 +12,22 @@ import (
 // An encoded trace is its version, a byte of flags, Host, Gap, and then the lists Accesses, Shared, Listings, Sets and Calls. Lists and
 // strings begin with their length as a uvarint. A path is the length of the prefix that it shares with the previous one, and
 // the rest. Host and Calls are left out if they are empty. Calls has each trace as a string.
+//
+// An access is its path, the low byte of its Use, and its stamp. A stamp is a byte with its Kind and Mode, and any hashes.
+// If that byte has hasFacts, the high byte of the Use and Before follow. Otherwise the Use is that of 0.4.0; see verdicts.go.
 const traceVersion = 1
 
 const (
 	flagAborted = 1 << iota
 	flagHost
+	flagMinor
+)
+
+// The parts of the first byte of a stamp.
+const (
+	kindMask  = 0x0f
+	modeShift = 4
+	hasFacts  = 0x80
 )
 
 // maxPathBytes bounds what a shared prefix can expand to. It is PATH_MAX, twice: a relative path begins at a directory.
@@ -25,12 +36,17 @@ const maxPathBytes = 8 << 10
 var errInvalid = errors.New("the trace is invalid")
 
 // Encode returns the stored form of a trace.
-func (t *Trace) Encode() []byte {
-	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost}
+func (t *Trace) Encode() []byte { return t.encode(false) }
+
+func (t *Trace) encode(verdicts bool) []byte {
+	if verdicts && t.Gap != "" {
+		t = &Trace{Gap: t.Gap, Aborted: t.Aborted, Sets: t.Sets, Calls: t.Calls}
+	}
+	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost | boolByte(t.Minor)*flagMinor}
 	if t.Host != "" {
 		b = appendString(b, t.Host)
 	}
-	b = AppendSet(appendString(b, t.Gap), t.Accesses)
+	b = appendAccesses(appendString(b, t.Gap), t.Accesses, verdicts)
 	b = binary.AppendUvarint(b, uint64(len(t.Shared)))
 	for _, id := range t.Shared {
 		b = binary.LittleEndian.AppendUint64(b, uint64(id))
@@ -45,19 +61,24 @@ func (t *Trace) Encode() []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(len(t.Sets)))
 	for _, id := range slices.Sorted(maps.Keys(t.Sets)) {
-		b = AppendSet(binary.LittleEndian.AppendUint64(b, uint64(id)), t.Sets[id])
+		b = appendAccesses(binary.LittleEndian.AppendUint64(b, uint64(id)), t.Sets[id], verdicts)
 	}
 	if len(t.Calls) > 0 {
 		b = binary.AppendUvarint(b, uint64(len(t.Calls)))
 	}
 	for _, call := range t.Calls {
-		b = appendString(b, string(call.Encode()))
+		b = appendString(b, string(call.encode(verdicts)))
 	}
 	return b
 }
 
 // AppendSet appends the stored form of a list of accesses.
-func AppendSet(b []byte, list []Access) []byte {
+func AppendSet(b []byte, list []Access) []byte { return appendAccesses(b, list, false) }
+
+func appendAccesses(b []byte, list []Access, verdicts bool) []byte {
+	if verdicts {
+		list = toVerdicts(list)
+	}
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	previous := ""
 	for _, a := range list {
@@ -66,11 +87,20 @@ func AppendSet(b []byte, list []Access) []byte {
 			common++
 		}
 		b = appendString(binary.AppendUvarint(b, uint64(common)), a.Path[common:])
-		b = append(b, byte(a.Use), byte(a.Stamp.Kind))
-		if a.Stamp.Kind.hasContent() {
-			b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, a.Stamp.Content), a.Stamp.Version)
+		if b = append(b, byte(a.Use)); a.Use&^inputUses == 0 || verdicts {
+			b = appendStamp(b, a.Stamp, 0)
+		} else {
+			b = appendStamp(append(appendStamp(b, a.Stamp, hasFacts), byte(a.Use>>8)), a.Before, 0)
 		}
 		previous = a.Path
+	}
+	return b
+}
+
+func appendStamp(b []byte, s Stamp, flags byte) []byte {
+	b = append(b, byte(s.Kind)|byte(s.Mode)<<modeShift|flags)
+	if s.Kind.hasContent() {
+		b = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, s.Content), s.Version)
 	}
 	return b
 }
@@ -78,7 +108,7 @@ func AppendSet(b []byte, list []Access) []byte {
 // NewSetID returns the digest of a set.
 func NewSetID(list []Access) SetID { return SetID(xxh3.Hash(AppendSet(nil, list))) }
 
-func (k Kind) hasContent() bool { return k == File || k == LargeFile || k == Link }
+func (k Kind) hasContent() bool { return k.IsFile() || k == Link }
 
 func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
@@ -116,7 +146,7 @@ func (d *decoder) trace() *Trace {
 		d.fail()
 	}
 	flags := d.byte()
-	t := &Trace{Aborted: flags&flagAborted != 0}
+	t := &Trace{Aborted: flags&flagAborted != 0, Minor: flags&flagMinor != 0}
 	if flags&flagHost != 0 {
 		t.Host = d.string()
 	}
@@ -196,14 +226,31 @@ func (d *decoder) set() (list []Access) {
 	previous := ""
 	for count := d.length(); count > 0 && !d.invalid; count-- {
 		prefix := previous[:d.number(min(len(previous), maxPathBytes))]
-		a := Access{Path: prefix + string(d.take(d.length())), Use: Use(d.byte()), Stamp: Stamp{Kind: Kind(d.byte())}}
-		if a.Stamp.Kind.hasContent() {
-			a.Stamp.Content, a.Stamp.Version = d.hash(), d.hash()
+		a := Access{Path: prefix + string(d.take(d.length())), Use: Use(d.byte())}
+		first := d.byte()
+		if a.Stamp = d.stamp(first); first&hasFacts == 0 {
+			a = fromVerdict(a)
+		} else if a.Use |= Use(d.byte()) << 8; a.Use&^inputUses == 0 {
+			d.fail()
+		} else {
+			a.Before = d.stamp(d.byte())
 		}
-		if a.Path == "" || a.Stamp.Kind > Unknown {
+		if a.Path == "" {
 			d.fail()
 		}
 		list, previous = append(list, a), a.Path
 	}
 	return list
+}
+
+// stamp reads the rest of a stamp.
+func (d *decoder) stamp(first byte) Stamp {
+	s := Stamp{Kind: Kind(first & kindMask), Mode: Mode(first &^ hasFacts >> modeShift)}
+	if s.Kind > UnreadFile {
+		d.fail()
+	}
+	if s.Kind.hasContent() {
+		s.Content, s.Version = d.hash(), d.hash()
+	}
+	return s
 }

@@ -1,13 +1,10 @@
 package deps
 
 import (
-	"encoding/binary"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -30,8 +27,60 @@ type Disk struct {
 	Settled bool
 }
 
+// Method says how much of a file a stamp covers.
+type Method uint8
+
+// The methods.
+const (
+	AsOutput Method = iota
+	AsInput
+	AsProbed
+	AttributesOnly // such a stamp always has a Version, so that it shows whether a task changes the file
+)
+
+// InputMethod returns the method for a path that a task has used, but not changed.
+func InputMethod(use Use) Method {
+	if use&Opened != 0 {
+		return AsInput
+	}
+	return AsProbed
+}
+
+// kind returns the kind that the method gives a file.
+func (m Method) kind(size int64) Kind {
+	switch {
+	case m == AttributesOnly, m == AsProbed && size > MaxProbedBytes:
+		return UnreadFile
+	case size <= MaxHashedBytes:
+		return File
+	case m == AsInput:
+		return SampledFile
+	}
+	return LargeFile
+}
+
 // Stamp implements [Files].
 func (d Disk) Stamp(path string, known Stamp) Stamp {
+	method := AsOutput
+	switch known.Kind {
+	case SampledFile:
+		method = AsInput
+	case UnreadFile:
+		method = AttributesOnly
+	}
+	return d.stamp(path, method, known)
+}
+
+// Take returns the state of a path for a trace. It need not read a file that still has the Version of known.
+func (d Disk) Take(path string, method Method, known Stamp) Stamp {
+	s := d.stamp(path, method, known)
+	if method == AsOutput {
+		s.Mode = 0
+	}
+	return s
+}
+
+func (d Disk) stamp(path string, method Method, known Stamp) Stamp {
 	if d.Uncached {
 		Refresh(path)
 	}
@@ -41,28 +90,37 @@ func (d Disk) Stamp(path string, known Stamp) Stamp {
 	}
 	switch kind := KindOf(info.Mode()); kind {
 	case File:
-		return d.stampFile(path, info, known)
+		s := d.stampFile(path, info, method.kind(info.Size()), known)
+		s.Mode = findMode(path, info.Mode())
+		return s
 	case Link:
 		target, _ := os.Readlink(path) // if it has just been removed, the next comparison finds that
-		return Stamp{Kind: Link, Content: xxh3.HashString(target)}
+		inode, changed := InodeState(info)
+		return Stamp{Kind: Link, Content: xxh3.HashString(target), Version: Mix(inode, uint64(changed))}
+	case Dir:
+		return Stamp{Kind: Dir, Mode: findMode(path, info.Mode())}
 	default:
 		return Stamp{Kind: kind}
 	}
 }
 
-func (d Disk) stampFile(path string, info fs.FileInfo, known Stamp) Stamp {
+func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) Stamp {
 	inode, changed := InodeState(info)
 	visible := Mix(uint64(info.Size()), uint64(info.ModTime().UnixNano()))
-	s := Stamp{Kind: File, Version: Mix(visible, inode, uint64(changed))}
-	if s.Version == known.Version {
+	s := Stamp{Kind: kind, Content: visible, Version: Mix(visible, inode, uint64(changed))}
+	var err error
+	switch {
+	case s.Version == known.Version && kind == known.Kind:
 		return known
-	}
-	if info.Size() > MaxHashedBytes {
-		s.Kind, s.Content = LargeFile, visible
+	case kind == File:
+		s.Content, err = HashFile(path, info.Size())
+	case kind == SampledFile:
+		s.Content, err = SampleFile(path, info.Size())
+		s.Content = Mix(visible, s.Content)
+	default:
 		return s
 	}
-	var err error
-	if s.Content, err = HashFile(path, info.Size()); err != nil { // it cannot be read, so only its attributes matter
+	if err != nil { // it cannot be read, so only its attributes matter
 		s.Content = s.Version
 	}
 	isCoarse := changed%int64(time.Second) == 0
@@ -70,6 +128,22 @@ func (d Disk) stampFile(path string, info fs.FileInfo, known Stamp) Stamp {
 		s.Version = 0
 	}
 	return s
+}
+
+// findMode returns the Mode of a file or directory. It saves the system calls for what everybody may do.
+func findMode(path string, mode fs.FileMode) Mode {
+	const read, execute, everybody = 4, 1, 0o111
+	allows := func(access fs.FileMode) bool {
+		return mode&(access*everybody) == access*everybody || mayAccess(path, uint32(access))
+	}
+	m := hasMode
+	if allows(read) {
+		m |= readable
+	}
+	if mode.IsDir() && allows(execute) || !mode.IsDir() && mode&everybody != 0 {
+		m |= executable
+	}
+	return m
 }
 
 // IsRecent reports whether a file with this change time, in nanoseconds since 1970, could be written again and keep that time.
@@ -106,6 +180,17 @@ func (d Disk) Names(dir string) []string {
 	return names
 }
 
+// Listing returns the names in a directory as a set, without sockets and FIFOs.
+func (d Disk) Listing(dir string) (names []Access) {
+	entries, _ := os.ReadDir(dir) // a task gets no more either
+	for _, e := range entries {
+		if KindOf(e.Type()) != Special {
+			names = append(names, Access{Path: e.Name()})
+		}
+	}
+	return names
+}
+
 // LookPath implements [Files].
 func (d Disk) LookPath(name string) string {
 	for _, dir := range filepath.SplitList(d.Path) {
@@ -120,34 +205,4 @@ func (d Disk) LookPath(name string) string {
 func IsProgram(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
-}
-
-type hasher struct {
-	xxh3.Hasher
-	buf [64 << 10]byte
-}
-
-var hashers = sync.Pool{New: func() any { return new(hasher) }}
-
-// HashFile returns a hash of the content of a file, up to its size.
-func HashFile(path string, size int64) (uint64, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|noPoll, 0)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = f.Close() }() // only read
-	h, _ := hashers.Get().(*hasher)
-	defer hashers.Put(h)
-	h.Reset()
-	_, err = io.CopyBuffer(h, io.LimitReader(f, size), h.buf[:])
-	return h.Sum64(), err
-}
-
-// Mix hashes up to four numbers.
-func Mix(values ...uint64) uint64 {
-	var buf [32]byte
-	for i, v := range values {
-		binary.LittleEndian.PutUint64(buf[8*i:], v)
-	}
-	return xxh3.Hash(buf[:])
 }

@@ -18,6 +18,11 @@ func InodeState(info fs.FileInfo) (number uint64, changed int64) {
 	return st.Ino, st.Ctim.Nano()
 }
 
+// mayAccess reports whether this thread may read or enter a path.
+func mayAccess(path string, access uint32) bool {
+	return unix.Faccessat(unix.AT_FDCWD, path, access, unix.AT_EACCESS) == nil
+}
+
 // Refresh has a network file system fetch the attributes of a path, and of its directory, which drops a cached absence.
 func Refresh(path string) {
 	for _, name := range []string{filepath.Dir(path), path} {

@@ -52,12 +52,15 @@ func (c *checker) compareListing(task Task, l Listing) Difference {
 	if _, known := c.Sets[l.Names]; !known {
 		return Difference{Cause: Incomplete}
 	}
+	if c.Accept {
+		return Difference{}
+	}
 	changes := c.listingChanges(l)
 	if d := changes.others.find(l); d.Cause != 0 {
 		return d
 	}
 	if d := changes.items.find(l); d.Cause != 0 && c.openedOtherItem(task, l.Dir) {
-		return d
+		return Difference{Path: d.Path, Cause: d.Cause} // the task is likely to open this one too
 	}
 	return Difference{}
 }
@@ -80,10 +83,10 @@ func (c *checker) listingChanges(l Listing) *listingChanges {
 	for before := c.Sets[l.Names]; len(before)+len(now) > 0; {
 		switch {
 		case len(now) == 0 || len(before) > 0 && before[0].Path < now[0]:
-			c.addChange(changes, Difference{path.Join(l.Dir, before[0].Path), Gone})
+			c.addChange(changes, Difference{path.Join(l.Dir, before[0].Path), Gone, true})
 			before = before[1:]
 		case len(before) == 0 || now[0] < before[0].Path:
-			c.addChange(changes, Difference{path.Join(l.Dir, now[0]), Appeared})
+			c.addChange(changes, Difference{path.Join(l.Dir, now[0]), Appeared, true})
 			now = now[1:]
 		default:
 			before, now = before[1:], now[1:]
@@ -97,6 +100,8 @@ func (c *checker) addChange(changes *listingChanges, d Difference) {
 	case c.Writers.Has(d.Path), !c.Scope.Counts(d.Path, 0):
 	case c.IsItem(d.Path):
 		changes.items.add(d)
+	case isUnlisted(path.Base(d.Path)), d.Cause == Gone && c.Scope.isCache(d.Path):
+	case d.Cause == Appeared && c.Scope.omits(d.Path, c.stamp(Access{Path: d.Path})):
 	case !c.IsOutput(d.Path):
 		changes.others.add(d)
 	}

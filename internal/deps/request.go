@@ -9,10 +9,13 @@ const RequestMeta = "sheaf.trace"
 type Request struct {
 	Roots []string `json:"roots,omitempty"`
 	Own   []string `json:"own,omitempty"`
+	// Facts says that the command can read the facts in traces. That of 0.4.0 gets verdicts.
+	Facts bool `json:"facts,omitempty"`
 }
 
 // Encode returns the value for RequestMeta.
 func (r Request) Encode() string {
+	r.Facts = true
 	data, _ := json.Marshal(r) // only strings
 	return string(data)
 }

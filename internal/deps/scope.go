@@ -13,26 +13,37 @@ import (
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
-// The table of ignored paths.
-var (
-	virtualDirs = []string{"/proc", "/sys", "/dev", "/run"}
-	// systemDirs do not count, except for the programs that tasks execute.
-	systemDirs = []string{"/usr", "/bin", "/sbin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/var/cache"}
-	// homeDirs are caches and credentials.
-	homeDirs = []string{".cache", ".ssh", ".aws", ".netrc", ".config/gcloud", ".kube"}
-	// ignoredNames begin the names that count in no directory: Python's caches, Kerberos caches, and Sheaf's staging.
-	ignoredNames = []string{"__pycache__", "krb5cc_", workdir.ReservedPrefix}
-)
+// ignored is the table of ignored paths. A * in a name stands for any characters.
+var ignored = struct{ machine, system, except, home, anywhere, caches, temporary, listed []string }{
+	machine: []string{"/proc", "/sys", "/dev", "/run"},
+	// These do not count, except for the programs that tasks execute.
+	system: []string{"/usr", "/bin", "/sbin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/var/cache"},
+	// These count, although they are below the above.
+	except: []string{"/usr/local", "/run/media", sharedMemory},
+	// Credentials, below the home.
+	home: []string{".ssh", ".aws", ".netrc", ".config/gcloud", ".kube"},
+	// Names in any directory: Python's caches, Kerberos caches, and Sheaf's staging.
+	anywhere: []string{"__pycache__*", "krb5cc_*", workdir.ReservedPrefix + "*"},
+	// Names of directories. The programs that tasks execute in them count.
+	caches: []string{".*cache"},
+	// Names in a temporary directory.
+	temporary: []string{"hsperfdata_*", "pytest-of-*", "node-compile-cache"},
+	// Names that only listings omit, as patterns of path.Match: those of editors, of the Finder and of NFS.
+	listed: []string{".*.sw[a-px]", "*~", "#*#", ".#*", ".~lock.*#", "~$*", ".*.kate-swp", ".ipynb_checkpoints", ".DS_Store", ".nfs*"},
+}
+
+const sharedMemory = "/dev/shm"
+
+var temporaryDirs = []string{"/tmp", "/var/tmp", sharedMemory}
 
 // pythonPackages matches the directories of installed packages, and of the standard library that has them.
 var pythonPackages = regexp.MustCompile(`(^|/)(site-packages|dist-packages|lib(64)?/python3\.\d+t?)(/|$)`)
-
-const localDir = "/usr/local"
 
 // Scope decides which paths count. Its paths are absolute and have no links.
 type Scope struct {
 	Dir  string // the working directory; without one, relative paths do not count
 	Home string
+	Temp string // $TMPDIR, or ""
 	// Roots count even within an ignored directory, like Dir. They are the paths that the command names, and active environments.
 	Roots []string
 	// Own has Sheaf's own files and directories.
@@ -45,40 +56,98 @@ type Scope struct {
 
 // Counts reports whether a path in the form of [Access.Path] is compared.
 func (s *Scope) Counts(name string, use Use) bool {
-	if s.IsIgnored(name) {
+	if s.IsIgnored(name) || s.Dir == "" && !filepath.IsAbs(name) {
 		return false
 	}
-	if !filepath.IsAbs(name) {
-		if s.Dir == "" {
+	name, root := s.locate(name)
+	if LongestAbove(name, s.Own) > 0 {
+		return false
+	}
+	root = max(root, LongestAbove(name, ignored.except))
+	if LongestAbove(name, ignored.machine) > root {
+		return false
+	}
+	isProgram, start := use&Executed != 0, root
+	for element := range strings.SplitSeq(name[root:], "/") {
+		parent, isDir := name[:max(start-1, 0)], start+len(element) < len(name)
+		start += len(element) + 1
+		switch {
+		case element == "":
+		case matchesAny(element, ignored.anywhere), isDir && !isProgram && matchesAny(element, ignored.caches):
+			return false
+		case (parent == s.Temp || slices.Contains(temporaryDirs, parent)) && matchesAny(element, ignored.temporary):
 			return false
 		}
+	}
+	return isProgram || max(LongestAbove(name, ignored.system), s.longestHomeDir(name)) <= root
+}
+
+// locate returns a path as an absolute one, and the length of the deepest of Dir and Roots that has it.
+func (s *Scope) locate(name string) (absolute string, root int) {
+	if !filepath.IsAbs(name) {
 		name = path.Join(s.Dir, name)
 	}
-	isAbove := func(dir string) bool { return IsBelow(name, dir) }
-	if slices.ContainsFunc(s.Own, isAbove) {
-		return false
-	}
-	root := max(longestAbove(name, s.Roots), longestAbove(name, []string{s.Dir, localDir}))
-	for element := range strings.SplitSeq(name[root:], "/") {
-		if slices.ContainsFunc(ignoredNames, func(prefix string) bool { return strings.HasPrefix(element, prefix) }) {
-			return false
+	return name, max(LongestAbove(name, s.Roots), LongestAbove(name, []string{s.Dir}))
+}
+
+func matchesAny(name string, patterns []string) bool {
+	for _, pattern := range patterns {
+		if pattern[0] != name[0] { // none begins with *
+			continue
+		}
+		prefix, suffix, hasStar := strings.Cut(pattern, "*")
+		if rest, found := strings.CutPrefix(name, prefix); found && strings.HasSuffix(rest, suffix) && (hasStar || rest == "") {
+			return true
 		}
 	}
-	if longestAbove(name, virtualDirs) > root {
-		return false
-	}
-	return use&Executed != 0 || max(longestAbove(name, systemDirs), s.longestHomeDir(name)) <= root
+	return false
+}
+
+// omits reports whether what is at a path does not count because of its kind: a socket, a FIFO, a device, or the directory of a cache.
+func (s *Scope) omits(name string, stamp Stamp) bool {
+	return stamp.Kind == Special || stamp.Kind == Dir && s.isCache(name)
+}
+
+// isCache reports whether a directory at a path is an ignored cache.
+func (s *Scope) isCache(name string) bool {
+	return matchesAny(path.Base(name), ignored.caches) && !s.Counts(name+"/any", 0)
+}
+
+// IsHidden reports whether a path is a program's own state: it is in or below ~/.NAME, and neither Dir nor one of Roots leads there.
+func (s *Scope) IsHidden(name string) bool {
+	name, root := s.locate(name)
+	return s.Home != "" && root <= len(s.Home) && strings.HasPrefix(name, strings.TrimSuffix(s.Home, "/")+"/.")
+}
+
+// IsWorthWarning reports whether the user should know that tasks share a file. A program's own state is not.
+func (s *Scope) IsWorthWarning(name string) bool {
+	return s.Counts(name, 0) && !s.IsHidden(name) && !s.isSharedMemory(name)
+}
+
+// isSharedMemory is like IsHidden for /dev/shm.
+func (s *Scope) isSharedMemory(name string) bool {
+	name, root := s.locate(name)
+	return root < len(sharedMemory) && IsBelow(name, sharedMemory)
+}
+
+// isUnlisted reports whether listings omit a name.
+func isUnlisted(name string) bool {
+	return slices.ContainsFunc(ignored.listed, func(pattern string) bool {
+		matches, _ := path.Match(pattern, name) // the patterns are valid
+		return matches
+	})
 }
 
 // maxRoots bounds the roots of a scope, which travel with each task.
 const maxRoots = 64
 
-// AddRoot makes a file or directory that a command names count, wherever it is.
+// AddRoot makes a file or directory that a command names count in full, wherever it is. It may be an output that is missing.
 func (s *Scope) AddRoot(name string) {
-	if s.Counts(path.Join(name, "any"), 0) || len(s.Roots) == maxRoots || slices.Contains(s.Roots, name) {
+	countsInFull := s.Counts(path.Join(name, "any"), 0) && !s.IsHidden(name) && !s.isSharedMemory(name)
+	if countsInFull || len(s.Roots) == maxRoots || slices.Contains(s.Roots, name) || IsVirtual(name) {
 		return
 	}
-	if info, err := os.Stat(name); err == nil && !IsVirtual(name) && (info.IsDir() || info.Mode().IsRegular()) {
+	if info, err := os.Stat(name); err != nil || KindOf(info.Mode()) != Special {
 		s.Roots = append(s.Roots, name)
 	}
 }
@@ -90,7 +159,8 @@ func IsVirtual(name string) bool {
 
 // CountsListing reports whether the names in a directory are compared.
 func (s *Scope) CountsListing(dir string) bool {
-	return s.Counts(dir, 0) && !pythonPackages.MatchString(dir)
+	isOfAllPrograms := dir == sharedMemory && s.isSharedMemory(dir)
+	return s.Counts(dir, 0) && !s.isCache(dir) && !isOfAllPrograms && !pythonPackages.MatchString(dir)
 }
 
 // IsIgnored reports whether one of the user's globs matches a path or a directory above it.
@@ -103,8 +173,8 @@ func (s *Scope) IsIgnored(name string) bool {
 	return false
 }
 
-// longestAbove returns the length of the longest of some directories that has a path, or 0.
-func longestAbove(name string, dirs []string) (length int) {
+// LongestAbove returns the length of the longest of some directories that has a path, or 0.
+func LongestAbove(name string, dirs []string) (length int) {
 	for _, dir := range dirs {
 		if len(dir) > length && IsBelow(name, dir) {
 			length = len(dir)
@@ -118,7 +188,7 @@ func (s *Scope) longestHomeDir(name string) int {
 		return 0
 	}
 	rest := strings.TrimPrefix(name[len(s.Home):], "/")
-	if length := longestAbove(rest, homeDirs); length > 0 {
+	if length := LongestAbove(rest, ignored.home); length > 0 {
 		return len(name) - len(rest) + length
 	}
 	return 0

@@ -9,20 +9,42 @@ type Kind uint8
 const (
 	Absent Kind = iota
 	File
-	LargeFile // more than MaxHashedBytes
+	LargeFile // an output of more than MaxHashedBytes; in 0.4.0, also an input
 	Dir
 	Link
-	Special // a device, a socket or a FIFO
-	Unknown // it has changed before it could be stamped, so it equals nothing
+	Special     // a device, a socket or a FIFO
+	Unknown     // it has changed before it could be stamped, so it equals nothing
+	SampledFile // an input of more than MaxHashedBytes
+	UnreadFile  // one of which only the attributes were taken
 )
 
-// MaxHashedBytes is the size of the largest file that is compared by its content.
-const MaxHashedBytes = 16 << 20
+// IsFile reports whether the kind is that of a regular file.
+func (k Kind) IsFile() bool {
+	return k == File || k == LargeFile || k == SampledFile || k == UnreadFile
+}
+
+const (
+	// MaxHashedBytes is the size of the largest file that is compared by its content.
+	MaxHashedBytes = 16 << 20
+	// MaxProbedBytes is that size for a file that no task has opened. Reading one may recall it from tape or from a bucket.
+	MaxProbedBytes = 1 << 20
+)
+
+// Mode has the permissions of an input. Traces store these bits. The zero value equals any other.
+type Mode uint8
+
+// The bits of a Mode.
+const (
+	hasMode    Mode = 1 << iota
+	executable      // a file has such a bit, or the user may enter a directory
+	readable        // by the user
+)
 
 // Stamp is the state of a path, without following a link there. The zero value is that of a path that does not exist.
 type Stamp struct {
 	Kind Kind
-	// Content is a hash of a file's bytes, of a link's target, or of a large file's size and modification time.
+	Mode Mode
+	// Content is a hash of a link's target, or of a File's bytes. For other files it covers size, modification time and any samples.
 	Content uint64
 	// Version is a hash of a file's inode, size and times. While it stays, so does the content. It is 0 if it is too recent to prove that.
 	Version uint64
@@ -33,12 +55,15 @@ func (s Stamp) Equal(other Stamp) bool {
 	if s.Kind == Unknown || s.Kind != other.Kind || s.Content != other.Content {
 		return false
 	}
+	if s.Mode != 0 && other.Mode != 0 && s.Mode != other.Mode {
+		return false
+	}
 	return s.Kind != LargeFile || s.Version == other.Version
 }
 
 // Files are the present files. Relative paths begin at the working directory.
 type Files interface {
-	// Stamp returns the state of a path. It need not read a file that still has the Version of known.
+	// Stamp returns the state of a path, by the method that has made known. It need not read a file that still has that Version.
 	Stamp(path string, known Stamp) Stamp
 	// Names returns the sorted names in a directory.
 	Names(dir string) []string

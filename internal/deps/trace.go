@@ -7,32 +7,54 @@ import (
 	"strings"
 )
 
-// Use says what a task did with a path. Traces store these bits.
-type Use uint8
+// Use has the facts about what a task did with a path. Traces store these bits. The result of a system call is not known, so only Changed
+// says that something was written.
+type Use uint16
 
 // The uses. A path without any was only probed.
 const (
-	Opened    Use = 1 << iota // for reading
-	Executed                  // it counts even among the files of the operating system
-	InPath                    // it was found by a search of PATH
-	Written                   // created, changed or removed
-	Appended                  // written, at first by appending
-	Truncated                 // written, after it was emptied
-	Temporary                 // written, and then removed
-	Shared                    // written, and other tasks are known to have written it too
+	Opened   Use = 1 << iota // for reading
+	Executed                 // it counts even among the files of the operating system
+	InPath                   // it was found by a search of PATH
+
+	Updated   // opened for writing, with its content
+	Appended  // opened to append to what was not the task's own
+	Truncated // opened and emptied
+	Created   // by a call that creates it if it is missing
+	Removed   // by the last call that could change it
+	Replaced  // another file was renamed to it
+
+	Changed  // its size, times or inode were not the same at the end of the task
+	Resident // a worker has written it before its first call, or keeps it open
+	Shared   // other tasks are known to have changed it too
+
+	// MayWrite has the uses after which a path is stamped again at the end of the task.
+	MayWrite = Updated | Appended | Truncated | Created | Removed | Replaced
 )
 
-// Access is a path that a task has used.
+// Access is a path that a task has used. [FindRole] says what follows from that.
 type Access struct {
 	// Path has no links above its last element. It is relative to the working directory if it is below that.
 	Path string
 	Use  Use
-	// Stamp is the state at the first use, or at the end of the task if the path was written.
+	// Stamp is the state at the first use, or at the end of the task if the path has changed.
 	Stamp Stamp
+	// Before is the state at the first use of a path that has changed. Mostly it has only attributes.
+	Before Stamp
 }
 
-// IsWritten reports whether the task has changed the path. Otherwise it is an input.
-func (a Access) IsWritten() bool { return a.Use&Written != 0 }
+// IsWritten reports whether the task has changed the path, if only for a while.
+func (a Access) IsWritten() bool { return a.Use&Changed != 0 || a.IsTemporary() }
+
+// IsTemporary reports whether the task has created and removed the path. A worker does the latter with its own files when it exits.
+func (a Access) IsTemporary() bool {
+	return a.Use&(Created|Removed) == Created|Removed || a.Use&Resident != 0
+}
+
+// Written returns an access for a path that is known to be an output, although no tracer has seen it written.
+func Written(path string, now Stamp) Access {
+	return Access{Path: path, Use: Changed, Stamp: now, Before: Stamp{Kind: Unknown}}
+}
 
 // SetID is a digest of a set.
 type SetID uint64
@@ -49,9 +71,12 @@ type Listing struct {
 	Extensions []string
 }
 
-// CallMark begins the path that a worker probes at the end of each call of a request. The names of the call's items follow, each after a
-// slash.
+// CallMark begins the path that a worker probes at the end of each call of a request. The values of the call's items follow, each after a
+// slash, and with MarkSlash in the place of their own slashes.
 const CallMark = "/proc/sheaf-call"
+
+// MarkSlash stands for a slash within a value after CallMark.
+const MarkSlash = "\x1f"
 
 // StartMark is the path that a worker probes before its first call. What it has written until then is no output.
 const StartMark = "/proc/sheaf-start"
@@ -68,13 +93,26 @@ type Trace struct {
 	// Sets has the sets that the receiver may not know yet. The others came with earlier traces of the same run.
 	Sets Sets
 
-	// Gap, unless it is "", says why the task has no trace. Its lists of files are then empty.
+	// Gap, unless it is "", says why the task may have used files that the trace does not have.
 	Gap string
+	// Minor says that the gap is worth no warning: the processes that were not recorded have executed no program.
+	Minor bool
 	// Aborted says that a task of the run was killed because of the gap, so that the command must not be traced again.
 	Aborted bool
 
 	// Host, unless it is "", names the machine that has the files, because another one keeps the trace.
 	Host string
+}
+
+// IsEmpty reports whether nothing is known about the files of a task. t may be nil.
+func (t *Trace) IsEmpty() bool { return t == nil || t.Gap != "" && len(t.Accesses)+len(t.Shared) == 0 }
+
+// Warning returns the gap of a trace, unless it is minor.
+func (t *Trace) Warning() string {
+	if t.Minor {
+		return ""
+	}
+	return t.Gap
 }
 
 // All returns the accesses of a trace, including those in the known sets that it shares.

@@ -26,10 +26,10 @@ func (t *Truncations) Add(trace *Trace, started time.Time, duration time.Duratio
 		t.last, t.overwritten = map[uint64]truncation{}, map[string]bool{}
 	}
 	for _, a := range trace.Accesses {
-		if a.Use&Truncated == 0 {
+		if a.Use&Truncated == 0 || !a.IsWritten() {
 			continue
 		}
-		key, now := xxh3.HashString(a.Path), truncation{started.UnixMilli(), started.Add(duration).UnixMilli(), a.Use&Temporary != 0}
+		key, now := xxh3.HashString(a.Path), truncation{started.UnixMilli(), started.Add(duration).UnixMilli(), a.IsTemporary()}
 		other, found := t.last[key]
 		overlaps := now.start < other.end && other.start < now.end
 		if found && (overlaps || !now.temporary || !other.temporary) {

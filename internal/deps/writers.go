@@ -6,25 +6,32 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// Writers knows which task has written each path. The zero value is empty. It keeps only hashes, because a run may have millions.
-type Writers struct{ owners map[uint64]int32 }
+// Writers knows which tasks have written each path. The zero value is empty. It keeps only hashes, because a run may have millions.
+type Writers struct{ paths map[uint64]writer }
 
-// Values of owners besides the numbers of tasks.
-const (
-	sharedFile    = -1 - iota // a task has appended to it, or several have changed it
-	transientFile             // a shared file that a task has also removed
-	unowned                   // a directory above a committed output, or what a former task has written
-)
+// writer is what is known about a path. It is Unchanged if a task has only created it, or if its writer is a former one.
+type writer struct {
+	task   int32 // if it is ChangedByOne
+	change Change
+	former bool
+	due    bool // the former writer has had to run again, and no record of it is held
+}
+
+func (w *Writers) find(name string) writer { return w.paths[xxh3.HashString(name)] }
+
+func (w *Writers) set(name string, value writer) {
+	if w.paths == nil {
+		w.paths = map[uint64]writer{}
+	}
+	w.paths[xxh3.HashString(name)] = value
+}
 
 // Add adds the paths that a task has written, and the outputs that Sheaf has committed for it. trace may be nil.
 func (w *Writers) Add(task int, trace *Trace, committed []string) {
-	if w.owners == nil {
-		w.owners = map[uint64]int32{}
-	}
 	for _, name := range committed {
-		w.owners[xxh3.HashString(name)] = int32(task)
+		w.set(name, writer{task: int32(task), change: ChangedByOne})
 		for dir := path.Dir(name); dir != path.Dir(dir) && !w.Has(dir); dir = path.Dir(dir) {
-			w.owners[xxh3.HashString(dir)] = unowned
+			w.set(dir, writer{})
 		}
 	}
 	if trace == nil {
@@ -34,59 +41,64 @@ func (w *Writers) Add(task int, trace *Trace, committed []string) {
 		if !a.IsWritten() {
 			continue
 		}
-		key := xxh3.HashString(a.Path)
-		owner, known := w.owners[key]
-		byOthers := known && owner != int32(task) && owner != unowned
+		old, now := w.find(a.Path), writer{task: int32(task), change: a.change()}
+		byOthers := old.change > ChangedByOne || old.change == ChangedByOne && old.task != now.task
 		switch {
-		case a.Use&Temporary != 0, byOthers && (a.Stamp.Kind == Absent || owner == transientFile):
-			w.owners[key] = transientFile
-		case a.Use&(Appended|Shared) != 0, byOthers:
-			w.owners[key] = sharedFile
+		case !byOthers:
+		case now.change == Unchanged:
+			now = old
+		case a.Stamp.Kind == Absent:
+			now.change = Transient
 		default:
-			w.owners[key] = int32(task)
+			now.change = max(old.change, now.change, ChangedByMany)
+		}
+		w.set(a.Path, now)
+	}
+}
+
+// AddHeld is Add for a task that was due to run again. It shares no path with others, so call it after all those.
+func (w *Writers) AddHeld(task int, trace *Trace, committed []string) {
+	for _, name := range committed {
+		if !w.IsClaimed(name) {
+			w.Add(task, nil, []string{name})
+		}
+	}
+	for i := 0; trace != nil && i < len(trace.Accesses); i++ {
+		if a := trace.Accesses[i]; a.IsWritten() && !w.IsClaimed(a.Path) {
+			w.set(a.Path, writer{task: int32(task), change: a.change()})
 		}
 	}
 }
 
-// AddFormer adds a path that a task has written whose item has left the list. A task that replaces it now does not share it with that one.
-func (w *Writers) AddFormer(name string) {
-	if w.owners == nil {
-		w.owners = map[uint64]int32{}
-	}
-	if !w.Has(name) {
-		w.owners[xxh3.HashString(name)] = unowned
+// AddFormer adds a path that a task has written which no longer counts. A task that replaces it now does not share it with that one. due
+// says that the task has had to run again, so that it may still rewrite the path.
+func (w *Writers) AddFormer(name string, due bool) {
+	if !w.IsClaimed(name) {
+		w.set(name, writer{former: true, due: due || w.find(name).due})
 	}
 }
 
 // MarkShared marks the files of a trace that are shared, so that they stay so without the other writers. It reports whether any is new.
 func (w *Writers) MarkShared(trace *Trace) (marked bool) {
 	for i, a := range trace.Accesses {
-		if a.IsWritten() && a.Use&(Appended|Shared|Temporary) == 0 && w.isShared(a.Path) {
+		if a.change() == ChangedByOne && w.find(a.Path).change > ChangedByOne {
 			trace.Accesses[i].Use, marked = a.Use|Shared, true
 		}
 	}
 	return marked
 }
 
+// Role returns the role of a path for a task.
+func (w *Writers) Role(a Access, scope *Scope) Role { return FindRole(a, w.find(a.Path).change, scope) }
+
 // IsClaimed reports whether a task has written a path that is not a former one.
 func (w *Writers) IsClaimed(name string) bool {
-	owner, known := w.owner(name)
-	return known && owner != unowned
-}
-
-func (w *Writers) isShared(name string) bool {
-	owner, known := w.owner(name)
-	return known && (owner == sharedFile || owner == transientFile)
+	found, known := w.paths[xxh3.HashString(name)]
+	return known && !found.former
 }
 
 // Has reports whether a task has written a path.
 func (w *Writers) Has(name string) bool {
-	_, known := w.owners[xxh3.HashString(name)]
+	_, known := w.paths[xxh3.HashString(name)]
 	return known
-}
-
-// owner returns the task whose output a path is, or one of the other values.
-func (w *Writers) owner(name string) (owner int, known bool) {
-	value, known := w.owners[xxh3.HashString(name)]
-	return int(value), known
 }

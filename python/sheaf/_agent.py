@@ -17,10 +17,11 @@ _ADVICE = {"add -python or -conda FILE": "add python=True or conda=FILE",
            "return results from the call or write a new file in each call, and print logs",
            "print to stdout, or write one file": "return the data, or write one file",
            "give each task its own file, as -o DIR and {out} do": "give each call its own file",
-           "run without -resume": "change the key of resume", "add -no-trace": "add trace=False"}
+           "run without -resume": "change the key of resume", "add -no-trace": "add trace=False",
+           "add -rerun": "add rerun=True", "-rerun is set": "rerun=True is set"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
 _COMMON = ("jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "ignore", "trace", "timeout", "retries", "interpreter",
-           "rate")
+           "rate", "rerun", "accept")
 _SET_UP = "set up in the __init__ of a class for sheaf.map, or in a function of a module with functools.cache that each call uses"
 # The keywords of concurrent.futures, multiprocessing and joblib.
 _REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.map has batch_size=N",
@@ -77,6 +78,7 @@ def advice(text: str) -> str:
     for theirs, ours in _ADVICE.items():
         text = text.replace(theirs, ours)
     text = re.sub(r"(?<=to send them, add )(-with [^;]*)(?=;)", _shared_paths, text)
+    text = re.sub(r"add -ignore (?!PATH)(.+)", lambda match: f"add ignore={shlex.split(match[1])[0]!r}", text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)
     return re.sub(r"(?<!\S)-(with|project|ignore) (PATH|DIR)\b", lambda match: f"{match[1].replace('with', 'with_')}={match[2]}", text)
 

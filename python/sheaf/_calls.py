@@ -11,6 +11,7 @@ from typing import Any, Iterable, Iterator
 # The tracer ends the trace of a call when this path is probed.
 _MARK = b"/proc/sheaf-call"
 _START_MARK = b"/proc/sheaf-start"
+_MARK_SLASH = "\x1f"
 _MAX_MARK_BYTES = 4000
 _MAX_NAME_LENGTH = 255
 _MAX_ITEM_PARTS = 100  # that are searched for names
@@ -23,7 +24,7 @@ def mark_start() -> None:
 
 
 def mark_end(item: object) -> None:
-    """Ends the trace of a call. Later calls do not depend on the files that are named after its item."""
+    """Ends the trace of a call. Later calls that use their own files do not depend on those that are named after its item."""
     mark = _MARK
     for name in _names(item):
         if len(mark) + len(name) < _MAX_MARK_BYTES:
@@ -32,12 +33,12 @@ def mark_end(item: object) -> None:
 
 
 def _names(item: object) -> Iterator[bytes]:
-    """Returns the integers in an item, and the last elements of its strings and paths."""
+    """Returns the integers in an item, and the ends of its strings and paths, without slashes."""
     parts = [item]
     for part in parts:  # the loop appends the members of each part
         is_small_integer = type(part) is int and part.bit_length() <= 64
         if is_small_integer or isinstance(part, (str, os.PathLike)):
-            name = os.path.basename(str(part)[-_MAX_NAME_LENGTH:].rstrip("/")).partition("\0")[0]
+            name = str(part)[-_MAX_NAME_LENGTH:].partition("\0")[0].replace("/", _MARK_SLASH)
             try:
                 yield os.fsencode(name)
             except UnicodeError:  # then no file has it

@@ -60,6 +60,8 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
     errors:     "return" yields a `Failure` for each item that fails, instead of raising its exception.
     batch_size: the items that a worker gets at a time; automatic by default.
     resume:     a key. Items that have succeeded under it, with the same function and files, do not run again.
+    rerun:      with resume, True runs finished items again.
+    accept:     with resume, True counts finished items as up to date with the present function, files and variables.
     progress:   shows a progress bar; by default on a terminal and in a notebook.
     rate:       the most calls that begin in a time, retries included: "20/s", "100/m" or "500/h".
     quiet:      True hides the progress bar, and the line that counts resumed items.
@@ -78,6 +80,8 @@ def map(function: Any, items: Iterable[Any], /, *more: Iterable[Any], ordered: b
         raise ValueError("batch_size does not work with URLs: each is a task of its own")
     if resume is not None and not isinstance(resume, str):
         raise TypeError(f'resume={resume!r}: write a key, such as "v1"')
+    if resume is None and options.get("accept"):
+        raise ValueError('accept=True needs a key, such as resume="v1"')
     if batch_size is None and options.get("timeout"):  # it limits a batch
         batch_size = 1
 
@@ -142,7 +146,8 @@ class _Run:
         from ._resume import Resumer, code_parts, usable_parts
         self.survey.sent.resumes = True
         parts = code_parts(function, self.survey, self.sharer.written, options)
-        self.resumer = Resumer(self.session, self.items, identity, parts, usable_parts(self.survey, options))
+        self.resumer = Resumer(self.session, self.items, identity, parts, usable_parts(self.survey, options),
+                               bool(options.get("accept")))
         if self.items.count is not None:
             self.items.pending = self.resumer.pending
         self.session.on_ended = self.keep

@@ -1,6 +1,7 @@
 """Decides which calls of a map have to run, and keeps the results of the others."""
 
 import base64
+import contextlib
 import itertools
 import os
 import sys
@@ -9,6 +10,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any
 
 from . import _store, _variables, _worker
+from ._agent import advice
 from ._call_list import CallList
 from ._digests import digest, identify, plain_globals, stamps
 from ._items import Items
@@ -19,7 +21,7 @@ from ._upgrade import EarlierStore
 from ._worker import Record
 
 # What the store has of a call, as the binary takes it.
-_NO_RESULT, _RESULT, _EARLIER_RESULT, _EARLIER_EDIT = range(4)
+_NO_RESULT, _RESULT, _EARLIER_RESULT, _EARLIER_EDIT, _HELD_RESULT = range(5)
 # Both processes hold a request several times.
 _NAMES_PER_REQUEST = 10_000
 
@@ -48,7 +50,8 @@ class Resumer:
     The calls of URLs are known only after they have run. Their workers get the digests of those that are done, and skip them.
     """
 
-    def __init__(self, session: Session, items: Items, identity: object, parts: dict[str, bytes], usable: dict[str, bytes]) -> None:
+    def __init__(self, session: Session, items: Items, identity: object, parts: dict[str, bytes], usable: dict[str, bytes],
+                 accept: bool) -> None:
         self._session, self._items, self._usable = session, items, usable
         self._calls = CallList()
         self._named: dict[int, list[str]] = {}  # the files that items name
@@ -57,12 +60,20 @@ class Resumer:
         self._store = _store.Store(f"{path}.{session.ask(open=key).get('copy', 0)}")
         try:
             self._list_calls()
-            states = bytearray(map(self._has_result, range(len(self._calls))))
+            states = bytearray(map(self._state, range(len(self._calls))))
             changes = self._store.changes(parts, usable)
             if os.path.exists(path):
-                self._upgrade(EarlierStore(path, session, parts, usable), states)
-            self.pending = self._compare(states, changes)
-            self._store.replace_code(parts, forget_used=bool(changes))
+                with contextlib.closing(EarlierStore(path)) as earlier:
+                    keys = self._upgrade(earlier, earlier.find_valid(session, parts, usable), states)
+                    self._compare(states, changes, earlier.find_changes(keys))
+                    earlier.note_comparison(keys, self.pending)
+            else:
+                self._compare(states, changes, {})
+            if accept:
+                self._store.accept_used(usable)
+            outdated = bool(changes) and not accept
+            self._update_store(states, outdated)
+            self._store.replace_code(parts, forget_used=outdated)
         except BaseException:
             self._store.close()
             raise
@@ -84,29 +95,31 @@ class Resumer:
                 self._named[index] = files
         self._calls.number_equal_names()
 
-    def _has_result(self, index: int) -> bool:
-        row = self._store.rows.get(self._calls.unique_name(index))
-        return row is not None and row[1] == self._calls.digests[index]
+    def _state(self, index: int) -> int:
+        _, kept = self._store.rows.get(self._calls.unique_name(index), (0, None))
+        content = self._calls.digests[index]
+        return _RESULT if kept == content else _HELD_RESULT if kept == _store.HELD + content else _NO_RESULT
 
-    def _upgrade(self, earlier: EarlierStore, states: bytearray) -> None:
-        """Moves the valid results of 0.3.0 into the store."""
+    def _upgrade(self, earlier: EarlierStore, valid: dict[bytes, int], states: bytearray) -> dict[int, bytes]:
+        """Moves the valid results of 0.3.0 into the store. It returns the keys that the calls had there, by their indices."""
         calls = self._calls
         if self._items.count is None:
-            keys = {len(states) + i: key for i, key in enumerate(earlier.valid)}
-            for key in keys.values():
+            for key in valid:
                 calls.append(key.hex().encode(), key)
-            states += bytes(len(keys))
+            states += bytes(len(valid))
+            keys = dict(enumerate(calls.digests))
         else:
             keys = {index: earlier.key(item_digest, self._named.get(index, [])) for index, item_digest in enumerate(calls.digests)}
-        taken = {index: key for index, key in keys.items() if key in earlier.valid and states[index] == _NO_RESULT}
-        self._store.remove(map(calls.unique_name, taken))
-        self._store.rows |= self._store.put(((calls.unique_name(i), calls.digests[i], earlier.get(key)) for i, key in taken.items()), ())
+        taken = {index: key for index, key in keys.items() if key in valid and states[index] == _NO_RESULT}
+        records = ((calls.unique_name(index), calls.digests[index], earlier.get(valid[key])) for index, key in taken.items())
+        self._store.rows |= self._store.put(records, ())
         for index, key in taken.items():
             states[index] = _EARLIER_EDIT if key in earlier.edited else _EARLIER_RESULT
-        earlier.close(keys.values())
+        earlier.remove(valid[key] for key in keys.values() if key in valid)
+        return keys
 
-    def _compare(self, states: bytearray, changes: list[str]) -> "array[int]":
-        """Returns the indices of the calls that have to run, and removes their old results."""
+    def _compare(self, states: bytearray, changes: list[str], changed_files: dict[int, list[bytes]]) -> None:
+        """Has the binary find the calls that have to run."""
         names = iter(self._calls.names)
         while part := encode_names(itertools.islice(names, _NAMES_PER_REQUEST)):
             self._session.ask(names=part)
@@ -115,14 +128,22 @@ class Resumer:
         reply = self._session.ask(resume={
             "states": base64.b64encode(states).decode(),
             "named": {} if self._items.kind == "files" else named, "files": self._items.kind == "files",
+            "changed": {index: encode_names(files) for index, files in changed_files.items()},
             "outdated": f"{causes[0]} changed" if changes else ""})
-        if _RESULT in states and not self._session.quiet:
-            show("stderr", reply["note"] + "\n")
-        pending = array("Q", (index for index, runs in enumerate(base64.b64decode(reply.get("data", ""))) if runs))
-        self._store.remove(map(self._calls.unique_name, pending))
-        if changes and not self._named:  # nothing can bring back the results of other items
-            self._store.remove(self._store.rows.keys() - set(map(self._calls.unique_name, range(len(self._calls)))))
-        return pending
+        if (_RESULT in states or _HELD_RESULT in states) and not self._session.quiet:
+            show("stderr", advice(reply["note"]) + "\n")
+        self._runs = base64.b64decode(reply.get("data", ""))
+        self.pending = array("Q", (index for index, runs in enumerate(self._runs) if runs))
+
+    def _update_store(self, states: bytearray, outdated: bool) -> None:
+        """Holds the results of the calls that have to run, as the journal does, and releases those that count again."""
+        calls, store = self._calls, self._store
+        may_hold = not outdated and self._items.count is not None  # the next call of a URL has another name
+        store.remove(calls.unique_name(index) for index in self.pending if not may_hold or states[index] not in (_RESULT, _HELD_RESULT))
+        store.set_digests((calls.unique_name(index), _store.HELD * runs + calls.digests[index]) for index, runs in enumerate(self._runs)
+                          if (may_hold and states[index] == _RESULT if runs else states[index] == _HELD_RESULT))
+        if outdated and not self._named:  # nothing can bring back the results of other items
+            store.remove(store.rows.keys() - set(map(calls.unique_name, range(len(calls)))))
 
     def get(self, index: int) -> Record:
         return self._store.get(self._calls.unique_name(index))

@@ -21,6 +21,7 @@ _TABLES = (
     "parts (name PRIMARY KEY, digest)",  # of the code
     "used (name PRIMARY KEY, digest)",  # by workers: the settings of packages, and environment variables
 )
+HELD = b"held:"  # precedes the digest of an item whose call is due to run again
 UNSET = b"none"  # the digest of what workers have used, if it has no value
 
 
@@ -69,6 +70,19 @@ class Store:
             if forget_used:
                 self._db.execute("DELETE FROM used")
 
+    def accept_used(self, usable: dict[str, bytes]) -> None:
+        """Gives all that workers have used its present digest."""
+        with self._db:
+            names = self._db.execute("SELECT name FROM used").fetchall()
+            self._db.executemany("REPLACE INTO used VALUES (?, ?)", ((name, usable.get(os.fsdecode(name), UNSET)) for name, in names))
+
+    def set_digests(self, digests: Iterable[tuple[bytes, bytes]]) -> None:
+        """Replaces the digests of some names."""
+        changed = {name: (self.rows[name][0], digest) for name, digest in digests}
+        with self._db:
+            self._db.executemany("UPDATE results SET digest = ?2 WHERE rowid = ?1", changed.values())
+        self.rows |= changed
+
     def remove(self, names: Iterable[bytes]) -> None:
         rows = [self.rows.pop(name)[:1] for name in names if name in self.rows]
         with self._db:
@@ -83,6 +97,8 @@ class Store:
         rows = {}
         with self._db:
             for name, digest, record in results:
+                if name in self.rows:  # it was held
+                    self._db.execute("DELETE FROM results WHERE rowid = ?", self.rows.pop(name)[:1])
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
                     cursor = self._db.execute("INSERT INTO results VALUES (?, ?, ?, ?, ?)", (name, digest, *record[1:4]))
                     rows[name] = cursor.lastrowid or 0, digest

@@ -1,6 +1,7 @@
 """Histories of random changes, over calls that use random files. A model of the rules says which calls have to run after each.
 
-A map has many cases of two calls each. All files of a case have its number as their stem, so later calls do not depend on them.
+A map has many cases of two calls each. All files of a case have its number in their names. Each call also uses all such names with an
+alias, which is a value of its item, so it does not depend on the files of other cases.
 """
 
 import os
@@ -15,6 +16,7 @@ from conftest import write
 
 FIRST_CASES, ROUNDS, TABLES = 30, 6, 4
 FIRST, SECOND = "ab"
+LOWEST = 100  # number of a case; no name has it by chance
 
 
 def draw_steps(rng, case, owner):
@@ -29,6 +31,10 @@ def draw_steps(rng, case, owner):
     return steps + rng.sample([("append", f"logs/{case}.log"), ("temporary", f"out/{case}.tmp")], rng.randrange(3))
 
 
+def steps_of(item):
+    return map(str.split, item[2].decode().split(","))
+
+
 def make_program():
     """Returns a class that travels by value, so that workers need not import the tests."""
     class Program:
@@ -38,7 +44,9 @@ def make_program():
         def __call__(self, item):
             """Returns what it has seen, the paths that it has used, and random bytes."""
             seen, self.used = [], []
-            for verb, path in map(str.split, item[2].split(",")):
+            for ending in 0, 1, 2, "d", "fail", "a":
+                os.path.exists(f"{item[3]}.{ending}")
+            for verb, path in map(str.split, item[2].decode().split(",")):
                 try:
                     seen.append(getattr(self, verb)(path, ascii(seen)))
                 except FileNotFoundError:
@@ -104,7 +112,7 @@ def stamp(path):
 
 
 class Model:
-    """The rules, for one worker. Only the tables are not named after an item, so they are all that it passes on to later calls."""
+    """The rules, for one worker. It passes on the tables to all later calls, and the files of a case to its second call."""
 
     def __init__(self):
         self.stamps, self.results = {}, {}  # by the item of each call that has succeeded
@@ -115,12 +123,12 @@ class Model:
             stamps = self.stamps.get(item)
             if stamps is None or any(path in rewritten or stamp(path) != old for path, old in stamps.items()):
                 selected.append(item)
-                rewritten.update(path for verb, path in map(str.split, item[2].split(",")) if verb in ("write", "rename", "move"))
+                rewritten.update(path for verb, path in steps_of(item) if verb in ("write", "rename", "move"))
         return selected
 
     def record(self, items, results):
         """Returns the items that have run. No call changes a file that an earlier one has used, so stamps can be taken afterwards."""
-        ran, tables = [], set()
+        ran, tables, by_case = [], set(), {}
         for item, result in zip(items, results, strict=True):
             if result == self.results.get(item):
                 continue
@@ -128,7 +136,9 @@ class Model:
             self.stamps.pop(item, None), self.results.pop(item, None)
             if not isinstance(result, sheaf.Failure):
                 tables.update(path for path in result[1] if path.startswith("in/table"))
-                self.stamps[item], self.results[item] = {path: stamp(path) for path in (*result[1], *tables)}, result
+                paths = (*result[1], *tables, *by_case.get(item[0], ()))
+                self.stamps[item], self.results[item] = {path: stamp(path) for path in paths}, result
+                by_case[item[0]] = [path for path in result[1] if path.startswith("in/") and not path.endswith(".d")]
         return ran
 
 
@@ -150,7 +160,7 @@ def outcome(results):
 
 def outputs(items, results):
     """Returns the files of the calls that have succeeded."""
-    return [stamp(f"out/{case}.{owner}") for (case, owner, _), seen in zip(items, results) if seen is not None]
+    return [stamp(f"out/{case}.{owner.decode()}") for (case, owner, *_), seen in zip(items, results) if seen is not None]
 
 
 def run_from_nothing(items, monkeypatch):
@@ -174,16 +184,17 @@ def test_random_histories(seed, capsys, monkeypatch):
     for table in range(TABLES):
         write(f"in/table{table}", "old")
     for number in range(ROUNDS):
-        known = len(items) // 2
-        for case in rng.choices(range(known), k=known):
+        known = LOWEST + len(items) // 2
+        for case in rng.choices(range(LOWEST, known), k=known - LOWEST):
             change(rng, case)
         if number % 2:
             write(f"in/table{rng.randrange(TABLES)}", str(number))
-        for case in range(known, FIRST_CASES + number):
+        for case in range(known, LOWEST + FIRST_CASES + number):
             os.mkdir(f"in/{case}.d")
             for name in rng.sample([0, 1, 2, f"d/{case}.0"], 3):
                 write(f"in/{case}.{name}", "old")
-            items += [(case, owner, ",".join(map(" ".join, draw_steps(rng, case, owner)))) for owner in (FIRST, SECOND)]
+            items += [(case, owner.encode(), ",".join(map(" ".join, draw_steps(rng, case, owner))).encode(), "alias")
+                      for owner in (FIRST, SECOND)]
 
         want = model.select(items)
         results = list(sheaf.map(program, items, resume="v1", jobs=1, batch_size=rng.choice([None, 3, 100]), errors="return"))
@@ -191,5 +202,5 @@ def test_random_histories(seed, capsys, monkeypatch):
         assert model.record(items, results) == want, f"round {number}: {stderr}"
         assert (outcome(results), outputs(items, outcome(results))) == run_from_nothing(items, monkeypatch), f"round {number}"
         assert stderr.count("\n") == bool(number), stderr
-        repeated += sum(case < known for case, _, _ in want)
+        repeated += sum(case < known for case, *_ in want)
     assert FIRST_CASES < repeated < 2 * FIRST_CASES * (ROUNDS - 2), "the history repeats too little or too much to prove anything"

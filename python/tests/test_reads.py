@@ -79,9 +79,12 @@ USES = [
 ]
 
 
-def test_ways_to_use_a_file(tmp_path, monkeypatch):
-    def work(item):
+def test_ways_to_use_a_file(monkeypatch):
+    def work(pair):
         import pathlib
+        item, alias = pair
+        for ending in "", ".option", ".v", ".a", ".db", ".é b", ". in", ".k":  # so that it does not inherit the files of other items
+            os.path.exists(alias + ending)
         space = {"os": os, "pathlib": pathlib, "subprocess": subprocess, "sys": sys,
                  "version": lambda *args, **kwargs: sqlite3.connect(*args, **kwargs).execute("PRAGMA user_version").fetchone()}
         os.chdir(directory)
@@ -91,11 +94,11 @@ def test_ways_to_use_a_file(tmp_path, monkeypatch):
         subprocess.run(["sh", "-ec", "\n".join(USES[i][column].replace("@", str(i)) for i in rows)], cwd=directory, check=True)
 
     def run():
-        return list(sheaf.map(work, rows, resume="v1", jobs=1, batch_size=8))
+        return list(sheaf.map(work, [(row, "alias") for row in rows], resume="v1", jobs=1, batch_size=8))
 
-    monkeypatch.setenv("HOME", str(tmp_path / "home"))
+    monkeypatch.setenv("HOME", os.path.abspath("home"))
     directory, rows = os.path.abspath("files"), range(len(USES))
-    for name in directory, tmp_path / "home/.config", tmp_path / "home/.cache":
+    for name in directory, "home/.config", "home/.cache":
         os.makedirs(name)
     for number in 1, 2:
         execute(f"{number}.db", f"PRAGMA user_version = {number}")

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 import sheaf
-from conftest import write
+from conftest import resumer, write
 
 
 def test_earlier_version_runs_again():
@@ -174,3 +174,40 @@ def test_files_of_a_worker_are_no_outputs(on, capsys):
         capsys.readouterr()
         list(sheaf.map(Query, range(4), resume="v1", jobs=1, on=on))
     assert "4 of 4 items done" in capsys.readouterr().err
+
+
+def make_scaled():
+    """Returns a function that travels by value."""
+    def scaled(item):
+        if Path("factor").read_text() == "stop":
+            os._exit(1)
+        return item * int(Path("factor").read_text()), os.urandom(8)
+
+    return scaled
+
+
+def test_accept_and_rerun():
+    write("factor", "1")
+    run = resumer(make_scaled(), [1, 2])
+    assert run() == ([1, 2], "12")
+    write("factor", "2")
+    assert run(accept=True) == run() == ([1, 2], "")
+    assert run(rerun=True) == ([2, 4], "12")
+    assert run() == ([2, 4], "")
+    with pytest.raises(ValueError, match="needs a key"):
+        sheaf.map(make_scaled(), [1], accept=True)
+
+
+def test_results_stay_until_they_are_replaced():
+    write("factor", "1")
+    run = resumer(make_scaled(), [1, 2])
+    run()
+    write("factor", "stop")
+    with pytest.raises(sheaf.SheafError):
+        list(sheaf.map(make_scaled(), [1, 2], resume="v1", jobs=1))
+    write("factor", "1")
+    assert run() == run() == ([1, 2], "")
+    write("factor", "2")
+    assert run() == ([2, 4], "12")
+    write("factor", "1")
+    assert run() == ([1, 2], "12")

@@ -38,7 +38,7 @@ func (c *caveats) add(e api.Ended, trace *deps.Trace, continued, hasBegunStdout 
 	if continued {
 		c.continued.add(e.Partition)
 	}
-	if trace != nil && trace.Gap != "" && e.State == sheaf.PartitionSucceeded {
+	if trace != nil && trace.Warning() != "" && e.State == sheaf.PartitionSucceeded {
 		c.untraced.add(e.Partition)
 		c.gap = cmp.Or(c.gap, trace.Gap)
 	}

@@ -118,6 +118,9 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 	if e.State == sheaf.PartitionFailed {
 		c.in.Checkpoints.NoteFailure(e.Partition)
 		c.in.Out.Discard(e.Partition)
+		if state.CanResume() {
+			state.Recorder.RecordFailure(w.Plan.Items(e.Partition), trace)
+		}
 		c.tally.Add(e)
 		return nil
 	}

@@ -78,7 +78,9 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	}
 	command := tools.Code(nil, slices.DeleteFunc(slices.Clone(c.req.Resume.With), isReserved))
 	command.Matched, command.Ignore, command.Outdated = c.req.Resume.Matched, c.req.Resume.Ignore, req.Outdated
-	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command, Warn: c.ui.WarnLines,
+	command.Changed = splitNames(req.Changed[allCalls])
+	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command,
+		Accept: c.req.Resume.Accept, Rerun: c.req.Resume.Rerun, Warn: c.ui.WarnLines,
 		Notify: func(message string) { done.Note = output.Escape(message) }})
 	if err != nil {
 		return err
@@ -96,7 +98,7 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	for i, state := range req.States {
 		switch {
 		case progress.State(i) == uptodate.Done:
-		case callState(state) >= hasValidResult:
+		case (callState(state) == hasValidResult && !c.req.Resume.Rerun) || callState(state) == hasValidEdit:
 			recorder.Record(uptodate.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
 		default:
 			done.Data[i] = 1
@@ -121,12 +123,13 @@ func (c *CallLog) plan(req *resumeRequest) uptodate.Plan {
 	}
 	return uptodate.Plan{Items: len(c.names), Units: len(c.names), Files: req.Files,
 		Traced: c.req.CanTrace(), OnCopies: c.req.OnCopies(), Remote: c.req.Remote.SharedFS,
-		Name:   func(i int) string { return c.names[i] },
-		Paths:  func(i int) []string { return c.names[i : i+1] },
-		Range:  func(i int) (int, int) { return i, i + 1 },
-		Key:    func(int) string { return "" },
-		IsFile: func(i int) bool { return i < len(isFile) && isFile[i] },
-		IsLost: func(i int) bool { return callState(req.States[i]) != hasResult },
+		Name:    func(i int) string { return c.names[i] },
+		Paths:   func(i int) []string { return c.names[i : i+1] },
+		Range:   func(i int) (int, int) { return i, i + 1 },
+		Key:     func(int) string { return "" },
+		IsFile:  func(i int) bool { return i < len(isFile) && isFile[i] },
+		IsLost:  func(i int, held bool) bool { return !callState(req.States[i]).matches(held) },
+		Changed: func(i int) []string { return splitNames(req.Changed[i]) },
 		Named: func(i int) (globs []string) {
 			for _, path := range splitNames(req.Named[i]) {
 				globs = append(globs, pattern.QuoteMeta(path, 0))
@@ -191,10 +194,10 @@ func findGap(t *deps.Trace, calls int) string {
 	switch {
 	case t == nil:
 		return ""
-	case t.Gap == "" && len(t.Calls) != calls:
+	case t.Warning() == "" && len(t.Calls) != calls:
 		return fmt.Sprintf("the worker has marked the end of %d calls instead of %d", len(t.Calls), calls)
 	}
-	return t.Gap
+	return t.Warning()
 }
 
 // checkCalls returns an error if a request names calls that the journal does not have, or lacks those of an item.

@@ -53,8 +53,9 @@ type event struct {
 
 // resumeRequest describes the calls of a program that keeps their results itself. See "Resuming calls" in PROTOCOL.md.
 type resumeRequest struct {
-	States   []byte         `json:"states"` // a callState for each name
-	Named    map[int][]byte `json:"named"`  // by call: the paths that its values name, in the form of message.Names
+	States   []byte         `json:"states"`  // a callState for each name
+	Named    map[int][]byte `json:"named"`   // by call: the paths that its values name, in the form of message.Names
+	Changed  map[int][]byte `json:"changed"` // likewise, files that have changed since a call without a trace, or allCalls, read them
 	Files    bool           `json:"files"`
 	Outdated string         `json:"outdated"`
 }
@@ -67,7 +68,16 @@ const (
 	hasResult
 	hasValidResult // from before there was a journal; the program has checked it
 	hasValidEdit   // likewise, and the call has edited the file that it is named after
+	hasHeldResult  // of a call that was due to run again in an earlier run
 )
+
+// matches reports whether the program has the result of the journal's success. Either may have missed the last one of the other.
+func (s callState) matches(held bool) bool {
+	return held && s == hasHeldResult || !held && s == hasResult
+}
+
+// allCalls takes the place of the position of a call.
+const allCalls = -1
 
 // readRequests returns io.EOF at the regular end.
 func readRequests(ctx context.Context, stdin io.Reader, requests chan<- message) error {

@@ -32,6 +32,9 @@ type Success struct {
 	Partial   bool   // Stdout is also that of items that are no longer among Members
 	Shrunk    bool   // it counted only because the mode was OnlyFailed, although it has lost members
 	Resized   bool   // the size of batches has changed since
+	Held      bool   // its items were due to run again. It counts again if the reason goes away before another success replaces it
+	Due       bool   // its items had to run again, and it is not held. That lasts while it is void
+	Failed    bool   // it is no success, and has only the names of its items and the files that its task has written
 	Stdout    extent
 	Outputs   []string
 	Written   stamp.Stamp // of the outputs
@@ -39,8 +42,12 @@ type Success struct {
 	Run       int64 // the start of its run
 	// Versions has the version of each output, unless Written stands for all.
 	Versions []uint64
-	// Trace is an encoded deps.Trace, or empty. One with a Gap has only the files that its task is known to have written.
+	// Trace is an encoded deps.Trace, or empty. One with a Gap has only some of the task's files.
 	Trace []byte
+	// Accepted is the start of the last run that took it for up to date with -accept, or 0.
+	Accepted int64
+	// FormerParts is the set of the command's parts that have changed since a held success, by their keys and former content, or 0.
+	FormerParts deps.SetID
 }
 
 // StoredSet is a set that traces refer to.

@@ -19,9 +19,10 @@ import (
 // kind and its fields. A run writes a new journal under another name, renames it, and then only appends. So kill -9 can
 // leave nothing worse than an incomplete last entry.
 const (
-	magic       = "sheaf journal 3\n"
-	frameBytes  = 12
-	bufferBytes = 256 << 10
+	magic        = "sheaf journal 4\n"
+	earlierMagic = "sheaf journal 3\n" // of 0.3.0 and 0.4.0, which would count held successes
+	frameBytes   = 12
+	bufferBytes  = 256 << 10
 )
 
 // Kinds of entries.
@@ -114,7 +115,7 @@ func (c *codec) bytes(v *[]byte) {
 	}
 }
 
-// atEnd reports whether an entry of 0.3.0 ends here.
+// atEnd reports whether an entry of an earlier release ends here.
 func (c *codec) atEnd() bool { return c.decoding && len(c.buf) == 0 }
 
 func list[T any](c *codec, v *[]T, element func(*T)) {
@@ -195,14 +196,14 @@ func (f *Part) fields(c *codec) {
 	c.string(&f.Key)
 	c.int((*int64)(&f.Role))
 	c.bool(&f.Generated)
-	c.bool(&f.Written)
+	c.bools(&f.Written, &f.AsInput)
 	c.stamp(&f.Stamp)
 }
 
 func (s *Success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk)
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -225,6 +226,12 @@ func (s *Success) fields(c *codec) {
 	if !c.atEnd() {
 		list(c, &s.Versions, c.hash)
 		c.bytes(&s.Trace)
+	}
+	if !c.atEnd() {
+		c.int(&s.Accepted)
+	}
+	if s.Held {
+		c.hash((*uint64)(&s.FormerParts))
 	}
 }
 
@@ -250,7 +257,7 @@ func appendEntry(buf []byte, e Entry) []byte {
 func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, size), bufferBytes)
 	body := make([]byte, len(magic))
-	if _, err := io.ReadFull(r, body); err != nil || string(body) != magic {
+	if _, err := io.ReadFull(r, body); err != nil || string(body) != magic && string(body) != earlierMagic {
 		return 0, errCorrupt
 	}
 	var frame [frameBytes]byte

@@ -31,6 +31,9 @@ type History struct {
 	StdoutBytes int64
 	Batches     UnfinishedBatches
 
+	replaced map[int]bool // the numbers of the held successes that others have replaced
+
+	HasHeld   bool
 	Ended     bool // it was not killed
 	HasTraces bool
 	Unwatched bool // a task of its last run has succeeded in place without a trace
@@ -44,6 +47,7 @@ func (h *History) Load(dir string) error {
 	}
 	var end int64
 	complete := false // the parts follow the list, and end with one without a key
+	held := heldIndex{replaced: map[int]bool{}, members: map[uint64]heldSuccess{}}
 	info, err := f.Stat()
 	if err == nil {
 		end, h.Parts, h.Sets = info.ModTime().Add(KillSlack).UnixNano(), map[string]*Part{}, deps.Sets{}
@@ -59,6 +63,7 @@ func (h *History) Load(dir string) error {
 				}
 			case *Success:
 				h.countSuccess(e)
+				held.add(e)
 			case *StoredSet:
 				h.Sets[e.ID] = e.Files
 			case *UnfinishedBatches:
@@ -76,6 +81,7 @@ func (h *History) Load(dir string) error {
 		}
 		return err
 	}
+	h.replaced, h.HasHeld, h.StdoutBytes = held.replaced, held.count > len(held.replaced), h.StdoutBytes-held.replacedStdout
 	h.file, h.Runs[len(h.Runs)-1].End = f, min(end, time.Now().UnixNano())
 	return err
 }
@@ -83,6 +89,7 @@ func (h *History) Load(dir string) error {
 func (h *History) countSuccess(s *Success) {
 	h.StdoutBytes += max(s.Stdout.Size, 0)
 	switch {
+	case s.Failed:
 	case len(s.Trace) > 0:
 		h.HasTraces = true
 	case len(h.Runs) > 0 && s.Run == h.LastRun().Start:
@@ -93,29 +100,32 @@ func (h *History) countSuccess(s *Success) {
 // Exists reports whether there is a journal.
 func (h *History) Exists() bool { return h.file != nil }
 
-// Visit calls name for each item of the earlier list, and then finished for each success. Either may be nil.
+// Visit calls name for each item of the earlier list, and then finished for each success that is not held. Either may be nil.
 func (h *History) Visit(name func(string), finished func(*Success)) {
+	h.VisitAll(name, func(_ int, s *Success) {
+		if finished != nil && !s.Held && !s.Failed {
+			finished(s)
+		}
+	})
+}
+
+// VisitAll is like Visit, but includes failures and the held successes that no other has replaced. It numbers them.
+func (h *History) VisitAll(name func(string), ended func(number int, s *Success)) {
 	if h.file == nil {
 		return
 	}
+	number := -1
 	// This part was valid before. If it cannot be read now, the remaining items count as unfinished.
 	_, _ = readEntries(h.file, h.size, func(e Entry) {
 		if list, ok := e.(*Names); ok && name != nil {
 			for _, n := range *list {
 				name(n)
 			}
-		} else if s, ok := e.(*Success); ok && finished != nil {
-			finished(s)
+		} else if s, ok := e.(*Success); ok {
+			if number++; !h.replaced[number] {
+				ended(number, s)
+			}
 		}
-	})
-}
-
-// VisitSuccesses is like Visit, and numbers the successes.
-func (h *History) VisitSuccesses(visit func(number int, s *Success)) {
-	number := -1
-	h.Visit(nil, func(s *Success) {
-		number++
-		visit(number, s)
 	})
 }
 

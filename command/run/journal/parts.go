@@ -30,5 +30,6 @@ type Part struct {
 	Role      Role
 	Generated bool // it first appeared during a run
 	Written   bool // it changed during the run. Stamp is its state at the end, or zero if the run was killed
+	AsInput   bool // Stamp is one of ReadInput. Otherwise it is a program's, or one of 0.4.0 or before
 	Stamp     stamp.Stamp
 }

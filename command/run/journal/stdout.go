@@ -106,6 +106,14 @@ func (s *StdoutStore) Adopt(e extent) extent {
 	return e
 }
 
+// AdoptHeld is Adopt for a held success, whose stdout must leave the whole limit to the one that replaces it.
+func (s *StdoutStore) AdoptHeld(e extent) extent {
+	limit := s.Limit
+	e = s.Adopt(e)
+	s.Limit = limit
+	return e
+}
+
 // Add keeps what write writes, if it fits.
 func (s *StdoutStore) Add(write func(io.Writer) error) extent {
 	s.current = extent{Offset: s.current.Offset + s.current.Size}

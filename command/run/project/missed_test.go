@@ -68,7 +68,7 @@ func TestMissed(t *testing.T) {
 		"outside the scope": {traces: []*deps.Trace{probed("quiet", "__pycache__/m.pyc")}},
 		"earlier results":   {traces: []*deps.Trace{probed("results", "results/sub/r")}},
 		"found or removed": {traces: []*deps.Trace{{Accesses: []deps.Access{{Path: "given", Stamp: deps.Stamp{Kind: deps.File}},
-			{Path: "local.ini", Use: deps.Written, Stamp: deps.Stamp{Kind: deps.Absent}}}}}},
+			{Path: "local.ini", Use: deps.Changed, Stamp: deps.Stamp{Kind: deps.Absent}}}}}},
 		"set of an earlier trace": {traces: []*deps.Trace{{Sets: deps.Sets{1: absent("local.ini"), 2: absent("util.py")}},
 			{Shared: []deps.SetID{1}}}, want: []string{"local.ini"}},
 		"listing": {traces: []*deps.Trace{listed(deps.Listing{Dir: "."}, "gen", "in", "pkg")},

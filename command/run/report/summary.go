@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/cmdline"
 )
 
-// rerunFlag matches the flags that choose which items run again. They exclude each other.
-var rerunFlag = regexp.MustCompile(`^--?(resume|only-failed)(=|$)`)
+// rerunFlag matches the flags that choose which items run again. A hint has only one.
+var rerunFlag = regexp.MustCompile(`^--?(resume|only-failed|rerun|accept)(=|$)`)
 
 // PrintSummary prints what has failed or did not run, and the command that continues. A success is silent, except on a terminal.
 func (t *Tally) PrintSummary(ui *output.UI, interrupted, canResume bool) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 )
 
 // feedConflicts are the flags that name items, or that concern the command's own outputs and outcome.
@@ -60,6 +61,9 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 	if err := r.checkFlags(ui, c.Flags()); err != nil {
 		return nil, err
 	}
+	if r.Resume.Mode != uptodate.Resume && !r.Feed {
+		ui.WarnIgnored(c, "without -resume or a jobspec", "rerun")
+	}
 	if err := r.checkFeed(c.Flags()); err != nil {
 		return nil, err
 	}
@@ -76,7 +80,7 @@ func (r *Request) checkFlags(ui *output.UI, flags *pflag.FlagSet) error {
 		r.Pieces.check(flags, &r.Items.Table),
 		r.Tasks.check(ui, flags),
 		r.Failure.check(flags),
-		r.Resume.check(),
+		r.Resume.check(r.Feed),
 		r.checkRemote(ui),
 	)
 	if err != nil {

@@ -13,21 +13,19 @@ import (
 
 var (
 	// jobspecFlags apply only to `agent run FILE`.
-	jobspecFlags = []string{"only", "rerun", "var", "var-file", "param"}
+	jobspecFlags = []string{"only", "var", "var-file", "param"}
 	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
-	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "json", "t", "q", "ui", "env", "detach"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach"}
 )
 
 // Jobspec selects the jobs of a file.
 type Jobspec struct {
-	File  string // "" for a command
-	Only  []string
-	Rerun bool
+	File string // "" for a command
+	Only []string
 }
 
 func (f *Jobspec) bind(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Only, "only", nil, "with a jobspec: run this `JOB` and those that it needs")
-	flags.BoolVar(&f.Rerun, "rerun", false, "with a jobspec: reuse no outputs of earlier runs")
 }
 
 // check rejects the flags that apply only to a command.

@@ -18,6 +18,7 @@ import (
 type Resume struct {
 	Mode           uptodate.Mode
 	NoTrace, Prune bool
+	Accept, Rerun  bool
 	With           []string // the values of -with that are paths
 	Matched        []string // the matches of those that are globs
 	Ignore         []string
@@ -28,6 +29,8 @@ type Resume struct {
 func (f *Resume) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.resume, "resume", false, "run only items that are new or unfinished, or whose files or command have changed")
 	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
+	flags.BoolVar(&f.Accept, "accept", false, "with -resume: count finished items as up to date with the present files and variables")
+	flags.BoolVar(&f.Rerun, "rerun", false, "with -resume or a jobspec: run finished items again")
 	flags.StringArrayVar(&f.With, "with", nil,
 		"all tasks read this file, directory or glob `PATH`: after a change, -resume runs every item")
 	flags.StringArrayVar(&f.Ignore, "ignore", nil, "neither compare the paths that match `GLOB`, nor report that remote tasks missed them")
@@ -35,7 +38,8 @@ func (f *Resume) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.Prune, "prune", false, "with -resume: remove unedited outputs in -o that a run from nothing would not write")
 }
 
-func (f *Resume) check() error {
+// check validates the flags. The program of a feed chooses whether to resume.
+func (f *Resume) check(isFeed bool) error {
 	if f.resume && f.onlyFailed {
 		return exit.Usagef("-resume and -only-failed cannot be combined\n-resume runs the failed items too")
 	}
@@ -47,6 +51,12 @@ func (f *Resume) check() error {
 	}
 	if f.Prune && !f.resume {
 		return exit.Usagef("-prune needs -resume\nadd -resume")
+	}
+	if f.Accept && f.Rerun {
+		return exit.Usagef("-accept and -rerun cannot be combined\n-accept keeps finished items, and -rerun repeats them")
+	}
+	if f.Accept && !f.resume && !isFeed {
+		return exit.Usagef("-accept needs -resume\nadd -resume")
 	}
 	for _, glob := range f.Ignore {
 		if glob == "" || !doublestar.ValidatePattern(filepath.ToSlash(glob)) {

@@ -24,11 +24,11 @@ type conditions struct {
 // noteChangedVariables names the variables that have changed since finished items ran, and that are not compared.
 func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
 	c := s.readConditions()
-	hasFinished := s.Progress.FinishedTasks() > 0
+	hasFinished := s.Progress.FinishedTasks() > 0 && !req.Resume.Accept
 	if hasFinished && req.InheritsVariables() {
 		if names := c.Inherited.Changed(os.Environ(), req.Tasks.Env); len(names) > 0 {
-			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, run everything again, "+
-				"and add -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
+			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, add -rerun, "+
+				"and -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
 		}
 	}
 	isFirst := c.Inherited == nil || !hasFinished

@@ -55,6 +55,8 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earl
 		Mode:    req.Resume.Mode,
 		Command: describeCommand(req, env),
 		DryRun:  req.Output.DryRun,
+		Accept:  req.Resume.Accept,
+		Rerun:   req.Resume.Rerun && req.Resume.Mode == uptodate.Resume,
 		Quiet:   ui.Quiet,
 		Notify:  func(message string) { ui.Notef("%s", output.Escape(message)) },
 		Warn:    ui.WarnLines,

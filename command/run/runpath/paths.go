@@ -35,14 +35,14 @@ type Paths struct {
 func NewScope(ignore []string) *deps.Scope {
 	cwd, _ := os.Getwd()        // without it, relative paths stay relative
 	home, _ := os.UserHomeDir() // without it, there are no caches or credentials to ignore
-	scope := &deps.Scope{Dir: RealPath(cwd), Home: RealPath(home)}
+	scope := &deps.Scope{Dir: RealPath(cwd), Home: RealPath(home), Temp: RealPath(os.Getenv("TMPDIR"))}
 	resolver := deps.NewResolver(scope.Dir)
 	for _, glob := range ignore {
 		if rest, found := strings.CutPrefix(glob, "~/"); found { // it was quoted
 			glob = home + "/" + rest
 		}
 		dir, pattern := doublestar.SplitPattern(strings.TrimSuffix(filepath.ToSlash(glob), "/"))
-		scope.Ignore = append(scope.Ignore, strings.TrimPrefix(escapeGlob.Replace(resolver.ResolveDir(dir))+"/"+pattern, "./"))
+		scope.Ignore = append(scope.Ignore, strings.TrimPrefix(EscapeGlob(resolver.ResolveDir(dir))+"/"+pattern, "./"))
 	}
 	for _, stream := range []string{"/proc/self/fd/1", "/proc/self/fd/2"} {
 		if target, _ := os.Readlink(stream); filepath.IsAbs(target) {
@@ -52,7 +52,10 @@ func NewScope(ignore []string) *deps.Scope {
 	return scope
 }
 
-var escapeGlob = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "{", `\{`)
+// EscapeGlob returns a glob that matches only a path.
+func EscapeGlob(path string) string { return globEscaper.Replace(path) }
+
+var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`, "{", `\{`)
 
 // New returns the directories of a command whose state is in a directory. outDir is -o, or "".
 func New(ignore []string, outDir, stateDir string) *Paths {
@@ -63,6 +66,7 @@ func New(ignore []string, outDir, stateDir string) *Paths {
 	if outDir != "" {
 		p.Out = p.Clean(outDir)
 		p.AddOwn(filepath.Join(p.Out, resultsFile))
+		p.AddRoot(p.Out)
 	}
 	for _, variable := range []string{"VIRTUAL_ENV", "CONDA_PREFIX"} {
 		if dir := os.Getenv(variable); dir != "" {
@@ -87,6 +91,11 @@ func (p *Paths) AddOwn(path string) { p.Scope.Own = append(p.Scope.Own, p.Absolu
 // AddRoot adds a path that counts wherever it is.
 func (p *Paths) AddRoot(path string) { p.Scope.AddRoot(p.Absolute(path)) }
 
+// MayLeave reports whether a path may lead out of the working directory, or to a hidden file if that is the home.
+func MayLeave(path string) bool {
+	return filepath.IsAbs(path) || strings.HasPrefix(strings.TrimPrefix(path, "./"), ".")
+}
+
 // SetItems notes the items, if they are files.
 func (p *Paths) SetItems(count int, path func(item int) string) {
 	p.items = make([]uint64, count)
@@ -94,7 +103,7 @@ func (p *Paths) SetItems(count int, path func(item int) string) {
 	for i := range p.items {
 		name := p.Clean(path(i))
 		p.items[i] = xxh3.HashString(name)
-		if !filepath.IsLocal(name) && filepath.Dir(name) != previous {
+		if MayLeave(name) && filepath.Dir(name) != previous {
 			previous = filepath.Dir(name)
 			p.AddRoot(previous)
 		}

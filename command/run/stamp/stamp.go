@@ -38,10 +38,11 @@ type Set struct {
 
 // File is a file of a set.
 type File struct {
-	Path    string
-	size    int64
-	Inode   uint64
-	Changed int64
+	Path     string
+	size     int64
+	modified int64
+	Inode    uint64
+	Changed  int64
 }
 
 // StatFile is Stat for one path that does not count if it is a directory.
@@ -79,7 +80,7 @@ func StatExcept(paths []string, trees bool, skip func(path string) bool) Set {
 func (s *Set) add(path string, info fs.FileInfo) {
 	number, changed := deps.InodeState(info)
 	inode := deps.Mix(number, uint64(changed))
-	s.Files, s.Changed = append(s.Files, File{path, info.Size(), inode, changed}), max(s.Changed, changed)
+	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed}), max(s.Changed, changed)
 	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
 }
@@ -100,35 +101,54 @@ func (s *Set) AddFile(path, target string, info fs.FileInfo) {
 	}
 }
 
-// Read returns the complete stamp. It reads large files only if whole is set, and none if they are provably as in known.
+// Read returns the complete stamp of items or outputs. It reads large files only with whole, and none that are provably as in known.
 func (s *Set) Read(known Stamp, whole bool) Stamp {
+	return s.read(known, func(f File) (uint64, error) {
+		if whole || f.size <= maxHashedBytes {
+			return deps.HashFile(f.Path, f.size)
+		}
+		return f.Inode, nil
+	})
+}
+
+// ReadInput is Read for what the whole command names, by the rules for the inputs of a trace. Files that are only in a directory that it
+// names count as probed.
+func (s *Set) ReadInput(known Stamp, probed bool) Stamp {
+	return s.read(known, func(f File) (uint64, error) {
+		visible := deps.Mix(uint64(f.size), uint64(f.modified))
+		switch {
+		case probed && f.size > deps.MaxProbedBytes:
+			return visible, nil
+		case f.size > deps.MaxHashedBytes:
+			samples, err := deps.SampleFile(f.Path, f.size)
+			return deps.Mix(visible, samples), err
+		}
+		return deps.HashFile(f.Path, f.size)
+	})
+}
+
+func (s *Set) read(known Stamp, hash func(File) (uint64, error)) Stamp {
 	result := s.Stamp
 	if result.Inode != 0 && result.Inode == known.Inode && result.Visible == known.Visible {
 		return known
 	}
 	result.Content = s.names
 	for _, f := range s.Files {
-		sum := f.Inode
-		if whole || f.size <= maxHashedBytes {
-			if content, err := deps.HashFile(f.Path, f.size); err == nil {
-				sum = content
-			}
+		sum, err := hash(f)
+		if err != nil {
+			sum = f.Inode
 		}
 		result.Content = deps.Mix(result.Content, xxh3.HashString(f.Path), sum)
 	}
 	return result
 }
 
-// ReadNamed is Read for what the whole command names, which is compared by content up to the same size as the files of a trace.
-// Earlier releases have recorded the result of read, so that still proves that nothing has changed.
-func (s *Set) ReadNamed(known Stamp, whole bool) Stamp {
-	result := s.Read(known, whole)
+// HasEarlierStamp reports whether files that the whole command names are as in a stamp of 0.4.0 or before. That is one of Read, or since
+// 0.4.0 one of all content up to deps.MaxHashedBytes.
+func (s *Set) HasEarlierStamp(known Stamp) bool {
 	var size int64
 	for _, f := range s.Files {
 		size += f.size
 	}
-	if whole || result.Content == known.Content || size <= maxHashedBytes || size > deps.MaxHashedBytes {
-		return result
-	}
-	return s.Read(Stamp{}, true)
+	return s.Read(known, false).Content == known.Content || size <= deps.MaxHashedBytes && s.Read(known, true).Content == known.Content
 }

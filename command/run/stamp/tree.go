@@ -69,7 +69,7 @@ func (s *Set) addTree(root string) {
 	})
 }
 
-// cacheDirs are written by programs that only read the files beside them.
+// cacheDirs are written by programs that only read the files beside them. Another name here would change the stamps of finished items.
 var cacheDirs = []string{"__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache"}
 
 // addSubdir adds the name of a directory, which may be empty, or returns fs.SkipDir for a cache.

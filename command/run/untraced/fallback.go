@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
@@ -20,18 +21,23 @@ type Fallback struct {
 	Named    *NamedFinder
 	Products map[string][]Product // by item
 
+	// Accept has changed files count as they are now. Only missing outputs are then a reason.
+	Accept bool
+
 	history *journal.History
 	writers *deps.Writers
 	paths   *runpath.Paths
 	modules []string
-	script  *scriptChange // computed when it is first needed
+	changes func() changes // computed when it is first needed
 }
 
 // New returns the fallback for a command with arguments. modules has further directories with its scripts.
 func New(h *journal.History, writers *deps.Writers, p *runpath.Paths, args, modules []string) *Fallback {
 	products := loadProducts(h)
-	return &Fallback{history: h, writers: writers, paths: p, modules: modules, Products: products, Named: NewNamedFinder(p),
+	c := &Fallback{history: h, writers: writers, paths: p, modules: modules, Products: products, Named: NewNamedFinder(p),
 		Origins: &origins{history: h, products: products, command: strings.Join(args, " ")}}
+	c.changes = sync.OnceValue(c.findChanges)
+	return c
 }
 
 // RevalidateNamed compares the files that the command derives from an item, which are globs, with their state after its task.
@@ -57,6 +63,8 @@ func (c *Fallback) acceptsChange(s *journal.Success, m *journal.Member, old *jou
 	// Tasks of one list may share a file, such as a log. If the item was unlisted meanwhile, another task has replaced its result.
 	mayBeShared := !s.Unlisted || (now.Several && c.history.Files)
 	switch {
+	case c.Accept:
+		return !old.Written || m.Modified || now.Count >= old.Count
 	case !old.Written: // they are inputs
 		return false
 	case m.Modified:
@@ -83,14 +91,17 @@ func (c *Fallback) CompareProducts(m *journal.Member) (reason string) {
 	if m.Modified {
 		return ""
 	}
-	for _, p := range c.Products[m.Name] {
+	for i, p := range c.Products[m.Name] {
 		if !p.hasChanged() || c.paths.IsIgnored(p.Path) {
 			continue
 		}
 		if runpath.IsGone(p.Path) {
 			return fmt.Sprintf("%q is gone", p.Path)
 		}
-		return fmt.Sprintf("%q changed", p.Path)
+		if !c.Accept {
+			return fmt.Sprintf("%q changed", p.Path)
+		}
+		c.Products[m.Name][i] = statProduct(p.Path)
 	}
 	return ""
 }

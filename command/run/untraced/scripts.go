@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 )
@@ -14,45 +15,53 @@ import (
 // environmentMarkers are in the directories of virtualenvs and conda environments.
 var environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
 
-// scriptChange is the latest change of a script.
-type scriptChange struct {
+// Change is the latest change of some files below the working directory.
+type Change struct {
 	Path string
 	time int64
 }
 
 // IsAfter reports whether there is a change after a time.
-func (c scriptChange) IsAfter(t int64) bool { return c.Path != "" && c.time > t }
+func (c Change) IsAfter(t int64) bool { return c.Path != "" && c.time > t }
 
-// LastScriptChange returns the script below the working directory that has changed last, if that was after the first known run began.
-func (c *Fallback) LastScriptChange() scriptChange {
-	if c.script == nil {
-		c.script = new(c.findScriptChange())
-	}
-	return *c.script
-}
+// changes has what the user has changed last, if that was after the first known run began.
+type changes struct{ script, other Change }
 
-func (c *Fallback) findScriptChange() scriptChange {
-	last := scriptChange{time: c.history.Runs[0].Start}
+// LastScriptChange returns the change of a script, which repeats the results that are older.
+func (c *Fallback) LastScriptChange() Change { return c.changes().script }
+
+// LastOtherChange returns the change of a file that nothing compares.
+func (c *Fallback) LastOtherChange() Change { return c.changes().other }
+
+func (c *Fallback) findChanges() changes {
+	first := c.history.Runs[0].Start
+	last := changes{Change{time: first}, Change{time: first}}
 	var outputs []string // scripts that tasks seem to have written
-	var lastOutput scriptChange
+	var lastOutput Change
 	for path, info := range WalkProject(c.paths, c.modules) {
 		changed := stamp.ChangeTime(info)
-		if changed <= last.time || !runpath.IsScript(path) {
+		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed)
+		if changed <= last.script.time && !mayBeOther {
 			continue
 		}
-		switch name := c.paths.Resolve(path); {
-		case c.writers.Has(name):
-		case c.Origins.IsUntracedOutput(name):
-			outputs = append(outputs, name)
+		switch isScript := runpath.IsScript(path); {
+		case !isScript && !mayBeOther, isScript && changed <= last.script.time:
+		case c.writers.Has(c.paths.Resolve(path)):
+		case !isScript:
+			if c.history.Parts[path] == nil && runpath.IsInput(path) && !c.Origins.Has(path) {
+				last.other = Change{path, changed}
+			}
+		case c.Origins.IsUntracedOutput(c.paths.Resolve(path)):
+			outputs = append(outputs, c.paths.Resolve(path))
 			if changed > lastOutput.time {
-				lastOutput = scriptChange{name, changed}
+				lastOutput = Change{c.paths.Resolve(path), changed}
 			}
 		default:
-			last = scriptChange{path, changed}
+			last.script = Change{path, changed}
 		}
 	}
-	if lastOutput.time >= last.time && !c.Origins.IsUsual(outputs) { // few items have one, so the user has written them
-		return lastOutput
+	if lastOutput.time >= last.script.time && !c.Origins.IsUsual(outputs) { // few items have one, so the user has written them
+		last.script = lastOutput
 	}
 	return last
 }

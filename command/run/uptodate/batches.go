@@ -41,10 +41,6 @@ type batcher struct {
 
 // addSuccess labels the members of a success. items has their positions in the list, or -1.
 func (b *batcher) addSuccess(s *journal.Success, items []int, repeats bool, c *comparer) {
-	isCutAgain := repeats && s.Resized && (s.Outdated || s.HasResults())
-	if isCutAgain {
-		return
-	}
 	b.lastLabel--
 	for i, item := range items {
 		if item >= 0 {

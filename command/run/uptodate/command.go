@@ -29,18 +29,21 @@ type Command struct {
 	OutDir  string   // -o
 	// Outdated, unless it is "", says how something else has changed that the caller compares.
 	Outdated string
+	// Changed has files that all results without a trace depend on, and that the caller has found changed.
+	Changed []string
 }
 
 // commandChange says how a command differs from that of the earlier run. Its fields are "" if it does not.
 type commandChange struct {
-	all      string // concerns all results
-	untraced string // concerns only those without a trace
+	all      string   // concerns all results
+	untraced string   // concerns only those without a trace
+	keys     []string // of the parts whose change concerns all results
 }
 
-func (c *commandChange) add(r journal.Role, format string, args ...any) {
-	field := &c.all
-	if r == journal.RoleListed {
-		field = &c.untraced
+func (c *commandChange) add(key string, r journal.Role, format string, args ...any) {
+	field := &c.untraced
+	if r != journal.RoleListed {
+		field, c.keys = &c.all, append(c.keys, key)
 	}
 	if *field == "" {
 		*field = fmt.Sprintf(format, args...)
@@ -61,20 +64,28 @@ type commandState struct {
 // compareCommand stamps the parts of the command, and compares them with those of the earlier run.
 func compareCommand(r *run, e *Earlier) *commandState {
 	c := &commandState{run: r, earlier: e, change: commandChange{all: r.opts.Command.Outdated}}
+	if r.opts.Rerun {
+		c.change.all = "-rerun is set"
+	}
+	for _, path := range r.opts.Command.Changed {
+		if !r.paths.IsIgnored(path) {
+			c.change.add(path, journal.RoleListed, "%q changed", r.paths.Clean(path))
+		}
+	}
 	c.compareFiles()
 	c.findRemovedFiles()
 	c.compareFlagVariables()
 	c.compareInheritedVariables()
 	for _, name := range slices.Sorted(maps.Keys(r.words.bodies)) {
 		if c.addValue(name+"()", journal.RoleFunction, xxh3.HashString(r.words.bodies[name])) != sameValue {
-			c.change.add(journal.RoleFunction, "the function %s() changed", name)
+			c.change.add(name+"()", journal.RoleFunction, "the function %s() changed", name)
 		}
 	}
 	if c.addValue(journal.ColumnsKey, journal.RoleSetting, xxh3.HashString(strings.Join(r.plan.Columns, "\x00"))) == otherValue {
-		c.change.add(journal.RoleSetting, "the names or the order of the columns changed")
+		c.change.add(journal.ColumnsKey, journal.RoleSetting, "the names or the order of the columns changed")
 	}
-	if old := e.history.Parts[journal.UntraceableKey]; old != nil {
-		c.parts = append(c.parts, old)
+	if e.IsUntraceable() {
+		c.parts = append(c.parts, e.history.Parts[journal.UntraceableKey])
 	}
 	if r.plan.Batches && !r.plan.hasPieces() {
 		c.resized = c.addValue(batchSizeKey, journal.RoleSetting, xxh3.HashString(r.plan.BatchSize)) == otherValue
@@ -112,9 +123,8 @@ func (c *commandState) compareFiles() {
 		role := roles[path]
 		old := cmp.Or(c.earlier.history.Parts[path], &journal.Part{})
 		files := stamp.StatExcept([]string{path}, role == journal.RoleWith, c.run.paths.IsIgnored)
-		now := &journal.Part{Key: path, Role: role, Generated: old.Generated,
-			Stamp: files.ReadNamed(old.Stamp, role == journal.RoleProgram)}
-		if c.earlier.history.Exists() {
+		now := &journal.Part{Key: path, Role: role, Generated: old.Generated}
+		if isSame := stampPart(now, old, &files); !isSame && c.earlier.history.Exists() {
 			c.compareFile(old, now, files.Changed)
 		}
 		c.parts = append(c.parts, now)
@@ -124,14 +134,31 @@ func (c *commandState) compareFiles() {
 	}
 }
 
+// stampPart gives a part the stamp of its files, and reports whether they are as in an earlier part, by the method that has stamped that.
+func stampPart(now, old *journal.Part, files *stamp.Set) (isSame bool) {
+	now.AsInput = now.Role != journal.RoleProgram
+	var known stamp.Stamp
+	if old.AsInput == now.AsInput {
+		known = old.Stamp
+	}
+	inDirectory := now.Role == journal.RoleListed || now.Role == journal.RoleWith && runpath.IsDir(now.Key)
+	if now.AsInput {
+		now.Stamp = files.ReadInput(known, inDirectory)
+	} else {
+		now.Stamp = files.Read(known, true)
+	}
+	return old.Key != "" && (old.Stamp.Content == now.Stamp.Content || !old.AsInput && now.AsInput && files.HasEarlierStamp(old.Stamp))
+}
+
 // compareFile notes the change of a file, unless tasks have made it. old is zero if the file is new.
 func (c *commandState) compareFile(old, now *journal.Part, changed int64) {
 	e, path := c.earlier, now.Key
 	isNew := old.Key == ""
 	mayBeOutput := now.Role == journal.RoleData || now.Role == journal.RoleListed
+	// No trace compares a file that tasks share, so -with is the user's only way to make it count.
+	isEditedSince := now.Role == journal.RoleWith && e.history.Ended && changed > e.history.LastRun().End
 	switch {
-	case !isNew && old.Stamp.Content == now.Stamp.Content:
-	case e.writers.Has(e.paths.Resolve(path)):
+	case e.writers.Has(e.paths.Resolve(path)) && !isEditedSince:
 	case mayBeOutput && now.Generated:
 	case old.Written && old.Stamp == stamp.Stamp{}: // the run was killed, so nobody knows how tasks have left it
 	case mayBeOutput && isNew && e.history.ChangedDuringRun(path):
@@ -139,9 +166,9 @@ func (c *commandState) compareFile(old, now *journal.Part, changed int64) {
 	case now.Role == journal.RoleListed && isNew && e.fallback.Origins.Has(path): // it was an item
 	case now.Role == journal.RoleListed && !isNew && e.history.LastRun().MayHaveWritten(changed):
 	case isNew:
-		c.change.add(now.Role, "%q is new", path)
+		c.change.add(path, now.Role, "%q is new", path)
 	default:
-		c.change.add(now.Role, "%q changed", path)
+		c.change.add(path, now.Role, "%q changed", path)
 	}
 }
 
@@ -157,9 +184,9 @@ func (c *commandState) findRemovedFiles() {
 		case e.writers.Has(e.paths.Resolve(path)), e.paths.IsIgnored(path):
 		case old.Role == journal.RoleListed && e.fallback.Origins.IsConsumed(path):
 		case runpath.IsGone(path):
-			c.change.add(old.Role, "%q is gone", path)
+			c.change.add(path, old.Role, "%q is gone", path)
 		case old.Role == journal.RoleWith && !e.paths.IsItem(path):
-			c.change.add(old.Role, "%q is no longer in -with", path)
+			c.change.add(path, old.Role, "%q is no longer in -with", path)
 		}
 	}
 }
@@ -173,7 +200,7 @@ func (c *commandState) compareFlagVariables() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if c.addValue("$"+name, journal.RoleVariable, xxh3.HashString(values[name])) != sameValue {
-			c.change.add(journal.RoleVariable, "-env %s changed", name)
+			c.change.add("$"+name, journal.RoleVariable, "-env %s changed", name)
 		}
 	}
 	earlier := c.earlier.history.Parts
@@ -181,7 +208,7 @@ func (c *commandState) compareFlagVariables() {
 		name, hasPrefix := strings.CutPrefix(key, "$")
 		_, isSet := values[name]
 		if hasPrefix && earlier[key].Role == journal.RoleVariable && !isSet {
-			c.change.add(journal.RoleVariable, "-env %s is no longer set", name)
+			c.change.add(key, journal.RoleVariable, "-env %s is no longer set", name)
 		}
 	}
 }
@@ -190,7 +217,7 @@ func (c *commandState) compareFlagVariables() {
 func (c *commandState) compareInheritedVariables() {
 	compare := func(name string, hash uint64) {
 		if c.addValue(journal.InheritedPrefix+name, journal.RoleVariable, hash) == otherValue {
-			c.change.add(journal.RoleVariable, "$%s changed", name)
+			c.change.add(journal.InheritedPrefix+name, journal.RoleVariable, "$%s changed", name)
 		}
 	}
 	for _, name := range c.spelledVariables() {

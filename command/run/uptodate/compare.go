@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -22,11 +23,12 @@ type comparer struct {
 	earlier  *Earlier
 	list     *itemList
 	change   commandChange
+	former   *formerParts
 	fallback *untraced.Fallback
 }
 
-func newComparer(r *run, e *Earlier, list *itemList, change commandChange) *comparer {
-	return &comparer{run: r, earlier: e, list: list, change: change, fallback: e.fallback}
+func newComparer(r *run, e *Earlier, list *itemList, command *commandState) *comparer {
+	return &comparer{run: r, earlier: e, list: list, change: command.change, former: newFormerParts(command), fallback: e.fallback}
 }
 
 // hasStaleCheckpoints reports whether checkpoints exist and are invalid. They have no trace, so a change to any script, or to an
@@ -39,12 +41,25 @@ func (c *comparer) hasStaleCheckpoints() bool {
 	return c.change.untraced != "" || c.fallback.LastScriptChange().IsAfter(c.earlier.history.LastRun().Start)
 }
 
+// compareParts compares the parts of the command that all results depend on.
+func (c *comparer) compareParts(s *journal.Success) (reason string) {
+	switch {
+	case !s.Held:
+		return c.change.all
+	case c.former.update(s.FormerParts) == 0:
+		return ""
+	}
+	return cmp.Or(c.change.all, c.earlier.history.Changed, "the command changed")
+}
+
 // compareCommand compares what all members of a success depend on, apart from its trace t and its {out}.
 func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason string) {
 	h := &c.earlier.history
-	switch {
-	case c.change.all != "":
-		return c.change.all
+	switch reason := c.compareParts(s); {
+	case c.run.opts.Accept:
+		return ""
+	case reason != "":
+		return reason
 	case s.Outdated:
 		return cmp.Or(c.change.untraced, h.Changed, "the command changed")
 	case !s.NeedsFallback(t):
@@ -54,7 +69,7 @@ func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason str
 	if s.Continued { // its checkpoint is older
 		began = min(began, h.Since)
 	}
-	if script := c.fallback.LastScriptChange(); script.IsAfter(began) {
+	if script := c.fallback.LastScriptChange(); script.IsAfter(max(began, s.Accepted)) {
 		return fmt.Sprintf("%q changed", script.Path)
 	}
 	return c.change.untraced
@@ -75,6 +90,10 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 		}
 	}
 	versions, anyIgnored := p.outputVersions(s), false
+	if c.run.opts.Accept && !s.Held && !slices.ContainsFunc(s.Outputs, p.isOutputGone) {
+		s.Written, s.Versions = now, versions // so -prune still knows that they were edited
+		return ""
+	}
 	for i, name := range s.Outputs {
 		switch path := p.OutputPath(name); {
 		case p.IsIgnored(path):
@@ -109,7 +128,20 @@ func (c *comparer) revalidateMember(s *journal.Success, t *deps.Trace, m *journa
 	if m.IsConsumed() || !s.NeedsFallback(t) {
 		return ""
 	}
-	return cmp.Or(c.fallback.RevalidateNamed(s, m, plan.namedGlobs(item)), c.fallback.CompareProducts(m))
+	return cmp.Or(c.compareReported(t, item), c.fallback.RevalidateNamed(s, m, plan.namedGlobs(item)), c.fallback.CompareProducts(m))
+}
+
+// compareReported returns a change that the caller has found in the files of an item without a trace.
+func (c *comparer) compareReported(t *deps.Trace, item int) (reason string) {
+	if c.run.plan.Changed == nil || t != nil && t.Warning() == "" {
+		return ""
+	}
+	for _, path := range c.run.plan.Changed(item) {
+		if !c.run.paths.IsIgnored(path) && (!c.run.opts.Accept || runpath.IsGone(path)) {
+			return fmt.Sprintf("%q changed", c.run.paths.Clean(path))
+		}
+	}
+	return ""
 }
 
 // mayHaveWrittenOutsideOut reports whether a task may have written files outside {out}. item is any item of the list.

@@ -2,6 +2,7 @@ package uptodate
 
 import (
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -21,7 +22,7 @@ func (c *comparer) checkTraces() deps.Verdict {
 	items := sync.OnceValue(c.resolvedItems)
 	tasks := func(yield func(deps.Task) bool) {
 		more := true
-		e.history.VisitSuccesses(func(number int, s *journal.Success) {
+		e.visitTasks(nil, func(number int, s *journal.Success) {
 			if more && !s.Void {
 				more = yield(c.describeTask(number, s))
 			}
@@ -30,7 +31,7 @@ func (c *comparer) checkTraces() deps.Verdict {
 	disk := c.run.disk()
 	disk.Uncached = disk.Uncached && deps.IsOnNetwork(scope.Dir)
 	return deps.Check(deps.Run{
-		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope,
+		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope, Accept: e.opts.Accept,
 		IsItem:   func(name string) bool { return items()[xxh3.HashString(name)] },
 		IsOutput: e.fallback.Origins.IsUntracedOutput,
 	}, disk)
@@ -71,12 +72,16 @@ func (c *comparer) itemPaths(name string) (paths []string) {
 
 func (c *comparer) describeTask(number int, s *journal.Success) deps.Task {
 	listed := s.AnyMember(func(m *journal.Member) bool { return c.list.find(m.Name, m.Repeat) >= 0 })
+	if s.Failed {
+		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return listed }}
+	}
 	if !listed {
 		isEditedRow := !c.run.plan.Files && !c.run.plan.Sweep && !s.Unlisted
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return isEditedRow }}
 	}
 	task := deps.Task{
 		Number:  number,
+		Held:    s.Held,
 		Pinned:  s.ConsumedItems() || s.EditedInPlace(),
 		Repeats: func() bool { return c.wouldRepeat(s) },
 		Trace:   s.DecodeTrace(),
@@ -102,9 +107,23 @@ func (c *comparer) wouldRepeat(s *journal.Success) bool {
 	}
 	return s.AnyMember(func(m *journal.Member) bool {
 		item := c.list.find(m.Name, m.Repeat)
-		if item < 0 || plan.isLost(item) || c.revalidateMember(s, t, m, item) != "" {
+		if item < 0 || plan.isLost(item, s) || c.revalidateMember(s, t, m, item) != "" {
 			return true
 		}
 		return !plan.Batches && plan.hasOtherLine(item, s)
 	})
+}
+
+// wasRead reports whether any task has opened a path for reading.
+func (c *comparer) wasRead(path string) (found bool) {
+	isRead := func(a deps.Access) bool { return a.Path == path && a.Use&deps.Opened != 0 }
+	for _, set := range c.earlier.history.Sets {
+		found = found || slices.ContainsFunc(set, isRead)
+	}
+	c.earlier.visitTasks(nil, func(_ int, s *journal.Success) {
+		if t := s.DecodeTrace(); t != nil && !s.Void {
+			found = found || slices.ContainsFunc(t.Accesses, isRead)
+		}
+	})
+	return found
 }

@@ -50,31 +50,33 @@ func (c *copies) hasUserChange(files []stamp.File) bool {
 
 // submittedAccesses returns an access to a copy as accesses to the user's file, and to the links that lead there.
 func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
-	if a.Use&deps.Temporary != 0 { // nothing has come back
+	if a.IsTemporary() { // nothing has come back
 		return nil
 	}
 	isOutput := a.IsWritten() && a.Stamp.Kind != deps.Absent // deletions do not come back either
-	use := a.Use &^ deps.Truncated                           // each task has truncated its own copy
-	if !isOutput {
-		use &= deps.Opened
+	onNode := a.Stamp
+	if a.Use &^= deps.Truncated; !isOutput { // each task has truncated its own copy
+		a.Use, a.Before = a.Use&deps.Opened, deps.Stamp{}
 	}
 	if path.IsAbs(a.Path) && !isOutput {
-		a.Stamp = deps.Stamp{} // that the node has a file says nothing about this machine
+		onNode = deps.Stamp{} // that the node has a file says nothing about this machine
 	}
 	name := c.run.paths.Resolve(a.Path)
 	if name != a.Path && !isOutput { // a link above it may get another target
-		list = append(list, deps.Access{Path: a.Path, Stamp: c.submittedStamp(a.Path, a.Stamp)})
+		list = append(list, deps.Access{Path: a.Path, Use: a.Use, Stamp: c.submittedStamp(a.Path, a.Use, onNode)})
 	}
 	for range maxLinks {
-		stamp := c.submittedStamp(name, a.Stamp)
-		if isOutput {
-			stamp = deps.Disk{Settled: true}.Stamp(name, deps.Stamp{})
-		}
 		target, err := os.Readlink(name)
-		if err != nil || (isOutput && a.Stamp.Kind == deps.Link) {
-			return append(list, deps.Access{Path: name, Use: use, Stamp: stamp})
+		isLast := err != nil || (isOutput && onNode.Kind == deps.Link)
+		if a.Path = name; isOutput {
+			a.Stamp = outputStamp(name)
+		} else {
+			a.Stamp = c.submittedStamp(name, a.Use, onNode)
 		}
-		list = append(list, deps.Access{Path: name, Use: use & deps.Opened, Stamp: stamp})
+		if isLast {
+			return append(list, a)
+		}
+		list = append(list, deps.Access{Path: name, Use: a.Use & deps.Opened, Stamp: a.Stamp})
 		if !path.IsAbs(target) {
 			target = path.Dir(name) + "/" + target
 		}
@@ -83,10 +85,15 @@ func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
 	return list
 }
 
+// outputStamp returns the state of a file whose writer has just finished.
+func outputStamp(name string) deps.Stamp {
+	return deps.Disk{Settled: true}.Take(name, deps.AsOutput, deps.Stamp{})
+}
+
 // submittedStamp returns the state of the user's file at the submission. onNode is that of its copy.
-func (c *copies) submittedStamp(name string, onNode deps.Stamp) deps.Stamp {
-	now := deps.Disk{}.Stamp(name, deps.Stamp{})
-	wasDeleted := now.Kind == deps.Absent && (onNode.Kind == deps.File || onNode.Kind == deps.LargeFile)
+func (c *copies) submittedStamp(name string, use deps.Use, onNode deps.Stamp) deps.Stamp {
+	now := deps.Disk{}.Take(name, deps.InputMethod(use), deps.Stamp{})
+	wasDeleted := now.Kind == deps.Absent && onNode.Kind.IsFile()
 	if wasDeleted || (now.Kind != deps.Dir && c.changedSinceStart(name)) {
 		return deps.Stamp{Kind: deps.Unknown}
 	}
@@ -104,7 +111,8 @@ func (c *copies) submittedNames(dir string, seen []deps.Access) []deps.Access {
 		seen = nil
 	}
 	names := slices.Clone(seen)
-	for _, name := range (deps.Disk{}).Names(dir) {
+	for _, a := range (deps.Disk{}).Listing(dir) {
+		name := a.Path
 		_, found := slices.BinarySearchFunc(seen, name, func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })
 		entry := path.Join(dir, name)
 		if !found && (runpath.IsDir(entry) || !c.changedSinceStart(entry)) {
@@ -126,7 +134,7 @@ func (c *copies) addReturned(list []deps.Access, outputs []string) []deps.Access
 	}
 	for _, name := range c.returning {
 		if a := byPath[name]; !a.IsWritten() {
-			byPath[name] = deps.Access{Path: name, Use: deps.Written, Stamp: deps.Disk{Settled: true}.Stamp(name, deps.Stamp{})}
+			byPath[name] = deps.Written(name, outputStamp(name))
 		}
 	}
 	for _, name := range outputs {

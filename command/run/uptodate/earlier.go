@@ -34,12 +34,19 @@ type Options struct {
 	Mode    Mode
 	Command Command
 	DryRun  bool // nothing is written
+	// With Resume, Accept counts finished items as up to date with the present files and variables. Rerun runs them all again.
+	Accept, Rerun bool
 	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
 	Notify, Warn func(message string)
 	// Quiet leaves out the line that counts the items.
 	Quiet bool
+}
+
+// holdsSuccesses reports whether a success stays on record while its items run again.
+func (o *Options) holdsSuccesses() bool {
+	return o.Mode == Resume && !o.Rerun && (o.Command.Outdated == "" || o.Accept)
 }
 
 func (o *Options) warnAll(warnings []string) {
@@ -99,8 +106,10 @@ func (e *Earlier) Close() {
 // WasTraced reports whether the earlier run had its tasks traced.
 func (e *Earlier) WasTraced() bool { return e.history.Traced }
 
-// IsUntraceable reports whether the tracer has ever killed a task of this command.
-func (e *Earlier) IsUntraceable() bool { return e.history.Parts[journal.UntraceableKey] != nil }
+// IsUntraceable reports whether the tracer has killed a task of this command. With Rerun it gets another attempt.
+func (e *Earlier) IsUntraceable() bool {
+	return e.history.Parts[journal.UntraceableKey] != nil && !e.opts.Rerun
+}
 
 // PieceBytes returns the size of the pieces of the run that this one continues, or 0. e may be nil.
 func (e *Earlier) PieceBytes() int64 {

@@ -26,8 +26,10 @@ type Plan struct {
 	Named func(item int) []string
 	// IsFile reports whether an item is a file although Files is not set. It may be nil.
 	IsFile func(item int) bool
-	// IsLost reports whether the caller, which keeps the results itself, lacks that of an item. It may be nil.
-	IsLost func(item int) bool
+	// IsLost reports whether the caller, which keeps the results itself, lacks that of an item's success, which may be held. It may be nil.
+	IsLost func(item int, held bool) bool
+	// Changed returns files of an item that the caller has found changed. They count only without a trace. It may be nil.
+	Changed func(item int) []string
 	// Columns has the names of the values of an item, if the items are rows.
 	Columns []string
 	// WorkDir has the words, such as * and ., by which the command reads the working directory.
@@ -65,7 +67,9 @@ type Plan struct {
 
 func (p *Plan) isFile(item int) bool { return p.Files || (p.IsFile != nil && p.IsFile(item)) }
 
-func (p *Plan) isLost(item int) bool { return item >= 0 && p.IsLost != nil && p.IsLost(item) }
+func (p *Plan) isLost(item int, s *journal.Success) bool {
+	return item >= 0 && p.IsLost != nil && p.IsLost(item, s.Held)
+}
 
 func (p *Plan) hasPieces() bool { return p.PieceBytes > 0 }
 

@@ -126,6 +126,22 @@ func (r *Recorder) Record(result Result) {
 	r.log.Append(&s)
 }
 
+// RecordFailure notes the files that a task in place has written before it failed. NoteTrace must have seen its trace.
+func (r *Recorder) RecordFailure(units []int32, t *deps.Trace) {
+	if r.run.plan.OnCopies || t.IsEmpty() {
+		return
+	}
+	written := slices.DeleteFunc(r.traces.localAccesses(t.Accesses), func(a deps.Access) bool { return !a.IsWritten() })
+	if len(written) == 0 {
+		return
+	}
+	s := journal.Success{Failed: true, Run: r.run.started, Trace: (&deps.Trace{Accesses: written}).Encode()}
+	for item := range r.run.plan.items(units) {
+		s.Members = append(s.Members, journal.Member{Name: r.run.plan.Name(item), Repeat: r.run.repeats[int32(item)]})
+	}
+	r.log.Append(&s)
+}
+
 // RecordCalls records each unit of a worker's request as a task of its own. t is the trace of the request, or nil.
 func (r *Recorder) RecordCalls(units []int32, t *deps.Trace, started time.Time, duration time.Duration) {
 	if len(units) > 1 { // only their traces show which of them has written a file
@@ -147,6 +163,9 @@ func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace) (m jou
 	plan := r.run.plan
 	files := plan.statItem(item)
 	m = journal.Member{Name: plan.Name(item), Repeat: r.run.repeats[int32(item)], Modes: files.Modes, Modified: result.Edited}
+	if result.isTraced() && !plan.OnCopies {
+		r.traces.addServerOutputs(trace, item, result)
+	}
 	if plan.isFile(item) {
 		isDeleted := files.Stamp.Visible == 0 && runpath.IsGone(m.Name)
 		m.Modified = m.Modified || isDeleted || r.hasChanged(&files, result.Outputs)
@@ -229,7 +248,7 @@ func (r *Recorder) watchFiles(ended bool) {
 		}
 		f.Written, f.Stamp = true, stamp.Stamp{}
 		if ended {
-			f.Stamp = files.ReadNamed(stamp.Stamp{}, false)
+			f.Stamp, f.AsInput = files.ReadInput(stamp.Stamp{}, false), true
 		}
 		r.log.Append(f)
 	}

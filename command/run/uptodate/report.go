@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -20,11 +21,13 @@ type findings struct {
 	notes    []string // follow the line that counts the items
 	warnings []string
 
-	firstReason    string           // why an item runs again
-	firstKept      string           // why one would run again, if the mode were not OnlyFailed
-	reasons        map[int32]string // see Progress
-	hadSuccess     []bool           // by item
-	reusesUntraced bool
+	firstReason     string           // why an item runs again
+	firstKept       string           // why one would run again, if the mode were not OnlyFailed
+	reasons         map[int32]string // see Progress
+	hadSuccess      []bool           // by item
+	reusesUntraced  bool
+	firstDifference deps.Difference // of the trace that may have given firstReason
+	untracedSince   int64           // the start of the oldest result without a trace that counts, or 0
 
 	held, twice    examples // items that their tasks have changed, and that do not and do run again
 	cannotRunAgain examples
@@ -43,6 +46,17 @@ func (f *findings) noteReason(item int, reason string) {
 	f.reasons[int32(item)] = cmp.Or(f.reasons[int32(item)], reason)
 }
 
+// noteDifference must get the difference of a trace before the reasons of its items.
+func (f *findings) noteDifference(d deps.Difference) {
+	if f.firstReason == "" {
+		f.firstDifference = d
+	}
+}
+
+func (f *findings) noteUntraced(since int64) {
+	f.untracedSince = min(cmp.Or(f.untracedSince, since), since)
+}
+
 func (f *findings) noteKept(reason string) { f.firstKept = cmp.Or(f.firstKept, reason) }
 
 // noteRepeated notes an item that runs again, if it is still as its task has edited it.
@@ -59,7 +73,7 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 		return
 	}
 	if !opts.Quiet {
-		opts.Notify(f.countLine(states, c.earlier.history.Exists()))
+		opts.Notify(f.countLine(states, c))
 	}
 	for _, note := range f.notes {
 		opts.Notify(note)
@@ -88,7 +102,7 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 	f.warnSuspects(f.findSuspects(&c.earlier.history, c.list))
 }
 
-func (f *findings) countLine(states []State, hasEarlier bool) string {
+func (f *findings) countLine(states []State, c *comparer) string {
 	var counts [Skipped + 1]int
 	for _, state := range states {
 		counts[state]++
@@ -96,14 +110,27 @@ func (f *findings) countLine(states []State, hasEarlier bool) string {
 	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(counts[Done]+counts[Pending], "item"),
 		output.Comma(counts[Pending]))
 	switch {
-	case !hasEarlier:
+	case !c.earlier.history.Exists():
 		return line + ": no earlier run of this command in this directory is known"
 	case f.firstKept != "":
 		return line + "; " + f.firstKept + ", but finished items run again only with -resume"
 	case f.firstReason != "":
-		return line + ": " + f.firstReason
+		return line + ": " + f.firstReason + f.hintIgnore(c)
+	case f.untracedSince != 0 && f.run.opts.Mode == Resume:
+		if other := c.fallback.LastOtherChange(); other.IsAfter(f.untracedSince) {
+			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, add -rerun", line, other.Path)
+		}
 	}
 	return line
+}
+
+// hintIgnore returns what follows the first reason if no task has read its file. No rule can tell whether such a file matters.
+func (f *findings) hintIgnore(c *comparer) string {
+	d := f.firstDifference
+	if !d.Unread || d.String() != f.firstReason || c.wasRead(d.Path) {
+		return ""
+	}
+	return ", which tasks have only listed or probed; if it does not matter, add -ignore " + output.ShellQuote(runpath.EscapeGlob(d.Path))
 }
 
 // findSuspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were

@@ -19,7 +19,8 @@ type revision struct {
 	found    *findings
 	resized  bool // see commandState
 
-	batcher *batcher // nil unless the plan has batches
+	batcher   *batcher        // nil unless the plan has batches
+	restamper *deps.Restamper // nil without Accept
 }
 
 func (r *revision) reviseAll(verdict deps.Verdict) {
@@ -29,15 +30,20 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 		r.batcher = &batcher{plan: plan, list: r.list, history: h, resized: r.resized, labels: make([]int32, plan.Items),
 			lost: map[uint64]int32{}}
 	}
-	hasVoid, number := false, 0
-	h.Visit(r.next.keepName, func(s *journal.Success) {
+	if r.run.opts.Accept {
+		r.restamper = deps.NewRestamper(r.run.disk(), h.Sets)
+	}
+	hasVoid := false
+	r.earlier.visitTasks(r.next.keepName, func(number int, s *journal.Success) {
 		r.next.outputs.noteForeign(s, r.list)
-		if s.Void {
+		switch {
+		case s.Void:
 			hasVoid = true
-		} else {
+		case s.Failed:
+			r.next.void(&journal.Success{Trace: s.Trace, Due: true})
+		default:
 			r.revise(s, verdict.Differences[number])
 		}
-		number++
 	})
 	if hasVoid { // their outputs are leftovers unless a success that counts has them, so they come last
 		h.Visit(nil, r.next.keepVoid)
@@ -62,22 +68,27 @@ type candidate struct {
 	stale   string      // why it no longer counts for any member, or ""
 }
 
-// revise handles a success that counted in the earlier run. difference is that of its trace.
+// revise handles a success that counted in the earlier run, or was held. difference is that of its trace.
 func (r *revision) revise(s *journal.Success, difference deps.Difference) {
-	t, change := s.DecodeTrace(), r.compare.change
-	if change.all != "" || (change.untraced != "" && s.NeedsFallback(t)) {
-		s.Outdated = true
-	}
+	t := s.DecodeTrace()
+	s.Outdated = s.Outdated || r.compare.change.untraced != "" && s.NeedsFallback(t)
 	s.Resized = s.Resized || r.resized
-	items := r.findMembers(s)
+	hasOtherParts := r.compare.compareParts(s) != ""
+	c := &candidate{Success: s, decoded: t, items: r.findMembers(s)}
 	switch {
-	case len(items) == 0 || slices.Max(items) < 0:
+	case len(c.items) == 0 || slices.Max(c.items) < 0:
+		if s.Held {
+			s.FormerParts = r.compare.former.update(s.FormerParts)
+		} else {
+			s.Outdated = s.Outdated || hasOtherParts
+		}
 		r.next.keepUnlisted(s, t)
 		return
-	case slices.ContainsFunc(items, r.run.plan.isLost):
+	case slices.ContainsFunc(c.items, func(item int) bool { return r.run.plan.isLost(item, s) }):
 		for _, m := range s.Members {
 			r.found.noteRepeated(&m)
 		}
+		s.Due = true
 		r.next.void(s)
 		return
 	case r.run.opts.Mode == All:
@@ -85,21 +96,72 @@ func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 		return
 	}
 
-	c := &candidate{Success: s, decoded: t, items: items, stale: cmp.Or(r.compare.compareCommand(s, t), difference.String())}
+	c.stale = cmp.Or(r.compare.compareCommand(s, t), difference.String())
+	r.found.noteDifference(difference)
 	done := r.doneMembers(c)
 	repeats := !slices.Contains(done, true)
-	if r.batcher != nil {
-		r.batcher.addSuccess(s, items, repeats, r.compare)
-	}
-	for i, m := range s.Members {
-		if items[i] >= 0 && !done[i] {
-			r.found.noteRepeated(&m)
-		}
+	if !repeats || !s.Held { // otherwise its items are as unfinished as the earlier run has left them
+		r.noteMembers(c, done, hasOtherParts)
 	}
 	if repeats {
+		s.Due = !r.hold(c)
 		r.next.void(s)
-	} else {
-		r.keep(c, done)
+		return
+	}
+	s.Outdated, s.Held = s.Outdated || hasOtherParts, false
+	if r.run.opts.Accept {
+		r.accept(c)
+	}
+	r.keep(c, done)
+}
+
+// noteMembers passes what has become of the members of a success to the batches and the report.
+func (r *revision) noteMembers(c *candidate, done []bool, hasOtherParts bool) {
+	if repeats := !slices.Contains(done, true); r.batcher != nil && !(repeats && c.isCutAgain(hasOtherParts)) {
+		r.batcher.addSuccess(c.Success, c.items, repeats, r.compare)
+	}
+	for i, m := range c.Members {
+		if item := c.items[i]; item >= 0 {
+			r.found.hadSuccess[item] = true
+			if !done[i] {
+				r.found.noteRepeated(&m)
+			}
+		}
+	}
+}
+
+// isCutAgain reports whether the members of a batch that runs again form new batches.
+func (c *candidate) isCutAgain(hasOtherParts bool) bool {
+	return c.Resized && (c.Outdated || hasOtherParts || c.HasResults())
+}
+
+// hold keeps a traced success on record while its items run again. It does not if the task has a part in a file that the user knows,
+// because nothing would show what the next attempt has done to that.
+func (r *revision) hold(c *candidate) (held bool) {
+	t, scope := c.decoded, r.run.paths.Scope
+	if !r.run.opts.holdsSuccesses() || t == nil || t.Warning() != "" || c.Continued || c.ConsumedItems() {
+		return false
+	}
+	isShared := func(a deps.Access) bool {
+		return a.IsWritten() && r.earlier.writers.Role(a, scope) == deps.SharedRole && !scope.IsHidden(a.Path)
+	}
+	if slices.ContainsFunc(t.Accesses, isShared) {
+		return false
+	}
+	if c.Stdout = r.progress.stdout.AdoptHeld(c.Stdout); c.Stdout.Size < 0 {
+		return false
+	}
+	c.Held, c.FormerParts = true, r.compare.former.update(c.FormerParts)
+	r.next.carry(c.Success, t)
+	return true
+}
+
+// accept makes a success up to date with the present files.
+func (r *revision) accept(c *candidate) {
+	c.Outdated, c.Accepted = false, r.run.started
+	if c.decoded != nil {
+		r.restamper.Restamp(c.decoded)
+		c.Trace = c.decoded.Encode()
 	}
 }
 
@@ -110,7 +172,7 @@ func (r *revision) findMembers(s *journal.Success) []int {
 	for i, m := range s.Members {
 		item := r.list.find(m.Name, m.Repeat)
 		if item >= 0 && r.progress.states[item] == Pending {
-			r.found.hadSuccess[item] = true
+			r.found.hadSuccess[item] = r.found.hadSuccess[item] || !s.Held
 		} else {
 			item = -1
 		}
@@ -153,6 +215,9 @@ func (r *revision) keep(c *candidate, done []bool) {
 	p.finished++
 	if c.NeedsFallback(c.decoded) {
 		r.found.reusesUntraced = true
+	}
+	if c.decoded == nil || c.decoded.Warning() != "" {
+		r.found.noteUntraced(max(c.Run, c.Accepted))
 	}
 	r.next.outputs.add(c.Outputs...)
 	for _, name := range c.Outputs {

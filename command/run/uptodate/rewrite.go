@@ -40,7 +40,7 @@ func beginRewrite(c *comparer, rec *Recorder, head journal.Header, states []Stat
 	w := &rewrite{run: r, earlier: c.earlier, list: c.list, products: c.fallback.Products, recorder: rec, outputs: rec.outputs,
 		voided: map[uint64]bool{}}
 	w.outputs.counting = map[uint64]bool{}
-	discardsStdout := mode == All || (mode == Resume && c.change.all != "")
+	discardsStdout := mode == All || (mode == Resume && c.change.all != "" && !r.opts.holdsSuccesses())
 	if head.Generation, err = rec.stdout.Open(r.dir, &c.earlier.history, discardsStdout, r.opts.DryRun); err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (w *rewrite) commit() error {
 	return nil
 }
 
-// carry writes a success that still counts, with its products and the sets of its trace t, which may be nil.
+// carry writes a success that still counts or is held, with its products and the sets of its trace t, which may be nil.
 func (w *rewrite) carry(s *journal.Success, t *deps.Trace) {
 	keepsGoneProducts := w.run.opts.Mode == OnlyFailed || s.Unlisted
 	for _, m := range s.Members {
@@ -102,7 +102,11 @@ func (w *rewrite) carry(s *journal.Success, t *deps.Trace) {
 
 func (w *rewrite) carryTrace(s *journal.Success, t *deps.Trace) {
 	traces := w.recorder.traces
-	for _, id := range t.SetIDs() {
+	ids := t.SetIDs()
+	if s.Held {
+		ids = append(ids, s.FormerParts)
+	}
+	for _, id := range ids {
 		files, known := w.earlier.history.Sets[id]
 		if known && traces.markStored(id) {
 			w.put(&journal.StoredSet{ID: id, Files: files})
@@ -111,7 +115,7 @@ func (w *rewrite) carryTrace(s *journal.Success, t *deps.Trace) {
 	if w.earlier.writers.MarkShared(t) {
 		s.Trace = t.Encode()
 	}
-	if !s.Unlisted {
+	if !s.Unlisted && !s.Held {
 		traces.truncations.Add(t, time.Unix(0, s.Run), 0)
 		traces.truncations.Forget() // its own run has reported them
 	}
@@ -175,7 +179,7 @@ func (w *rewrite) neededMembers(s *journal.Success) (needed []journal.Member) {
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
 // that their tasks wrote. Outputs of consumed items are forgotten, so that they never count as leftovers.
 func (w *rewrite) void(s *journal.Success) {
-	v := journal.Success{Void: true, Trace: w.remainingOutputs(s)}
+	v := journal.Success{Void: true, Due: s.Due, Trace: w.remainingOutputs(s)}
 	if !s.ConsumedItems() {
 		versions := w.run.out.outputVersions(s)
 		for i, name := range s.Outputs {
@@ -222,7 +226,7 @@ func (w *rewrite) remainingOutputs(s *journal.Success) []byte {
 	for _, name := range s.Outputs {
 		path := e.paths.OutputPath(name)
 		if s.Void && e.history.IsOnlyListed(path) {
-			files = append(files, deps.Access{Path: e.paths.Resolve(path), Use: deps.Written, Stamp: deps.Stamp{Kind: deps.Unknown}})
+			files = append(files, deps.Written(e.paths.Resolve(path), deps.Stamp{Kind: deps.Unknown}))
 		}
 	}
 	files = slices.DeleteFunc(files, func(a deps.Access) bool {

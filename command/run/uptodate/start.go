@@ -26,7 +26,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	}
 
 	command := compareCommand(r, e)
-	c := newComparer(r, e, list, command.change)
+	c := newComparer(r, e, list, command)
 	p.startsOver = e.opts.Mode == All || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
 	verdict := c.checkTraces()
 

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -17,6 +19,7 @@ type traceStore struct {
 	copies *copies
 
 	stored      map[deps.SetID]bool
+	opened      map[uint64]bool   // hashes of the paths that the stored sets have opened
 	programs    map[string]string // the results of LookPath
 	onNetwork   map[string]bool   // by directory
 	truncations deps.Truncations
@@ -25,7 +28,7 @@ type traceStore struct {
 
 func newTraceStore(r *run, log *journal.Appender, c *copies) *traceStore {
 	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{},
-		onNetwork: map[string]bool{}}
+		onNetwork: map[string]bool{}, opened: map[uint64]bool{}}
 }
 
 // add stores the sets that have come with a trace.
@@ -46,6 +49,11 @@ func (s *traceStore) storeSets(t *deps.Trace, sets deps.Sets) {
 		files, carried := sets[id]
 		if carried && s.markStored(s.storedID(id)) {
 			s.log.Append(&journal.StoredSet{ID: s.storedID(id), Files: s.localAccesses(files)})
+			for _, a := range files {
+				if isOpened(a) {
+					s.opened[xxh3.HashString(a.Path)] = true
+				}
+			}
 		}
 	}
 	for _, l := range t.Listings {
@@ -82,13 +90,13 @@ func (s *traceStore) listingID(l deps.Listing) deps.SetID {
 
 // localTrace returns a task's trace in terms of this machine's files, or nil if nothing is known about them.
 func (s *traceStore) localTrace(t *deps.Trace, outputs []string) *deps.Trace {
-	if !s.run.plan.OnCopies && (t == nil || t.Gap != "") {
+	if !s.run.plan.OnCopies && t.IsEmpty() {
 		return nil
 	}
 	if t == nil {
 		t = &deps.Trace{Gap: "it was not traced"}
 	}
-	local := &deps.Trace{Gap: t.Gap, Accesses: s.localAccesses(t.Accesses)}
+	local := &deps.Trace{Gap: t.Gap, Minor: t.Minor, Accesses: s.localAccesses(t.Accesses)}
 	if s.run.plan.OnCopies {
 		local.Accesses = s.copies.addReturned(local.Accesses, outputs)
 	}
@@ -116,6 +124,9 @@ func (s *traceStore) localAccesses(list []deps.Access) (local []deps.Access) {
 		if s.run.plan.OnCopies {
 			local = append(local, s.copies.submittedAccesses(a)...)
 		} else if s.isVisible(a.Path) {
+			if s.run.plan.Remote && a.Stamp.Mode != 0 { // the task may have had another user
+				a.Stamp.Mode = deps.Disk{}.Take(a.Path, deps.AttributesOnly, deps.Stamp{}).Mode
+			}
 			local = append(local, a)
 		}
 	}
@@ -163,11 +174,11 @@ func (s *traceStore) cutItem(t *deps.Trace, item string) (written, isKnown bool)
 			return false
 		}
 		now := disk.Stamp(a.Path, a.Stamp)
-		hasContent := a.Use&deps.Appended == 0
+		hasContent := a.Use&deps.Appended == 0 || !a.IsWritten()
 		if hasContent && (now.Kind != a.Stamp.Kind || now.Content != a.Stamp.Content) {
 			return false
 		}
-		isScratchFile := a.Use&deps.Temporary != 0 && !slices.Contains(roots, a.Path) // within an item that is a directory
+		isScratchFile := a.IsTemporary() && !slices.Contains(roots, a.Path) // within an item that is a directory
 		if a.IsWritten() && !isScratchFile {
 			written = true
 		}
@@ -182,18 +193,14 @@ func (s *traceStore) isAsListed(l deps.Listing) bool {
 	if s.run.plan.OnCopies {
 		return true
 	}
-	var names []deps.Access
-	for _, name := range s.run.disk().Names(l.Dir) {
-		names = append(names, deps.Access{Path: name})
-	}
-	return s.storedID(deps.NewSetID(names)) == l.Names
+	return s.storedID(deps.NewSetID(s.run.disk().Listing(l.Dir))) == l.Names
 }
 
 // warnOverwritten warns about the files that several tasks have truncated.
 func (s *traceStore) warnOverwritten() {
 	var files examples
 	for _, name := range s.truncations.Overwritten() {
-		if s.run.paths.Scope.Counts(name, 0) {
+		if s.run.paths.Scope.IsWorthWarning(name) {
 			files.add(name)
 		}
 	}

@@ -76,13 +76,13 @@ func (f *fixture) write(name, content string) {
 	if err == nil {
 		f.check(os.Chtimes(name, before.ModTime(), before.ModTime()))
 	}
-	f.written[name] = deps.Written | deps.Truncated
+	f.written[name] = deps.Changed | deps.Truncated
 }
 
 func (f *fixture) append(name, content string) {
 	old, _ := os.ReadFile(name) // it may be new
 	f.check(os.WriteFile(name, append(old, content...), 0o600))
-	f.written[name] = deps.Written | deps.Appended
+	f.written[name] = deps.Changed | deps.Appended
 }
 
 // trace runs a task and returns what a tracer would report, or nil if the fixture is not traced.

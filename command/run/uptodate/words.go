@@ -45,6 +45,7 @@ func findWords(c Command, workDir []string, p *runpath.Paths, isOwn func(string)
 	}
 	for _, path := range c.With {
 		w.roles[p.Clean(path)] = journal.RoleWith
+		w.addRoot(path)
 	}
 	for _, path := range c.Matched {
 		path = p.Clean(path)
@@ -125,15 +126,18 @@ func (w *words) addWord(word string) {
 	w.addFile(w.lookPath(word))
 }
 
-// addRoot makes the file or directory of an absolute word count. If the word has a placeholder or is new, that is the directory above.
+// addRoot makes the file or directory of a word count. If the word has a placeholder or is new, the directory above does too.
 func (w *words) addRoot(word string) {
-	if !filepath.IsAbs(word) {
+	if !runpath.MayLeave(word) {
 		return
 	}
-	if runpath.IsGone(word) {
-		word = filepath.Dir(word[:strings.IndexAny(word+"{", "{*?[")])
+	literal := word[:strings.IndexAny(word+"{", "{*?[")]
+	if literal == word || !runpath.IsGone(word) {
+		w.paths.AddRoot(word)
 	}
-	w.paths.AddRoot(word)
+	if runpath.IsGone(word) {
+		w.paths.AddRoot(filepath.Dir(literal))
+	}
 }
 
 // lookPath returns the program that a word names in PATH, or "".

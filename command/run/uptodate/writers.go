@@ -10,21 +10,48 @@ import (
 func (e *Earlier) indexWriters() {
 	e.writers = &deps.Writers{}
 	e.fallback = untraced.New(&e.history, e.writers, e.paths, e.opts.Command.Args, e.opts.Command.Modules)
-	e.history.VisitSuccesses(e.addWriter)
+	e.fallback.Accept = e.opts.Accept
+	e.visitTasks(nil, func(number int, s *journal.Success) {
+		if !s.Held {
+			e.addWriter(number, s)
+		}
+	})
+	if !e.history.HasHeld {
+		return
+	}
+	e.visitTasks(nil, func(number int, s *journal.Success) {
+		if s.Held {
+			e.writers.AddHeld(number, s.DecodeTrace(), e.committedPaths(s))
+		}
+	})
 }
 
-func (e *Earlier) addWriter(number int, s *journal.Success) {
+// visitTasks visits the list, and then the tasks that this run takes into account.
+func (e *Earlier) visitTasks(name func(string), visit func(number int, s *journal.Success)) {
+	e.history.VisitAll(name, func(number int, s *journal.Success) {
+		if !s.Held || e.opts.holdsSuccesses() {
+			visit(number, s)
+		}
+	})
+}
+
+// committedPaths returns the files that came through {out}, in the form of traces.
+func (e *Earlier) committedPaths(s *journal.Success) []string {
 	committed := make([]string, len(s.Outputs))
 	for i, name := range s.Outputs {
 		committed[i] = e.paths.Resolve(e.paths.OutputPath(name))
 	}
-	t := s.DecodeTrace()
+	return committed
+}
+
+func (e *Earlier) addWriter(number int, s *journal.Success) {
+	t, committed := s.DecodeTrace(), e.committedPaths(s)
 	if !s.Void && !s.Unlisted {
 		e.writers.Add(number, t, committed)
 		return
 	}
 	for _, name := range committed {
-		e.writers.AddFormer(name)
+		e.writers.AddFormer(name, s.Due)
 	}
 	if t == nil {
 		return
@@ -33,11 +60,11 @@ func (e *Earlier) addWriter(number int, s *journal.Success) {
 	var shared []deps.Access
 	for _, a := range t.Accesses {
 		switch {
-		case !s.Void && a.Use&(deps.Opened|deps.Appended|deps.Shared|deps.Temporary) != 0:
+		case !s.Void && (a.Use&(deps.Opened|deps.Appended|deps.Shared) != 0 || a.IsTemporary()):
 			shared = append(shared, a)
 		case !a.IsWritten():
 		case !s.Void, isAsLeft(a), e.history.IsOnlyListed(a.Path):
-			e.writers.AddFormer(a.Path)
+			e.writers.AddFormer(a.Path, s.Due)
 		}
 	}
 	t.Accesses = shared

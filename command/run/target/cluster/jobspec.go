@@ -49,7 +49,7 @@ func (t *Target) RunJobspec(ctx context.Context) error {
 			return err
 		}
 	}
-	p := &pipeline.Pipeline{UI: ui, Client: t.client, Jobs: jobs, Rerun: req.Jobspec.Rerun, Local: true, Builder: t.env.Builder,
+	p := &pipeline.Pipeline{UI: ui, Client: t.client, Jobs: jobs, Rerun: req.Resume.Rerun, Local: true, Builder: t.env.Builder,
 		Status: t.env.Status}
 	if req.Output.DryRun {
 		return t.hintUploads(p.Plan(ctx), jobs)

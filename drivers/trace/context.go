@@ -1,0 +1,54 @@
+package trace
+
+import (
+	"path/filepath"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// context is what stays the same for the requests of a worker.
+type context struct {
+	disk
+	run          *run
+	scope        *deps.Scope
+	kind         Kind
+	searchPath   string   // see Settings.Path
+	aroundCopies []string // on copies, the directories of Settings.Own, which have those
+	openFiles    func() map[string]bool
+}
+
+func newContext(r *run, s Settings) (context, error) {
+	d, err := openDisk(s)
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, searchPath: s.Path}
+	if s.Kind == OnCopies {
+		c.aroundCopies, c.scope.Own = c.scope.Own, nil
+	}
+	return c, err
+}
+
+func newScope(s Settings) *deps.Scope {
+	scope := &deps.Scope{Dir: resolveLinks(s.Dir), Home: resolveLinks(s.Home), Temp: resolveLinks(s.Temp)}
+	switch private := resolveLinks(s.Private); {
+	case s.Kind == OnCopies:
+		scope.Roots = []string{private}
+	case private != "":
+		scope.Own = []string{private}
+	}
+	scope.Roots, scope.Own = append(scope.Roots, resolveAll(s.Roots)...), append(scope.Own, resolveAll(s.Own)...)
+	return scope
+}
+
+// resolveLinks leaves a path as it is if it does not exist here.
+func resolveLinks(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil && path != "" {
+		return resolved
+	}
+	return path
+}
+
+func resolveAll(paths []string) (resolved []string) {
+	for _, path := range paths {
+		resolved = append(resolved, resolveLinks(path))
+	}
+	return resolved
+}

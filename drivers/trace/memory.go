@@ -1,0 +1,173 @@
+package trace
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+const (
+	// maxPatterns bounds the patterns that a worker's memory tells apart, and for how many calls one may go unused. The files of others
+	// become common. Most of those have an item's value in their names only by chance.
+	maxPatterns = 64
+	// maxPatternFiles and maxPatternListings bound what is kept of a pattern. A call that would inherit more has a gap.
+	maxPatternFiles, maxPatternListings = 20_000, 256
+	// maxFilesOfValue bounds the files that are kept of one value, so that a value of all items does not make calls quadratic.
+	maxFilesOfValue = 64
+)
+
+// layers is a growing list of inputs. It is a few sets, each smaller than the one before, so that a call costs only its own paths.
+type layers struct {
+	kept    map[string]deps.Access // the latest of each path
+	pending []deps.Access          // in no set yet
+	sets    []*set
+}
+
+func (l *layers) add(a deps.Access) {
+	if l.kept == nil {
+		l.kept = map[string]deps.Access{}
+	}
+	if old, known := l.kept[a.Path]; !known || a.Use&^old.Use != 0 || !old.Stamp.Equal(a.Stamp) {
+		a.Use |= old.Use
+		l.kept[a.Path], l.pending = a, append(l.pending, a)
+	}
+}
+
+// flush returns sets that have all inputs.
+func (l *layers) flush() []*set {
+	if len(l.pending) == 0 {
+		return l.sets
+	}
+	n := len(l.sets)
+	for ; n > 0 && len(l.sets[n-1].files) <= len(l.pending); n-- {
+		l.pending = append(l.pending, l.sets[n-1].files...)
+	}
+	deps.SortAccesses(l.pending)
+	l.sets, l.pending = append(l.sets[:n], newSet(l.pending)), nil
+	return l.sets
+}
+
+// memory has what a worker has read so far, and may have kept. A call inherits all of that, except for the files with a pattern that it
+// uses itself, and that are named after other items.
+type memory struct {
+	common   layers
+	patterns map[string]*patternFiles
+	// byValue and older have the files that are named after items, by their last value. A value that recurs stays.
+	byValue, older map[string][]namedFile
+	count          int    // of the calls so far
+	calls          []part // of the present request
+}
+
+// patternFiles has what calls have read with one pattern.
+type patternFiles struct {
+	layers
+	listings map[string]*listing
+	lastCall int
+	overflow bool // some are not kept
+}
+
+// namedFile is a path that is named after an item.
+type namedFile struct {
+	deps.Access
+	absolute string
+	match
+}
+
+func newMemory() *memory {
+	return &memory{patterns: map[string]*patternFiles{}, byValue: map[string][]namedFile{}}
+}
+
+// use notes that the present call uses a pattern with its own item.
+func (m *memory) use(pattern string) *patternFiles {
+	f := m.patterns[pattern]
+	if f == nil {
+		f = &patternFiles{}
+		m.patterns[pattern] = f
+	}
+	f.lastCall = m.count
+	return f
+}
+
+func (m *memory) isUsed(pattern string) bool {
+	return m.patterns[pattern] != nil && m.patterns[pattern].lastCall == m.count
+}
+
+// addNamed notes a file of the present call, and remembers it if it is an input.
+func (m *memory) addNamed(file namedFile) {
+	switch f := m.use(file.pattern); {
+	case file.IsWritten():
+		return
+	case len(f.kept) < maxPatternFiles:
+		f.add(file.Access)
+	default:
+		f.overflow = true
+	}
+	m.index(file)
+}
+
+func (m *memory) index(file namedFile) {
+	if len(m.byValue) >= maxCached {
+		m.older, m.byValue = m.byValue, map[string][]namedFile{}
+	}
+	value := file.values[len(file.values)-1]
+	files := slices.DeleteFunc(m.byValue[value], func(f namedFile) bool { return f.Path == file.Path })
+	if len(files) < maxFilesOfValue {
+		m.byValue[value] = append(files, file)
+	}
+}
+
+// addListing remembers a listing of the present call.
+func (m *memory) addListing(pattern, dir string, l *listing) {
+	switch f := m.use(pattern); {
+	case f.listings == nil:
+		f.listings = map[string]*listing{dir: l}
+	case len(f.listings) < maxPatternListings:
+		f.listings[dir] = l
+	default:
+		f.overflow = true
+	}
+}
+
+// recall returns the files that earlier calls have read, and that are named after the values of the present one.
+func (m *memory) recall(values itemValues) (files []namedFile) {
+	for value := range values.all {
+		known := m.byValue[value]
+		if known == nil {
+			known = m.older[value]
+		}
+		for _, f := range known {
+			if !slices.ContainsFunc(f.values, func(v string) bool { return !values.all[v] }) {
+				files = append(files, f)
+			}
+		}
+	}
+	return files
+}
+
+// evict makes the files of rare patterns common. It adds their listings to those that all calls inherit.
+func (m *memory) evict(listings map[string]*listing) {
+	isFull := len(m.patterns) > maxPatterns
+	for pattern, f := range m.patterns {
+		if idle := m.count - f.lastCall; f.overflow || idle == 0 || idle < maxPatterns && !isFull {
+			continue
+		}
+		for _, s := range f.flush() {
+			for _, a := range s.files {
+				m.common.add(a)
+			}
+		}
+		maps.Copy(listings, f.listings)
+		delete(m.patterns, pattern)
+	}
+}
+
+// unused returns the files of the patterns that the present call does not use, in a fixed order.
+func (m *memory) unused() (list []*patternFiles) {
+	for _, pattern := range slices.Sorted(maps.Keys(m.patterns)) {
+		if !m.isUsed(pattern) {
+			list = append(list, m.patterns[pattern])
+		}
+	}
+	return list
+}
