@@ -64,6 +64,8 @@ type Reason struct {
 	Name string       `json:"name,omitempty"` // of that node
 	// Nodes is the number of nodes to which the reason applies, if Node is empty.
 	Nodes int `json:"nodes,omitempty"`
+	// Rerun is the part of What that says why a partition was not reused, if the job had an earlier run.
+	Rerun string `json:"rerun,omitempty"`
 }
 
 // Explanation gives the reasons for the state of a run or partition.

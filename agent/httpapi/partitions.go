@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/server/outputs"
+	"github.com/sheaf-run/agent/server/reuse"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -197,7 +198,12 @@ func (a *API) explain(ctx context.Context, in *struct {
 			return nil, err
 		}
 		if len(reasons) > 0 {
-			out.Reasons = append(out.Reasons, api.Reason{What: "it was not reused from an earlier run: " + strings.Join(reasons, "; ")})
+			why := strings.Join(reasons, "; ")
+			reason := api.Reason{What: "it was not reused from an earlier run: " + why}
+			if why != reuse.NoEarlierRun {
+				reason.Rerun = why
+			}
+			out.Reasons = append(out.Reasons, reason)
 		}
 		if p.Reason != "" {
 			msg := fmt.Sprintf("attempt %d ended: %s", p.Attempt, p.Reason)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -65,9 +66,31 @@ func (m *Missed) add(name string) {
 	m.paths[name] = true
 }
 
+// Paths returns the missed files, and the directories with a final slash.
+func (m *Missed) Paths() []string { return slices.Sorted(maps.Keys(m.paths)) }
+
+// AttachMissed adds files next to the jobspec to the task of a job, and returns those that were new. It leaves out directories, secrets,
+// and what does not fit.
+func (b *Builder) AttachMissed(job *sheaf.Job, names []string) (added []string) {
+	for _, name := range names {
+		isWithheld := enclosing(linkNames(job, &job.Task), name) != "" || b.dir.withholds(name, "*", false)
+		if isWithheld || !isRegular(filepath.Join(b.dir.path, name)) || fileIndex(job.Task.Files, name) >= 0 {
+			continue
+		}
+		before := job.Task.Files
+		attachGlob(&job.Task, b.dir.path, globEscaper.Replace(name), func(string) bool { return false })
+		if len(job.Task.Files) > len(before) && jobspec.CheckLocal(job, nil) == nil { // the files of a reduce count too
+			added = append(added, name)
+		} else {
+			job.Task.Files = before
+		}
+	}
+	return added
+}
+
 // Warning returns the warning about the missed files, or "".
 func (m *Missed) Warning() string {
-	paths := slices.Sorted(maps.Keys(m.paths))
+	paths := m.Paths()
 	if len(paths) == 0 {
 		return ""
 	}

@@ -59,7 +59,7 @@ func (w *Writer) loop(ctx context.Context, interrupt func()) {
 // Submitted makes the run visible to other commands. continuation is the command that would continue it, or "".
 func (w *Writer) Submitted(id sheaf.RunID, counts sheaf.PartitionCounts, continuation string) {
 	w.update(func(info *Info) {
-		info.ID, info.Partitions, info.Continue = id, counts, continuation
+		info.ID, info.Partitions, info.Continue, info.Failures = id, counts, continuation, nil
 		info.Name = string(id[:max(strings.LastIndexByte(string(id), '-'), 0)])
 		info.Submitted = time.Now()
 		info.EarlyStderr = StderrSize(w.path)

@@ -129,7 +129,8 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 				return err
 			}
 		}
-		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder, Status: l.Status}
+		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder, Status: l.Status,
+			StateDir: state.Path}
 		return use(p, state, agent)
 	}
 	err = l.stopUnfinished(ctx, state)
@@ -194,11 +195,7 @@ func (l *Local) stopUnfinished(ctx context.Context, state *statedir.Dir) error {
 // name: at first that of the last job, and at the end the first one that failed, if any.
 func (p *Pipeline) runLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([]sheaf.RunSummary, error) {
 	submit := func(req api.SubmitRequest) (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }
-	if err := p.Submit(ctx, false, submit); err != nil {
-		return nil, err
-	}
-	setLast(p.Runs[len(p.Runs)-1])
-	runs, err := p.Watch(ctx)
+	runs, err := p.runToEnd(ctx, submit, func() { setLast(p.Runs[len(p.Runs)-1]) })
 	if err != nil {
 		return nil, errors.Join(err, p.stopAll(context.WithoutCancel(ctx), p.Runs))
 	}

@@ -43,12 +43,12 @@ func (p *Pipeline) RunAttached(ctx context.Context, conn *connection.Settings, d
 			isolateWorkers(job)
 		}
 	}
-	if err := p.Submit(ctx, false, send); err != nil {
-		return err
-	}
-	runs, err := p.Watch(ctx)
+	runs, err := p.runToEnd(ctx, send, func() {})
 	if err == nil {
 		return p.Finish(ctx, conn, runs, dir)
+	}
+	if len(p.Runs) == 0 { // the submission has failed
+		return err
 	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()

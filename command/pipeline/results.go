@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -67,7 +68,7 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		if !printsLogs {
 			ids = append(ids, string(s.ID))
 		} else if err == nil {
-			err = p.printLogs(ctx, p.Jobs[i], s)
+			err = p.printLogs(ctx, s)
 		}
 		progress.FetchLogGaps(ctx, p.Client, &runs[i])
 	}
@@ -78,7 +79,7 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	if encoded {
 		p.printProblems(runs, dir, printsLogs)
 	} else {
-		p.printOutcomes(conn, runs, dir)
+		p.printOutcomes(ctx, conn, runs, dir)
 	}
 	p.warnLeftFiles(runs)
 	return errors.Join(err, printErr, outcome)
@@ -113,7 +114,7 @@ func (p *Pipeline) printProblems(runs []sheaf.RunSummary, dir string, failures b
 }
 
 // printOutcomes prints a line for each job. A job that needs a failed one names that, instead of its own failure.
-func (p *Pipeline) printOutcomes(conn *connection.Settings, runs []sheaf.RunSummary, dir string) {
+func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) {
 	var failed []string
 	for i, s := range runs {
 		job := p.Jobs[i]
@@ -129,13 +130,35 @@ func (p *Pipeline) printOutcomes(conn *connection.Settings, runs []sheaf.RunSumm
 		if cause >= 0 {
 			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, failed[cause])
 		} else {
-			progress.PrintOutcome(p.UI, p.UI.Stderr, s, runArgs)
+			progress.PrintOutcomeWithReason(p.UI, p.UI.Stderr, s, runArgs, p.explainRerun(ctx, job, s))
 		}
 		p.explainFailure(job, s, dir)
 		if s.Status != sheaf.RunSucceeded {
 			failed = append(failed, job.Name)
 		}
 	}
+}
+
+// explainRerun returns why the first task of a run that was not reused has run again, or "" if that is not known.
+func (p *Pipeline) explainRerun(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) string {
+	if !job.Reuse || p.Rerun {
+		return ""
+	}
+	state := sheaf.PartitionSucceeded
+	if s.Partitions.Succeeded == 0 {
+		state = sheaf.PartitionFailed
+	}
+	ran, _, err := p.Client.Partitions(ctx, string(s.ID), api.Read{Params: url.Values{"state": {state.String()}, "per_page": {"1"}}})
+	if err != nil || len(ran) == 0 {
+		return ""
+	}
+	explanation, _ := p.Client.Explain(ctx, string(s.ID), ran[0].Index) // the outcome is complete without it
+	for _, reason := range explanation.Reasons {
+		if reason.Rerun != "" {
+			return reason.Rerun
+		}
+	}
+	return ""
 }
 
 // warnLeftFiles names the jobs whose tasks have left files that are not kept.
@@ -172,24 +195,21 @@ func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string
 
 // printLogs prints the warnings that follow from the traces of a run. If the run has succeeded, it also prints the stdout of its
 // partitions in order, and the stderr of those that were not reused.
-func (p *Pipeline) printLogs(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) error {
-	succeeded := s.Status == sheaf.RunSucceeded
-	if !succeeded && s.Partitions.Failed == 0 {
-		return nil
+func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
+	defer p.traces[s.ID].print(p.UI)
+	if s.Status != sheaf.RunSucceeded {
+		return nil // the summary has the failure
 	}
 	reused := make([]bool, s.Partitions.Total)
-	traces := traceReport{job: job, missed: p.Builder.NewMissed(job)}
 	f := progress.Follower{Client: p.Client, Run: string(s.ID),
 		Ended: func(e api.Ended) error {
 			if e.Partition < len(reused) {
 				reused[e.Partition] = e.State == sheaf.PartitionReused
 			}
-			traces.add(e)
 			return nil
 		},
 		Output: func(partition int, stderr bool, data []byte) (err error) {
 			switch {
-			case !succeeded:
 			case !stderr:
 				_, err = p.UI.Stdout.Write(data)
 			case partition >= len(reused) || !reused[partition]:
@@ -197,12 +217,7 @@ func (p *Pipeline) printLogs(ctx context.Context, job *sheaf.Job, s sheaf.RunSum
 			}
 			return err
 		}}
-	err := f.Follow(ctx)
-	traces.print(p.UI)
-	if !succeeded {
-		return nil // the summary has the failure
-	}
-	if err != nil {
+	if err := f.Follow(ctx); err != nil {
 		return err
 	}
 	return progress.PrintReduce(ctx, p.UI, p.Client, s)

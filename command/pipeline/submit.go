@@ -28,18 +28,31 @@ type Pipeline struct {
 	Jobs   []*sheaf.Job // in topological order
 	Rerun  bool         // reuse nothing
 	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
-	Local   bool
-	Builder *flagjob.Builder // has loaded the jobs; set only if Local
-	Status  *localrun.Writer // may be nil
+	Local    bool
+	Builder  *flagjob.Builder // has loaded the jobs; set only if Local
+	Status   *localrun.Writer // may be nil
+	StateDir string           // of the command, or ""; only if Local
 
-	Runs []sheaf.RunStub // one for each job, set by Submit
+	Runs   []sheaf.RunStub              // one for each job, set by Submit
+	traces map[sheaf.RunID]*traceReport // only if Local
 }
 
 // Submit creates a run of every job through send. If one is rejected, it deletes the others. All runs are on hold until the last one
 // exists. If hold is set, they are not released.
 func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error)) error {
+	return p.submit(ctx, hold, send, nil)
+}
+
+// submit is Submit for the jobs that have no run among kept.
+func (p *Pipeline) submit(ctx context.Context, hold bool, send func(api.SubmitRequest) (api.SubmitReply, error),
+	kept map[string]sheaf.RunStub) error {
 	var sent []sheaf.RunID
+	p.Runs = nil
 	for _, job := range p.Jobs {
+		if run, found := kept[job.Name]; found {
+			p.Runs = append(p.Runs, run)
+			continue
+		}
 		req := api.SubmitRequest{ID: sheaf.NewRunID(job.Name), Hold: true, Rerun: p.Rerun, Job: p.pin(job)}
 		err := p.checkPlacement(ctx, req.Job)
 		if err == nil {
@@ -60,6 +73,9 @@ func (p *Pipeline) Submit(ctx context.Context, hold bool, send func(api.SubmitRe
 		return nil
 	}
 	for i, run := range slices.Backward(p.Runs) { // nothing starts before its dependents are released
+		if run.Status.Terminal() {
+			continue
+		}
 		released, err := p.Client.Release(ctx, string(run.ID))
 		if err == nil {
 			p.Runs[i] = released

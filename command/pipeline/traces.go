@@ -2,6 +2,7 @@ package pipeline
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/flagjob"
@@ -10,22 +11,31 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// traceReport collects the warnings that follow from the traces of a job's partitions.
+// traceReport has what follows from the traces of a run's partitions.
 type traceReport struct {
 	job    *sheaf.Job
 	missed *flagjob.Missed
 	gap    string // why the first task that ran without a trace has none
 }
 
-func (r *traceReport) add(e api.Ended) {
-	trace, err := deps.Decode(e.Trace)
-	if err != nil { // the partition has no trace
-		return
+// readTraces returns the report of a run that has ended.
+func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) (*traceReport, error) {
+	r := &traceReport{job: job, missed: p.Builder.NewMissed(job)}
+	hasEndedTasks := s.Status == sheaf.RunSucceeded || s.Partitions.Failed > 0
+	if !hasEndedTasks || job.Task.Driver != "exec" || !job.Reuse {
+		return r, nil
 	}
-	if e.State != sheaf.PartitionReused {
-		r.gap = cmp.Or(r.gap, trace.Gap)
+	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add)
+}
+
+func (r *traceReport) add(e api.Ended) error {
+	if trace, err := deps.Decode(e.Trace); err == nil { // otherwise the partition has no trace
+		if e.State != sheaf.PartitionReused {
+			r.gap = cmp.Or(r.gap, trace.Warning())
+		}
+		r.missed.Add(trace, e.State == sheaf.PartitionFailed)
 	}
-	r.missed.Add(trace, e.State == sheaf.PartitionFailed)
+	return nil
 }
 
 func (r *traceReport) print(ui *output.UI) {

@@ -28,6 +28,11 @@ func WarnIfQuiet(ui *output.UI, s sheaf.RunSummary) {
 // PrintOutcome prints how a run ended, with the root cause first. runArgs names the run in suggested commands; it is "" if the run
 // ends with this command, and nothing is suggested then.
 func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string) {
+	PrintOutcomeWithReason(ui, w, s, runArgs, "")
+}
+
+// PrintOutcomeWithReason also says in the first line why tasks have run again, unless reason is "".
+func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs, reason string) {
 	style := output.Green
 	if s.Status != sheaf.RunSucceeded {
 		style = output.Red
@@ -36,7 +41,10 @@ func PrintOutcome(ui *output.UI, w io.Writer, s sheaf.RunSummary, runArgs string
 	if s.Ended != nil {
 		elapsed = " in " + output.Duration(s.Ended.Sub(*cmp.Or(s.Started, &s.Submitted)))
 	}
-	fmt.Fprintf(w, "%s %s%s: %s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions))
+	if reason != "" {
+		reason = " (" + output.Escape(reason) + ")"
+	}
+	fmt.Fprintf(w, "%s %s%s: %s%s\n", s.ID, ui.Color(w, string(s.Status), style), elapsed, output.PartitionCounts(s.Partitions), reason)
 	if s.Error != "" {
 		fmt.Fprintln(w, output.Indent(ui.NameFlags(s.Error), "  "))
 	}

@@ -7,11 +7,12 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 )
 
-// TestFilesNextToTheJobspec: a task gets what its settings name, the run reports what it missed, and the remedies work.
+// TestFilesNextToTheJobspec: a task gets what its settings name and what it has missed. The run reports the rest, and the remedy works.
 func TestFilesNextToTheJobspec(t *testing.T) {
 	t.Parallel()
 	p := newProject(t)
-	files := map[string]string{"c.yml": "words: conf/*.txt\n", "conf/a.txt": "a", ".toolrc": "b", "more/c": "c", "in/1": ""}
+	files := map[string]string{"c.yml": "words: conf/*.txt\n", "conf/a.txt": "a", ".toolrc": "b", "more/c": "c", ".env": "d",
+		"in/1": ""}
 	for name, content := range files {
 		p.write(name, content)
 	}
@@ -20,8 +21,8 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		p.write("p.hcl", `job "a" {
   input "in" { source = "in" }
   shell = <<-EOT
-    echo a >> "$RAN"; x=rc y=re
-    echo "got $(cat $(cut -c8- c.yml) .tool$x mo$y/c 2>/dev/null) $(find `+flag+` in -type f | wc -l)." `+comment+`
+    echo a >> "$RAN"; x=rc y=re z=nv
+    echo "got $(cat $(cut -c8- c.yml) .tool$x mo$y/c .e$z 2>/dev/null) $(find `+flag+` in -type f | wc -l)." `+comment+`
   EOT
 }`)
 		out := p.run("state", 0, "run", "p.hcl")
@@ -32,14 +33,39 @@ func TestFilesNextToTheJobspec(t *testing.T) {
 		}
 		return out
 	}
-	run("", "", "got a 0.", `were not sent: ".toolrc", "more/c"`, "add the comment # .toolrc")
+	run("", "", "got abc 0.", `were not sent: ".env"`, "add the comment # .env")
 	p.ran()
-	p.write("conf/unrelated", "")
-	run("", "", "got a 0.", `were not sent: ".toolrc", "conf/unrelated", "more/c"`)
-	p.wantRan("after an unrelated edit")
-	if out := run("-L", "# .toolrc more/ conf/", "got abc 1."); strings.Contains(out, "warning") {
+	run("", "", "got abc 0.", "1 reused")
+	p.wantRan("with the files that it has missed")
+	p.write("more/c", "C")
+	run("", "", "got abC 0.", "(changed task since")
+	if out := run("-L", "# .env", "got abCd 1."); strings.Contains(out, "warning") {
 		t.Errorf("got\n%s\nwant no missed files", out)
 	}
+}
+
+// TestJobRunsOnceMore: only the job that has missed a file runs again, and those after it. A failure for want of the file does not count.
+func TestJobRunsOnceMore(t *testing.T) {
+	t.Parallel()
+	p := newProject(t)
+	p.write("big.json", "5")
+	p.write("p.hcl", `job "first" {
+  reuse = false
+  shell = "echo first >> \"$RAN\""
+}
+job "fit" {
+  after = ["first"]
+  shell = "m=big; cat $m.js$(echo on) > rates/rate"
+  output "rates" {}
+}
+job "report" {
+  input "rates" { source = "job://fit/rates" }
+  shell = "echo report >> \"$RAN\"; echo rate $(cat rates/rate)"
+}`)
+	if out := p.run("state", 0, "run", "p.hcl"); !strings.Contains(out, "rate 5") || strings.Contains(out, "warning") {
+		t.Errorf("got\n%s\nwant the rate of the file, and no warning", out)
+	}
+	p.wantRan("with a missed file", "first", "report")
 }
 
 // TestMissedFilesOfFailure: a job that fails names what it missed, also files that are too large, but not what .sheafignore lists.

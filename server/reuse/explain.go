@@ -10,6 +10,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// NoEarlierRun is the reason of Explain for the first run of a job.
+const NoEarlierRun = "no earlier run of the job had reuse, or it was deleted"
+
 // Explain returns why a partition of a run with reuse was not reused, as far as the remaining earlier runs show. It returns nothing if that
 // is not known yet.
 func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Nodes, r *state.Run, p int) ([]string, error) {
@@ -21,7 +24,7 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 	}
 	earlier := Earlier(snap, r.Job.Namespace, r.Job.Name, r)
 	if len(earlier) == 0 {
-		return []string{"no earlier run of the job had reuse, or it was deleted"}, nil
+		return []string{NoEarlierRun}, nil
 	}
 	m := newManifests(store, r.Job)
 	d := &differ{last: earlier[0], indexed: m.indexed && r.Job.Split != nil, lines: []Line{{First: p, Last: p}}, unknown: []int{0}}

@@ -51,10 +51,17 @@ func (t *Target) RunJobspec(ctx context.Context) error {
 	}
 	p := &pipeline.Pipeline{UI: ui, Client: t.client, Jobs: jobs, Rerun: req.Resume.Rerun, Local: true, Builder: t.env.Builder,
 		Status: t.env.Status}
+	state := t.openPipelineState()
+	if state != nil {
+		defer state.Close()
+		p.StateDir = state.Path
+	} else if t.temporary != nil {
+		p.StateDir = t.temporary.StateDir()
+	}
 	if req.Output.DryRun {
 		return t.hintUploads(p.Plan(ctx), jobs)
 	}
-	err = t.hintUploads(t.runPipeline(ctx, p), jobs)
+	err = t.hintUploads(t.runPipeline(ctx, p, state), jobs)
 	if t.temporary != nil && ctx.Err() == nil {
 		return errors.Join(err, p.PruneEarlierRuns(ctx, all))
 	}
@@ -123,11 +130,7 @@ func (t *Target) addVariables(jobs []*sheaf.Job, forwarded map[string]string) {
 }
 
 // runPipeline first stops the runs that a killed command has left of the file: their later jobs would undo the work of this one.
-func (t *Target) runPipeline(ctx context.Context, p *pipeline.Pipeline) error {
-	state := t.openPipelineState()
-	if state != nil {
-		defer state.Close()
-	}
+func (t *Target) runPipeline(ctx context.Context, p *pipeline.Pipeline, state *statedir.Dir) error {
 	tracker := orphan.Open(state)
 	tracker.StopEarlier(ctx, t.env, t.namespace())
 	defer t.env.Linger(ctx)()

@@ -28,6 +28,14 @@ func (c *Cluster) KeepResults(jobspec, kind string) {
 	}
 }
 
+// StateDir returns the directory of KeepResults, or "" if there is none.
+func (c *Cluster) StateDir() string {
+	if !c.isKept {
+		return ""
+	}
+	return c.state.Path
+}
+
 // forgetEarlierCommand stops the runs that the data directory has, and makes its transient nodes ineligible. Those are gone, but would
 // get work until their leases end.
 func forgetEarlierCommand(ctx context.Context, client *api.Client) error {
