@@ -66,7 +66,16 @@ var recipes = map[string]string{
 	"Group a large JSONL or Parquet file": `events > events.jsonl; parquet_project
 		example 1; jq .user events.jsonl | sort | uniq -c | printed
 		example 2; ./users.py events.parquet | sort | uniq -c | printed`,
-	"A parameter sweep": `sweep_project; example 1; trained`,
+	"Keep neighbours from repeating work": `each table tests/test_ .py; each table sheet .tex; touch README.md
+		program ../bin/pytest <<< 'test -e README.md; ls -l tests > /dev/null; cat "$2"'
+		program ../bin/pdflatex <<< '[ "$texmf_casefold_search" = 0 ] || ls; cat "$2"'
+		example 1; echo more > README.md; touch notes.txt; table tests/test_-n.py 9
+		example 1; reported '5 of 6 items done'; reported '6 of 6 items done'`,
+	"Convert office documents": `each table docs/ .odt
+		program ../bin/soffice <<< 'mkdir "${1#*file://}/lock"; name=${7##*/}; cp "$7" "$6/${name%.odt}.pdf"'
+		example 1; for f in docs/*.odt; do name=${f#docs/}; cmp "$f" "pdf/${name%.odt}.pdf"; done`,
+	"Change one parameter of a pipeline": `example 1; reported ": 1 reused"; reported ": 1 succeeded (changed task"`,
+	"A parameter sweep":                  `sweep_project; example 1; trained`,
 	// The program holds its memory for a second, because without cgroups the use is sampled.
 	"Tasks whose memory differs tenfold": `sample() { echo $(($2 == 2 ? large_mib : large_mib / 10)) > "$1"; }; each sample samples/ ''
 		program assemble <<< 'echo >> "$SHARED/attempts.$(cat "$1")"; { head -c $(cat "$1")M /dev/zero; sleep 1; } | tail | wc -c'
