@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"net/rpc"
 	"os"
+	"os/signal"
 	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/sheaf-run/agent/internal/fsuser"
 )
@@ -20,6 +22,7 @@ const (
 
 // Main is the main function of the tracer process. It serves the driver on stdin, and returns the exit code. Its tasks die with it.
 func Main() int {
+	signal.Ignore(syscall.SIGCHLD) // otherwise each stop of a tracee runs a handler. wait4 needs no signal
 	s := &service{watchers: map[int]*watcher{}}
 	server := rpc.NewServer()
 	if server.RegisterName(serviceName, s) != nil {
