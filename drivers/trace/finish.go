@@ -82,8 +82,12 @@ func (r *recorder) describe(path string, e *entry) (a deps.Access, counts bool) 
 	return a, true
 }
 
-// isUnique reports whether a temporary file has a name that no other task could use meanwhile, or is in a directory with one.
+// isUnique reports whether a temporary file has a name that no other task could create meanwhile, or is in a directory with one. A lock is
+// created in the same way, but other tasks find it.
 func (r *recorder) isUnique(path string) bool {
+	if r.run.wasMet(path) {
+		return false
+	}
 	for e := r.entries[path]; e != nil && path != "/"; e = r.entries[path] {
 		if e.exclusive && e.use&deps.Removed != 0 {
 			return true

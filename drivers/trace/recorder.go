@@ -119,6 +119,9 @@ func (r *recorder) add(n name, use deps.Use) *entry {
 	} else {
 		e.first = r.stamp(n.path, deps.InputMethod(use))
 	}
+	if e.first.Kind != deps.Absent {
+		r.run.noteFound(n.path)
+	}
 	r.entries[n.path] = e
 	return e
 }

@@ -76,6 +76,9 @@ func (r *recorder) resolveDir(dir string, budget *int) string {
 	}
 	parent, base := filepath.Split(dir)
 	parent = r.resolveDir(parent, budget)
+	if base == ".." { // the path leads on only if this is a directory
+		r.find(name{path: parent}, 0)
+	}
 	path := filepath.Join(parent, base)
 	resolved := path
 	if target := r.readLink(path, 0, budget); target != "" {

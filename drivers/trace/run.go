@@ -25,6 +25,7 @@ type run struct {
 	programs  map[programKey]program
 	snapshots map[string]snapshot
 	created   map[uint64]bool // hashes of the paths that tasks have created
+	met       map[uint64]bool // those of them that a task has found at its first use
 	inputs    map[uint64]bool // hashes of the inputs of earlier tasks that were in no set
 	sets      []*set
 }
@@ -37,7 +38,7 @@ type programKey struct {
 
 func newRun(id string) *run {
 	return &run{id: id, stamps: map[string]deps.Stamp{}, programs: map[programKey]program{}, snapshots: map[string]snapshot{},
-		created: map[uint64]bool{}, inputs: map[uint64]bool{}}
+		created: map[uint64]bool{}, met: map[uint64]bool{}, inputs: map[uint64]bool{}}
 }
 
 func store[K comparable, V any](cache map[K]V, key K, value V) {
@@ -76,6 +77,22 @@ func (r *run) program(path string, stat *unix.Stat_t) program {
 		store(r.programs, key, p)
 	}
 	return p
+}
+
+// noteFound notes that a path existed when a task first used it.
+func (r *run) noteFound(path string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if hash := xxh3.HashString(path); r.created[hash] {
+		r.met[hash] = true
+	}
+}
+
+// wasMet reports whether a task has found a path that another has created.
+func (r *run) wasMet(path string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.met[xxh3.HashString(path)]
 }
 
 func (r *run) noteCreated(path string) {

@@ -144,7 +144,7 @@ func TestAccesses(t *testing.T) {
 		"cat a; test -e no; cat .cache/x /etc/passwd": "probe-absent:no read:a",
 		"cd d; cat ../a x":                            "probe:d read:a read:d/x",
 		"cat k":                                       "probe:l read:d/x read:k",
-		"cat l/../a":                                  "probe:l read:a",
+		"cat l/../a":                                  "probe:d probe:l read:a",
 		"./s":                                         "run:bin/cat2 run:s",
 		"PATH=$PWD/bin:$PATH; cat2 a":                 "find:bin/cat2 read:a",
 		"echo >n; echo >>n; echo >>log; echo >null":                            "append:log probe:null truncate:n",

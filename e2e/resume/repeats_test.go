@@ -39,6 +39,9 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 			stdout: "2\n1\n0\n2\n3\n1\n2\n2\n"},
 		"-accept with outputs": {line: named + `echo mine >c/a.out; rm c/b.out; go -accept; go; cat c/a.out`, stdout: "2\n1\n0\nmine\n"},
 		"-accept after Ctrl-C": {line: named + `echo 2 >conf; stop=c/a go; echo half >c/a.out; go -accept; go`, stdout: "2\n2\n1\n0\n"},
+		"-accept of an edited {out} after Ctrl-C": {line: counted + `command='cat conf >{out}'; echo 1 >conf; go -o out; echo 2 >conf
+			stop=c/a go -o out; echo mine >out/b; go -o out -accept; cat out/b`, stdout: "2\n2\n0\nmine\n"},
+		"a named file was ignored once": {line: named + `go -ignore conf; go; echo 2 >conf; go -ignore conf; go`, stdout: "2\n0\n0\n0\n2\n"},
 		"-accept without a trace": {line: counted + `command='cat {.}.meta >{.}.out'; touch c/{a,b}.meta; go -no-trace
 			touch new.py; echo 2 >c/a.meta; go -accept; go; touch new.py; go`, stdout: "2\n0\n0\n2\n"},
 	})
@@ -53,6 +56,13 @@ func TestRolesOfFiles(t *testing.T) {
 			go; ok=1 go; go`, stdout: "2\n1\n0\n"},
 		"a failed task has written a name of a listing": {line: counted + `command='ls; [ {} = c/a ] || ! touch core'; go; go`,
 			stdout: "2\n1\n"},
+		"a lock that another task has met": {line: `echo 'until [ $1 = c/a ] || [ -e lock ]; do sleep 0.02; done
+			if (set -C; : >lock) 2>/dev/null; then until [ -e ../met ]; do sleep 0.02; done; sleep 0.5; rm lock
+			else touch ../met; fi' >task
+			for i in 1 2; do agent run 'c/?' -j2 -resume -ignore ../met -- sh task {} 2>&1 | grep -o '. to run'; done`,
+			stdout: "2 to run\n0 to run\n"},
+		"a directory before ..": {line: counted + `command='cat $(echo d)/../conf || true'; touch conf; go; mkdir d; go; go; rmdir d; go`,
+			stdout: "2\n2\n0\n2\n"},
 		"a shared file of -with": {line: counted + `command='echo x >>db'; touch db; go -with db; go -with db; echo y >db; go -with db
 			go -with db`, stdout: "2\n0\n2\n0\n"},
 		"a program's own state causes no warning": {line: counted + `command='f=~/; echo {} >$f.last; echo {} >>$f.log'

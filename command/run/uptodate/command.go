@@ -181,13 +181,23 @@ func (c *commandState) findRemovedFiles() {
 		isFile := slices.Contains([]journal.Role{journal.RoleData, journal.RoleProgram, journal.RoleWith, journal.RoleListed}, old.Role)
 		switch {
 		case isStillPart, !isFile, old.Generated:
-		case e.writers.Has(e.paths.Resolve(path)), e.paths.IsIgnored(path):
+		case e.writers.Has(e.paths.Resolve(path)):
+		case e.paths.IsIgnored(path):
+			c.keepIgnored(old)
 		case old.Role == journal.RoleListed && e.fallback.Origins.IsConsumed(path):
 		case runpath.IsGone(path):
 			c.change.add(path, old.Role, "%q is gone", path)
 		case old.Role == journal.RoleWith && !e.paths.IsItem(path):
 			c.change.add(path, old.Role, "%q is no longer in -with", path)
 		}
+	}
+}
+
+// keepIgnored keeps the part of an ignored file as long as that is unchanged, so that it is not new to a run without -ignore.
+func (c *commandState) keepIgnored(old *journal.Part) {
+	files := stamp.Stat([]string{old.Key}, old.Role == journal.RoleWith)
+	if now := (&journal.Part{Key: old.Key, Role: old.Role}); files.Stamp.Visible == old.Stamp.Visible && stampPart(now, old, &files) {
+		c.parts = append(c.parts, now)
 	}
 }
 

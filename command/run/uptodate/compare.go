@@ -90,7 +90,7 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 		}
 	}
 	versions, anyIgnored := p.outputVersions(s), false
-	if c.run.opts.Accept && !s.Held && !slices.ContainsFunc(s.Outputs, p.isOutputGone) {
+	if c.run.opts.Accept && !slices.ContainsFunc(s.Outputs, p.isOutputGone) {
 		s.Written, s.Versions = now, versions // so -prune still knows that they were edited
 		return ""
 	}
