@@ -136,6 +136,12 @@ func TestPackage(t *testing.T) {
 		}
 		i.pytest(t, harness.TempDir(t), nil, nil, args...)
 	})
+	if harness.Long {
+		t.Run("tests of joblib", func(t *testing.T) {
+			t.Parallel()
+			i.pytest(t, harness.TempDir(t), nil, nil, "-p", "joblib_suite", "--noconftest", "--pyargs", "joblib.test.test_parallel")
+		})
+	}
 	i.onTargets(t, harness.Long)
 }
 

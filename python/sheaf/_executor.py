@@ -3,6 +3,7 @@
 import atexit
 import concurrent.futures
 import contextlib
+import functools
 import itertools
 import os
 import pickle
@@ -25,6 +26,7 @@ from ._undone import Copied
 
 P = ParamSpec("P")
 R = TypeVar("R")
+Setup = tuple[Callable[..., Any], tuple[Any, ...]]  # a function that each worker calls first, and its arguments
 
 # A slot gets as many calls as it is expected to finish in this time, which hides the cost of a run. They can no longer be cancelled.
 _GATHER_MS = 250
@@ -49,7 +51,9 @@ class Executor(concurrent.futures.Executor):
     Unlike in a ProcessPoolExecutor, a crash fails only its own future.
     """
 
-    _saved_arrays: SavedArrays | None = None  # a subclass may set it
+    # A subclass may set these.
+    _setup: Setup | None = None
+    _limit: Callable[[], int] | None = None  # returns how many calls may run at a time
 
     def __init__(self, max_workers: int | None = None, **options: Any) -> None:
         if max_workers is not None:
@@ -58,22 +62,26 @@ class Executor(concurrent.futures.Executor):
             options["jobs"] = max_workers
         self._options, self._closed = options, False
         self._lock = threading.RLock()
-        self._pools = [_Pool(options, None, self._saved_arrays)]  # the last one takes calls
+        self._pools = [_Pool(options, None, self._setup, self._limit)]  # the last one takes calls
+        self._max_workers = self._pools[0].slots  # Dask reads it
         weakref.finalize(self, _release, self._pools)
 
     def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R]":
+        return self._submit(fn, args, kwargs, None)
+
+    def _submit(self, fn: Callable[..., R], args: Any, kwargs: Any, saved: SavedArrays | None) -> "Future[R]":
         with self._lock:
             pool = self._pools[-1]
             if not self._closed and pool.is_outdated():
                 pool = self._replace_pool()
-            while (future := pool.submit(fn, *args, **kwargs)) is None:
+            while (future := pool.submit(fn, args, kwargs, saved)) is None:
                 pool = self._replace_pool()
             return future
 
     def _replace_pool(self) -> "_Pool":
         """Starts new workers for the next calls. The present ones finish theirs first."""
         old = self._pools[-1]
-        new = _Pool(self._options, old.thread, self._saved_arrays)
+        new = _Pool(self._options, old.thread, self._setup, self._limit)
         self._pools[:] = [pool for pool in self._pools if pool.thread.is_alive()] + [new]
         old.shutdown(wait=False)
         return new
@@ -112,23 +120,34 @@ def _surroundings() -> object:
     return os.getpid(), os.getcwd(), dict(os.environ), list(sys.path), list(sys.argv)
 
 
+def _pickle_call(survey: Survey, fn: Callable[..., Any], args: Any, kwargs: Any) -> tuple[bytes, _worker.State]:
+    """Returns what Worker.call takes, and the state of the caller that is in it."""
+    keep = isinstance(fn, types.FunctionType) and not fn.__closure__
+    function, arguments = survey.dump_function(fn), survey.dump_item((args, kwargs))
+    state = survey.state()
+    return pickle.dumps((function, keep, arguments, main_classes(), state)), state
+
+
 class _Pool:
     """Workers that have the directory, the environment and the modules of one moment. They begin when the previous pool has ended."""
 
-    def __init__(self, options: dict[str, Any], previous: threading.Thread | None, saved: SavedArrays | None) -> None:
-        self._previous, self._surroundings = previous, _surroundings()
+    def __init__(self, options: dict[str, Any], previous: threading.Thread | None, setup: Setup | None,
+                 limit: Callable[[], int] | None) -> None:
+        self._previous, self._surroundings, self._limit = previous, _surroundings(), limit
         self._specs: dict[str, object] = {}  # of the user's modules; a reload replaces them
         self._module_count = 0
         self.is_outdated()  # notes the modules
         self._session = Session(options)
+        self._generators: dict[int | None, object] = {}
+        self._copied = Copied()
+        self._sharer = Sharer(self._session)
         try:
+            if setup:
+                self._write_setup(*setup)
             self._session.start("calls")
         except BaseException:
             self._session.close()
             raise
-        self._generators: dict[int | None, object] = {}
-        self._copied = Copied()
-        self._sharer = Sharer(self._session, saved)
         self.slots = self._session.slots
         self._numbers = itertools.count()
         # The lock guards the next three fields. It is reentrant, because the garbage collector may call shutdown in any thread.
@@ -143,6 +162,13 @@ class _Pool:
         self.thread.start()
         atexit.register(self.shutdown)
 
+    def _write_setup(self, function: Callable[..., Any], args: tuple[Any, ...]) -> None:
+        try:
+            data = _pickle_call(Survey(self._generators, self._sharer.reduce), function, args, {})[0]
+        except Exception as error:
+            raise unpicklable("initializer= with its initargs=", error) from error
+        self._session.scratch.write("lib/setup", data)
+
     def is_outdated(self) -> bool:
         if len(sys.modules) != self._module_count:  # searching them takes longer than a call
             self._module_count = len(sys.modules)
@@ -150,21 +176,18 @@ class _Pool:
         reloaded = any(getattr(sys.modules.get(name), "__spec__", spec) is not spec for name, spec in self._specs.items())
         return reloaded or self._surroundings != _surroundings()
 
-    def submit(self, fn: Callable[P, R], /, *args: P.args, **kwargs: P.kwargs) -> "Future[R] | None":
+    def submit(self, fn: Callable[..., R], args: Any, kwargs: Any, saved: SavedArrays | None) -> "Future[R] | None":
         """Returns None if the workers may have state that the caller has undone."""
         future: Future[R] = Future()
         function = str(getattr(fn, "__qualname__", type(fn).__qualname__))
         name = f"{function}({', '.join([*map(short, args), *(f'{key}={short(value)}' for key, value in kwargs.items())])})"
         data = b""
         try:
-            keep = isinstance(fn, types.FunctionType) and not fn.__closure__
-            survey = Survey(self._generators, self._sharer.reduce)
-            pickled_function = survey.dump_function(fn)
-            pickled_arguments = survey.dump_item((args, kwargs))
-            state = survey.state()
+            survey = Survey(self._generators, functools.partial(self._sharer.reduce, saved=saved))
+            pickled, state = _pickle_call(survey, fn, args, kwargs)
             if not self._closed and not self._copied.add(survey, state):
                 return None
-            data = pickle.dumps((pickled_function, keep, pickled_arguments, main_classes(), state))
+            data = pickled
         except Exception as error:
             future.set_exception(unpicklable(name, error))
         with self._lock:
@@ -235,7 +258,8 @@ class _Pool:
 
     def _dispatch(self) -> None:
         """Gathers calls into a run on the free slots."""
-        free = self._session.slots - sum(min(request.slots, len(request.calls)) for request in self._requests.values())
+        slots = min(self._session.slots, self._limit()) if self._limit else self._session.slots
+        free = slots - sum(min(request.slots, len(request.calls)) for request in self._requests.values())
         calls: list[_Call] = []
         room = float(free)  # in slots
         while room > 0:

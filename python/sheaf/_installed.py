@@ -1,6 +1,7 @@
 """Tells installed code from the user's."""
 
 import os
+import sys
 
 
 def is_installed(path: str) -> bool:
@@ -8,3 +9,10 @@ def is_installed(path: str) -> bool:
     parts = os.path.abspath(path).split(os.sep)
     standard = os.path.dirname(os.__file__)
     return "site-packages" in parts or "dist-packages" in parts or path.startswith(standard) or not os.path.exists(path or ".")
+
+
+def is_of_interpreter(entry: str) -> bool:
+    """Reports whether an entry of sys.path is a directory of Python itself that is not its library, as there are on Windows."""
+    own = sys.prefix, sys.base_prefix, os.path.join(sys.base_prefix, "DLLs")
+    path = os.path.normcase(os.path.abspath(entry))
+    return path in map(os.path.normcase, own) and path != os.path.normcase(os.getcwd())

@@ -6,6 +6,7 @@ import mmap
 import os
 import sys
 import tempfile
+import weakref
 from typing import TYPE_CHECKING, Any
 
 from ._show import warn
@@ -15,7 +16,7 @@ if TYPE_CHECKING:
 
 _WRITABLE_MODES = "r+", "w+"
 # A smaller array is sent in less time than a file takes. joblib has the same limit.
-_MAX_SENT_BYTES = 1 << 20
+MAX_SENT_BYTES = 1 << 20
 
 
 def mapping(value: Any) -> Any:
@@ -39,8 +40,8 @@ def _has_its_file(root: Any) -> bool:
         return True
 
 
-def _by_file(array: Any, root: Any) -> Any:
-    """Returns the reduction of a view of a numpy.memmap to its place in the file."""
+def _by_file(kind: type, path: str, mode: str, shape: Any, dtype: Any, offset: int, strides: Any) -> Any:
+    """Returns the reduction of an array to its place in a file."""
     def remap(kind: Any, path: str, mode: Any, shape: Any, dtype: Any, offset: int, strides: Any) -> Any:  # it travels by value
         import numpy
         whole = numpy.memmap(path, "u1", mode)
@@ -48,58 +49,95 @@ def _by_file(array: Any, root: Any) -> Any:
         getattr(view, "__dict__", {}).update(vars(whole), offset=offset)
         return view
 
+    return remap, (kind, path, mode, shape, dtype, offset, strides)
+
+
+def _by_own_file(array: Any, root: Any) -> Any:
+    """Returns the reduction of a view of a numpy.memmap."""
     offset = root.offset + array.ctypes.data - root.ctypes.data
     mode = "r+" if array.flags.writeable else "r"
-    return remap, (type(array), os.fspath(root.filename), mode, array.shape, array.dtype, offset, array.strides)
+    return _by_file(type(array), os.fspath(root.filename), mode, array.shape, array.dtype, offset, array.strides)
+
+
+def _remove(path: str, owner: int) -> None:
+    if os.getpid() == owner:  # a forked child has the object too
+        with contextlib.suppress(FileNotFoundError):  # its session has ended
+            os.remove(path)
+
+
+class _SavedArray:
+    """A file with the bytes of an array. It lasts as long as this object."""
+
+    def __init__(self, array: Any, directory: str, mode: str) -> None:
+        fd, path = tempfile.mkstemp(".array", "sheaf-", directory)
+        weakref.finalize(self, _remove, path, os.getpid())
+        is_fortran = array.flags.f_contiguous and not array.flags.c_contiguous
+        with open(fd, "wb") as file:
+            (array.T if is_fortran else array).tofile(file)
+        self.path, kind = path, sys.modules["numpy"].memmap
+        self.reduction = _by_file(kind, path, mode, array.shape, array.dtype, 0, array.strides if is_fortran else None)
 
 
 class SavedArrays:
-    """Read-only copies of large arrays, in files. Each array is saved once, so it must not change until `clear`."""
+    """Copies of large arrays, in files. Each array is saved once, so it must not change until `clear`.
 
-    def __init__(self) -> None:
-        self._copies: dict[tuple[int, str], tuple[Any, Any]] = {}  # by ID and directory: the array, which keeps its ID, and its copy
+    A file lasts until its array is gone or `clear` is called, and until the caller drops what `take_used` has returned.
+    """
 
-    def get(self, array: Any, directory: str) -> Any:
-        """Returns the copy of an array, or None if it is not worth one."""
-        numpy = sys.modules.get("numpy")
-        if not numpy or type(array) is not numpy.ndarray or array.nbytes <= _MAX_SENT_BYTES or array.dtype.hasobject:
+    def __init__(self, max_sent_bytes: int | None = None, mode: str | None = None, folder: Any = None) -> None:
+        self._max_sent_bytes, self._mode, self._folder = max_sent_bytes, mode, folder
+        self._copies: dict[tuple[int, str], tuple[object, _SavedArray]] = {}  # by ID and directory, with a weak reference to the array
+        self._used: list[_SavedArray] = []
+
+    def reduce(self, array: Any, session: "Session") -> Any:
+        """Returns the reduction of an array to its copy, or None if it gets none."""
+        numpy, limit = sys.modules.get("numpy"), self._max_sent_bytes
+        if limit is None or self._mode is None or not session.in_place:
             return None
-        key = id(array), directory
-        if key not in self._copies:
-            fd, path = tempfile.mkstemp(".npy", dir=directory)
-            with open(fd, "wb") as file:
-                numpy.save(file, array)
-            os.chmod(path, 0o444)  # the directory decides who may read it
-            self._copies[key] = array, numpy.load(path, mmap_mode="r")
-        return self._copies[key][1]
+        if not numpy or type(array) is not numpy.ndarray or array.nbytes <= limit or array.dtype.hasobject:
+            return None
+        key, copies = (id(array), session.scratch.root), self._copies
+        if key not in copies:
+            copy = _SavedArray(array, self._directory(session), self._mode)
+            if not session.local:
+                os.chmod(copy.path, 0o444)  # for the agent's user; the directory decides who may read it
+            copies[key] = weakref.ref(array, lambda _: copies.pop(key, None)), copy
+        self._used.append(copies[key][1])
+        return self._used[-1].reduction
+
+    def _directory(self, session: "Session") -> str:
+        if self._folder is None or not session.local:  # other machines may not see the folder
+            return session.scratch.root
+        os.makedirs(self._folder, exist_ok=True)
+        return os.path.abspath(os.fsdecode(self._folder))
+
+    def take_used(self) -> list[_SavedArray]:
+        """Returns the copies that `reduce` has referred to since the last call."""
+        used, self._used = self._used, []
+        return used
 
     def clear(self) -> None:
-        while self._copies:
-            _, (_, copy) = self._copies.popitem()
-            with contextlib.suppress(FileNotFoundError):  # its session has ended
-                os.remove(copy.filename)
+        self._copies.clear()
 
 
 class Sharer:
     """Decides for the arrays of a session's calls whether they travel by their files."""
 
-    def __init__(self, session: "Session", saved: SavedArrays | None = None) -> None:
+    def __init__(self, session: "Session") -> None:
         self._session = session
-        self._saved = saved if session.in_place else None
         self.written: set[str] = set()  # the files that calls may write
 
-    def reduce(self, value: Any) -> Any:
+    def reduce(self, value: Any, saved: SavedArrays | None = None) -> Any:
         """Returns a reduction, or None for anything that is pickled as usual."""
         root = mapping(value)
         if root is None:
-            copy = self._saved.get(value, self._session.scratch.root) if self._saved else None
-            return None if copy is None else _by_file(copy, copy)
+            return saved.reduce(value, self._session) if saved else None
         has_file = type(value).__name__ in ("ndarray", "memmap", "recarray") and _has_its_file(root)
         if not value.flags.writeable:
-            return _by_file(value, root) if has_file and self._session.sees(root.filename) else None
+            return _by_own_file(value, root) if has_file and self._session.sees(root.filename) else None
         if has_file and self._session.local:  # machines would overwrite each other's pages, even on a shared file system
             self.written.add(os.fspath(root.filename))
-            return _by_file(value, root)
+            return _by_own_file(value, root)
         warn(f"workers get a copy of the numpy.memmap of {root.filename or 'a file without a name'}, so what they write to it is lost\n"
              'return the values; if they only read it, open it with mode="r"')
         return None

@@ -3,6 +3,7 @@
 import contextlib
 import glob
 import json
+import multiprocessing
 import os
 import shutil
 import subprocess
@@ -14,7 +15,7 @@ from typing import Any
 import cloudpickle
 
 from . import _worker
-from ._installed import is_installed
+from ._installed import is_installed, is_of_interpreter
 
 _PREFIX = ".sheaf-python-"
 # An unlocked directory that is younger may be about to be locked.
@@ -65,9 +66,11 @@ class Scratch:
         if self._in_place:
             path = [os.path.abspath(entry) for entry in sys.path]
         else:
-            path = [os.path.relpath(entry or ".") for entry in sys.path if not is_installed(entry)]
+            path = [os.path.relpath(entry or ".").replace(os.sep, "/") for entry in sys.path
+                    if not is_installed(entry) and not is_of_interpreter(entry)]
         task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
         task.update(argv=sys.argv, local=self._local, in_place=self._in_place)
+        task["authkey"] = multiprocessing.current_process().authkey.hex() if self._local else ""  # only there the directory is private
         self.write("lib/task.json", json.dumps(task).encode())
 
     def add_worker(self) -> str:

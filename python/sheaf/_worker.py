@@ -246,6 +246,9 @@ def pickler() -> Any:
                     return (create, args, vars(obj), *rest[1:])
             elif issubclass(kind, enum.Enum) and type(obj._value_) not in PLAIN and obj._name_ in kind._member_map_:
                 return operator.getitem, (kind, obj._name_)  # its value may have changed
+            elif kind.__module__.startswith("pathlib") and kind.__name__ in ("WindowsPath", "PosixPath"):
+                if kind.__name__ == "WindowsPath" or self.main_classes is not None:  # neither exists on the other system
+                    return sys.modules["pathlib"].Path, (obj.as_posix(),)
             elif kind is functools.cached_property:  # without its lock
                 return kind, (obj.func,), {"attrname": obj.attrname}
             elif kind is functools.partialmethod:  # since Python 3.14, __new__ needs the function
@@ -311,7 +314,12 @@ class Worker:
             calls.watch_variables(self.looked_up)
         sys.path[:1] = [os.path.abspath(entry) for entry in self.task["path"]]
         sys.argv[:] = self.task["argv"]
+        if self.task["authkey"]:  # for the proxies of the caller's managers
+            importlib.import_module("multiprocessing").current_process().authkey = bytes.fromhex(self.task["authkey"])
         if self.task["kind"] == "calls":
+            if os.path.exists(setup := os.path.join(self.lib, "setup")):
+                with open(setup, "rb") as file:
+                    self.call(pickle.load(file))
             return self.call
         if self.task["kind"] == "urls" and self.task["resume"]:
             with open(os.path.join(self.lib, "finished"), "rb") as file:

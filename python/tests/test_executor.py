@@ -1,10 +1,13 @@
 """One suite for sheaf.Executor and the standard library's."""
 
 import concurrent.futures as futures
+import json
 import operator
 import os
+import pathlib
 import pickle
 import subprocess
+import sys
 import threading
 import time
 
@@ -12,6 +15,7 @@ import pytest
 
 import sheaf
 from conftest import run_script, wait_until, write
+from sheaf._scratch import Scratch
 
 
 @pytest.fixture(params=[futures.ProcessPoolExecutor, sheaf.Executor], ids=["standard", "sheaf"])
@@ -108,3 +112,33 @@ def test_crash_fails_only_its_future(on):
 def test_workers_stay_warm():
     with sheaf.Executor(1) as pool:
         assert len({pool.submit(os.getpid).result() for _ in range(3)}) == 1
+
+
+def test_size_and_proxies_are_as_with_the_standard_library():
+    assert run_script("""
+        import multiprocessing, sheaf
+        if __name__ == "__main__":
+            with sheaf.Executor(3) as pool, multiprocessing.Manager() as manager:
+                progress = manager.Queue()
+                pool.submit(progress.put, "done").result()
+                print(pool._max_workers, progress.get())
+        """) == "3 done\n"
+
+
+def test_path_of_windows_arrives_as_a_path():
+    path = pathlib.PureWindowsPath("data\\a.txt")
+    path.__class__ = pathlib.WindowsPath  # only Windows creates them
+    with sheaf.Executor(1) as pool:
+        assert pool.submit(lambda path: path, path).result() == pathlib.Path("data/a.txt")
+
+
+def test_directories_of_the_interpreter_do_not_travel(monkeypatch, work):
+    for name in "python/DLLs", "own":
+        (work / name).mkdir(parents=True)
+    monkeypatch.setattr(sys, "base_prefix", str(work / "python"))
+    monkeypatch.setattr(sys, "path", [str(work / name) for name in ("own", "python", "python/DLLs")])
+    scratch = Scratch(local=False, shared=False)
+    scratch.write_task()
+    task = json.loads(pathlib.Path(scratch.path("lib/task.json")).read_text())
+    scratch.remove()
+    assert task["path"] == ["own"]

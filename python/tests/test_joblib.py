@@ -75,3 +75,56 @@ def test_workers_end_with_the_backend():
             time.sleep(0.05)
         print(len(pids) <= 2, time.monotonic() < deadline)
         """) == "True True\n"
+
+
+def test_options_of_parallel():
+    assert run_script("""
+        import os, joblib, numpy, sheaf.joblib
+        from joblib import Parallel, delayed
+        def double(array):
+            array *= 2
+            return float(array[0]), os.path.dirname(getattr(array, "filename", "")).endswith("folder")
+        with joblib.parallel_backend("sheaf", n_jobs=2, initializer=os.chdir, initargs=["/"], idle_worker_timeout=5):
+            print(*Parallel()([delayed(os.getcwd)()]))
+            print(*Parallel(max_nbytes=None)([delayed(double)(numpy.ones(200_000))]))
+            print(*Parallel(max_nbytes=10, mmap_mode="c", temp_folder="folder")([delayed(double)(numpy.ones(5))]), os.listdir("folder"))
+        try:
+            sheaf.joblib.Backend().configure(2, None, maxtasksperchild=1)
+        except TypeError as error:
+            print("maxtasksperchild" in str(error))
+        """) == "/\n(2.0, False)\n(2.0, True) []\nTrue\n"
+
+
+def test_arrays_keep_their_dtype_and_belong_to_their_calls():
+    assert run_script("""
+        import time, weakref, joblib, numpy, sheaf.joblib
+        from joblib import Parallel, delayed
+        from numpy.core._rational_tests import rational
+        seen, alive = [], 0
+        def load(i):
+            global alive
+            seen.append(weakref.ref(array := numpy.full(140_000, float(i))))
+            alive = max(alive, sum(ref() is not None for ref in seen))
+            return array
+        with joblib.parallel_backend("sheaf", n_jobs=2):
+            large = numpy.zeros(600_000, rational), numpy.arange(400_000.0).reshape(2, -1).T
+            print(*Parallel()(delayed(lambda a: (a.dtype.name, a[1].tolist() if a.ndim > 1 else 0))(a) for a in large))
+            means = Parallel(batch_size=1)(delayed(numpy.mean)(load(i)) for i in range(30))
+            print(means == list(range(30)), alive < 15)
+
+            def outer():  # another Parallel ends while a call of this one waits
+                yield from (delayed(time.sleep)(0.3) for _ in range(2))
+                yield delayed(numpy.sum)(large[1])
+                Parallel()([delayed(abs)(1)])
+            print(Parallel(pre_dispatch="all", batch_size=1)(outer())[-1] == large[1].sum())
+        """) == "('rational', 0) ('float64', [1.0, 200001.0])\nTrue True\nTrue\n"
+
+
+def test_workers_last_whatever_n_jobs_is():
+    assert run_script("""
+        import os, time, joblib, sheaf.joblib
+        def pids(n_jobs):
+            return set(joblib.Parallel(n_jobs, batch_size=1)(joblib.delayed(lambda: time.sleep(0.1) or os.getpid())() for _ in range(6)))
+        with joblib.parallel_backend("sheaf"):
+            print(len(pids(2)) <= 2, len(pids(2) | pids(3) | pids(2) | pids(3)) <= 3)
+        """) == "True True\n"
