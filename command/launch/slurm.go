@@ -28,6 +28,9 @@ type Slurm struct {
 
 	mu    sync.Mutex
 	token string // the one that was last written to its file
+
+	versionOnce sync.Once
+	hasOOMFlag  bool
 }
 
 // writeFiles writes the files that a job reads when it begins to run, which may be days after its submission.
@@ -71,6 +74,23 @@ export SLURM_JOB_END_TIME="${SLURM_JOB_END_TIME:-$(end_time)}"
 exec ` + output.ShellJoin(words) + " -launch " + launch + "\n"
 }
 
+// slurmVersion matches the year and the month in the output of squeue --version.
+var slurmVersion = regexp.MustCompile(`(?m)^slurm\S* (\d\d\.\d\d)\b`)
+
+// oomArgs returns the option that keeps a site's OOMKillStep from ending a client when one of its tasks runs out of memory. Versions before
+// 24.11 reject it.
+func (s *Slurm) oomArgs(ctx context.Context) []string {
+	s.versionOnce.Do(func() {
+		out, _ := runProgram(ctx, "", controlEnv(), "squeue", "--version") // then the site's setting applies
+		match := slurmVersion.FindStringSubmatch(out)
+		s.hasOOMFlag = match != nil && match[1] >= "24.11"
+	})
+	if !s.hasOOMFlag {
+		return nil
+	}
+	return []string{"--oom-kill-step=0"}
+}
+
 // jobID matches the output of sbatch --parsable. Wrappers of sites print further lines.
 var jobID = regexp.MustCompile(`(?m)^(\d+)(;.*)?$`)
 
@@ -79,7 +99,7 @@ func (s *Slurm) Start(ctx context.Context) (string, error) {
 	if err := s.writeFiles(ctx); err != nil {
 		return "", err
 	}
-	out, err := runProgram(ctx, s.script(`"$SLURM_JOB_ID"`), sbatchEnv(), "sbatch", s.sbatchArgs()...)
+	out, err := runProgram(ctx, s.script(`"$SLURM_JOB_ID"`), sbatchEnv(), "sbatch", slices.Concat(s.oomArgs(ctx), s.sbatchArgs())...)
 	if err != nil {
 		return "", slurmError("sbatch", err)
 	}
@@ -163,8 +183,11 @@ func (s *Slurm) describe(j job) Launch {
 			message += fmt.Sprintf(", and there is no log: the compute nodes must share %s", dir)
 		}
 		return Launch{id, Failed, message}
+	case "RUNNING", "CONFIGURING", "COMPLETING", "SIGNALING", "STAGE_OUT", "RESIZING", "SUSPENDED", "STOPPED",
+		"REVOKED": // another cluster of the federation has started it
+		return Launch{Name: id, State: Running}
 	}
-	return Launch{Name: id, State: Running} // also REVOKED: another cluster of the federation has started it
+	return Launch{id, Queued, fmt.Sprintf("Slurm reports %s (%s)", state, reason)} // such as RESV_DEL_HOLD
 }
 
 // Cancel implements Launcher. With SLURM_CLUSTERS, an unrelated job on another cluster may have the same ID.

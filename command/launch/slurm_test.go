@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -44,6 +45,7 @@ func TestStatesOfJobs(t *testing.T) {
 		{"1", "PENDING", "short", "AccountNotAllowed"}:             Rejected,
 		{"1", "PENDING", "long,short", "DependencyNeverSatisfied"}: Rejected,
 		{"1", "PENDING", "short", "Priority"}:                      Queued,
+		{"1", "RESV_DEL_HOLD", "short", "ReservationDeleted"}:      Queued,
 		{"1", "REVOKED", "short", "None"}:                          Running,
 	} {
 		s := &Slurm{Dir: t.TempDir()}
@@ -64,6 +66,18 @@ func fakeProgram(t *testing.T, name, script string) (calls func() []string) {
 	return func() []string {
 		data, _ := os.ReadFile(filepath.Join(dir, "calls")) // it is missing before the first
 		return strings.Split(strings.TrimSpace(string(data)), "\n")
+	}
+}
+
+func TestOOMKillStepIsTurnedOff(t *testing.T) {
+	for version, want := range map[string]bool{"slurm 24.05.8": false, "slurm-wlm 24.11.5": true, "slurm 25.05.0": true, "": false} {
+		fakeProgram(t, "squeue", "echo "+version)
+		calls := fakeProgram(t, "sbatch", "echo 7")
+		s := &Slurm{Dir: t.TempDir()}
+		s.Token = func(context.Context) (string, error) { return "token", nil }
+		if _, err := s.Start(t.Context()); err != nil || strings.Contains(calls()[0], "--oom-kill-step=0") != want {
+			t.Errorf("%q: got %q and %v, want the option: %t", version, calls(), err, want)
+		}
 	}
 }
 

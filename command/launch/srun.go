@@ -105,7 +105,8 @@ func (s *Srun) Start(ctx context.Context) (string, error) {
 	options := []string{"--nodes=1", "--ntasks=1", "--ntasks-per-node=1", fmt.Sprint("--relative=", node),
 		fmt.Sprint("--cpus-per-task=", s.Allocation.CPUs[node]), "--cpu-bind=none", "--mpi=none", "--export=ALL", "--input=none",
 		"--job-name=" + s.Slurm.Group}
-	cmd := exec.CommandContext(life, "srun", slices.Concat(options, gpus, []string{"/bin/bash", "-c", s.Slurm.script(name)})...)
+	cmd := exec.CommandContext(life, "srun", slices.Concat(options, gpus, s.Slurm.oomArgs(ctx),
+		[]string{"/bin/bash", "-c", s.Slurm.script(name)})...)
 	cmd.Env = srunEnv()
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.WaitDelay = stepTimeout
