@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -148,7 +149,7 @@ func (a *API) earlierAttemptReasons(ctx context.Context, snap *state.Snapshot, r
 		if t.ExitCode != nil {
 			msg = fmt.Sprintf("attempt %d %s with exit code %d", t.Attempt, t.Outcome, *t.ExitCode)
 		}
-		list = append(list, api.Reason{What: state.AppendCause(msg, state.CauseLine(t.Stderr)), Node: node, Name: name})
+		list = append(list, api.Reason{What: state.AppendCause(msg, errorline.Find(t.Stderr)), Node: node, Name: name})
 	}
 	if len(keptAttempts) > 0 {
 		slices.Reverse(keptAttempts)

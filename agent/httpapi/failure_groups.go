@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -41,7 +42,7 @@ func (a *API) failureGroups(ctx context.Context, r *state.Run) ([]sheaf.ErrorGro
 		} else if err := a.addInputs(ctx, r, &g); err != nil {
 			return nil, err
 		}
-		g.Cause = state.CauseLine(g.Example)
+		g.Cause = errorline.Find(g.Example)
 		groups = append(groups, g)
 	}
 	return groups, nil

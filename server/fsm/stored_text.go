@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
 )
@@ -41,5 +42,5 @@ func (s *step) causeLine(stderr string) string {
 	if s.Level() < level.Recovery {
 		return state.LastLine(stderr)
 	}
-	return state.CauseLine(stderr)
+	return errorline.Find(stderr)
 }

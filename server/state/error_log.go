@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -59,7 +60,7 @@ func (l *ErrorLog) groupKey(e ErrorItem, byCause bool) (key string, mixed bool) 
 	key = e.Kind.String() + " " + strconv.Itoa(int(e.ExitCode)) + " "
 	if byCause {
 		prefix := key + generalize(e.Message) + causeMark
-		key = prefix + ">" + generalize(CauseLine(e.Stderr))
+		key = prefix + ">" + generalize(errorline.Find(e.Stderr))
 		if l.groupIndex(key) < 0 && l.countPrefix(prefix) >= maxCauses {
 			key, mixed = prefix+otherCauses, true
 		}
@@ -174,9 +175,9 @@ func (e *ErrorEntry) generalText() (message, stderr string) {
 	case e.mixed():
 		return "other causes", ""
 	case e.Kind == sheaf.FailExit: // the exit code is part of the key
-		return e.Group.Message, generalize(CauseLine(e.Group.Example))
+		return e.Group.Message, generalize(errorline.Find(e.Group.Example))
 	}
-	return generalize(e.Group.Message), generalize(CauseLine(e.Group.Example))
+	return generalize(e.Group.Message), generalize(errorline.Find(e.Group.Example))
 }
 
 // Text returns the message and the stderr of a failed partition, as far as they are on record. It does not return the names and numbers of

@@ -3,60 +3,12 @@ package state
 import (
 	"strings"
 	"unicode"
+
+	"github.com/sheaf-run/agent/internal/errorline"
 )
 
-// The functions in this file decide how failures are grouped and quoted in the replicated state. Changing their results
+// The functions in this file decide how failures are grouped in the replicated state. Changing their results
 // needs a new level.
-
-// CauseLine returns the line of stderr that explains why a program failed. That is usually the last one, but many runtimes follow their
-// error with a stack trace or a fixed trailer, such as R's "Execution halted".
-func CauseLine(stderr string) string {
-	lines := strings.FieldsFunc(stderr, func(c rune) bool { return c == '\n' || c == '\r' })
-	last := ""
-	for i := len(lines) - 1; i >= 0; i-- {
-		line := strings.TrimSpace(lines[i])
-		if last == "" {
-			last = line
-		}
-		if startsFatalError(line) && line != last && isTrailer(lines[i+1:]) {
-			if strings.HasSuffix(line, ":") { // the message is on the next line
-				return line + " " + strings.TrimSpace(lines[i+1])
-			}
-			return line
-		}
-		if startsFatalError(line) {
-			break
-		}
-	}
-	return last
-}
-
-// startsFatalError reports whether a line starts like the fatal errors of common runtimes.
-func startsFatalError(line string) bool {
-	word, _, _ := strings.Cut(line, " ")
-	word = strings.TrimSuffix(word, ":")
-	return strings.HasSuffix(word, "Error") || strings.HasSuffix(word, "Exception") || word == "panic" ||
-		strings.HasPrefix(line, "fatal error:") || strings.HasPrefix(line, "Caused by:") ||
-		word == "thread" && strings.Contains(line, " panicked at ")
-}
-
-// isTrailer reports whether the lines after an error end like a runtime's stack trace or exit message. Otherwise the program continued
-// after that error, and its last line is the cause.
-func isTrailer(lines []string) bool {
-	for i := len(lines) - 1; i >= 0; i-- {
-		line := strings.TrimRightFunc(lines[i], unicode.IsSpace)
-		if line == "" {
-			continue
-		}
-		for _, prefix := range []string{" ", "\t", "Execution halted", "Node.js v", "note: run with", "exit status "} {
-			if strings.HasPrefix(line, prefix) {
-				return true
-			}
-		}
-		return false
-	}
-	return false
-}
 
 // generalize removes the parts of a line that differ between partitions with the same cause of failure: a path or a file name
 // becomes *, and a number that is not an error code becomes #. It is idempotent.
@@ -127,7 +79,7 @@ func isFileName(word string) bool {
 	}
 	dot := strings.LastIndexByte(word, '.')
 	extension := word[dot+1:]
-	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) && !startsFatalError(word)
+	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) && !errorline.StartsFatalError(word)
 }
 
 // maskNumbers replaces each sequence of digits by #.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -22,7 +23,7 @@ func TestCauseLine(t *testing.T) {
 			"thread 'main' panicked at a.rs:2:5: boom"},
 		{"TimeoutError: retrying\nconnected\nno space left on device\n", "no space left on device"},
 	} {
-		if got := CauseLine(c.stderr); got != c.want {
+		if got := errorline.Find(c.stderr); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.stderr, got, c.want)
 		}
 	}
@@ -79,8 +80,8 @@ func FuzzCause(f *testing.F) {
 	f.Add("open(a.1b): x.y1.z 3.5e7 v1.2rc3\n")
 	f.Add("HTTP/1.1 404, status 5.1 code 0x1f error 2 a.b12345678\n")
 	f.Fuzz(func(t *testing.T, stderr string) {
-		general := generalize(CauseLine(stderr))
-		if second := generalize(CauseLine(general)); second != general {
+		general := generalize(errorline.Find(stderr))
+		if second := generalize(errorline.Find(general)); second != general {
 			t.Errorf("%q: got %q the second time, want %q", stderr, second, general)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,7 +24,7 @@ func (r *Run) FailureSummary(c sheaf.PartitionCounts, quote bool) string {
 	}
 	prefix, line := "", LastLine(e.Group.Example)
 	if p := e.Group.ExamplePartition; p != nil {
-		prefix, line = fmt.Sprintf("partition %d: ", *p), CauseLine(e.Group.Example)
+		prefix, line = fmt.Sprintf("partition %d: ", *p), errorline.Find(e.Group.Example)
 	} else if len(e.Group.Partitions) > 0 {
 		prefix = fmt.Sprintf("partition %d: ", e.Group.Partitions[0].First)
 	}
