@@ -21,7 +21,7 @@ func (a *API) listNodes(ctx context.Context, in *struct {
 	}
 	describe := a.Server.DescribeNodes(snap)
 	return troubledList[*state.Node, sheaf.Node]{
-		rows: snap.Nodes(), describe: describe,
+		rows: snap.Nodes(), describe: func(n *state.Node) sheaf.Node { return visibleNode(ctx, snap, describe(n)) },
 		key: func(n *state.Node) string { return string(n.ID) },
 		troubled: func(row *state.Node) bool {
 			n := describe(row)

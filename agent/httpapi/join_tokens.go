@@ -31,7 +31,7 @@ func (a *API) listJoinTokens(ctx context.Context, in *struct {
 	tokens := func(yield func(sheaf.JoinToken) bool) {
 		for x := range snap.JoinTokens() {
 			token := x.Public()
-			token.Nodes = nodes[x.ID]
+			token.Nodes, token.Namespaces = nodes[x.ID], visibleNamespaces(ctx, snap, token.Namespaces)
 			if !yield(token) {
 				return
 			}

@@ -52,7 +52,7 @@ func (a *API) getNode(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	return &Body[sheaf.Node]{headers, a.Server.DescribeNodes(snap)(n)}, nil
+	return &Body[sheaf.Node]{headers, visibleNode(ctx, snap, a.Server.DescribeNodes(snap)(n))}, nil
 }
 
 func (a *API) drainProgress(ctx context.Context, in *struct {
@@ -68,6 +68,7 @@ func (a *API) drainProgress(ctx context.Context, in *struct {
 		return nil, err
 	}
 	p, err := a.Server.DrainProgress(n.ID)
+	p.Node = visibleNode(ctx, a.Server.Snapshot(), p.Node)
 	return &Body[sheaf.DrainProgress]{headers, p}, err
 }
 
@@ -102,6 +103,7 @@ func (a *API) drainNode(ctx context.Context, in *struct {
 		return nil, err
 	}
 	p, err := a.Server.DrainProgress(n.ID)
+	p.Node = visibleNode(ctx, a.Server.Snapshot(), p.Node)
 	return &Body[sheaf.DrainProgress]{Body: p}, err
 }
 
@@ -116,7 +118,8 @@ func (a *API) setEligibility(ctx context.Context, in *struct {
 	if _, err := a.Server.SetEligible(ctx, n.ID, in.Body.Eligible); err != nil {
 		return nil, err
 	}
-	return &Body[sheaf.Node]{Body: a.Server.Snapshot().Node(n.ID).Node}, nil
+	snap := a.Server.Snapshot()
+	return &Body[sheaf.Node]{Body: visibleNode(ctx, snap, snap.Node(n.ID).Node)}, nil
 }
 
 func (a *API) purgeNode(ctx context.Context, in *struct {
@@ -130,5 +133,5 @@ func (a *API) purgeNode(ctx context.Context, in *struct {
 	if _, err := a.Server.Purge(ctx, n.ID, in.Force); err != nil {
 		return nil, err
 	}
-	return &Body[sheaf.Node]{Body: n.Node}, nil
+	return &Body[sheaf.Node]{Body: visibleNode(ctx, a.Server.Snapshot(), n.Node)}, nil
 }

@@ -22,6 +22,9 @@ func (a *API) listPools(ctx context.Context, _ *struct{}) (*Body[[]sheaf.PoolSta
 		return nil, err
 	}
 	pools, err := a.Server.Pools(readableNamespaces(ctx))
+	for i, p := range pools {
+		pools[i] = visiblePool(ctx, a.Server.Snapshot(), p)
+	}
 	return &Body[[]sheaf.PoolStatus]{Body: pools}, err
 }
 
@@ -30,7 +33,7 @@ func (a *API) getPool(ctx context.Context, in *PoolParams) (*Body[sheaf.PoolStat
 		return nil, err
 	}
 	pool, err := a.Server.Pool(in.Pool, readableNamespaces(ctx))
-	return &Body[sheaf.PoolStatus]{Body: pool}, err
+	return &Body[sheaf.PoolStatus]{Body: visiblePool(ctx, a.Server.Snapshot(), pool)}, err
 }
 
 func (a *API) putPool(ctx context.Context, in *struct {

@@ -86,7 +86,7 @@ func (d *Drainer) WaitReasons(n *state.Node, running int) (waits []string) {
 	defer d.mu.Unlock()
 	for _, m := range d.moves {
 		if m.from == n.ID {
-			waits = append(waits, fmt.Sprintf("node %s is copying outputs of run %s", m.to, m.fetch.Outputs.Run))
+			waits = append(waits, fmt.Sprintf("node %s is copying outputs", m.to))
 		}
 	}
 	if problem := d.problems[n.ID]; problem != "" {
