@@ -76,6 +76,9 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	t.Node, t.Pool = reply.Node, reply.Pool
 	cc.Name, cc.Region, cc.Transient, cc.Discovery, cc.Joined = reply.Name, token.Region, t, t, nil
 	cc.Allocation, t.SharedSignal = fingerprint.SlurmAllocation(os.Getenv), os.Getenv("SLURM_JOB_ID") != ""
+	if cc.Allocation.Cores == 0 && reply.Cores > 0 { // other schedulers grant what the template has, and may not enforce it
+		cc.Allocation.Cores, cc.Allocation.Memory = reply.Cores, reply.Memory+cc.Reserve.Memory
+	}
 	t.Supervised = os.Getenv("INVOCATION_ID") != "" && pipe == nil // systemd sets it
 	margin := allocationMargin
 	if opts.InPlace {

@@ -57,6 +57,9 @@ type Reply struct {
 	Node sheaf.NodeID `json:"node,omitempty"`
 	Name string       `json:"name,omitempty"`
 	Pool string       `json:"pool,omitempty"`
+	// Cores and Memory are those of the pool's template, if there is one.
+	Cores  int        `json:"cores,omitempty"`
+	Memory sheaf.Size `json:"memory,omitempty"`
 
 	Error  string `json:"error,omitempty"`
 	Hint   string `json:"hint,omitempty"`

@@ -103,7 +103,11 @@ func (t *term) admit(ctx context.Context, conn *wire.WatchedConn, hello *tunnel.
 	default:
 		return nil, sheaf.Unavailable.Errorf("this server does not support connections for %.32q", hello.Purpose)
 	}
-	err = tunnel.Write(conn, tunnel.Reply{Node: hello.Node(), Name: peer.Identity.Name, Pool: token.Pool})
+	reply := tunnel.Reply{Node: hello.Node(), Name: peer.Identity.Name, Pool: token.Pool}
+	if pool := t.Snapshot().Pool(token.Pool); pool != nil {
+		reply.Cores, reply.Memory = pool.Node.Cores, pool.Node.Memory
+	}
+	err = tunnel.Write(conn, reply)
 	return func() { t.track(conn, token.ID, use) }, err
 }
 
