@@ -17,6 +17,7 @@ type Ended struct {
 	Attempt    uint32               `json:"attempt"`                     // the last attempt's number
 	ExitCode   int                  `json:"exit_code"`                   // -1 if there is none
 	Failure    string               `json:"failure,omitempty"`           // a [sheaf.FailureKind], such as "exit", "timeout" or "memory"
+	Host       string               `json:"host,omitempty"`              // on which it failed, if several nodes have its driver
 	Reason     string               `json:"reason,omitempty"`            // the failure for people; only with logs
 	Started    time.Time            `json:"started,omitzero"`            // when that attempt began
 	DurationMs int64                `json:"duration_ms,omitempty"`       // its wall time
@@ -41,6 +42,9 @@ type EndedLine struct {
 type EndedOptions struct {
 	Logs bool         // include the logs, or their beginnings
 	Skip sheaf.Ranges // partitions that the caller has seen before
+	// AwaitAgent, if set, is called when the stream has broken. It may wait until the agent is reachable, and reports whether it did.
+	// That time does not count against the limit.
+	AwaitAgent func(context.Context) (waited bool)
 }
 
 const (
@@ -62,7 +66,7 @@ func (c *Client) Ended(ctx context.Context, run string, o EndedOptions, each fun
 			seen.add(i)
 		}
 	}
-	for lastLine := time.Now(); ; {
+	for brokenSince := (time.Time{}); ; {
 		q := url.Values{"logs": {strconv.FormatBool(o.Logs)}}
 		if skip := seen.ranges(maxSkipRanges); len(skip) > 0 {
 			q.Set("skip", skip.String())
@@ -78,7 +82,7 @@ func (c *Client) Ended(ctx context.Context, run string, o EndedOptions, each fun
 					return eachErr
 				}
 			}
-			done, lastLine = line.Done, time.Now()
+			done, brokenSince = line.Done, time.Time{}
 			return nil
 		})
 		_, rejected := errors.AsType[*sheaf.Error](err)
@@ -89,7 +93,9 @@ func (c *Client) Ended(ctx context.Context, run string, o EndedOptions, each fun
 			return nil
 		case rejected && sheaf.ClassOf(err) != sheaf.Unavailable:
 			return err
-		case time.Since(lastLine) > endedRetryTimeout:
+		case o.AwaitAgent != nil && o.AwaitAgent(ctx), brokenSince.IsZero():
+			brokenSince = time.Now()
+		case time.Since(brokenSince) > endedRetryTimeout:
 			return sheaf.Unavailable.Errorf("the stream of the partitions of %s broke off", run).WithCause(err)
 		}
 		select {

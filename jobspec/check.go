@@ -161,7 +161,7 @@ func (c *checker) template(path, s string) {
 		if name == workdir.Reference && (!c.hasWorkspace || strings.HasPrefix(path, "reduce.")) {
 			c.fail(path, "${"+name+"} needs a task with a workspace", "", "use $PWD in a shell")
 		}
-		return "", sheaf.IsReference(name) || name == workdir.Reference
+		return "", sheaf.IsReference(name) || name == workdir.Reference || name == workdir.SlotReference
 	})
 	if err != nil {
 		c.errs = append(c.errs, withField(path, err))

@@ -93,7 +93,8 @@ func (d *decoder) interpolation(path string, e hclsyntax.Expression, t *template
 		return d.template(path, e, t)
 	}
 	name, dotted := dottedName(ref.Traversal)
-	known, ok := append([]string{"node.attr.…"}, sheaf.References...), sheaf.IsReference(name) || name == workdir.Reference
+	known := append([]string{"node.attr.…"}, sheaf.References...)
+	ok = sheaf.IsReference(name) || name == workdir.Reference || name == workdir.SlotReference
 	if row, isRow := rowReference(ref.Traversal); isRow {
 		name, dotted, ok = row, true, true
 	} else if strings.HasPrefix(name, "item.") {

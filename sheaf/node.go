@@ -1,6 +1,9 @@
 package sheaf
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // NodeStatus is the state of a client, as the servers see it.
 type NodeStatus string
@@ -39,6 +42,17 @@ type Node struct {
 	Load float64 `json:"load,omitempty"`
 	// Bottleneck is the resource that causes most of the load: cpu, memory, disk, pids or a kind of device.
 	Bottleneck string `json:"bottleneck,omitempty"`
+}
+
+// HostAttribute is the attribute of a node that was started through SSH. It has the host as the user has named it.
+const HostAttribute = "login.host"
+
+// Host returns the name by which people know the machine of a node. The name of a transient node says nothing about that.
+func (n *Node) Host() string {
+	if n.Transient == nil {
+		return n.Name
+	}
+	return cmp.Or(n.Attributes[HostAttribute], n.Attributes["hostname"], n.Name)
 }
 
 // NodeTransient describes a client that joined with a token and expects to disappear. It stores no results.

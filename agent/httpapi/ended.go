@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
@@ -173,6 +174,9 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 	for k, i := range batch {
 		p := snap.Partition(run, i)
 		list[k] = describeEnded(p)
+		if n := snap.Node(p.Node); p.State == sheaf.PartitionFailed && n != nil && hasSeveralHosts(snap, run) {
+			list[k].Host = n.Host()
+		}
 		if w.logs && p.Node != "" {
 			producerRun, index := producer(run, p)
 			refs = append(refs, outputs.RecordRef{Node: p.Node, Run: producerRun, Partition: index, Attempt: p.Attempt, Tag: k,
@@ -197,6 +201,19 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 		}
 	}
 	return w.write(api.EndedLine{Partitions: list[written:]})
+}
+
+// hasSeveralHosts reports whether more than one node has or had the driver of a run.
+func hasSeveralHosts(snap *state.Snapshot, run *state.Run) bool {
+	found := 0
+	for n := range snap.Nodes() {
+		if slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == run.Job.Task.Driver }) {
+			if found++; found > 1 {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // readLogs adds the logs to the partitions in list, and calls complete for each. It returns errCutLog after a partition with

@@ -54,6 +54,8 @@ func failureCause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) 
 		return sheaf.FailDisk, fmt.Sprintf("killed: over its disk limit of %v (raise resources.disk)", l.Disk)
 	case e.Stop == StopStdout:
 		return sheaf.FailDisk, "killed: its stdout cannot be kept: " + e.stdoutErr
+	case x.NotStarted && x.BadProgram && e.Run.SameProgram:
+		return sheaf.FailPrepare, x.Error
 	case x.NotStarted:
 		return sheaf.FailDriver, "could not be started: " + cmp.Or(x.Error, "the driver gives no reason")
 	case exitedCleanly && x.OutOfMemory:

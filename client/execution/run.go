@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -9,23 +10,25 @@ import (
 
 // Spec is the core's description of a run.
 type Spec struct {
-	ID         sheaf.RunID
-	Generation uint32
-	Driver     string
-	Need       Need          // of one partition, without its shard's bytes
-	Weight     int           // its share of the node relative to other runs; at least 1
-	Timeout    time.Duration // of one attempt; 0 is none
-	Shards     bool          // each partition has a shard, fetched before it begins
-	Remote     bool          // its shards have files from elsewhere, which are fetched whole
-	Local      bool          // its shards are staged from this machine's disks alone
-	Stages     bool          // has inputs or outputs, whose directories are created before and collected or removed after
-	Workspace  bool          // an execution keeps its slot until it is collected, so that the next one can use its workspace
-	WorkerKey  string        // equal for runs that may use each other's workers; "" if it has none
-	Checkpoint bool          // its tasks save checkpoints, also when they are killed: their run may be retried
-	Limits     sheaf.Resources
-	DeviceRule sheaf.DeviceRule
-	OnExit     []int // exit codes that the job's on_exit names
-	Ignore     []int // exit codes of OnExit that the servers count as succeeded
+	ID          sheaf.RunID
+	Generation  uint32
+	Driver      string
+	Need        Need          // of one partition, without its shard's bytes
+	Weight      int           // its share of the node relative to other runs; at least 1
+	Timeout     time.Duration // of one attempt; 0 is none
+	Shards      bool          // each partition has a shard, fetched before it begins
+	Remote      bool          // its shards have files from elsewhere, which are fetched whole
+	Local       bool          // its shards are staged from this machine's disks alone
+	Stages      bool          // has inputs or outputs, whose directories are created before and collected or removed after
+	Workspace   bool          // an execution keeps its slot until it is collected, so that the next one can use its workspace
+	WorkerKey   string        // equal for runs that may use each other's workers; "" if it has none
+	Checkpoint  bool          // its tasks save checkpoints, also when they are killed: their run may be retried
+	Slots       bool          // its tasks get the number of their slot
+	SameProgram bool          // all its tasks start one program, and other nodes may have it
+	Limits      sheaf.Resources
+	DeviceRule  sheaf.DeviceRule
+	OnExit      []int // exit codes that the job's on_exit names
+	Ignore      []int // exit codes of OnExit that the servers count as succeeded
 }
 
 // gate tracks whether the driver is ready for the partitions of a run.
@@ -95,6 +98,21 @@ func (r *Run) waiting() int { return r.queue.count + len(r.window) }
 func (r *Run) add(e *Execution) {
 	r.live[key(e.Partition, e.Attempt)] = e
 	r.liveByPartition[e.Partition]++
+}
+
+// TakeSlot gives e the lowest number from 1 that no other running execution has, and returns it. It returns 0 unless the run has Slots.
+func (r *Run) TakeSlot(e *Execution) int {
+	if !r.Slots {
+		return 0
+	}
+	taken := make([]bool, len(r.live)+2)
+	for _, other := range r.live {
+		if other != e && other.holdsCompute && other.slot < len(taken) {
+			taken[other.slot] = true
+		}
+	}
+	e.slot = 1 + slices.Index(taken[1:], false)
+	return e.slot
 }
 
 // remove removes e from live.

@@ -136,7 +136,10 @@ func (e *Executor) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) e
 	e.recovery.saveForNextProcess()
 	e.loop.Wait()
 	stopServices()
-	return errors.Join(err, services.Wait())
+	if serviceErr := services.Wait(); !errors.Is(err, serviceErr) { // a writer also ends the loop with its error
+		return errors.Join(err, serviceErr)
+	}
+	return err
 }
 
 // serve is the loop: it handles inputs, and then carries out the effects that the core has derived from them.

@@ -11,8 +11,10 @@ import (
 	"github.com/sheaf-run/agent/client/executor/driverpool"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -163,6 +165,8 @@ func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 		Workspace:  job.Task.Workspace != nil,
 		Checkpoint: job.Task.Checkpoint,
 	}
+	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
+	s.SameProgram = job.Meta[launcher.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
 	s.Stages = hasFiles || s.Checkpoint
 	s.Shards = job.Split != nil || (job.Splits() && len(job.Inputs) > 0)

@@ -74,7 +74,9 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	if x.Kind == wire.Kind_KIND_REDUCE {
 		index = 0 // the only one
 	}
-	start.ConfigJson, start.Env = d.task.Expand(index, visibleAttempt(x), x.ID, executionItem(x))
+	item := executionItem(x)
+	item.Slot = x.Run.TakeSlot(x)
+	start.ConfigJson, start.Env = d.task.Expand(index, visibleAttempt(x), x.ID, item)
 	start.Env = d.secrets.set.Env(start.Env)
 	if space := findSpace(x); space != nil {
 		mountSpace(start, d, space)

@@ -12,6 +12,8 @@ import (
 type Item struct {
 	// WorkDir is the working directory in a workspace, as the task sees it. "" stands for ".".
 	WorkDir string
+	// Slot is the number of the task among those that run on this node.
+	Slot int
 
 	path  string
 	name  string // a path that ends in its name; on the host, the root of an input has another

@@ -145,7 +145,7 @@ func (t *Task) Expand(partition, attempt uint32, id string, item Item) (config [
 
 func (t *Task) values(partition, attempt uint32, id string, item Item) values {
 	v := values{index: strconv.FormatUint(uint64(partition), 10), execution: id, attempt: strconv.FormatUint(uint64(attempt), 10),
-		workDir: cmp.Or(item.WorkDir, ".")}
+		workDir: cmp.Or(item.WorkDir, "."), slot: item.Slot}
 	if t.items {
 		v.number, v.item = strconv.FormatUint(uint64(partition)+1, 10), item
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/modifier"
@@ -14,6 +15,7 @@ import (
 // values are the values of run-time references in one execution.
 type values struct {
 	index, execution, attempt, workDir string
+	slot                               int
 
 	number  string // of the partition, from 1
 	item    Item   // the first of the partition
@@ -45,6 +47,7 @@ const (
 	refExecution
 	refAttempt
 	refWorkDir
+	refSlot
 	refNumber
 	refPath
 	refName
@@ -58,10 +61,11 @@ const (
 )
 
 var references = map[string]reference{
-	"partition.index": refIndex,
-	"execution.id":    refExecution,
-	"attempt":         refAttempt,
-	workdir.Reference: refWorkDir,
+	"partition.index":     refIndex,
+	"execution.id":        refExecution,
+	"attempt":             refAttempt,
+	workdir.Reference:     refWorkDir,
+	workdir.SlotReference: refSlot,
 }
 
 var itemReferences = map[string]reference{
@@ -254,6 +258,8 @@ func (v *values) get(p part) string {
 		return v.attempt
 	case refWorkDir:
 		return v.workDir
+	case refSlot:
+		return strconv.Itoa(v.slot)
 	case refNumber:
 		return v.number
 	case refPath:

@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/tunnel"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -103,7 +104,7 @@ func (c *Connector) startClient(conn *Connection, host, name string, node Node, 
 	if err != nil {
 		return err
 	}
-	config := cmp.Or(node.Config, personalConfig(facts.path))
+	config := cmp.Or(node.Config, personalConfig(host, facts.path))
 	words = append(words, config, "-launch", name, "-server-timeout", silenceTimeout.String())
 	words = append(words, node.Args...)
 	reply, err := conn.request(strings.NewReader(output.ShellJoin(words) + "\n"))
@@ -135,17 +136,17 @@ func (c *Connector) startCommand(host string, facts hostFacts) (words []string, 
 }
 
 // personalConfig returns the configuration of a client on a machine of the caller, whose disk is full of unrelated files.
-func personalConfig(path string) string {
+func personalConfig(host, path string) string {
 	return fmt.Sprintf(`log_level = "error"
 client {
-  attributes = { %q = %s }
+  attributes = { %q = %s, %q = %s }
   https "*" { private = true }
   gc {
     disk_usage  = 100
     inode_usage = 100
   }
 }
-`, PathAttribute, quoteHCL(path))
+`, sheaf.HostAttribute, quoteHCL(host), PathAttribute, quoteHCL(path))
 }
 
 func startConnection(cmd *exec.Cmd) (_ *Connection, err error) {

@@ -1468,6 +1468,7 @@ type Exited struct {
 	// Unless it is empty, the execution was killed because tracing would have changed its result, for this reason. Without an error, it
 	// may start again untraced.
 	TraceAbort    string `protobuf:"bytes,14,opt,name=trace_abort,json=traceAbort,proto3" json:"trace_abort,omitempty"`
+	BadProgram    bool   `protobuf:"varint,15,opt,name=bad_program,json=badProgram,proto3" json:"bad_program,omitempty"` // with not_started: this node lacks the program or cannot execute it, whatever its arguments are
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1598,6 +1599,13 @@ func (x *Exited) GetTraceAbort() string {
 		return x.TraceAbort
 	}
 	return ""
+}
+
+func (x *Exited) GetBadProgram() bool {
+	if x != nil {
+		return x.BadProgram
+	}
+	return false
 }
 
 type Event struct {
@@ -2078,7 +2086,7 @@ const file_driver_proto_rawDesc = "" +
 	"\x03Log\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06stderr\x18\x02 \x01(\bR\x06stderr\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"\xb8\x03\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"\xd9\x03\n" +
 	"\x06Exited\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x1b\n" +
 	"\texit_code\x18\x02 \x01(\x05R\bexitCode\x12\x16\n" +
@@ -2098,7 +2106,9 @@ const file_driver_proto_rawDesc = "" +
 	"left_files\x18\f \x01(\bR\tleftFiles\x12\x14\n" +
 	"\x05trace\x18\r \x01(\fR\x05trace\x12\x1f\n" +
 	"\vtrace_abort\x18\x0e \x01(\tR\n" +
-	"traceAbort\"\xd5\x01\n" +
+	"traceAbort\x12\x1f\n" +
+	"\vbad_program\x18\x0f \x01(\bR\n" +
+	"badProgram\"\xd5\x01\n" +
 	"\x05Event\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x18.sheaf.driver.v1.StartedH\x00R\astarted\x12(\n" +
 	"\x03log\x18\x02 \x01(\v2\x14.sheaf.driver.v1.LogH\x00R\x03log\x121\n" +

@@ -66,6 +66,7 @@ func (t *slot) execute(e *execution) bool {
 	reusable := true
 	if err != nil {
 		x.NotStarted, x.Error = true, err.Error()
+		_, x.BadProgram = errors.AsType[programError](err)
 	} else {
 		startTime = c.startTime
 		t.follow(e, c, x)
@@ -266,7 +267,7 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 		}
 	}
 	if err != nil && shell != nil { // the caller's variables are never shown
-		return fmt.Errorf("command %q is not in PATH", cfg.Command)
+		return programErrorf("command %q is not in PATH", cfg.Command)
 	}
 	if err != nil {
 		return err

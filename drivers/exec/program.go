@@ -39,7 +39,7 @@ func lookPath(command, dir, path string) (string, error) {
 	if isExecutable(dir + "/" + command) {
 		return "./" + command, nil
 	}
-	return "", fmt.Errorf("command %q is not in PATH (%s)", command, path)
+	return "", programErrorf("command %q is not in PATH (%s)", command, path)
 }
 
 // lookPathInPlace finds the program as a shell in dir does.
@@ -53,7 +53,7 @@ func lookPathInPlace(command, dir, path string) (string, error) {
 			return candidate, nil
 		}
 	}
-	return "", fmt.Errorf("command %q is not in PATH (%s)", command, path)
+	return "", programErrorf("command %q is not in PATH (%s)", command, path)
 }
 
 func isExecutable(path string) bool {
@@ -83,6 +83,22 @@ func isText(program, dir string) bool {
 	return !bytes.ContainsFunc(readHeader(program, dir), func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\n\v\f\r\x1b", r) })
 }
 
+// programError says that this node lacks a program or cannot execute it.
+type programError struct{ error }
+
+func programErrorf(format string, args ...any) error {
+	return programError{fmt.Errorf(format, args...)}
+}
+
+// isNoexec reports whether a program, which may be relative to dir, is on a file system that forbids execution.
+func isNoexec(program, dir string) bool {
+	if !filepath.IsAbs(program) {
+		program = filepath.Join(dir, program)
+	}
+	var st unix.Statfs_t
+	return unix.Statfs(program, &st) == nil && st.Flags&unix.ST_NOEXEC != 0
+}
+
 // startError explains why a program did not start.
 func startError(command, program, dir string, privateTmp bool, err error) error {
 	switch {
@@ -103,13 +119,16 @@ func startError(command, program, dir string, privateTmp bool, err error) error 
 				"command %q has Windows line endings, so that its interpreter %q does not exist: save it with Unix line endings",
 				command, strings.TrimSpace(interpreter)+"\r")
 		case isScript:
-			return fmt.Errorf("command %q needs the interpreter %q, which does not exist here", command, strings.TrimSpace(interpreter))
+			return programErrorf("command %q needs the interpreter %q, which does not exist here", command, strings.TrimSpace(interpreter))
 		}
-		return fmt.Errorf("command %q does not exist, or its interpreter doesn't", command)
+		return programErrorf("command %q does not exist, or its interpreter doesn't", command)
+	case errors.Is(err, syscall.EACCES) && isNoexec(program, dir):
+		return programErrorf("command %q cannot be executed here, because its file system is mounted noexec: "+
+			"if that holds the files of tasks, set TMPDIR on this host to another directory; or name its interpreter before it", command)
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("command %q is not an executable file: %w", command, err)
+		return programErrorf("command %q is not an executable file: %w", command, err)
 	case errors.Is(err, syscall.ENOEXEC):
-		return fmt.Errorf("command %q is neither a program for this machine nor a script: %w", command, err)
+		return programErrorf("command %q is neither a program for this machine nor a script: %w", command, err)
 	case errors.Is(err, syscall.E2BIG):
 		return fmt.Errorf(
 			"start command %q: args and env are longer than this machine passes to a program: "+

@@ -12,6 +12,10 @@ const DefaultPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bi
 // have loaded code that the user may have edited since.
 const InvocationMeta = "sheaf.invocation"
 
+// SameProgramMeta is a key of a job's meta. It says that all tasks start the same program, and that several nodes may run them. A node that
+// cannot execute the program then fails to prepare the run, which costs no partition an attempt.
+const SameProgramMeta = "sheaf.same-program"
+
 // FeedPrefix begins the InvocationMeta of the runs of a feed, which are meant to share their workers. Without it, clients of 0.3.0
 // warn about that.
 const FeedPrefix = "feed-"

@@ -4,6 +4,8 @@ package workdir
 const (
 	// Reference is the run-time reference to the absolute path of the working directory. Only tasks with a workspace have it.
 	Reference = "execution.dir"
+	// SlotReference is the run-time reference to a number from 1 that no other running task of the run has on the node.
+	SlotReference = "execution.slot"
 	// Name is a directory in the absolute path of every workspace, on a node and in a container.
 	Name = "sheaf-work"
 	// Mount is the root of the workspace in a container.
