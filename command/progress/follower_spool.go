@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (f *Follower) unspool(partition int) {
 // spoolOrRepeat spools the long logs of a partition. If their node is lost before that, the partition runs again, and e is replaced by
 // the new attempt. Other errors are ignored, because the logs can still be read from the node when they are printed.
 func (f *Follower) spoolOrRepeat(ctx context.Context, e *api.Ended) error {
-	lastRunning := time.Now()
+	var retrier Retrier
 	for f.Spool != nil && e.More {
 		err := f.spool(ctx, *e)
 		_, isLocal := errors.AsType[*fs.PathError](err)
@@ -80,12 +81,10 @@ func (f *Follower) spoolOrRepeat(ctx context.Context, e *api.Ended) error {
 		}
 		s, running := RepeatLost(ctx, f.Client, f.Run)
 		if running {
-			lastRunning = time.Now()
-		} else if s.Status == sheaf.RunCancelled || time.Since(lastRunning) > RetryTimeout {
-			return err
+			retrier.Reset()
 		}
-		if err := wait.Sleep(ctx, RetryDelay); err != nil {
-			return err
+		if s.Status == sheaf.RunCancelled || !retrier.Again(ctx) {
+			return cmp.Or(ctx.Err(), err)
 		}
 		f.updateAttempt(ctx, e, s.Partitions.Total)
 	}
@@ -134,7 +133,7 @@ func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error 
 	if f.Spool != nil {
 		watchdog.Go(func() { f.watchStalls(ctx, &steps) })
 	}
-	return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true}, func(e api.Ended) error {
+	return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true, AwaitAgent: awaitCluster}, func(e api.Ended) error {
 		steps.Add(1)
 		defer steps.Add(1)
 		return each(e)

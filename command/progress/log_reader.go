@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -8,7 +9,6 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -18,13 +18,13 @@ type Log struct {
 	Run       string
 	Partition int
 	Options   api.LogOptions
-	// Resume retries while the log is unavailable, until nothing has arrived for RetryTimeout. It does not work with Options.Tail.
+	// Resume retries while the log is unavailable. It does not work with Options.Tail.
 	Resume bool
 }
 
 // Open returns a reader that the caller closes. A transfer that breaks is an Unavailable error.
 func (l Log) Open(ctx context.Context) (io.ReadCloser, error) {
-	r := &logReader{ctx: ctx, log: l, progressAt: time.Now()}
+	r := &logReader{ctx: ctx, log: l}
 	if err := r.connect(); err != nil {
 		return nil, err
 	}
@@ -59,10 +59,10 @@ type writerFunc func(data []byte) error
 func (f writerFunc) Write(data []byte) (int, error) { return len(data), f(data) }
 
 type logReader struct {
-	ctx        context.Context
-	log        Log // its offset advances
-	body       io.ReadCloser
-	progressAt time.Time
+	ctx     context.Context
+	log     Log // its offset advances
+	body    io.ReadCloser
+	retrier Retrier
 }
 
 func (r *logReader) connect() error {
@@ -80,10 +80,10 @@ func (r *logReader) connect() error {
 
 // awaitRetry returns nil when a request that has failed with err may be repeated.
 func (r *logReader) awaitRetry(err error) error {
-	if !r.log.Resume || sheaf.ClassOf(err) != sheaf.Unavailable || time.Since(r.progressAt) > RetryTimeout {
-		return err
+	if !r.log.Resume || sheaf.ClassOf(err) != sheaf.Unavailable || !r.retrier.Again(r.ctx) {
+		return cmp.Or(r.ctx.Err(), err)
 	}
-	return wait.Sleep(r.ctx, RetryDelay)
+	return nil
 }
 
 func (r *logReader) Read(p []byte) (int, error) {
@@ -92,13 +92,15 @@ func (r *logReader) Read(p []byte) (int, error) {
 		n, err := r.body.Read(p)
 		if n > 0 {
 			r.log.Options.Offset += int64(n)
-			r.progressAt = time.Now()
+			r.retrier.Reset()
 			return n, nil // the next call gets the error again
 		}
 		if err == nil || errors.Is(err, io.EOF) {
 			return 0, err
 		}
-		r.progressAt = r.progressAt.Add(time.Since(began)) // a task may be silent for hours
+		if time.Since(began) > retryTimeout { // the connection has worked, but a task may be silent for hours
+			r.retrier.Reset()
+		}
 		if err := r.awaitRetry(sheaf.Unavailable.Errorf("read the log of partition %d", r.log.Partition).WithCause(err)); err != nil {
 			return 0, err
 		}

@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -28,7 +29,7 @@ type endedPoller struct {
 func pollEnded(ctx context.Context, c *api.Client, run string, each func(api.Ended) error) error {
 	p := &endedPoller{client: c, run: run, each: each}
 	var index uint64
-	succeededAt := time.Now()
+	var retrier Retrier
 	for {
 		s, meta, err := c.Summary(ctx, run, api.Read{Index: index, Wait: lineRefresh})
 		if err == nil {
@@ -39,11 +40,12 @@ func pollEnded(ctx context.Context, c *api.Client, run string, each func(api.End
 		case err == nil && s.Status.Terminal():
 			return nil
 		case err == nil:
-			index, succeededAt = meta.Index, time.Now()
-		case sheaf.ClassOf(err) != sheaf.Unavailable || time.Since(succeededAt) > RetryTimeout:
-			return err
+			index = meta.Index
+			retrier.Reset()
+		case sheaf.ClassOf(err) != sheaf.Unavailable || !retrier.Again(ctx):
+			return cmp.Or(ctx.Err(), err)
 		default:
-			index, delay = 0, RetryDelay
+			index, delay = 0, 0
 		}
 		if err := wait.Sleep(ctx, delay); err != nil {
 			return err

@@ -2,6 +2,7 @@
 package progress
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -14,11 +15,6 @@ import (
 )
 
 const (
-	// RetryDelay is the delay after a failed read, for example during an election.
-	RetryDelay = 500 * time.Millisecond
-	// RetryTimeout is how long reads may keep failing before the command fails.
-	RetryTimeout = time.Minute
-
 	// terminalRefresh is how often a terminal updates numbers that are not in the replicated state, such as rates.
 	terminalRefresh = 500 * time.Millisecond
 	// lineRefresh is the interval between progress lines without a terminal.
@@ -44,11 +40,12 @@ func Watch(ctx context.Context, ui *output.UI, c *api.Client, run string) (sheaf
 	return poll(ctx, c, run, d, refresh)
 }
 
-// poll updates a display until the run ends. Without a leader or a connection, it retries for RetryTimeout.
+// poll updates a display until the run ends. Without a leader or a connection, it retries.
 func poll(ctx context.Context, c *api.Client, run string, d display, refresh time.Duration) (sheaf.RunSummary, error) {
 	defer d.close()
 	var index uint64
-	var failingSince, lastPoll time.Time
+	var lastPoll time.Time
+	var retrier Retrier
 	interval := pollInterval
 	for polls := 0; ; polls++ {
 		delay := interval - time.Since(lastPoll)
@@ -60,19 +57,13 @@ func poll(ctx context.Context, c *api.Client, run string, d display, refresh tim
 		switch {
 		case ctx.Err() != nil:
 			return s, ctx.Err()
-		case sheaf.ClassOf(err) == sheaf.Unavailable:
-			if failingSince.IsZero() {
-				failingSince = time.Now()
-			}
-			if time.Since(failingSince) > RetryTimeout {
-				return s, err
-			}
-			_ = wait.Sleep(ctx, RetryDelay)
+		case sheaf.ClassOf(err) == sheaf.Unavailable && retrier.Again(ctx):
 			continue
 		case err != nil:
-			return s, err
+			return s, cmp.Or(ctx.Err(), err)
 		}
-		failingSince, index = time.Time{}, meta.Index
+		retrier.Reset()
+		index = meta.Index
 		run = string(s.ID) // a job's name would soon mean a newer run
 		if p := s.Partitions; p.Total > 0 {
 			interval = min(pollInterval, time.Duration(p.Pending+p.Assigned+p.Running)*delayPerPartition)

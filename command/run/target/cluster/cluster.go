@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/pipeline"
+	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/temporary"
@@ -108,13 +109,12 @@ func (t *Target) submit(ctx context.Context, req api.SubmitRequest) (api.SubmitR
 	return reply, err
 }
 
-// whileSupplied calls use, and ends it if a temporary cluster loses its nodes. It warns if a standing one has gone.
+// whileSupplied calls use, and ends it if a temporary cluster loses its nodes. It waits for a standing one that is unreachable.
 func (t *Target) whileSupplied(ctx context.Context, use func(context.Context) error) error {
 	if t.temporary != nil {
 		return t.temporary.WhileSupplied(ctx, use)
 	}
-	probeCtx, stopProbes := context.WithCancel(ctx)
-	defer stopProbes()
-	go warnIfGone(probeCtx, t.env.UI, t.client)
+	ctx, stop := progress.OutlastOutages(ctx, t.env.UI, t.client)
+	defer stop()
 	return use(ctx)
 }

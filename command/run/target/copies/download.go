@@ -24,7 +24,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -81,7 +80,7 @@ func (l downloader) fetchBatch(ctx context.Context, batch []api.Ended) map[int]*
 		}
 	}
 	slices.Sort(pending)
-	lastRunning := time.Now()
+	var retrier progress.Retrier
 	for len(pending) > 0 {
 		maps.Copy(downloads, l.fetch(ctx, pending))
 		pending = slices.DeleteFunc(pending, func(partition int) bool { return !downloads[partition].isUnavailable() })
@@ -90,12 +89,9 @@ func (l downloader) fetchBatch(ctx context.Context, batch []api.Ended) map[int]*
 		}
 		s, running := progress.RepeatLost(ctx, l.client, l.run)
 		if running {
-			lastRunning = time.Now()
+			retrier.Reset()
 		}
-		if s.Status == sheaf.RunCancelled || time.Since(lastRunning) > progress.RetryTimeout {
-			break
-		}
-		if err := wait.Sleep(ctx, progress.RetryDelay); err != nil {
+		if s.Status == sheaf.RunCancelled || !retrier.Again(ctx) {
 			break
 		}
 		for _, partition := range pending {
