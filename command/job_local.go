@@ -5,11 +5,13 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
@@ -33,6 +35,7 @@ func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
 		if r == nil {
 			return e.hintLocalRuns(viaAgent(c, args))
 		}
+		localrun.Confirm(c.Context(), r)
 		return silenceInterrupt(c.Context(), local(c.Context(), r))
 	}
 	return c
@@ -169,6 +172,10 @@ func (e *env) withLocalList(c *cobra.Command) *cobra.Command {
 			return err
 		}
 		if records := localrun.List(); len(records) > 0 {
+			localrun.Confirm(c.Context(), records...)
+			if !e.ui.Structured() {
+				e.ui.Hintf("no agent is running, so these are the runs of `agent run` with your home directory")
+			}
 			return e.listLocalRuns(records)
 		}
 		return err
@@ -180,6 +187,50 @@ func (e *env) withLocalList(c *cobra.Command) *cobra.Command {
 func isRefused(err error) bool {
 	apiErr, ok := errors.AsType[*sheaf.Error](err)
 	return ok && errors.Is(apiErr.Err, syscall.ECONNREFUSED)
+}
+
+// withLocalLogs makes `job logs` print the output that a detached run has kept in its record, unless flags select a part of it. For other
+// requests it replaces . by the ID of its run.
+func (e *env) withLocalLogs(c *cobra.Command, options *api.LogOptions) *cobra.Command {
+	viaAgent := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		name, partition, hasPartition := strings.Cut(args[0], "/")
+		r, err := e.findLocalRun(c.Context(), name)
+		if err != nil {
+			return err
+		}
+		if r == nil {
+			return viaAgent(c, args)
+		}
+		isWhole := !hasPartition && !e.ui.Structured() &&
+			!slices.ContainsFunc([]string{"failed", "partition", "reduce", "attempt", "tail"}, c.Flags().Changed)
+		switch {
+		case r.Detached && isWhole:
+			return silenceInterrupt(c.Context(), e.printKeptOutput(c.Context(), r, options))
+		case !r.OnCluster && e.conn.LocalRun(string(r.ID)) == nil && r.Detached:
+			return exit.Usagef("the logs of the partitions of %s are gone, because another run has followed it\n"+
+				"for all that it has printed: agent job logs %[1]s", r.ID)
+		case !r.OnCluster && e.conn.LocalRun(string(r.ID)) == nil:
+			return sheaf.NotFound.Errorf("the logs of %s are gone: only those of the last local run are kept", r.ID).
+				WithHint("`agent run -detach` keeps the output of a run")
+		case hasPartition:
+			return viaAgent(c, []string{string(r.ID) + "/" + partition})
+		}
+		return viaAgent(c, []string{string(r.ID)})
+	}
+	return c
+}
+
+// printKeptOutput prints the stdout or the stderr of a detached command.
+func (e *env) printKeptOutput(ctx context.Context, r *localrun.Record, options *api.LogOptions) error {
+	tail := localrun.Tail{Path: filepath.Join(r.Path, localrun.StdoutFile), To: e.ui.Stdout}
+	if options.Stderr {
+		tail.Path = filepath.Join(r.Path, localrun.StderrFile)
+	}
+	if options.Follow {
+		return r.Await(ctx, tail.CopyNew)
+	}
+	return tail.CopyNew()
 }
 
 func (e *env) jobAttach() *cobra.Command {

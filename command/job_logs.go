@@ -16,7 +16,8 @@ func (e *env) jobLogs() *cobra.Command {
 	var partitions string
 	c := e.partitionCommand("logs JOB[/PARTITION]", "Print the output of a run's tasks",
 		"Prints the stdout (or stderr) of a run's partitions. Each line begins with its partition and node.\n"+
-			"With -f, it follows the run until it ends; -json prints one object per line.",
+			"With -f, it follows the run until it ends; -json prints one object per line.\n"+
+			"JOB may be . for the newest run of this directory. For a run of `agent run -detach`, it prints what that has printed.",
 		func(ctx context.Context, client *api.Client, run string, index int) (err error) {
 			p.Client, p.Run = client, run
 			p.Options.Stderr = p.Options.Stderr || p.FailedOnly
@@ -48,5 +49,5 @@ func (e *env) jobLogs() *cobra.Command {
 	f.Uint32Var(&p.Options.Attempt, "attempt", 0, "print the output of attempt `N` instead of the latest")
 	f.IntVar(&p.Options.Tail, "tail", 0, "only the last `N` lines of each partition")
 	f.BoolVar(&p.Options.Stderr, "stderr", false, "print stderr instead of stdout")
-	return c
+	return e.withLocalLogs(c, &p.Options)
 }

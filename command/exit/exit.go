@@ -30,6 +30,8 @@ type Error struct {
 	Code int
 	Msg  string
 	Err  error
+	// OfTask means that Code is that of a task which has failed, and so has none of the meanings above.
+	OfTask bool
 }
 
 func (e *Error) Error() string {
@@ -69,6 +71,14 @@ func Code(err error) int {
 		return TimedOut
 	}
 	return Failure
+}
+
+// IsCancelled reports whether a command that ends with an error was stopped, and has not failed.
+func IsCancelled(err error) bool {
+	if e, ok := errors.AsType[*Error](err); ok && e.OfTask {
+		return false
+	}
+	return Code(err) == Interrupted || Code(err) == Cancelled
 }
 
 // ForRun returns the silent error of a command that waited for a run, or nil if the run succeeded.

@@ -1,48 +1,14 @@
 package localrun
 
 import (
-	"context"
-	"errors"
 	"io"
 	"math"
 	"os"
 	"path/filepath"
-	"syscall"
-	"time"
-
-	"github.com/sheaf-run/agent/internal/wait"
 )
-
-// followPoll is how often a record is read while another command follows it.
-const followPoll = 200 * time.Millisecond
 
 // RequestStop asks the command of the record in path to stop, as Ctrl-C does.
 func RequestStop(path string) error { return os.WriteFile(filepath.Join(path, stopFile), nil, 0o600) }
-
-// Await reads the record until its command is no longer running. It calls each, if that is set, after every reading.
-func (r *Record) Await(ctx context.Context, each func() error) error {
-	for {
-		if each != nil {
-			if err := each(); err != nil {
-				return err
-			}
-		}
-		if !r.IsRunning() {
-			return nil
-		}
-		if err := wait.Sleep(ctx, followPoll); err != nil {
-			return err
-		}
-		current, err := Read(r.Path)
-		if errors.Is(err, syscall.ESTALE) { // another machine has just replaced the file
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		*r = *current
-	}
-}
 
 // Tail copies a file of a record that may still grow.
 type Tail struct {

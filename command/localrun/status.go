@@ -27,8 +27,6 @@ const (
 const (
 	// writeInterval is how often a command rewrites its status.
 	writeInterval = 5 * time.Second
-	// silenceLimit is the age from which a status means that its command was killed. NFS may show a file that is some seconds old.
-	silenceLimit = time.Minute
 	// MaxFailures is how many failures a status names.
 	MaxFailures = 5
 )
@@ -40,6 +38,7 @@ const Silent sheaf.RunStatus = "silent"
 type Info struct {
 	sheaf.RunStub
 	Host      string   `json:"host"`
+	PID       int      `json:"pid,omitempty"`
 	Dir       string   `json:"directory"`
 	Command   string   `json:"command"`
 	Continue  string   `json:"continue,omitempty"` // the command that continues the run, if one can
@@ -56,9 +55,12 @@ type Info struct {
 type Record struct {
 	Info
 	Path string `json:"-"`
+
+	isConfirmed bool // it is silent, and was watched
 }
 
-// Read reads the record in a directory. It fails until the command has submitted its run.
+// Read reads the record in a directory. It fails until the command has submitted its run. A status that shows an old time
+// is Silent, which [Confirm] may correct.
 func Read(path string) (*Record, error) {
 	data, err := os.ReadFile(filepath.Join(path, statusFile))
 	if err != nil {

@@ -32,7 +32,7 @@ type Writer struct {
 
 // Start begins to keep the record in path, which [Create] has returned. It calls interrupt when another command stops this one.
 func Start(path string, info Info, interrupt func()) *Writer {
-	info.Host = hostname()
+	info.Host, info.PID = hostname(), os.Getpid()
 	info.Dir, _ = workingDir() // the command reports it
 	info.Status = sheaf.RunRunning
 	info.Namespace = sheaf.DefaultNamespace
@@ -90,10 +90,10 @@ func (w *Writer) Finish(outcome error) {
 	<-w.ended
 	w.update(func(info *Info) {
 		info.Ended, info.ExitCode = new(time.Now()), exit.Code(outcome)
-		switch info.ExitCode {
-		case exit.OK:
+		switch {
+		case outcome == nil:
 			info.Status = sheaf.RunSucceeded
-		case exit.Interrupted, exit.Cancelled:
+		case exit.IsCancelled(outcome):
 			info.Status = sheaf.RunCancelled
 		default:
 			info.Status, info.Error = sheaf.RunFailed, outcome.Error()
