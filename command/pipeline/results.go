@@ -30,6 +30,8 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
 	if len(writers) == 0 {
 		ui.Warn("-o has no effect: no job has an output")
+	} else if err := resultdir.CheckWritable(dir); err != nil {
+		return err
 	}
 	for _, writer := range writers {
 		if slices.Contains(outputNames(writer), "manifest.json") {

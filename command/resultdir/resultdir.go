@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"syscall"
 
@@ -162,10 +163,16 @@ func WarnPublishedInput(ui *output.UI, job *sheaf.Job) {
 	}
 }
 
+// urlPrefix matches the beginning of a URL. A single letter is a drive of Windows.
+var urlPrefix = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
+
 // CheckWritable returns an error if no result can be written to dir, which need not exist yet.
 func CheckWritable(dir string) error {
 	if dir == "" {
 		return nil
+	}
+	if urlPrefix.MatchString(dir) {
+		return exit.Usagef("-o %q: results cannot be written to a URL\nname a directory, and copy it afterwards", dir)
 	}
 	for ancestor := filepath.Clean(dir); ; ancestor = filepath.Dir(ancestor) {
 		info, err := os.Stat(ancestor)

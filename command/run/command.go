@@ -105,5 +105,8 @@ func printPlan(ui *output.UI, w *workload.Work, earlier *resume.Earlier) error {
 	}
 	w = w.WithPlan(state.Plan)
 	place.WarnAppended(ui, w)
+	if state.CanResume() {
+		state.Recorder.HandleLeftovers()
+	}
 	return report.PrintCommands(ui, w, state.Progress)
 }

@@ -43,15 +43,24 @@ type Dir struct {
 // Open creates and locks the directory of a command in the working directory. The strings of key identify the command; only their
 // hash is stored. If the user's state directory is not writable, a private one in the temporary directory is used.
 func Open(key ...string) (*Dir, error) {
+	name, err := hashKey(key)
+	if err != nil {
+		return nil, err
+	}
+	return create(name)
+}
+
+// hashKey returns a hash of some strings and the working directory.
+func hashKey(key []string) (string, error) {
 	cwd, err := os.Getwd()
 	if err == nil {
 		cwd, err = filepath.EvalSymlinks(cwd)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find the working directory: %w", err)
+		return "", fmt.Errorf("find the working directory: %w", err)
 	}
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", cwd, key))
-	return create(hex.EncodeToString(sum[:12]))
+	return hex.EncodeToString(sum[:12]), nil
 }
 
 // OpenShared is like Open, for state that belongs to no working directory. name is a valid file name.

@@ -4,11 +4,13 @@ package collect
 import (
 	"context"
 	"errors"
+	"io"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/resume"
@@ -35,10 +37,9 @@ type Collector struct {
 
 // New returns the collector of a run.
 func New(ui *output.UI, status *localrun.Writer, in target.Inputs) *Collector {
-	w, progress := in.Work, in.State.Progress
-	table := report.NewTable(w, progress)
-	return &Collector{ui: ui, in: in, table: table, status: status,
-		printer: report.NewPrinter(ui, w, progress, table), tally: report.NewTally(w, progress)}
+	w, earlier := in.Work, in.State.Progress
+	return &Collector{ui: ui, in: in, table: report.NewTable(w, earlier), status: status,
+		printer: report.NewPrinter(ui, w, earlier), tally: report.NewTally(w, earlier)}
 }
 
 // Follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.
@@ -66,7 +67,7 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 	f.Live = !w.Request.MayRetry()
 	f.HoldStdout = w.HoldsStdout()
 	f.Ended = func(e api.Ended) error {
-		err := c.ended(followCtx, s, e, f.OpenLog)
+		err := c.ended(s, e, resume.WholeStdout(followCtx, e, f.OpenLog))
 		if errors.Is(err, report.ErrOutput) { // further tasks would most likely fail the same way
 			stop(err)
 			return nil
@@ -85,7 +86,7 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 		return err
 	}
 	c.printer.Flush()
-	summary, _, err := s.Client.Summary(followCtx, s.ID, api.Read{})
+	summary, err := progress.Summary(followCtx, s.Client, s.ID)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.tally.Summary = summary
@@ -93,13 +94,13 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 }
 
 // ended commits or discards the files of a partition as soon as it has ended. It returns [report.ErrOutput] if the run should stop.
-func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended, openLog resume.LogOpener) error {
+func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Writer) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.finished {
 		return context.Canceled
 	}
-	defer c.publish(e)
+	defer c.publish(e, stdout)
 	w, state := c.in.Work, c.in.State
 
 	var trace *deps.Trace
@@ -139,7 +140,7 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 	}
 	c.tally.Add(e)
 	if state.CanResume() && !receipt.Stale {
-		result := resume.NewResult(ctx, e, w.Plan.Items(e.Partition), trace, openLog)
+		result := resume.NewResult(e, w.Plan.Items(e.Partition), trace, stdout)
 		result.Outputs, result.Continued = receipt.Outputs, continued
 		state.Recorder.Record(result)
 	}
@@ -147,16 +148,13 @@ func (c *Collector) ended(ctx context.Context, s target.Submission, e api.Ended,
 	return nil
 }
 
-// printed enters a partition into the summary and the table, after its last output.
+// printed enters a partition into the summary, after its last output.
 func (c *Collector) printed(e api.Ended) {
-	stdoutLine, stderrLine := c.printer.End(e.Partition)
+	stderrLine := c.printer.End(e.Partition)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e.State = c.tally.StateOf(e)
 	if e.State == sheaf.PartitionFailed {
 		c.status.AddFailure(c.tally.Explain(e, stderrLine))
-	}
-	if c.table != nil {
-		c.table.Add(e, stdoutLine)
 	}
 }

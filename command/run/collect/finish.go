@@ -20,7 +20,7 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	if state.CanResume() && c.isComplete(ctx) {
 		output.IgnoreSIGPIPE() // if nothing had to run, Follow has not done it
 		c.printer.ReplayRest()
-		state.Recorder.HandleLeftovers(w.Request.Resume.Prune)
+		state.Recorder.HandleLeftovers()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -37,7 +37,9 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	if ending.Err != nil && !hasResults { // there is nothing to summarize or to continue
 		return ending.Err
 	}
-	if c.table != nil {
+	if err := c.in.Out.CheckInPlace(); err != nil {
+		ending.Err = errors.Join(ending.Err, err)
+	} else if c.table != nil {
 		ending.Err = errors.Join(ending.Err, c.table.Save(c.ui, c.in.Out, state))
 	}
 	warnings := tally.Summary.Warnings

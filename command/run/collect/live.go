@@ -2,6 +2,7 @@ package collect
 
 import (
 	"context"
+	"io"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
@@ -27,12 +28,12 @@ func (c *Collector) announce(id sheaf.RunID) {
 }
 
 // publish shows that a partition has ended in the progress bar, the status and the table. The caller holds mu.
-func (c *Collector) publish(e api.Ended) {
+func (c *Collector) publish(e api.Ended, stdout func(io.Writer) error) {
 	c.printer.SetCounts(c.tally.Counts)
 	c.status.SetCounts(c.tally.Counts)
-	if c.table != nil { // its last line follows when the partitions before it are printed
+	if c.table != nil {
 		e.State = c.tally.StateOf(e)
-		c.table.Add(e, "")
+		c.table.Add(e, stdout)
 	}
 }
 

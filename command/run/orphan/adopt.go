@@ -175,7 +175,7 @@ func (c collector) record(ctx context.Context, e api.Ended) error {
 	if !missing || e.State != sheaf.PartitionSucceeded {
 		return nil
 	}
-	result := resume.NewResult(ctx, e, task.Units, trace, c.openLog)
+	result := resume.NewResult(e, task.Units, trace, resume.WholeStdout(ctx, e, c.openLog))
 	return c.earlier.Record(result, func() ([]string, error) { return c.commitOutputs(e, task.Out) })
 }
 

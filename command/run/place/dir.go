@@ -45,6 +45,9 @@ func OpenDir(ui *output.UI, w *workload.Work) (*outdir.Dir, error) {
 	if err != nil {
 		return nil, exit.Usagef("write to -o %q: %v", req.Output.Dir, err)
 	}
+	if HasTable(w) {
+		dir.Reserve(TableName, outdir.Table)
+	}
 	if req.OnCopies() {
 		RemoveAfterKill(req, dir)
 	} else {
@@ -74,7 +77,6 @@ func protectInputs(dir *outdir.Dir, w *workload.Work) error {
 	if _, taken := dir.Owner(TableName); taken {
 		return exit.Usagef("the table of results would replace %q, which has the rows\nname another directory with -o", rowsFile)
 	}
-	dir.Reserve(TableName, outdir.Table)
 	return nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
+	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
@@ -125,6 +126,17 @@ func (o *Out) Commit(partition int) ([]string, error) {
 		o.empty.Add(1)
 	}
 	return files, nil
+}
+
+// CheckInPlace returns an error if the directory of -o was moved or removed during the run.
+func (o *Out) CheckInPlace() error {
+	if o.Dir == nil {
+		return nil
+	}
+	if err := o.Dir.CheckInPlace(); err != nil {
+		return exit.Errorf(exit.RunFailed, "-o %v\n-resume writes the outputs that it lacks", err)
+	}
+	return nil
 }
 
 // WriteTable replaces the table of results.

@@ -19,6 +19,8 @@ import (
 // brokenPipe is the exit code of a shell whose command was killed by SIGPIPE.
 const brokenPipe = 141
 
+const fixedPathHint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
+
 // DescribeFailure returns how a task ended and what to do about it, in terms of flags.
 func DescribeFailure(w *workload.Work, e api.Ended) (cause, hint string) {
 	switch e.Failure {
@@ -30,11 +32,26 @@ func DescribeFailure(w *workload.Work, e api.Ended) (cause, hint string) {
 	if e.ExitCode == brokenPipe && slices.Contains(w.Command.Typed(), "pipefail") {
 		hint = "SIGPIPE: a reader such as head left the pipeline early; if that is intended, begin the script with set +o pipefail;"
 	}
-	isNotFound := e.ExitCode == workload.NotFound || strings.Contains(e.Reason, "is not in PATH")
-	if isNotFound && hasFixedPath(w) {
-		hint = "tasks get a fixed PATH, not yours: if the nodes have the program elsewhere, add -env PATH=DIR:/usr/bin:/bin"
+	if e.ExitCode == workload.NotFound && hasFixedPath(w) {
+		hint = fixedPathHint
 	}
-	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), hint
+	return cmp.Or(e.Reason, fmt.Sprintf("exit code %d", e.ExitCode)), cmp.Or(pathHint(w, e.Reason), hint)
+}
+
+// pathHint returns the remedy for a message of a node, if that says that it has not found the program.
+func pathHint(w *workload.Work, message string) string {
+	if strings.Contains(message, "is not in PATH") && hasFixedPath(w) {
+		return fixedPathHint
+	}
+	return ""
+}
+
+// onHost names the host of a failure, if the run has several.
+func onHost(e api.Ended) string {
+	if e.Host == "" {
+		return ""
+	}
+	return " (on " + e.Host + ")"
 }
 
 // describeMemoryKill returns the cause and the remedy for a task that was finally killed for memory.

@@ -17,6 +17,8 @@ const (
 	maxCauses = 5
 	// maxNamedItems limits the items that a group names.
 	maxNamedItems = 10
+	// maxNamedHosts limits the hosts that a group names.
+	maxNamedHosts = 5
 	// maxCommandBytes limits a command that is printed to be pasted. A longer one would hide the summary.
 	maxCommandBytes = 4 << 10
 )
@@ -28,8 +30,9 @@ type failure struct {
 	partition int
 	label     string // names its items
 	cause     string // how it ended: "exit code 1"
-	message   string // the last line of its stderr
+	message   string // the line of its stderr that explains it
 	hint      string
+	host      string // "" unless the run has several
 }
 
 // describe returns how the task has ended, with its message.
@@ -55,6 +58,7 @@ type failureGroup struct {
 	key    string
 	first  failure
 	labels []string
+	hosts  []string // one more than are named means that there are others
 	count  int
 }
 
@@ -80,7 +84,22 @@ func (s *failures) add(f failure) {
 	if len(g.labels) < maxNamedItems {
 		g.labels = append(g.labels, output.Escape(workload.Shorten(f.label)))
 	}
+	if f.host != "" && len(g.hosts) <= maxNamedHosts && !slices.Contains(g.hosts, f.host) {
+		g.hosts = append(g.hosts, f.host)
+	}
 	g.count++
+}
+
+// describeHosts returns the end of the line that has the group's cause.
+func (g *failureGroup) describeHosts() string {
+	switch hosts := slices.Sorted(slices.Values(g.hosts)); {
+	case len(hosts) == 0:
+		return ""
+	case len(hosts) > maxNamedHosts:
+		return " (on " + strings.Join(hosts[:maxNamedHosts], ", ") + " and others)"
+	default:
+		return " (on " + strings.Join(hosts, ", ") + ")"
+	}
 }
 
 // print prints each group with its items, and the command of its first task.
@@ -91,7 +110,7 @@ func (s *failures) print(w io.Writer, command func(partition int) string) {
 		if more := g.count - len(g.labels); more > 0 {
 			labels += " and " + output.Comma(more) + " more"
 		}
-		fmt.Fprintf(w, "  %s\n    %s\n", output.Escape(g.first.describe()), labels)
+		fmt.Fprintf(w, "  %s\n    %s\n", output.Escape(g.first.describe()+g.describeHosts()), labels)
 		if line := command(g.first.partition); line != "" && len(line) <= maxCommandBytes {
 			fmt.Fprintln(w, "   ", line)
 		}

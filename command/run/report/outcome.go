@@ -34,7 +34,8 @@ func (t *Tally) Outcome(e Ending) error {
 	case t.work.Once() && t.Counts.Failed > 0:
 		return t.taskOutcome()
 	case t.Summary.Error != "" && t.Counts.Failed == 0:
-		return exit.Errorf(exit.RunFailed, "%s", strings.TrimSpace(output.Indent(t.Summary.Error, "  ")))
+		message := strings.TrimSpace(output.Indent(t.Summary.Error, "  ")) + "\n" + pathHint(t.work, t.Summary.Error)
+		return exit.Errorf(exit.RunFailed, "%s", strings.TrimSpace(message))
 	case t.Unfinished() > 0, len(t.rejected) > 0, t.Counts.Failed > tolerated:
 		return &exit.Error{Code: exit.RunFailed}
 	}
@@ -45,16 +46,16 @@ func (t *Tally) Outcome(e Ending) error {
 func (t *Tally) taskOutcome() error {
 	e := t.last
 	cause, hint := DescribeFailure(t.work, e)
-	message := strings.TrimSpace(output.Escape(cause) + "\n" + hint)
+	message := strings.TrimSpace(output.Escape(cause+onHost(e)) + "\n" + hint)
 	switch err := t.rejected[e.Partition].err; {
 	case err != nil:
 		return &exit.Error{Code: exit.RunFailed, Err: err}
 	case e.Failure == sheaf.FailExit.String():
-		return &exit.Error{Code: e.ExitCode, Msg: hint}
+		return &exit.Error{Code: e.ExitCode, Msg: hint, OfTask: true}
 	case e.Failure == sheaf.FailTimeout.String():
 		return &exit.Error{Code: exit.TimedOut, Msg: cause}
 	case e.ExitCode > 0:
-		return &exit.Error{Code: e.ExitCode, Msg: message}
+		return &exit.Error{Code: e.ExitCode, Msg: message, OfTask: true}
 	}
 	return &exit.Error{Code: exit.RunFailed, Msg: message}
 }

@@ -6,17 +6,23 @@ import (
 	"errors"
 	"io"
 	"math"
+	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/internal/resulttable"
+	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// replayBufferSize is the size of one read of the stdout that an earlier run has saved.
-const replayBufferSize = 64 << 10
+const (
+	// replayBufferSize is the size of one read of the stdout that an earlier run has saved.
+	replayBufferSize = 64 << 10
+	// stderrTailBytes is how much of the end of stderr is searched for the cause of a failure. It has room for a stack trace.
+	stderrTailBytes = 16 << 10
+)
 
 // Printer writes the output of tasks one after the other, and between them the stdout of the items that earlier runs have finished. Only
 // Err and SetCounts may be called concurrently with its other methods.
@@ -24,21 +30,20 @@ type Printer struct {
 	work    *workload.Work
 	console *console
 	earlier *uptodate.Progress // nil unless it has items to replay
-	table   *Table             // nil without results.csv
 
 	stdoutErr atomic.Pointer[error]
 	buffer    []byte // for replays
 
 	// These belong to the partition whose output is being printed.
-	partition              int
-	tag                    string
-	stdoutLine, stderrLine resulttable.LastLine
-	stdoutBegun            bool
+	partition   int
+	tag         string
+	stderrTail  []byte
+	stdoutBegun bool
 }
 
-// NewPrinter returns the printer of planned work. progress and table may be nil.
-func NewPrinter(ui *output.UI, w *workload.Work, progress *uptodate.Progress, table *Table) *Printer {
-	p := &Printer{work: w, console: newConsole(ui), table: table}
+// NewPrinter returns the printer of planned work. progress may be nil.
+func NewPrinter(ui *output.UI, w *workload.Work, progress *uptodate.Progress) *Printer {
+	p := &Printer{work: w, console: newConsole(ui)}
 	if w.Request.Resume.SkipsItems() {
 		p.earlier = progress
 	}
@@ -76,12 +81,12 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 	p.begin(partition)
 	p.replayBefore(partition)
 	if stderr {
-		_, _ = p.stderrLine.Write(data) // it never fails
+		p.stderrTail = append(p.stderrTail, data[max(len(data)-stderrTailBytes, 0):]...)
+		if extra := len(p.stderrTail) - stderrTailBytes; extra > stderrTailBytes {
+			p.stderrTail = slices.Delete(p.stderrTail, 0, extra)
+		}
 	} else {
 		p.stdoutBegun = true
-		if p.table != nil {
-			_, _ = p.stdoutLine.Write(data)
-		}
 	}
 	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
 		p.tag = output.Escape(p.work.Label(partition)) + "\t"
@@ -94,12 +99,12 @@ func (p *Printer) HasBegunStdout(partition int) bool {
 	return p.partition == partition && p.stdoutBegun
 }
 
-// End ends the output of a partition, and returns the last lines of its stdout and its stderr.
-func (p *Printer) End(partition int) (stdoutLine, stderrLine string) {
+// End ends the output of a partition, and returns the line of its stderr that would explain a failure.
+func (p *Printer) End(partition int) (stderrLine string) {
 	p.begin(partition)
-	stdoutLine, stderrLine = p.stdoutLine.String(), p.stderrLine.String()
+	stderrLine = strings.ToValidUTF8(errorline.Find(string(p.stderrTail)), "\uFFFD")
 	p.Flush()
-	return stdoutLine, stderrLine
+	return stderrLine
 }
 
 // begin ends the output of an earlier partition that was printed live and then cancelled, so that it never reached End.
@@ -116,7 +121,7 @@ func (p *Printer) Flush() {
 		p.noteErr(p.console.endLines(p.work.Request.Output.Tag))
 	}
 	p.tag, p.stdoutBegun = "", false
-	p.stdoutLine, p.stderrLine = resulttable.LastLine{}, resulttable.LastLine{}
+	p.stderrTail = p.stderrTail[:0]
 }
 
 // ReplayRest prints the stdout of the finished items after the last partition.
@@ -143,12 +148,8 @@ func (p *Printer) replay(first, count int, stdout io.Reader) error {
 	if p.buffer == nil {
 		p.buffer = make([]byte, replayBufferSize)
 	}
-	var line resulttable.LastLine
 	for {
 		n, readErr := stdout.Read(p.buffer)
-		if p.table != nil {
-			_, _ = line.Write(p.buffer[:n]) // it never fails
-		}
 		if err := p.console.write(false, tag, p.buffer[:n]); err != nil {
 			return err
 		}
@@ -158,10 +159,6 @@ func (p *Printer) replay(first, count int, stdout io.Reader) error {
 		if readErr != nil {
 			return readErr
 		}
-	}
-	if p.table != nil {
-		p.table.setLastLine(line.String(), int32(p.work.List.Item(first)))
-		p.table.setLastLine(line.String(), p.earlier.BatchOf(first)...)
 	}
 	return p.console.endLines(tagged)
 }

@@ -70,7 +70,7 @@ func TestSummaryGroupsFailures(t *testing.T) {
 
 func TestPrinterTagsLines(t *testing.T) {
 	ui, stdout, _ := requesttest.NewUI()
-	p := report.NewPrinter(ui, requesttest.Work(t, requesttest.Local, "--tag -- cat {}", "a", "b"), nil, nil)
+	p := report.NewPrinter(ui, requesttest.Work(t, requesttest.Local, "--tag -- cat {}", "a", "b"), nil)
 	p.Write(0, false, []byte("1\n2"))
 	p.Write(0, false, []byte("3"))
 	p.End(0)

@@ -47,29 +47,36 @@ func NewTable(w *workload.Work, progress *uptodate.Progress) *Table {
 	}
 	t := &Table{work: w, results: slices.Repeat([]result{{exitCode: -1, state: sheaf.PartitionPending}}, w.List.Len())}
 	if w.Request.Resume.SkipsItems() {
-		for item := range t.results {
-			if progress.State(item) == uptodate.Done {
-				t.results[item] = result{state: sheaf.PartitionSucceeded}
-			}
-		}
+		t.addEarlier(progress)
 	}
 	return t
 }
 
-// Add enters the outcome of a partition.
-func (t *Table) Add(e api.Ended, lastLine string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, item := range t.work.Plan.Items(e.Partition) {
-		t.results[item] = result{lastLine, int16(e.ExitCode), e.State}
+func (t *Table) addEarlier(progress *uptodate.Progress) {
+	for item := range t.results {
+		if progress.State(item) == uptodate.Done {
+			t.results[item] = result{state: sheaf.PartitionSucceeded}
+		}
+	}
+	buffer := make([]byte, replayBufferSize)
+	for first, stdout := range progress.Stdouts() {
+		var line resulttable.LastLine
+		_, _ = io.CopyBuffer(&line, stdout, buffer) // the printer reports it
+		t.results[t.work.List.Item(first)].lastLine = line.String()
+		for _, item := range progress.BatchOf(first) {
+			t.results[item].lastLine = line.String()
+		}
 	}
 }
 
-func (t *Table) setLastLine(line string, items ...int32) {
+// Add enters the outcome of a partition. stdout writes its stdout.
+func (t *Table) Add(e api.Ended, stdout func(io.Writer) error) {
+	var line resulttable.LastLine
+	_ = stdout(&line) // the printer reports it
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, item := range items {
-		t.results[item].lastLine = line
+	for _, item := range t.work.Plan.Items(e.Partition) {
+		t.results[item] = result{line.String(), int16(e.ExitCode), e.State}
 	}
 }
 

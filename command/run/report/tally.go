@@ -83,12 +83,11 @@ func (t *Tally) StateOf(e api.Ended) sheaf.PartitionState {
 	return e.State
 }
 
-// Explain enters a partition that was counted as failed into the summary, and describes it in a line. message is the last line of its
-// stderr.
+// Explain enters a partition that was counted as failed into the summary, and describes it in a line. message is from its stderr.
 func (t *Tally) Explain(e api.Ended, message string) string {
 	r, isRejected := t.rejected[e.Partition]
 	command := t.work.Command
-	f := failure{partition: e.Partition, label: t.work.Label(e.Partition)}
+	f := failure{partition: e.Partition, label: t.work.Label(e.Partition), host: e.Host}
 	switch {
 	case r.isCommit:
 		f.cause, f.message = ErrOutput.Error(), r.err.Error()
@@ -102,7 +101,7 @@ func (t *Tally) Explain(e api.Ended, message string) string {
 		}
 	}
 	t.failures.add(f)
-	return strings.TrimPrefix(workload.Shorten(f.label)+": "+f.describe(), ": ")
+	return strings.TrimPrefix(workload.Shorten(f.label)+": "+f.describe()+onHost(e), ": ")
 }
 
 // Ended returns the number of partitions that have ended in this run.

@@ -57,6 +57,8 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earl
 		DryRun:  req.Output.DryRun,
 		Accept:  req.Resume.Accept,
 		Rerun:   req.Resume.Rerun && req.Resume.Mode == uptodate.Resume,
+		Prune:   req.Resume.Prune,
+		Related: dir.Join(strings.Join(globs(req), "\x00"), filepath.Clean(req.Output.Dir)),
 		Quiet:   ui.Quiet,
 		Notify:  func(message string) { ui.Notef("%s", output.Escape(message)) },
 		Warn:    ui.WarnLines,
@@ -86,11 +88,7 @@ func (e *Earlier) Close() {
 // stateKey returns what identifies a command among the runs in this directory. It leaves out paths and values, because the next run may
 // have others, and flags that do not change results. namesItems reports whether it identifies the items too.
 func stateKey(req *request.Request) (key []string, namesItems bool) {
-	f := &req.Items
-	globs := req.Args
-	if slices.ContainsFunc(globs, isPath) {
-		globs = nil
-	}
+	f, globs := &req.Items, globs(req)
 	isBatched := f.BatchSize > 1 || f.MaxBytes > 0
 	key = []string{"run", strings.Join(req.Command, "\x00"), strings.Join(globs, "\x00"), filepath.Clean(req.Output.Dir), f.GroupBy, f.Rows,
 		strconv.FormatBool(isBatched)}
@@ -103,6 +101,14 @@ func stateKey(req *request.Request) (key []string, namesItems bool) {
 	}
 	hasRowsFile := f.Rows != "" && f.Rows != "-"
 	return key, len(globs) > 0 || hasRowsFile
+}
+
+// globs returns the arguments of a command, unless they are the paths of this run.
+func globs(req *request.Request) []string {
+	if slices.ContainsFunc(req.Args, isPath) {
+		return nil
+	}
+	return req.Args
 }
 
 // isPath reports whether an argument names one file, and is no glob.

@@ -14,9 +14,9 @@ import (
 // LogOpener opens the stdout of a partition.
 type LogOpener func(ctx context.Context, partition int, o api.LogOptions) (io.ReadCloser, error)
 
-// NewResult describes the success of a partition to the journal.
-func NewResult(ctx context.Context, e api.Ended, units []int32, trace *deps.Trace, openLog LogOpener) uptodate.Result {
-	stdout := func(w io.Writer) error {
+// WholeStdout returns a function that writes the stdout of a partition.
+func WholeStdout(ctx context.Context, e api.Ended, openLog LogOpener) func(io.Writer) error {
+	return func(w io.Writer) error {
 		if _, err := w.Write(e.Stdout); err != nil || !e.More {
 			return err
 		}
@@ -27,6 +27,10 @@ func NewResult(ctx context.Context, e api.Ended, units []int32, trace *deps.Trac
 		_, err = io.Copy(w, rest)
 		return errors.Join(err, rest.Close())
 	}
+}
+
+// NewResult describes the success of a partition to the journal.
+func NewResult(e api.Ended, units []int32, trace *deps.Trace, stdout func(io.Writer) error) uptodate.Result {
 	return uptodate.Result{Units: units, Stdout: stdout, Trace: trace, Started: e.Started,
 		Duration: time.Duration(e.DurationMs) * time.Millisecond}
 }

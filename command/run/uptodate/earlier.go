@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/command/run/journal"
@@ -36,6 +37,10 @@ type Options struct {
 	DryRun  bool // nothing is written
 	// With Resume, Accept counts finished items as up to date with the present files and variables. Rerun runs them all again.
 	Accept, Rerun bool
+	// Prune removes the outputs that a run from nothing would not write. Related has the journal directories of other commands on the
+	// same items, with the same directory of outputs. It may be nil.
+	Prune   bool
+	Related iter.Seq[string]
 	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.

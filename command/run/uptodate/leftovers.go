@@ -12,9 +12,10 @@ import (
 // outputSet tracks the files that came through {out}, to find those that no longer belong to a result.
 type outputSet struct {
 	run      *run
-	counting map[uint64]bool   // hashes of the outputs that count; nil if no others can exist
-	foreign  map[string]string // by the name of an output: the item that it belongs to, which this run leaves out
-	replaced examples          // those outputs that this run has written
+	counting map[uint64]bool    // hashes of the outputs that count; nil if no others can exist
+	foreign  map[string]string  // by the name of an output: the item that it belongs to, which this run leaves out
+	replaced examples           // those outputs that this run has written
+	unlisted []*journal.Success // the void successes of items that the list lacks; only for DryRun, which writes no journal
 }
 
 func (o *outputSet) add(names ...string) {
@@ -86,8 +87,14 @@ func (o *outputSet) hasMovedUp(s *journal.Success, name string) bool {
 	return false
 }
 
+// isStillNeeded reports whether an output of a void success stays without a warning.
+func (o *outputSet) isStillNeeded(s *journal.Success, name string) bool {
+	p := o.run.out
+	return o.hasMovedUp(s, name) || p.IsIgnored(p.OutputPath(name)) || p.IsItem(p.OutputPath(name))
+}
+
 // handleLeftovers implements [Recorder.HandleLeftovers].
-func (o *outputSet) handleLeftovers(prune bool) {
+func (o *outputSet) handleLeftovers() {
 	if o.counting == nil {
 		return
 	}
@@ -105,7 +112,7 @@ func (o *outputSet) handleLeftovers(prune bool) {
 		}
 	})
 
-	p := o.run.out
+	p, pruner := o.run.out, &pruner{run: o.run}
 	var leftovers, ofFailed examples
 	h.Visit(nil, func(s *journal.Success) {
 		if !s.Void {
@@ -120,17 +127,16 @@ func (o *outputSet) handleLeftovers(prune bool) {
 			switch path := p.OutputPath(name); {
 			case hasFailed:
 				ofFailed.add(path)
-			case o.hasMovedUp(s, name), p.IsIgnored(path), p.IsItem(path):
-			default:
-				removed := prune && p.outputVersion(name) == s.Versions[i] && p.removeOutput(name)
-				if !removed {
-					leftovers.add(path)
-				}
+			case o.isStillNeeded(s, name):
+			case !pruner.remove(name, s.Versions[i]):
+				leftovers.add(path)
 			}
 		}
 	})
+	o.pruneRelated(&h, pruner)
+	pruner.report()
 	remedy := "to remove them, run with -resume -prune"
-	if prune {
+	if o.run.opts.Prune {
 		remedy = "they were edited, or cannot be removed: remove them yourself"
 	}
 	warnings := ofFailed.appendTo(nil, "items that failed still have %s from an earlier run", "output")

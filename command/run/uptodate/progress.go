@@ -3,6 +3,7 @@ package uptodate
 import (
 	"io"
 	"io/fs"
+	"iter"
 	"slices"
 
 	"github.com/sheaf-run/agent/command/run/journal"
@@ -116,4 +117,15 @@ func (p *Progress) Replay(before int, emit func(first, count int, stdout io.Read
 		p.replays = p.replays[1:]
 	}
 	return nil
+}
+
+// Stdouts returns the first item and the stdout of each task that Replay has not reached. The Recorder must still be open.
+func (p *Progress) Stdouts() iter.Seq2[int, io.Reader] {
+	return func(yield func(int, io.Reader) bool) {
+		for _, r := range p.replays {
+			if !yield(int(r.item), p.stdout.Read(r.offset, r.size)) {
+				return
+			}
+		}
+	}
 }

@@ -67,10 +67,14 @@ func (r *Recorder) NoteTrace(t *deps.Trace) {
 func (r *Recorder) NoteReturn(name string) { r.copies.noteReturn(name) }
 
 // HandleLeftovers finds the outputs of earlier runs that a run from nothing would not have written, and those of items that have failed
-// since. With prune it removes the former, unless they were edited. It warns about the rest. Call it when all partitions have ended.
-func (r *Recorder) HandleLeftovers(prune bool) {
-	if r.log.IsOpen() {
-		r.outputs.handleLeftovers(prune)
+// since. With Prune it removes the former, unless they were edited. It warns about the rest. Call it when all partitions have ended.
+// With DryRun it names what Prune would remove of the items that are gone.
+func (r *Recorder) HandleLeftovers() {
+	switch {
+	case r.run.opts.DryRun:
+		r.outputs.previewPrune()
+	case r.log.IsOpen():
+		r.outputs.handleLeftovers()
 	}
 }
 

@@ -71,7 +71,7 @@ func (w *rewrite) put(e journal.Entry) { w.draft.Put(e) }
 
 // commit renames the new journal into place, and hands it to the recorder.
 func (w *rewrite) commit() error {
-	if len(w.voided) == 0 { // there can be no leftovers
+	if len(w.voided) == 0 && !w.run.opts.Prune { // there can be no leftovers
 		w.outputs.counting = nil
 	}
 	if w.run.opts.DryRun {
@@ -209,6 +209,9 @@ func (w *rewrite) void(s *journal.Success) {
 	}
 	if len(v.Members)+len(v.Outputs)+len(v.Trace) > 0 {
 		w.put(&v)
+	}
+	if opts := w.run.opts; opts.DryRun && opts.Prune && !v.AnyMember(func(m *journal.Member) bool { return w.list.has(m.Name) }) {
+		w.outputs.unlisted = append(w.outputs.unlisted, &v)
 	}
 }
 

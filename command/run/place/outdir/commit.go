@@ -64,8 +64,10 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 // scan reports whether the directory has anything but the parents that Prepare created.
 func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 	entries, err := os.ReadDir(join(c.root, dir))
-	isRootRemoved := dir == "" && errors.Is(err, fs.ErrNotExist)
-	if err != nil && !isRootRemoved {
+	if dir == "" && errors.Is(err, fs.ErrNotExist) { // a task may remove its own directory
+		err = c.dir.CheckInPlace()
+	}
+	if err != nil {
 		return false, err
 	}
 	for _, e := range entries {

@@ -75,10 +75,19 @@ func (d *Dir) Open() error {
 		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
 		d.lock, err = lock(join(d.staging, lockName))
 		if !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
+			d.learnSpelling(d.staging)
 			return err
 		}
 	}
 	return fmt.Errorf("create a directory in %s: other runs keep removing it", d.path)
+}
+
+// CheckInPlace returns an error if the directory was moved or removed since Open. What was committed before is then no longer in it.
+func (d *Dir) CheckInPlace() error {
+	if _, err := os.Lstat(join(d.staging, lockName)); errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%q was moved or removed during the run", d.path)
+	}
+	return nil
 }
 
 // Share gives the staging directory the permissions of the directory, for tasks that run as another user of its group.

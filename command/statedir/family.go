@@ -1,0 +1,42 @@
+package statedir
+
+import (
+	"iter"
+	"os"
+	"path/filepath"
+)
+
+// familyPrefix begins the name of an empty file in the directory of a command. The hash of its family follows.
+const familyPrefix = "family-"
+
+// Join makes the command one of a family in its working directory, which the strings of key identify. It returns the directories of the
+// other members that are not running. Each is locked while the caller has it.
+func (d *Dir) Join(key ...string) iter.Seq[string] {
+	hash, err := hashKey(key)
+	if err != nil {
+		return nil
+	}
+	marker := familyPrefix + hash
+	if _, err := os.Lstat(filepath.Join(d.Path, marker)); err != nil {
+		_ = os.WriteFile(filepath.Join(d.Path, marker), nil, 0o600) // without it, the others do not find this one
+	}
+	return func(yield func(string) bool) {
+		runs := filepath.Dir(d.Path)
+		entries, _ := os.ReadDir(runs)
+		for _, e := range entries {
+			path := filepath.Join(runs, e.Name())
+			if _, err := os.Lstat(filepath.Join(path, marker)); err != nil || path == d.Path {
+				continue
+			}
+			lock, err := acquire(path+lockSuffix, 0)
+			if err != nil {
+				continue
+			}
+			more := yield(path)
+			_ = lock.Close() // nothing was written
+			if !more {
+				return
+			}
+		}
+	}
+}
