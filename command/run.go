@@ -15,13 +15,14 @@ import (
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
 With -on ssh:HOST,HOST or -on cluster it runs there instead: your project and items travel to the nodes, and new files come back.
 With -on slurm it runs in your directory, on nodes that it allocates.
-Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and its exit code is that of agent.
+Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and agent exits with its code.
 Output is printed in the order of the items. Ctrl-C stops the tasks and keeps what has finished.
 
 In the command:
   {}      the item; it is appended if the command has no placeholder
   {.} {/} {//} {/.}  the item without its extension; its name; its directory; its name without the extension
   {NAME}  a column of -rows, or a parameter of -sweep
+  {%}     a number from 1 that no other running task has on that machine
   {out}   the item's own path below -o; files appear there only when their task has succeeded
 A command of one argument runs in bash. Values are always data, never code.
 

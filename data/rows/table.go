@@ -160,7 +160,7 @@ func findNames(prefix []byte, names []string) (inHeader, inObject bool) {
 	cells := slices.Concat(dialect.SplitCells(string(first)), dialect.SplitCells(dialect.ReadHead("", prefix).Names))
 	return slices.ContainsFunc(cells, func(cell string) bool {
 		cell = strings.Trim(cell, "\" \r")
-		return cell != "" && slices.Contains(names, cell)
+		return cell != "" && slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, cell) })
 	}), false
 }
 
@@ -219,7 +219,7 @@ func (r *reader) add(line int64, row [][]byte) error {
 				r.nulHint())
 		}
 		if !utf8.Valid(v) {
-			return r.invalid(line, fmt.Sprintf("column %q is not UTF-8 text", r.out.Columns[i]), notUTF8)
+			return r.notText(line, i, v)
 		}
 	}
 	if r.isBlank(row, size) {
@@ -239,6 +239,15 @@ func (r *reader) add(line int64, row [][]byte) error {
 	}
 	r.noteSpaces(row)
 	return r.pack(row)
+}
+
+// notText returns the error about a value that is not UTF-8. Values that end with NUL bytes are names of files, not cells of a sheet.
+func (r *reader) notText(line int64, column int, value []byte) error {
+	if r.options.Null {
+		return r.invalid(line, fmt.Sprintf("%.300q is not UTF-8 text", value),
+			"rename the file, or select the files with a glob, which passes on any name")
+	}
+	return r.invalid(line, fmt.Sprintf("column %q is not UTF-8 text", r.out.Columns[column]), notUTF8)
 }
 
 func (r *reader) nulHint() string {

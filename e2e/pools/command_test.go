@@ -73,10 +73,10 @@ func TestRunStartsPoolFromZero(t *testing.T) {
 	s := startSite(t)
 	s.apply("spot", "max = 1\n"+localLauncher, "")
 	launcher := s.launch("spot")
-	cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-sweep", "n=7", "--", "echo", "got {n}")
+	cmd := exec.Command(harness.Binary, "run", "-on", "cluster", "-sweep", "n=7,8", "--", "sleep 0.3; echo got {n} in slot {%}")
 	cmd.Dir, cmd.Env = harness.TempDir(t), s.env
-	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "got 7\n") {
-		t.Errorf("got %v and\n%s\nwant the task's output", err, out)
+	if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), "got 7 in slot 1\ngot 8 in slot 1\n") {
+		t.Errorf("got %v and\n%s\nwant the output of tasks that ran on the one core of the template", err, out)
 	}
 	launcher.Kill()
 	harness.WaitFor(t, "the client has exited", func() bool {

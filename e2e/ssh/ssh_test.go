@@ -81,6 +81,14 @@ var scenarios = []struct {
 		`agent run -on ssh:h1 -- 'touch ~/print; sleep 600' 2> ../err; echo $?; cat ../err >&2
 		tail -2 ../err | grep -o 'another process prints into the connection\|startup file'`,
 		"1\nanother process prints into the connection\nstartup file\n"},
+	// The host without the program failed most tasks, and no message named it.
+	{"a host lacks the program", []string{"", ""}, `ssh h1 'mkdir bin; cp /bin/echo bin/mine' > /dev/null
+		agent run -on ssh:h1,h2 -sweep x=1..12 -- mine {x} 2> ../err | xargs; grep -o 'host h. ran no task' ../err; cat ../err >&2
+		agent run -on ssh:h1,h2 -sweep x=1..12 -- 'sleep 0.1; mine {x}' 2>&1 | grep -o '(on h.*)'
+		agent run -on ssh:h1,h2 -sweep x=1..4 -- nosuch {x} 2> ../err; echo $?; grep -c '"nosuch" is not in PATH' ../err`,
+		"1 2 3 4 5 6 7 8 9 10 11 12\nhost h2 ran no task\n(on h2)\n3\n1\n"},
+	{"noexec TMPDIR", []string{`mount -t tmpfs -o noexec none tmp`}, `printf '#!/bin/sh\n' > tool; chmod +x tool
+		agent run -on ssh:h1 1.in -- ./tool 2>&1 | grep -o 'mounted noexec'`, "mounted noexec\n"},
 	// The path of the driver's socket was too long.
 	{"long TMPDIR", []string{longTmp}, `agent run -on ssh:h1 1.in -- cat`, "1\n"},
 	// The copies of finished items filled the disk. An item that does not fit must not hang the command.

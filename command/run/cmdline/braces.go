@@ -71,8 +71,6 @@ func (s *scanner) warnLiteral(before, content string) {
 		return
 	}
 	switch {
-	case content == "%":
-		s.warnf("{%%} is passed as it is: there are no job slots\n{#} is the number of the item, and -gpus gives each task its own GPUs")
 	case len(content) > 1 && content[0] == '=' && strings.HasSuffix(content, "="):
 		s.warnf(
 			"{= =} is passed as it is: Perl expressions are not evaluated\nuse {.}, {/}, {//} or {/.}, or compute the value in a script")

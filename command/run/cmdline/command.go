@@ -64,6 +64,9 @@ func Parse(args []string, list *items.List, o Options) (*Command, error) {
 		return nil, err
 	}
 	if o.Worker {
+		if slices.Concat(c.words(c.typed)...).has(fromSlot) {
+			return nil, sheaf.Invalid.New("{%} does not work with -worker").WithHint("a worker lasts for many items: use its process ID")
+		}
 		if err := c.setRequest(s); err != nil {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/modifier"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -48,7 +49,7 @@ func (c *Command) Env() map[string]string {
 func needsColumn(w word, i int) bool {
 	p := w[i]
 	escapesNext := i+1 < len(w) && strings.HasSuffix(p.text, "$") // $${ is a literal in a template
-	return p.source != literal || !utf8.ValidString(p.text) || escapesNext
+	return p.source != literal && p.source != fromSlot || !utf8.ValidString(p.text) || escapesNext
 }
 
 // columnKey makes placeholders with the same value equal.
@@ -90,6 +91,8 @@ func (c *Command) template(w word) string {
 			b.WriteString(c.outDir)
 		}
 		switch {
+		case p.source == fromSlot:
+			b.WriteString("${" + workdir.SlotReference + "}")
 		case !needsColumn(w, i):
 			b.WriteString(sheaf.EscapeTemplate(p.text))
 		case c.list.Kind == items.Staged:
@@ -191,6 +194,8 @@ func (c *Command) value(p part, at position) string {
 		}
 	case fromNumber:
 		return strconv.Itoa(c.list.Number(at.item))
+	case fromSlot:
+		return "1" // as in a run of one task at a time
 	case fromKey:
 		return p.modifier.Apply(c.list.Key(at.item))
 	case fromOut:

@@ -24,6 +24,7 @@ const (
 	fromNumber
 	fromKey
 	fromOut
+	fromSlot // only the node knows it
 )
 
 // part is a literal or a placeholder.
@@ -133,6 +134,9 @@ func (s *scanner) scan(arg string) word {
 		content, end := arg[open+1:open+1+length], open+length+2
 		doubled := open > done && arg[open-1] == '{' && strings.HasPrefix(arg[end:], "}")
 		p, ok := s.resolve(content)
+		if !ok && !doubled {
+			p, ok = s.resolveIgnoringCase(content)
+		}
 		switch {
 		case ok && doubled:
 			text.WriteString(arg[done:open] + content)
@@ -180,12 +184,25 @@ func (s *scanner) resolve(content string) (part, bool) {
 		p.column = max(n-1, 0)
 	case content == "#":
 		p.source = fromNumber
+	case content == "%":
+		p.source = fromSlot
 	case name == "key" && s.grouped:
 		p.source = fromKey
 	default:
 		return p, false
 	}
 	return p, true
+}
+
+// resolveIgnoringCase returns the placeholder for the only column whose name differs from the content of braces just in case.
+func (s *scanner) resolveIgnoringCase(content string) (part, bool) {
+	name, mod := modifier.Cut(content)
+	matches := func(column string) bool { return strings.EqualFold(column, name) }
+	column := slices.IndexFunc(s.columns, matches)
+	if column < 0 || slices.ContainsFunc(s.columns[column+1:], matches) || !isColumnName(name) {
+		return part{}, false
+	}
+	return part{text: "{" + content + "}", source: fromColumn, column: column, modifier: mod}, true
 }
 
 // columnNumber returns the number that a name is, or 0.
@@ -214,10 +231,14 @@ var (
 	awkStatements = []string{"print", "next", "nextfile", "exit", "getline"}
 )
 
+func isColumnName(name string) bool {
+	return identifier.MatchString(name) && !slices.Contains(awkStatements, name)
+}
+
 // checkSpelling rejects a name in braces that looks like a misspelled column.
 func (s *scanner) checkSpelling(content string) {
 	name, mod := modifier.Cut(content)
-	if s.err != nil || !identifier.MatchString(name) || slices.Contains(awkStatements, name) {
+	if s.err != nil || !isColumnName(name) {
 		return
 	}
 	// Nearest alone is too generous for an error: it finds "id" for "end".

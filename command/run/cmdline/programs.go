@@ -37,7 +37,9 @@ func (c *Command) checkPrograms() {
 		c.hint = cmp.Or(c.hint, bracesHint(args))
 		code = append(code, programText(args)...)
 	}
-	isFixed := func(p part) bool { return p.source == literal || p.source == fromOut || p.source == fromNumber }
+	isFixed := func(p part) bool {
+		return p.source == literal || slices.Contains([]source{fromOut, fromNumber, fromSlot}, p.source)
+	}
 	code = slices.DeleteFunc(code, isFixed)
 	if len(code) == len(slices.DeleteFunc(all, isFixed)) {
 		return // the program gets its item in no other way
@@ -60,4 +62,9 @@ func programText(args []word) word {
 		}
 	}
 	return nil
+}
+
+// HasFixedProgram reports whether all tasks start the same program.
+func (c *Command) HasFixedProgram() bool {
+	return !c.args[0].hasPlaceholder() && !c.env["PATH"].hasPlaceholder()
 }

@@ -112,7 +112,7 @@ func (c *Command) checkIntegers() error {
 	}
 	for _, p := range c.script.word(c.script.Integers) {
 		problem := ""
-		if p.source == fromOut || c.list.Kind == items.Staged && p.source != fromNumber {
+		if p.source == fromOut || c.list.Kind == items.Staged && p.source != fromNumber && p.source != fromSlot {
 			problem = "a path"
 		}
 		for item := 0; item < c.list.Len() && problem == ""; item++ {

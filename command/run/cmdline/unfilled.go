@@ -49,11 +49,13 @@ func (s *scanner) checkBraces(before, content, after string) error {
 	if _, ok := s.resolve(content); ok || s.columns == nil {
 		return nil
 	}
+	if _, ok := s.resolveIgnoringCase(content); ok {
+		return nil
+	}
 	name, _ := modifier.Cut(content)
 	whole, isTable := before == "" && after == "", s.kind == items.Rows || s.kind == items.Sweep
 	literal := fmt.Sprintf(`for literal braces, write \{%s\} in a script`, content)
 	isPlain := whole || (!s.hasCode && valueLead.MatchString(before))
-	isName := identifier.MatchString(name) && !slices.Contains(awkStatements, name)
 	switch {
 	case columnNumber(name) >= 1 && isPlain:
 		remedy := "to split lines into columns, use -rows FILE or -rows - with -no-header and -separator CHARACTER"
@@ -64,7 +66,7 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		}
 		return sheaf.Invalid.Errorf("{%s} has no value: each item has only %s", content, output.Count(len(s.columns), "column")).
 			WithHint(remedy + "; " + literal)
-	case whole && isTable && !s.hasCode && isName:
+	case whole && isTable && !s.hasCode && isColumnName(name):
 		remedy := fmt.Sprintf("the columns are %.200q", s.columns)
 		if slices.Index(s.columns, "1") == 0 {
 			remedy += " (they have no names with -no-header or -0, or in a list of lines)"

@@ -58,6 +58,7 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 		return nil, exit.Usagef("`%s` needs -- and a command\nas in: %[1]s '*.log' -- gzip {}", c.CommandPath())
 	}
 	r.Args, r.Command = args[:dash], args[dash:]
+	slashGlobs(r.Args, r.Resume.With, r.Resume.Ignore)
 	if err := r.checkFlags(ui, c.Flags()); err != nil {
 		return nil, err
 	}

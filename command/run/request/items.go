@@ -1,6 +1,9 @@
 package request
 
 import (
+	"path/filepath"
+	"strings"
+
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -61,4 +64,17 @@ func (f *Items) check(flags *pflag.FlagSet, pieces bool) (err error) {
 // AreRequired reports whether a flag is set that has no meaning without items.
 func (f *Items) AreRequired() bool {
 	return f.BatchSize > 0 || f.MaxBytes > 0 || f.GroupBy != "" || f.Table.Null
+}
+
+// slashGlobs replaces the separator of Windows in globs. Where a glob has slashes or escapes a closing bracket, a backslash is an escape
+// there too.
+func slashGlobs(lists ...[]string) {
+	for _, list := range lists {
+		for i, arg := range list {
+			hasEscapes := strings.Contains(arg, "/") || strings.Contains(arg, `\]`) || strings.Contains(arg, `\}`)
+			if strings.ContainsAny(arg, "*?[{") && !hasEscapes {
+				list[i] = filepath.ToSlash(arg)
+			}
+		}
+	}
 }

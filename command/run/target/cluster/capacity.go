@@ -21,6 +21,8 @@ type capacity struct {
 	driver string
 	need   sheaf.Resources // of each task
 	slots  int             // tasks at a time
+
+	hasSeveralNodes bool // that are ready, and have the driver
 }
 
 // findCapacity returns an error if no node can run a task.
@@ -30,38 +32,37 @@ func findCapacity(ctx context.Context, ui *output.UI, client *api.Client, req *r
 	if err != nil && !isDenied {
 		return c, err
 	}
+	present := slices.DeleteFunc(nodes, func(n sheaf.Node) bool { return n.Status != sheaf.NodeReady })
+	var templates []sheaf.Node
 	if !isDenied && req.On.Standing {
-		nodes = append(nodes, poolNodes(ctx, client)...)
+		templates = poolNodes(ctx, client)
 	}
-	ready := slices.DeleteFunc(nodes, func(n sheaf.Node) bool { return n.Status != sheaf.NodeReady })
+	ready := slices.Concat(present, templates)
 	c.driver = chooseDriver(req, ready)
+	present, templates = withDriver(present, c.driver), withDriver(templates, c.driver)
+	c.hasSeveralNodes = len(present) > 1
 	if isDenied && c.driver == request.Apptainer && !req.Remote.SharedFS {
 		ui.Warnf("-image uses Apptainer, because your token cannot see which runtime the nodes have\nfor containerd, it needs read-nodes")
 	}
-	usable := withDriver(ready, c.driver)
 	isComplete := !isDenied && meta.NextToken == "" && req.On.Standing // a temporary cluster may start from zero
-	if isComplete && len(usable) == 0 {
+	if isComplete && len(present)+len(templates) == 0 {
 		return c, explainNoNode(req, c.driver, len(ready))
 	}
 
 	c.need = localagent.ShellResources(req.Tasks.Cores, req.Tasks.Memory)
 	c.need.Devices = req.Tasks.Devices()
 	if req.Tasks.Memory == 0 {
-		c.need.Memory = max(c.need.Memory, memoryShare(usable, req.Tasks.Cores))
+		c.need.Memory = max(c.need.Memory, defaultMemory(present, templates, req.Tasks.Cores))
 	}
 	c.slots, err = c.probe(ctx, client, req, namespace, nil)
 	return c, err
 }
 
-// poolNodes returns a node without resources for each pool, which has its drivers also while it is at zero.
+// poolNodes returns the template of each pool, which counts also while the pool is at zero.
 func poolNodes(ctx context.Context, client *api.Client) (nodes []sheaf.Node) {
 	pools, _ := client.Pools(ctx) // older servers have none
 	for _, p := range pools {
-		node := sheaf.Node{Status: sheaf.NodeReady}
-		for _, name := range p.WithDefaults().Node.Drivers {
-			node.Drivers = append(node.Drivers, sheaf.NodeDriver{Name: name, Healthy: true})
-		}
-		nodes = append(nodes, node)
+		nodes = append(nodes, *p.WithDefaults().Template())
 	}
 	return nodes
 }
@@ -101,6 +102,15 @@ func explainNoNode(req *request.Request, driver string, ready int) error {
 	return exit.Errorf(exit.Unplaced, "no node of the cluster offers the driver %s, which `agent run` needs\n"+
 		"add %q to drivers in the client block of a node's configuration, and restart its agent (see docs/agent.md#client); "+
 		"`agent node list` shows the nodes", needed, driver)
+}
+
+// defaultMemory returns what a task without -memory reserves: its share of a node, if the machines of all pools have that too.
+func defaultMemory(nodes, templates []sheaf.Node, cores int) sheaf.Size {
+	share := memoryShare(nodes, cores)
+	if ofPools := memoryShare(templates, cores); ofPools > 0 {
+		return min(share, ofPools>>21<<20) // half, because a machine has less than its nominal size
+	}
+	return share
 }
 
 // memoryShare returns the memory that belongs to some cores, on the node that has the least for each core.

@@ -28,3 +28,15 @@ func TestChooseDriver(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultMemoryFitsThePools(t *testing.T) {
+	machine := func(cores int, memory sheaf.Size) []sheaf.Node {
+		return []sheaf.Node{*sheaf.Pool{Node: sheaf.PoolNode{Cores: cores, Memory: memory}}.Template()}
+	}
+	if got := defaultMemory(machine(2, 8<<30), machine(1, 512<<20), 1); got != 256<<20 {
+		t.Errorf("got %v beside a small pool, want 256 MiB", got)
+	}
+	if got := defaultMemory(machine(2, 8<<30), nil, 1); got != 4<<30 {
+		t.Errorf("got %v without a pool, want 4 GiB", got)
+	}
+}

@@ -17,6 +17,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/target/copies"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
+	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -83,6 +85,9 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s target.Set
 		job.Task.Resources = t.capacity.need
 		t.adapt(job, r.req.Tasks.Jobs, env)
 		configure(job)
+		if t.capacity.hasSeveralNodes && r.in.Work.Command.HasFixedProgram() {
+			workload.SetMeta(job, launcher.SameProgramMeta, "true")
+		}
 	}}, nil
 }
 
