@@ -66,6 +66,9 @@ func (d *decoder) parse(name string, src []byte) (*hclsyntax.Body, hcl.Diagnosti
 	text, encoded := encodeSource(name, src)
 	d.sources[name], d.encodedSources[name] = text, encoded
 	file, diags := hclsyntax.ParseConfig(text, name, hcl.InitialPos)
+	if length := findShellLength(text, name, diags); length != nil {
+		return nil, hcl.Diagnostics{length}
+	}
 	body, ok := file.Body.(*hclsyntax.Body)
 	if !ok || body == nil {
 		return nil, diags
@@ -216,6 +219,6 @@ func (d *decoder) complete(job *sheaf.Job, local bool) {
 	if local {
 		localDefaults(job, d.isSet)
 	}
-	d.resolve(job)
+	d.resolve(job, local)
 	d.validate(job)
 }

@@ -1,10 +1,12 @@
 package jobspec
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
+	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -62,6 +64,25 @@ func (d *decoder) reportHCL(path string, diags hcl.Diagnostics) {
 		}
 		d.report(rng, p)
 	}
+}
+
+// findShellLength returns the error about a ${#name} that precedes the errors of the parser, or nil. HCL takes it for the beginning of a
+// comment, and fails only on a later line.
+func findShellLength(src []byte, name string, diags hcl.Diagnostics) *hcl.Diagnostic {
+	if !diags.HasErrors() || diags[0].Subject == nil || !bytes.Contains(src, []byte("${#")) {
+		return nil
+	}
+	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
+	for _, token := range tokens {
+		if token.Range.Start.Byte > diags[0].Subject.End.Byte {
+			break
+		}
+		if token.Type == hclsyntax.TokenTemplateInterp && bytes.HasPrefix(src[token.Range.End.Byte:], []byte("#")) {
+			return &hcl.Diagnostic{Severity: hcl.DiagError, Subject: &token.Range, Summary: "${# begins a comment of HCL here",
+				Detail: "for a shell's own, write $${#name}"}
+		}
+	}
+	return nil
 }
 
 // unknownName returns the message and hint for an undefined name.

@@ -60,7 +60,7 @@ func decodeJSONAt(src Source, start int, drivers map[string]sheaf.ConfigSchema) 
 	for i := range job.Affinities { // 0 is a valid weight, so [Defaults] cannot do this
 		setDefault(r.isSet, fmt.Sprintf("affinities[%d].weight", i), &job.Affinities[i].Weight, defaultWeight)
 	}
-	d.resolve(job)
+	d.resolve(job, false)
 	for _, x := range d.diags {
 		r.report(x.Problem.Field, x.Problem)
 	}

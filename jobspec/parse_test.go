@@ -205,3 +205,22 @@ func TestWindowsPaths(t *testing.T) {
 		}
 	}
 }
+
+// TestPipelineOnWindows: its inputs are those of this machine, as on Linux.
+func TestPipelineOnWindows(t *testing.T) {
+	text := "job \"j\" {\n  input \"i\" { source = \"./data\" }\n  shell = \"true\"\n}\n"
+	job, _, err := Eval(Source{Name: "job.hcl", Dir: `C:\jobs`, Data: []byte(text)}, Options{Drivers: drivers, Local: true})
+	if err != nil || job.Inputs[0].Source != "file:///C:/jobs/data" {
+		t.Errorf("got %+v, %v, want the directory beside the jobspec", job, err)
+	}
+}
+
+// TestLengthOfShellVariable: HCL took it for a comment, and blamed a later line.
+func TestLengthOfShellVariable(t *testing.T) {
+	for _, shell := range []string{`"echo ${#x}"`, "<<END\necho ${#x}\necho more\nEND"} {
+		_, _, err := Eval(Source{Name: "job.hcl", Data: []byte("job \"j\" {\n  shell = " + shell + "\n}\n")}, Options{Drivers: drivers})
+		if err == nil || !strings.Contains(err.Error(), "${# begins a comment") {
+			t.Errorf("%s: got %v, want an error about ${#", shell, err)
+		}
+	}
+}

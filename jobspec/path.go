@@ -177,14 +177,15 @@ func (c *checker) locationURL(field, name, s string) {
 // maxURL is the limit of browsers and proxies.
 const maxURL = 2048
 
-// resolve converts the paths in a jobspec to URLs.
-func (d *decoder) resolve(job *sheaf.Job) {
+// resolve converts the paths in a jobspec to URLs. With local, the inputs are those of this machine, as uploads are.
+func (d *decoder) resolve(job *sheaf.Job, local bool) {
 	for i := range job.Inputs {
 		source, restore := &job.Inputs[i].Source, func(s string) string { return s }
 		if job.Templated {
 			*source, restore = sheaf.ShieldReferences(*source)
 		}
-		if job.Inputs[i].Upload && scheme(*source) == "" && *source != "" {
+		isOwn := job.Inputs[i].Upload || local && !strings.HasPrefix(*source, "/")
+		if isOwn && scheme(*source) == "" && *source != "" {
 			*source = WindowsPath(d.dir, expandHome(*source, d.home))
 		}
 		d.resolveURL(fmt.Sprintf("inputs[%d].source", i), source)

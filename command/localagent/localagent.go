@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"iter"
 	"log/slog"
 	"net"
@@ -94,6 +95,9 @@ func (a *Agent) AwaitTasks(ctx context.Context) {
 func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
 	restoreSignals := TerminateOnHangup()
 	defer restoreSignals()
+	if err := checkLoopback(ctx); err != nil {
+		return err
+	}
 	serverDir, clientDir := "", ""
 	if opts.DataDir != "" {
 		if err := filelock.Check(opts.location()); err != nil {
@@ -134,6 +138,19 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 		return agentErr
 	}
 	return err
+}
+
+// checkLoopback returns an error if the parts of an agent cannot reach each other. They could still listen, and would retry for ever.
+func checkLoopback(ctx context.Context) error {
+	conn, err := new(net.Dialer).DialContext(ctx, "udp", "127.0.0.1:9") // it only looks for a route, and sends nothing
+	if errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EADDRNOTAVAIL) {
+		return sheaf.Unavailable.New("the loopback interface is down, and a local run needs 127.0.0.1").
+			WithHint("in a sandbox or a new network namespace, first run: ip link set lo up")
+	}
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return nil
 }
 
 func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent.Agent, error) {
@@ -197,6 +214,11 @@ func agentError(running context.Context, opts Options) error {
 		dir, variable := opts.location()
 		return sheaf.Unavailable.Errorf("no space left in %q, which has the logs and outputs of the run", dir).
 			WithHintf("free some space there, or set %s to a directory on a larger disk", variable)
+	}
+	dir, variable := opts.location()
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && strings.HasPrefix(pathErr.Path, dir+string(filepath.Separator)) {
+		return sheaf.Unavailable.Errorf("cannot write to %q, which has the logs and outputs of the run: %v", dir, pathErr.Err).
+			WithHintf("if access to it can expire, as with a Kerberos ticket, renew that, or set %s to a directory on a local disk", variable)
 	}
 	return fmt.Errorf("the local agent failed: %w", err)
 }

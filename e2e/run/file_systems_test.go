@@ -3,8 +3,10 @@
 package run
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -14,6 +16,19 @@ func init() {
 	tools = append(tools, "bindfs", "mkfs.ext4")
 }
 
+// mountExFAT mounts $loop. The device is released with its mount.
+const mountExFAT = "mount.exfat-fuse -o allow_other,umask=0 $loop disk; losetup -d $loop"
+
+// TestLoopbackIsDown: the command waited in silence.
+func TestLoopbackIsDown(t *testing.T) {
+	t.Parallel()
+	cmd := exec.Command("timeout", "60", "unshare", "--net", harness.Binary, "run", "--", "true")
+	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+harness.TempDir(t))
+	if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), "loopback interface is down") {
+		t.Errorf("got %v and %q, want an error about the interface", cmd.ProcessState, out)
+	}
+}
+
 // TestFileSystems runs each script of testdata/mounts with its file system at $DISK. It needs root.
 func TestFileSystems(t *testing.T) {
 	t.Parallel()
@@ -21,6 +36,7 @@ func TestFileSystems(t *testing.T) {
 		// Inodes of 128 bytes have no space for nanoseconds.
 		"whole_second_timestamps": "truncate -s 400M image; mkfs.ext4 -q -I 128 -O ^has_journal image; mount -o loop image disk",
 		"open_deleted_files":      "mkdir server; bindfs server disk",
+		"ignores_case":            "truncate -s 16M image; mkfs.exfat image; loop=$(losetup -f --show image); " + mountExFAT,
 		"full_state_directory":    "mount -t tmpfs -o size=20m none disk",
 		"small_state_directory":   "mount -t tmpfs -o size=60m none disk",
 	}
@@ -43,7 +59,7 @@ func mount(t *testing.T, mountCommand string) string {
 			t.Fatalf("%s: %v\n%s", script, err, out)
 		}
 	}
-	run("mkdir disk; " + mountCommand + "; chmod 1777 disk")
+	run("mkdir disk; " + mountCommand + "; [ $(stat -c %a disk) = 777 ] || chmod 1777 disk")
 	t.Cleanup(func() { run("umount --lazy disk") })
 	return filepath.Join(dir, "disk")
 }

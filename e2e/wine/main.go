@@ -96,6 +96,7 @@ func (w *windows) install(ctx context.Context) error {
 		os.WriteFile(filepath.Join(w.dir, "random.def"), []byte(definition), 0o600),
 		os.MkdirAll(filepath.Join(w.dir, "up/sub"), 0o700),
 		os.WriteFile(filepath.Join(w.dir, "up/sub/tool"), []byte("#!/bin/sh\necho uploaded\n"), 0o600),
+		os.WriteFile(filepath.Join(w.dir, "pipeline.hcl"), []byte(pipeline), 0o600),
 		os.WriteFile(filepath.Join(w.dir, "empty.s"), nil, 0o600),
 		os.WriteFile(filepath.Join(w.dir, "job.hcl"), []byte(strings.ReplaceAll(job, "\n", "\r\n")), 0o600),
 	); err != nil {

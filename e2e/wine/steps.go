@@ -25,6 +25,13 @@ const job = `job "names" {
 }
 `
 
+// pipeline has an input of this machine.
+const pipeline = `job "reads" {
+  input "up" { source = "./up" }
+  shell = "test -f up/sub/tool"
+}
+`
+
 // longPath is a directory whose path exceeds Windows' old limit of 260 characters.
 var longPath = strings.Repeat("a-folder-with-a-long-name/", 12) + "result"
 
@@ -70,6 +77,8 @@ var steps = []struct {
 		"cd up; echo again >> sub/tool.txt; echo again > {out}"), 0, ""},
 	{onCluster("up/sub/tool", "-resume", "--", "./{}"), 0, "0 of 1 item done"},
 	{onCluster("up/sub/tool", "-resume", "--", "./{}"), 0, "1 of 1 item done"},
+	{onCluster(`up\sub\*l`, "--", "echo {}"), 0, "up/sub/tool"},
+	{[]string{"run", "-on", "cluster", "pipeline.hcl"}, 0, "1 of 1"},
 	{onCluster("up/sub/tool", "--", "echo 1 > Twin; echo 2 > twin; cat {}"), 3, "ignores case"},
 	{onCluster("up/sub/tool", "-o", "res", "--", "echo 1 > {out}.A; echo 2 > {out}.a"), 3, "ignores case"},
 	{onCluster("up/sub/tool", "--", "cp {} 'a:b'"), 3, "no valid path on this machine"},
