@@ -162,6 +162,29 @@ func TestLifecycle(t *testing.T) {
 }
 
 // TestDrainedNode checks the events of a node that is drained, and of its outputs.
+// TestRecoveredReduce: a client that has restarted reports a reduce as the partition after the last one, in one batch with others.
+func TestRecoveredReduce(t *testing.T) {
+	for outcome, want := range map[sheaf.Outcome]string{
+		sheaf.OutcomeSucceeded: "6 run ReduceSucceeded r node=n1 status=merging\n",
+		sheaf.OutcomeFailed:    "6 run ReduceFailed r node=n1 status=reducing reason=it broke\n",
+	} {
+		c := newCluster(t)
+		c.node("n1")
+		b, _ := json.Marshal(sheaf.Job{Name: "job", Namespace: "default", Count: 3, Retry: sheaf.Retry{Attempts: 3},
+			Outputs: []sheaf.Output{{Name: "out"}}, Reduce: &sheaf.Reduce{Name: "sum"}})
+		c.do(fsm.NewCommand(&fsm.RegisterJob{Run: "r", JobJson: b}))
+		c.place("r", "n1", 0, 3)
+		c.results("r", "n1", outcomeMap([]uint32{0, 1, 2}, nil))
+		c.do(fsm.NewCommand(&fsm.ApplyPlan{Placements: []*fsm.Placement{{Run: "r", Node: "n1", Session: 1, Kind: wire.Kind_KIND_REDUCE}}}))
+		c.results("r", "n1", map[uint32]sheaf.Outcome{2: sheaf.OutcomeSucceeded, 3: outcome})
+		events, _, _ := c.log.Since(5, sheaf.Topics, 1000)
+		events = slices.DeleteFunc(events, func(e sheaf.Event) bool { return strings.HasPrefix(e.Type, "Run") })
+		if got := trace(events); got != want {
+			t.Errorf("got\n%swant\n%s", got, want)
+		}
+	}
+}
+
 func TestDrainedNode(t *testing.T) {
 	c := newCluster(t)
 	change := func(n *fsm.ChangeNode) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -116,12 +117,28 @@ func (d *deriver) results(x *wire.Results, a *wire.Answers) {
 	if r == nil || len(a.Verdict) != len(x.Outcome) {
 		return
 	}
+	d.resultsOfKind(r, x.Kind, x, a)
+	if x.Kind == wire.Kind_KIND_PARTITION && r.Job.Reduce != nil {
+		d.resultsOfKind(r, wire.Kind_KIND_REDUCE, x, a)
+	}
+}
+
+// resultKind returns the kind of item i. A client that has restarted reports a reduce as the partition after the last one.
+func resultKind(r *state.Run, x *wire.Results, i int) wire.Kind {
+	if x.Kind == wire.Kind_KIND_PARTITION && r.IsReduce(int(x.Partition[i])) {
+		return wire.Kind_KIND_REDUCE
+	}
+	return x.Kind
+}
+
+// resultsOfKind adds the events for the items of one kind.
+func (d *deriver) resultsOfKind(r *state.Run, kind wire.Kind, x *wire.Results, a *wire.Answers) {
 	for _, o := range outcomes {
 		event := runEvent(r, sheaf.TopicPartition, o.eventType)
 		event.Node = sheaf.NodeID(x.RanOn())
 		var all sheaf.Ranges
 		for i, v := range a.Verdict {
-			if wire.Verdict(v) != o.verdict || o.outcome != 0 && sheaf.Outcome(x.Outcome[i]) != o.outcome {
+			if wire.Verdict(v) != o.verdict || o.outcome != 0 && sheaf.Outcome(x.Outcome[i]) != o.outcome || resultKind(r, x, i) != kind {
 				continue
 			}
 			if event.Count == 0 && o.outcome != 0 {
@@ -137,8 +154,8 @@ func (d *deriver) results(x *wire.Results, a *wire.Answers) {
 		}
 		switch {
 		case event.Count == 0:
-		case x.Kind != wire.Kind_KIND_PARTITION:
-			event.Topic, event.Type, event.Count = sheaf.TopicRun, runEventTypes[x.Kind][o.eventType], 0
+		case kind != wire.Kind_KIND_PARTITION:
+			event.Topic, event.Type, event.Count = sheaf.TopicRun, runEventTypes[kind][o.eventType], 0
 			if event.Type != "" {
 				d.add(event)
 			}
