@@ -124,8 +124,8 @@ type workload struct {
 
 	mu             sync.Mutex
 	done           []finishedRun
-	committed      map[string]int // partitions of a run whose commit was announced as an event
-	lastEventIndex uint64         // index of the last event
+	commits        map[string][]sheaf.Event // the PartitionsSucceeded events of each run
+	lastEventIndex uint64                   // index of the last event
 
 	stopping chan struct{}
 	workers  sync.WaitGroup
@@ -144,7 +144,7 @@ const workers = 2
 // startWorkload creates the jobs, and keeps submitting them until stop.
 func startWorkload(t *testing.T, c *cluster) *workload {
 	t.Helper()
-	w := &workload{t: t, c: c, committed: map[string]int{}, stopping: make(chan struct{})}
+	w := &workload{t: t, c: c, commits: map[string][]sheaf.Event{}, stopping: make(chan struct{})}
 	lines := filepath.Join(c.Shared, "lines")
 	if err := os.Mkdir(lines, 0o755); err != nil {
 		t.Fatal(err)
