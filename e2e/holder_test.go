@@ -33,7 +33,7 @@ func checkpointJob(name, blocks, script string) string {
 }
 
 // TestCheckpointTravels: a task counts its attempts in its checkpoint. It is failed, evicted, lost, drained and stopped, and each next
-// attempt continues on another node.
+// attempt continues on another node. The first to run need not be attempt 1: a placement that races with a node's Hello is released.
 func TestCheckpointTravels(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, TLS: true, ClientSettings: "drivers = []"})
@@ -41,7 +41,7 @@ func TestCheckpointTravels(t *testing.T) {
 	token := awaitJoinToken(t, cli)
 	c.Submit("long", checkpointJob("long", "retry {\nattempts = 2\ndelay = \"1ms\"\n}\nfailure {\nkeep_output = true\n}",
 		`mkdir -p $dir/sub; printf . >> $dir/sub/steps; ln -sf sub/steps $dir/latest; cp $dir/latest $SHEAF_OUTPUT_OUT/steps; `+
-			`[ $SHEAF_ATTEMPT != 1 ] || exit 1; trap 'printf s >> $dir/latest; exit 0' TERM; cat $dir/latest; `+
+			`[ $(cat $dir/latest) != . ] || exit 1; trap 'printf s >> $dir/latest; exit 0' TERM; cat $dir/latest; `+
 			`until [ -e `+gate+` ]; do sleep 0.05; done`))
 	continuesWith := func(want string) {
 		t.Helper()
