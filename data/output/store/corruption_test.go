@@ -315,3 +315,26 @@ func TestBlankHeaderOfSyncedSegmentIsReported(t *testing.T) {
 		t.Errorf("got the corruption %v, want that of %s", d, path)
 	}
 }
+
+// The index shows that a segment was durable, although no watermark covers it.
+func TestBlankHeaderOfIndexedSegmentIsReported(t *testing.T) {
+	for _, zeros := range []int{segmentHeaderLen, 4096} {
+		dir := newSmallStore(t, false)
+		path := segmentName(filepath.Join(dir, "runs", "run-1"), 1)
+		f, err := os.OpenFile(path, os.O_WRONLY, 0)
+		must(t, err)
+		_, err = f.Write(make([]byte, zeros))
+		must(t, errors.Join(err, f.Close()))
+		s := open(t, dir)
+		r := run(t, s)
+		add(t, r, record(0, 3), "", "")
+		must(t, s.Sync())
+		if d := s.Corruptions(); len(d) == 0 || d[0].File != path {
+			t.Errorf("%d zeros: got the corruption %v, want that of %s", zeros, d, path)
+		}
+		if got, err := r.Record(0, 3); err != nil || got.Attempt != 3 {
+			t.Errorf("%d zeros: got attempt %d (%v), want the next record", zeros, got.Attempt, err)
+		}
+		must(t, s.Close())
+	}
+}

@@ -178,6 +178,21 @@ func (x *index) end() (int, error) {
 	return max(0, int(st.Size()/entryLen)-1), nil
 }
 
+// refersTo reports whether a valid entry points into a segment.
+func (x *index) refersTo(seg uint32) (found bool, err error) {
+	end, err := x.end()
+	for p := 0; p < end && err == nil && !found; p += pageEntries {
+		err = x.page(p, func(slots []byte, first int) (bool, error) {
+			for i := 0; i < pageEntries && !found; i++ {
+				e, ok := getEntry(slots[i*entryLen:], first+i)
+				found = ok && e.pos.seg == seg
+			}
+			return false, nil
+		})
+	}
+	return found, err
+}
+
 func (x *index) corruption(partition int) *Corruption {
 	return &Corruption{File: x.f.Name(), Offset: entryOffset(partition),
 		Reason: fmt.Sprintf("the index entry of partition %d fails its check",

@@ -24,9 +24,6 @@ func (r *Run) open() error {
 	if err != nil {
 		return err
 	}
-	if segs, err = r.dropUnsynced(segs, m.pos); err != nil {
-		return err
-	}
 	name := filepath.Join(r.dir, "index")
 	ix, fresh, err := openIndex(name, m.indexLen > 0)
 	if err != nil {
@@ -39,6 +36,10 @@ func (r *Run) open() error {
 		if ix, fresh, err = openIndex(name, false); err != nil {
 			return err
 		}
+	}
+	if segs, err = r.dropUnsynced(segs, m.pos, ix); err != nil {
+		ix.f.Close()
+		return err
 	}
 	r.ix = ix
 	if st, err := ix.f.Stat(); err == nil && !fresh && st.Size() < m.indexLen {
@@ -64,13 +65,17 @@ func (r *Run) open() error {
 }
 
 // dropUnsynced deletes the last segment if its header never reached the disk, and returns the others. The header is synced with the first
-// batch, so no record of such a segment was durable. A power failure may leave it with any size.
-func (r *Run) dropUnsynced(segs []uint32, verified loc) ([]uint32, error) {
+// batch, so no record of such a segment was durable. A power failure may leave it with any size. Records are indexed only once they are
+// durable, so a segment that the index refers to has lost its header later. It stays, and is reported as corrupt.
+func (r *Run) dropUnsynced(segs []uint32, verified loc, ix *index) ([]uint32, error) {
 	if len(segs) == 0 || segs[len(segs)-1] <= verified.seg {
 		return segs, nil
 	}
 	name := segmentName(r.dir, segs[len(segs)-1])
 	if blank, err := hasBlankHeader(name); err != nil || !blank {
+		return segs, err
+	}
+	if indexed, err := ix.refersTo(segs[len(segs)-1]); err != nil || indexed {
 		return segs, err
 	}
 	return segs[:len(segs)-1], os.Remove(name)
