@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/server/leader"
+	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -28,9 +29,13 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 	p := Progress{Rate: m.Rate, Running: m.Running}
 	var nodes scheduler.Explanation
 	nodes, p.Waiting = t.Evaluator.Explain(snap, r)
+	isOnlyQueued := placement.IsOnlyQueued(r, p.Waiting)
 	// A run that has only just been placed does not wait yet.
 	if running := m.Running.Len(); r.Counts().Assigned > running && running+len(p.Waiting) > 0 {
 		p.Waiting = append(p.Waiting, describeAvoided(snap, nodes)...)
+	}
+	if m.Running.Len() == 0 && m.Rate == 0 && len(p.Waiting) > 0 && !isOnlyQueued {
+		p.Stuck = p.Waiting[0]
 	}
 	for _, x := range m.Slowest {
 		if r.Partitions == nil || x.Partition >= r.Partitions.Len() {

@@ -263,6 +263,22 @@ func TestPendingRunsAreExplained(t *testing.T) {
 	}
 }
 
+// TestQueuedRunIsNotStuck: a run that waits for its turn on a node starts without anybody's help.
+func TestQueuedRunIsNotStuck(t *testing.T) {
+	t.Parallel()
+	h := startHost(t, "", "")
+	newFakeClient(t, h, "a", never).connect(nil)
+	h.submit(t, "queued", job())
+	h.submit(t, "unplaceable", job(func(j *sheaf.Job) { j.Task.Driver = "x" }))
+	await(t, "the run is queued", func() bool { return strings.Contains(fmt.Sprint(h.Progress("queued").Waiting), "are queued") })
+	if got := h.Progress("queued").Stuck; got != "" {
+		t.Errorf("queued run: got stuck because %q, want not stuck", got)
+	}
+	if got, want := h.Progress("unplaceable").Stuck, "no node can take it"; !strings.HasPrefix(got, want) {
+		t.Errorf("unplaceable run: got stuck because %q, want %q", got, want)
+	}
+}
+
 // TestThrottlingIsExplained: a run that waits because a web server asked for fewer requests must not look stuck.
 func TestThrottlingIsExplained(t *testing.T) {
 	h := startHost(t, "", "")

@@ -42,6 +42,7 @@ type Progress struct {
 	Running         sheaf.Ranges      // assigned partitions that have started, according to the clients
 	Slowest         []sheaf.Partition // longest running, at most 3
 	Waiting         []string          // the reasons why the run waits, in words
+	Stuck           string            // why nothing of it runs or ends; empty if it is only queued on its nodes
 	Backups         int               // running backups of slow partitions
 	Regions         []sheaf.RunRegion // of a run over several regions
 }

@@ -39,7 +39,7 @@ type RunStub struct {
 	Submitted  time.Time       `json:"submitted"`         // when it was created
 	Started    *time.Time      `json:"started,omitempty"` // time of its first placement
 	Ended      *time.Time      `json:"ended,omitempty"`   // when it reached a final status
-	Stuck      string          `json:"stuck,omitempty"`   // why nothing of it runs; only in lists with the active runs first
+	Stuck      string          `json:"stuck,omitempty"`   // why nothing of it runs; only in summaries, and lists with active runs first
 
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8

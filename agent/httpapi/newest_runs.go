@@ -165,9 +165,7 @@ func (a *API) explainStuck(page []sheaf.RunStub) {
 			continue
 		}
 		left--
-		if p := a.Server.Progress(r.ID); p.Rate == 0 && len(p.Waiting) > 0 {
-			page[i].Stuck = p.Waiting[0]
-		}
+		page[i].Stuck = a.Server.Progress(r.ID).Stuck
 	}
 }
 

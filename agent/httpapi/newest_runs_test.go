@@ -76,6 +76,9 @@ func TestActiveRunsFirst(t *testing.T) {
 		}
 		next, got = h.Get("X-Sheaf-NextToken"), append(got, string(page[0].ID))
 	}
+	if _, _, body := s.call("GET", "/v1/job/held/summary", ""); !strings.Contains(body, `"stuck":"it is held`) {
+		t.Errorf("got the summary %s, want the same reason as in the list", body)
+	}
 	if want := "sleeps held newer older"; strings.Join(got, " ") != want {
 		t.Errorf("got %v, want %s", got, want)
 	}

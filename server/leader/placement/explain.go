@@ -88,9 +88,18 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	if reason := e.guaranteeShortage(snap, r); reason != "" {
 		waits = append(waits, reason)
 	} else if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
-		addf("its executions on nodes (%d) are queued, being prepared, or very short", n)
+		waits = append(waits, queuedReason(n))
 	}
 	return explanation, waits
+}
+
+func queuedReason(executions int) string {
+	return fmt.Sprintf("its executions on nodes (%d) are queued, being prepared, or very short", executions)
+}
+
+// IsOnlyQueued reports whether, by the reasons from Explain, a run waits for nothing but its turn on its nodes.
+func IsOnlyQueued(r *state.Run, waits []string) bool {
+	return len(waits) == 1 && waits[0] == queuedReason(r.InFlight())
 }
 
 // describeDependencies lists the runs that r waits for, with their statuses.

@@ -35,6 +35,9 @@ const (
 // ETA returns a range in which the run will end, with a probability of about nine in ten. ok is false if there is
 // nothing to estimate from.
 func ETA(b Backlog) (low, high time.Duration, ok bool) {
+	if b.Waiting > 0 && len(b.Running) == 0 && b.Ends == 0 { // its own durations do not say when it gets a slot
+		return 0, 0, false
+	}
 	d := b.Durations
 	mean := d.mean()
 	rate, relative := b.rate(mean)

@@ -248,6 +248,7 @@ func TestETA(t *testing.T) {
 		none      bool
 	}{
 		{"nothing is known", straggler.Backlog{Durations: newSketch(), Waiting: 5}, 0, 0, true},
+		{"a retry is queued behind other runs", straggler.Backlog{Durations: even, Waiting: 1, Slots: 1}, 0, 0, true},
 		{"a thousand of ten seconds on ten slots", straggler.Backlog{Durations: even, Waiting: 1000, Slots: 10, Ends: 9,
 			Window: 10 * time.Second}, 900 * time.Second, 1200 * time.Second, false},
 		{"a thousand a second", straggler.Backlog{Durations: newSketch(times(5000, 1)...), Waiting: 10_000, Ends: 10_000,

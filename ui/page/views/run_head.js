@@ -52,7 +52,7 @@ export function head({ root, params, query, signal }, activeTab, onSummary) {
     run.typed = parseTyped(run.job);
     show(title, run.id);
     document.title = run.id + ' · Sheaf';
-    show(state, runBadge({ ...run, stuck: run.partitions.running || run.rate ? '' : run.waiting?.[0] }), progress(run.partitions));
+    show(state, runBadge(run), progress(run.partitions));
     show(actions, run.partitions.total > 0 && h('button', { id: 'logs', onclick: () => openFirstLog(run, signal), ...requireCapability('read-outputs') }, 'Logs'), runActions(run));
     if (!latest && query.has('log')) { // after the view's own panels, so that it is on top
       setTimeout(() => signal.aborted || openLog(run, Number(query.get('log')), query.get('stream') === 'stderr', signal));
