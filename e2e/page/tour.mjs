@@ -156,6 +156,20 @@ const steps = {
     assert.deepEqual(await column(), ['2', '1', '3', '4']);
   },
 
+  // Real durations vary, so the agent's response is rewritten.
+  async 'the throughput of a small run is above the ends of its attempts'() {
+    const page = await (await profile()).newPage();
+    const tries = [40, 50, 60, 990].map((ms, partition) => ({ partition, start_ms: 0, duration_ms: ms }));
+    const json = {
+      start: new Date(0), end: new Date(990), throughput: [3, 1], throughput_ms: 496, lanes: [{ node: 'a', ended: 4, tries }],
+    };
+    await page.route(/\/v1\/job\/.*\/timeline/, (route) => route.fulfill({ json }));
+    await visit(page, ['/ui/run/train-1/timeline', 'Throughput']);
+    const boxes = (selector) => page.locator(selector).evaluateAll((all) => all.map((e) => e.getBoundingClientRect().toJSON()));
+    const bars = await boxes('.columns i'), ends = (await boxes('.try')).map((box) => Math.floor(box.right) - 2); // without the outline
+    assert.deepEqual(ends.map((x) => bars.findIndex((bar) => bar.left <= x && x <= bar.right)), [0, 0, 0, 1]);
+  },
+
   // Agents reject such names for jobs and nodes, so their responses are rewritten.
   async 'names with markup, quotes and control characters stay text'() {
     const page = await (await profile()).newPage();
