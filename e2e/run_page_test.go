@@ -1,11 +1,13 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -60,5 +62,30 @@ func TestRunServesPage(t *testing.T) {
 	tmux("send-keys", "C-c")
 	if got := waitScreen(`ended with (\d+)`)[1]; got != "7" {
 		t.Errorf("got exit code %s, want 7", got)
+	}
+}
+
+// TestRunDescribesItselfToPage: a cluster's page shows every run, also one without -ui.
+func TestRunDescribesItselfToPage(t *testing.T) {
+	t.Parallel()
+	a := harness.StartDev(t)
+	for i, flag := range []string{"-q", "-detach", "-ui"} {
+		script := fmt.Sprintf(`echo {seed} "$HOME" | cat # %d`, i)
+		r := a.Run("run", "-on", "cluster", "-shared-fs", flag, "-sweep", "seed=1", "--", script)
+		if _, err := r.Output(); err != nil {
+			t.Fatal(err)
+		}
+		run, _, err := a.API.Run(t.Context(), "bash", api.Read{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got struct {
+			Command  []string
+			Detached bool
+		}
+		meta := run.Job.Meta["agent_run"]
+		if json.Unmarshal([]byte(meta), &got) != nil || !slices.Contains(got.Command, script) || got.Detached != (flag == "-detach") {
+			t.Errorf("%s: got the description %q, want the script %q, and detached only with -detach", flag, meta, script)
+		}
 	}
 }

@@ -170,6 +170,21 @@ const steps = {
     assert.deepEqual(ends.map((x) => bars.findIndex((bar) => bar.left <= x && x <= bar.right)), [0, 0, 0, 1]);
   },
 
+  // TestRunDescribesItselfToPage checks the meta that this step adds to a job.
+  async 'a run of agent run shows the command of its user, and can be retried if it was detached'() {
+    for (const detached of [false, true]) {
+      const page = await (await profile()).newPage();
+      await page.route(/\/v1\/job\/thumbnails-1(\?|$)/, async (route) => {
+        const json = await (await route.fetch()).json();
+        json.job.meta = { agent_run: JSON.stringify({ command: ['sh', '-c', 'convert {} | wc'], cluster: true, detached }) };
+        await route.fulfill({ json });
+      });
+      await visit(page, ['/ui/run/thumbnails-1', "sh -c 'convert {} | wc'"]);
+      assert.equal(await page.locator('#retry').isEnabled(), detached);
+      await page.unrouteAll({ behavior: 'ignoreErrors' });
+    }
+  },
+
   // Agents reject such names for jobs and nodes, so their responses are rewritten.
   async 'names with markup, quotes and control characters stay text'() {
     const page = await (await profile()).newPage();

@@ -13,8 +13,10 @@ export interface RunStub {
   typed?: Typed;
 }
 
-/** What the user gave to `agent run -ui`. The columns map those of the job's rows to the user's names. */
-export interface Typed { command?: string[]; columns?: Record<string, string>; out?: string; no_memory?: boolean; cluster?: boolean }
+/** What the user gave to `agent run`. The columns map those of the job's rows to the user's names. */
+export interface Typed {
+  command?: string[]; columns?: Record<string, string>; out?: string; no_memory?: boolean; cluster?: boolean; detached?: boolean;
+}
 
 export interface UsageTotals {
   runs: number; attempts: number; lost_attempts: number; stopped_attempts: number; duration_ms: number; cpu_ms: number; millicore_ms: number;

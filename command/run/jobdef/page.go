@@ -10,22 +10,27 @@ import (
 const (
 	// pageMeta is the key in a job's meta that the web page reads.
 	pageMeta = "agent_run"
-	// maxPageMeta limits its value.
+	// maxPageMeta limits its value. Long fields are left out, but the page needs the booleans to offer results and retries.
 	maxPageMeta = 4 << 10
 )
 
 // describeForPage returns what the user has typed, which the page shows in place of the job's internals.
 func describeForPage(w *workload.Work) string {
 	req := w.Request
-	text, _ := json.Marshal(map[string]any{ // strings and booleans
+	fields := map[string]any{
 		"columns":   w.Command.ColumnTitles(),
 		"command":   w.Command.Typed(),
 		"out":       req.Output.Dir,
 		"no_memory": req.On.Local && req.Tasks.Memory == 0,
 		"cluster":   req.On.Standing,
-	})
-	if len(text) > maxPageMeta {
-		return "{}"
+		"detached":  req.Remote.Detach,
+	}
+	text, _ := json.Marshal(fields) // strings and booleans
+	for _, key := range []string{"command", "columns", "out"} {
+		if len(text) > maxPageMeta {
+			delete(fields, key)
+			text, _ = json.Marshal(fields)
+		}
 	}
 	return strings.ReplaceAll(string(text), "$", `\u0024`) // meta is a template
 }

@@ -10,7 +10,7 @@ import { badge, barOrder, facts, figures, panel, partitionsLink, progress, time 
 import { amount, duration, hours, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
 import { jobFacts } from './job_facts.js';
 import { partitionLinks } from './partition_names.js';
-import { rerunHint } from './run_actions.js';
+import { needsCommand, rerunHint } from './run_actions.js';
 import { failures } from './run_failures.js';
 import { head } from './run_head.js';
 import { elapsed } from './run_row.js';
@@ -36,7 +36,7 @@ export async function view(context) {
   /** @param {Summary} run */
   function draw(run) {
     show(notes, [run.error, run.conflict && (run.conflict.message ?? 'Outputs conflict.')].map((text) => text && h('p', { class: 'problem pre' }, text)),
-      run.typed && isTerminal(run.status) && run.status !== 'succeeded' && h('p', { class: 'note' }, rerunHint(run)),
+      needsCommand(run) && isTerminal(run.status) && run.status !== 'succeeded' && h('p', { class: 'note' }, rerunHint(run)),
       run.waiting?.map((w) => h('p', { class: 'note' }, h('b', {}, 'Waiting: '), w)), run.warnings?.map((w) => h('p', { class: 'note warning' }, w)));
     failed.update(run);
     if (query.get('only')) {

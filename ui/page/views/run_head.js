@@ -21,7 +21,7 @@ function parseTyped(job) {
   try {
     const typed = JSON.parse(job?.meta?.agent_run ?? '');
     return typed.constructor === Object ? typed : undefined;
-  } catch { // not a job of `agent run -ui`
+  } catch { // not a job of `agent run`
     return undefined;
   }
 }

@@ -8,6 +8,7 @@ import { updateQuery } from '../router.js';
 import { parseTable, sheet } from '../sheet.js';
 import { panel } from '../status.js';
 import { isTerminal, number, pluralize, size } from '../format.js';
+import { needsCommand } from './run_actions.js';
 
 /** How much of the table is read and sorted, in bytes, and how many rows of that are shown. */
 const maxBytes = 4 << 20, maxRows = 200;
@@ -45,7 +46,8 @@ export function sweepTable(latest, signal) {
       sheet(heading, rows, maxRows, { sort: new URLSearchParams(location.search).get('sort') ?? '', onSort: (sort) => updateQuery({ sort }) }),
       h('p', { class: 'tools' }, h('span', { class: 'quiet' }, rows.length > maxRows && `The first ${number(maxRows)} of `, pluralize(rows.length, 'row'),
         truncated && `. Sorting covers only these, the first ${size(maxBytes)} of the table.`),
-      !run.typed && downloadButton(() => 'results.csv', request, (error) => show(problem, problemText(error)), 'Download results.csv'))));
+      !needsCommand(run)
+        && downloadButton(() => 'results.csv', request, (error) => show(problem, problemText(error)), 'Download results.csv'))));
     shown = run.ended ?? '';
     return 500;
   });
