@@ -40,7 +40,7 @@ func TestRunServesPage(t *testing.T) {
 	tmux("new-session", "-d", "sh", "-c",
 		fmt.Sprintf(`trap : INT; %q run -ui -- 'until [ -e go ]; do sleep 0.05; done; exit 7'; echo "ended with $?"; cat`, harness.Binary))
 	defer tmux("kill-server")
-	address := waitScreen(`page: (http://\S+)/ui/\n`)[1]
+	address := waitScreen(`page: (http://\S+)/ui/run/bash\n`)[1]
 	client, err := api.New(api.Config{Address: address})
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestRunServesPage(t *testing.T) {
 	}
 }
 
-// TestRunDescribesItselfToPage: a cluster's page shows every run, also one without -ui.
+// TestRunDescribesItselfToPage: a cluster's page shows every run, also one without -ui, and -ui leads to the run itself.
 func TestRunDescribesItselfToPage(t *testing.T) {
 	t.Parallel()
 	a := harness.StartDev(t)
@@ -81,11 +81,18 @@ func TestRunDescribesItselfToPage(t *testing.T) {
 		}
 		var got struct {
 			Command  []string
+			Title    string
 			Detached bool
 		}
 		meta := run.Job.Meta["agent_run"]
 		if json.Unmarshal([]byte(meta), &got) != nil || !slices.Contains(got.Command, script) || got.Detached != (flag == "-detach") {
 			t.Errorf("%s: got the description %q, want the script %q, and detached only with -detach", flag, meta, script)
+		}
+		if got.Title != script {
+			t.Errorf("%s: got the title %q, want %q", flag, got.Title, script)
+		}
+		if want := "page: " + a.Address + "/ui/run/" + string(run.ID) + "\n"; flag == "-ui" && !strings.Contains(r.Stderr, want) {
+			t.Errorf("got stderr %q, want %q in it", r.Stderr, want)
 		}
 	}
 }

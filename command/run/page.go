@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/request"
@@ -14,27 +15,48 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// pagePath is where an agent serves the web page.
-const pagePath = "/ui/"
+const (
+	// pagePath is where an agent serves the web page.
+	pagePath = "/ui/"
+	// runPagePath precedes the ID of a run, or the name of a job for its latest run.
+	runPagePath = pagePath + "run/"
+)
 
-// withPage calls run. With -ui it prints the address of the page, which every agent serves.
+// withPage calls run. With -ui it prints the address of the run's page, which every agent serves.
 func withPage(ctx context.Context, env target.Env, req *request.Request, run func(target.Env) error) error {
 	if !req.Output.Page || req.Output.DryRun {
 		return run(env)
 	}
-	ui := env.UI
-	if req.On.Standing {
-		if err := printClusterPage(env); err != nil {
-			return err
+	ui, address, announcing := env.UI, "", env
+	showsList := req.Feed || req.Jobspec.File != "" || req.Background // there are several runs, or this process submits none
+	if !showsList {
+		announcing.Submit = func(ctx context.Context, client *api.Client, submission api.SubmitRequest) (api.SubmitReply, error) {
+			reply, err := env.Submit(ctx, client, submission)
+			if err == nil {
+				printPage(env, req, client.Address(), runPagePath+string(reply.Run.ID))
+			}
+			return reply, err
 		}
-		return run(env)
+	}
+	if req.On.Standing {
+		if showsList {
+			client, err := env.Conn.Client()
+			if err != nil {
+				return err
+			}
+			printPage(env, req, client.Address(), pagePath)
+		}
+		return run(announcing)
 	}
 
-	address, announcing := "", env
 	announcing.WithAgent = func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
 		return env.WithAgent(ctx, job, opts, func(a *localagent.Agent) error {
 			address = a.Address
-			fmt.Fprintln(ui.Stderr, "page:", address+pagePath)
+			if showsList {
+				printPage(env, req, address, pagePath)
+			} else if job.Name != "" { // the local target starts an agent for its only job, and does not call Submit
+				printPage(env, req, address, runPagePath+job.Name)
+			}
 			return use(a)
 		})
 	}
@@ -50,21 +72,20 @@ func withPage(ctx context.Context, env target.Env, req *request.Request, run fun
 	return err
 }
 
-func printClusterPage(env target.Env) error {
-	client, err := env.Conn.Client()
-	if err != nil {
-		return err
+// printPage prints the address of a view, with the namespace and the region if it is on a standing cluster.
+func printPage(env target.Env, req *request.Request, address, path string) {
+	query := url.Values{}
+	if req.On.Standing {
+		conf := env.Conn.Config()
+		if conf.Namespace != "" {
+			query.Set("namespace", conf.Namespace)
+		}
+		if conf.Region != "" {
+			query.Set("region", conf.Region)
+		}
 	}
-	conf, query := env.Conn.Config(), url.Values{}
-	if conf.Namespace != "" {
-		query.Set("namespace", conf.Namespace)
-	}
-	if conf.Region != "" {
-		query.Set("region", conf.Region)
-	}
-	page := url.URL{Path: pagePath, RawQuery: query.Encode()}
-	fmt.Fprintln(env.UI.Stderr, "page:", client.Address()+page.String())
-	return nil
+	page := url.URL{Path: path, RawQuery: query.Encode()}
+	fmt.Fprintln(env.UI.Stderr, "page:", address+page.String())
 }
 
 // serveEndedRun starts the stopped agent again at its address, until ctx is done. It has no drivers, because nobody would collect the
@@ -88,7 +109,7 @@ func serveEndedRun(ctx context.Context, env target.Env, address string) error {
 		return err
 	}
 	return env.WithAgent(ctx, new(sheaf.Job), opts, func(a *localagent.Agent) error {
-		fmt.Fprintf(env.UI.Stderr, "page: %s%srun/%s stays open until Ctrl-C\n", a.Address, pagePath, last.Run)
+		fmt.Fprintf(env.UI.Stderr, "page: %s%s%s stays open until Ctrl-C\n", a.Address, runPagePath, last.Run)
 		<-ctx.Done()
 		return nil
 	})

@@ -176,11 +176,14 @@ const steps = {
       const page = await (await profile()).newPage();
       await page.route(/\/v1\/job\/thumbnails-1(\?|$)/, async (route) => {
         const json = await (await route.fetch()).json();
-        json.job.meta = { agent_run: JSON.stringify({ command: ['sh', '-c', 'convert {} | wc'], cluster: true, detached }) };
+        const title = 'convert {} | wc';
+        json.job.meta = { agent_run: JSON.stringify({ command: ['sh', '-c', title], title, cluster: true, detached }) };
         await route.fulfill({ json });
       });
       await visit(page, ['/ui/run/thumbnails-1', "sh -c 'convert {} | wc'"]);
       assert.equal(await page.locator('#retry').isEnabled(), detached);
+      assert.equal(await page.locator('h1').textContent(), 'convert {} | wc thumbnails-1');
+      assert.equal(await page.title(), 'convert {} | wc · Sheaf');
       await page.unrouteAll({ behavior: 'ignoreErrors' });
     }
   },

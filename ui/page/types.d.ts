@@ -15,7 +15,8 @@ export interface RunStub {
 
 /** What the user gave to `agent run`. The columns map those of the job's rows to the user's names. */
 export interface Typed {
-  command?: string[]; columns?: Record<string, string>; out?: string; no_memory?: boolean; cluster?: boolean; detached?: boolean;
+  title?: string; command?: string[]; columns?: Record<string, string>; out?: string;
+  no_memory?: boolean; cluster?: boolean; detached?: boolean;
 }
 
 export interface UsageTotals {

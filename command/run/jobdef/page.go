@@ -2,9 +2,12 @@ package jobdef
 
 import (
 	"encoding/json"
+	"path"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 const (
@@ -12,6 +15,8 @@ const (
 	pageMeta = "agent_run"
 	// maxPageMeta limits its value. Long fields are left out, but the page needs the booleans to offer results and retries.
 	maxPageMeta = 4 << 10
+	// maxTitleBytes keeps the heading of a run on one line.
+	maxTitleBytes = 60
 )
 
 // describeForPage returns what the user has typed, which the page shows in place of the job's internals.
@@ -20,6 +25,7 @@ func describeForPage(w *workload.Work) string {
 	fields := map[string]any{
 		"columns":   w.Command.ColumnTitles(),
 		"command":   w.Command.Typed(),
+		"title":     pageTitle(w.Command.Typed()),
 		"out":       req.Output.Dir,
 		"no_memory": req.On.Local && req.Tasks.Memory == 0,
 		"cluster":   req.On.Standing,
@@ -33,4 +39,12 @@ func describeForPage(w *workload.Work) string {
 		}
 	}
 	return strings.ReplaceAll(string(text), "$", `\u0024`) // meta is a template
+}
+
+// pageTitle returns the start of a command, or of its script: the job is named after the program, which for every script is the shell.
+func pageTitle(command []string) string {
+	if call, ok := shellscript.FindShell(command); ok && call.Name == path.Base(command[0]) {
+		command = command[call.Script : call.Script+1]
+	}
+	return output.Shorten(strings.Join(strings.Fields(strings.Join(command, " ")), " "), maxTitleBytes)
 }

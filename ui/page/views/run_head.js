@@ -50,8 +50,8 @@ export function head({ root, params, query, signal }, activeTab, onSummary) {
     const run = /** @type {Summary} */ (data);
     run.job = latest ? latest.run.job : (await read(runPath(run), {}, pollSignal)).data.job;
     run.typed = parseTyped(run.job);
-    show(title, run.id);
-    document.title = run.id + ' · Sheaf';
+    show(title, run.typed?.title ? [run.typed.title, ' ', h('span', { class: 'tag' }, run.id)] : run.id);
+    document.title = (run.typed?.title || run.id) + ' · Sheaf';
     show(state, runBadge(run), progress(run.partitions));
     show(actions, run.partitions.total > 0 && h('button', { id: 'logs', onclick: () => openFirstLog(run, signal), ...requireCapability('read-outputs') }, 'Logs'), runActions(run));
     if (!latest && query.has('log')) { // after the view's own panels, so that it is on top
