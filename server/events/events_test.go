@@ -161,7 +161,6 @@ func TestLifecycle(t *testing.T) {
 	}
 }
 
-// TestDrainedNode checks the events of a node that is drained, and of its outputs.
 // TestRecoveredReduce: a client that has restarted reports a reduce as the partition after the last one, in one batch with others.
 func TestRecoveredReduce(t *testing.T) {
 	for outcome, want := range map[sheaf.Outcome]string{
@@ -185,6 +184,7 @@ func TestRecoveredReduce(t *testing.T) {
 	}
 }
 
+// TestDrainedNode checks the events of a node that is drained, and of its outputs.
 func TestDrainedNode(t *testing.T) {
 	c := newCluster(t)
 	change := func(n *fsm.ChangeNode) {
