@@ -21,7 +21,7 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 			stdout: "2\n2\n1\n1\n1\n1\n2\n"},
 		"edits of a named file are undone": {line: named + `echo 2 >conf; stop=c/a go; echo 3 >conf; stop=c/a go; echo 1 >conf; go`,
 			stdout: "2\n2\n2\n0\n"},
-		"a named file is ignored":    {line: named + `echo 2 >conf; stop=c/a go; go -ignore conf`, stdout: "2\n2\n0\n"},
+		"a named file is ignored":    {line: named + `echo 2 >conf; stop=c/a go; go -ignore conf; go`, stdout: "2\n2\n0\n2\n"},
 		"an edit that is not undone": {line: named + `echo 2 >conf; stop=c/a go; go; go`, stdout: "2\n2\n2\n0\n"},
 		"a variable is set back":     {line: counted + `command='echo $X'; X=1 go; X=2 stop=c/a go; X=1 go`, stdout: "2\n2\n0\n"},
 		"a listed name is ignored": {line: counted + `command='ls >/dev/null'; go; touch 'my [1]'; stop=c/a go
@@ -41,7 +41,8 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 		"-accept after Ctrl-C": {line: named + `echo 2 >conf; stop=c/a go; echo half >c/a.out; go -accept; go`, stdout: "2\n2\n1\n0\n"},
 		"-accept of an edited {out} after Ctrl-C": {line: counted + `command='cat conf >{out}'; echo 1 >conf; go -o out; echo 2 >conf
 			stop=c/a go -o out; echo mine >out/b; go -o out -accept; cat out/b`, stdout: "2\n2\n0\nmine\n"},
-		"a named file was ignored once": {line: named + `go -ignore conf; go; echo 2 >conf; go -ignore conf; go`, stdout: "2\n0\n0\n0\n2\n"},
+		"a named file was ignored once": {line: named + `go -ignore conf; go; echo 2 >conf; go -ignore conf; go`,
+			stdout: "2\n0\n0\n0\n2\n"},
 		"-accept without a trace": {line: counted + `command='cat {.}.meta >{.}.out'; touch c/{a,b}.meta; go -no-trace
 			touch new.py; echo 2 >c/a.meta; go -accept; go; touch new.py; go`, stdout: "2\n0\n0\n2\n"},
 	})

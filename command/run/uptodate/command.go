@@ -57,6 +57,7 @@ type commandState struct {
 
 	parts   []*journal.Part
 	watched []*journal.Part // the files among them that tasks may write to
+	ignored []*journal.Part // former ones, which are only kept
 	change  commandChange
 	resized bool // the earlier run had another size of batches
 }
@@ -197,7 +198,7 @@ func (c *commandState) findRemovedFiles() {
 func (c *commandState) keepIgnored(old *journal.Part) {
 	files := stamp.Stat([]string{old.Key}, old.Role == journal.RoleWith)
 	if now := (&journal.Part{Key: old.Key, Role: old.Role}); files.Stamp.Visible == old.Stamp.Visible && stampPart(now, old, &files) {
-		c.parts = append(c.parts, now)
+		c.ignored = append(c.ignored, now)
 	}
 }
 

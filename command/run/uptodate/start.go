@@ -37,7 +37,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	rec := newRecorder(r, command.watched, e.stdoutLimit)
 	rec.products.Follow(e.fallback)
 	p.stdout = rec.stdout
-	next, err := beginRewrite(c, rec, nextHeader(h, p, command.change), p.states, command.parts)
+	next, err := beginRewrite(c, rec, nextHeader(h, p, command.change), p.states, slices.Concat(command.parts, command.ignored))
 	if err == nil {
 		v := &revision{run: r, earlier: e, list: list, compare: c, next: next, progress: p, found: found, resized: command.resized}
 		v.reviseAll(verdict)
