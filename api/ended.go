@@ -17,7 +17,7 @@ type Ended struct {
 	Attempt    uint32               `json:"attempt"`                     // the last attempt's number
 	ExitCode   int                  `json:"exit_code"`                   // -1 if there is none
 	Failure    string               `json:"failure,omitempty"`           // a [sheaf.FailureKind], such as "exit", "timeout" or "memory"
-	Host       string               `json:"host,omitempty"`              // on which it failed, if several nodes have its driver
+	Host       string               `json:"host,omitempty"`              // where it failed, if several have its driver; with logs
 	Reason     string               `json:"reason,omitempty"`            // the failure for people; only with logs
 	Started    time.Time            `json:"started,omitzero"`            // when that attempt began
 	DurationMs int64                `json:"duration_ms,omitempty"`       // its wall time

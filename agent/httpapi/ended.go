@@ -174,8 +174,8 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 	for k, i := range batch {
 		p := snap.Partition(run, i)
 		list[k] = describeEnded(p)
-		if n := snap.Node(p.Node); p.State == sheaf.PartitionFailed && n != nil && hasSeveralHosts(snap, run) {
-			list[k].Host = n.Host()
+		if w.logs && p.State == sheaf.PartitionFailed && hasSeveralHosts(snap, run) {
+			list[k].Host = hostOf(snap, p.Node)
 		}
 		if w.logs && p.Node != "" {
 			producerRun, index := producer(run, p)
@@ -203,6 +203,14 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 	return w.write(api.EndedLine{Partitions: list[written:]})
 }
 
+// hostOf returns the machine of a node, or the ID of one that has left.
+func hostOf(snap *state.Snapshot, id sheaf.NodeID) string {
+	if n := snap.Node(id); n != nil {
+		return n.Host()
+	}
+	return string(id)
+}
+
 // hasSeveralHosts reports whether more than one node has or had the driver of a run.
 func hasSeveralHosts(snap *state.Snapshot, run *state.Run) bool {
 	found := 0
@@ -225,6 +233,9 @@ func (w *endedWriter) readLogs(ctx context.Context, refs []outputs.RecordRef, li
 		e := &list[ref.Tag]
 		if reply.Message != "" {
 			e.Reason = reply.Message
+		}
+		if reply.Executor != "" && e.Host != "" { // the partition names the node that holds its logs
+			e.Host = hostOf(w.api.Server.Snapshot(), sheaf.NodeID(reply.Executor))
 		}
 		if len(reply.Trace) > 0 {
 			e.Trace = reply.Trace

@@ -299,7 +299,8 @@ func (a *API) summary(ctx context.Context, in *struct {
 		Conflict: snap.Conflict(r)}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Stuck, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Stuck, p.Backups
-	out.Warnings = slices.Concat(r.Warnings(), unusableHosts(snap, r), a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
+	out.Warnings = slices.Concat(r.Warnings(), unusableHosts(snap, r),
+		a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
 	if len(r.Job.Notify) > 0 {
 		if problem := snap.NotificationError(r.Job.Namespace, r.Job.Name); problem != "" {
 			out.Warnings = append(out.Warnings, problem)

@@ -84,6 +84,7 @@ func sendRecord(stream recordStream, req *wire.ReadRecordsRequest, st *store.Run
 		CpuMs:         uint32(rec.CPU.Milliseconds()),
 		PeakMemory:    uint64(rec.PeakMemory),
 		Message:       rec.Message,
+		Executor:      rec.Executor,
 		StdoutMissing: rec.Stdout.Dropped,
 		StderrMissing: rec.Stderr.Dropped,
 		ManifestJson:  rec.Manifest,

@@ -218,7 +218,7 @@ func agentError(running context.Context, opts Options) error {
 	dir, variable := opts.location()
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && strings.HasPrefix(pathErr.Path, dir+string(filepath.Separator)) {
 		return sheaf.Unavailable.Errorf("cannot write to %q, which has the logs and outputs of the run: %v", dir, pathErr.Err).
-			WithHintf("if access to it can expire, as with a Kerberos ticket, renew that, or set %s to a directory on a local disk", variable)
+			WithHintf("if access to it can expire, as with a Kerberos ticket, renew that, or set %s to a local directory", variable)
 	}
 	return fmt.Errorf("the local agent failed: %w", err)
 }

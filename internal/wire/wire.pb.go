@@ -5311,7 +5311,8 @@ type ReadRecordsReply struct {
 	// In the first message of a record: number of bytes missing from its logs.
 	StdoutMissing int64  `protobuf:"varint,17,opt,name=stdout_missing,json=stdoutMissing,proto3" json:"stdout_missing,omitempty"`
 	StderrMissing int64  `protobuf:"varint,18,opt,name=stderr_missing,json=stderrMissing,proto3" json:"stderr_missing,omitempty"`
-	Trace         []byte `protobuf:"bytes,19,opt,name=trace,proto3" json:"trace,omitempty"` // in the first message of a record, with logs; see internal/deps
+	Trace         []byte `protobuf:"bytes,19,opt,name=trace,proto3" json:"trace,omitempty"`       // in the first message of a record, with logs; see internal/deps
+	Executor      string `protobuf:"bytes,20,opt,name=executor,proto3" json:"executor,omitempty"` // in the first message of a record: the transient client that ran the attempt, if it was pushed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5477,6 +5478,13 @@ func (x *ReadRecordsReply) GetTrace() []byte {
 		return x.Trace
 	}
 	return nil
+}
+
+func (x *ReadRecordsReply) GetExecutor() string {
+	if x != nil {
+		return x.Executor
+	}
+	return ""
 }
 
 // ReadTriesRequest requests all attempts at a partition that ended on this client.
@@ -8334,7 +8342,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x05count\x18\x03 \x03(\rR\x05count\x12\x18\n" +
 	"\aattempt\x18\x04 \x03(\rR\aattempt\x12\x12\n" +
 	"\x04logs\x18\x05 \x01(\bR\x04logs\x12\x16\n" +
-	"\x06pieces\x18\x06 \x01(\bR\x06pieces\"\xbf\x04\n" +
+	"\x06pieces\x18\x06 \x01(\bR\x06pieces\"\xdb\x04\n" +
 	"\x10ReadRecordsReply\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1b\n" +
@@ -8360,7 +8368,8 @@ const file_wire_proto_rawDesc = "" +
 	"\rmanifest_more\x18\x10 \x01(\bR\fmanifestMore\x12%\n" +
 	"\x0estdout_missing\x18\x11 \x01(\x03R\rstdoutMissing\x12%\n" +
 	"\x0estderr_missing\x18\x12 \x01(\x03R\rstderrMissing\x12\x14\n" +
-	"\x05trace\x18\x13 \x01(\fR\x05trace\"B\n" +
+	"\x05trace\x18\x13 \x01(\fR\x05trace\x12\x1a\n" +
+	"\bexecutor\x18\x14 \x01(\tR\bexecutor\"B\n" +
 	"\x10ReadTriesRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\":\n" +

@@ -79,7 +79,8 @@ func isFileName(word string) bool {
 	}
 	dot := strings.LastIndexByte(word, '.')
 	extension := word[dot+1:]
-	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) && !errorline.StartsFatalError(word)
+	return dot > 0 && len(extension) <= maxExtension && strings.ContainsFunc(extension, unicode.IsLetter) &&
+		!errorline.StartsFatalError(word)
 }
 
 // maskNumbers replaces each sequence of digits by #.
