@@ -15,4 +15,4 @@ def is_of_interpreter(entry: str) -> bool:
     """Reports whether an entry of sys.path is a directory of Python itself that is not its library, as there are on Windows."""
     own = sys.prefix, sys.base_prefix, os.path.join(sys.base_prefix, "DLLs")
     path = os.path.normcase(os.path.abspath(entry))
-    return path in map(os.path.normcase, own) and path != os.path.normcase(os.getcwd())
+    return any(path == os.path.normcase(directory) for directory in own) and path != os.path.normcase(os.getcwd())

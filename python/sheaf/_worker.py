@@ -284,6 +284,7 @@ class Worker:
         self.classes: list[type] = []  # their bases do not keep them alive
         self.roots = [] if self.task["local"] else copies.project_roots(self.cwd, self.task["cwd"])
         self.fatal: Record | None = None
+        self.call_dir = ""  # where the setup of an Executor has left this process
         self.finished: set[bytes] = set()  # the keys of the URLs whose results the caller has
         self.pid = os.getpid()
         self.pacer = pace.Pacer(self.task["interval"])
@@ -320,6 +321,7 @@ class Worker:
             if os.path.exists(setup := os.path.join(self.lib, "setup")):
                 with open(setup, "rb") as file:
                     self.call(pickle.load(file))
+                self.call_dir = os.getcwd()
             return self.call
         if self.task["kind"] == "urls" and self.task["resume"]:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
@@ -414,6 +416,8 @@ class Worker:
         """Runs a call of an Executor."""
         function, keep, arguments, main_classes, variables = call
         self.main_classes = set(main_classes)
+        if self.call_dir:
+            os.chdir(self.call_dir)
         (args, kwargs), loaded = self.load_with(
             variables, lambda: (pickle.loads(arguments), load_and_keep(function) if keep else pickle.loads(function)))
         return loaded(*args, **kwargs)
@@ -434,6 +438,7 @@ class Worker:
         while frames and frames.tb_frame.f_globals is globals():
             frames = frames.tb_next
         text = "".join(traceback.format_exception(type(error), error, frames))
+        error.__traceback__ = error.__cause__ = error.__context__ = None  # the text has them, and tblib would pickle them to any depth
         try:
             pickled = dumps(error, None, self.main_classes) if self.version == self.task["version"] else b""
         except Exception:

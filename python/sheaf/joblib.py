@@ -41,6 +41,8 @@ class Backend(ParallelBackendBase):  # type: ignore[misc]
         """Negative values count from all slots of the target. The result is at least 2, or joblib would run the calls itself."""
         if n_jobs == 0:
             raise ValueError("n_jobs == 0 in Parallel has no meaning")
+        if n_jobs is None and not hasattr(ParallelBackendBase, "default_n_jobs"):  # before joblib 1.3
+            return 1
         is_in_pool = multiprocessing.current_process().daemon
         is_below_threads = bool(self.nesting_level) and threading.current_thread() is not threading.main_thread()
         if n_jobs != 1 and (is_in_pool or is_below_threads):  # as with joblib's own backends, or each would start its own workers

@@ -11,8 +11,9 @@ import pytest
 
 import sheaf.joblib  # noqa: F401
 
-# These read attributes that only joblib's own backends have.
-PRIVATE = {"test_parallel_as_context_manager"}
+# These read private attributes: the pool of a backend, the class of Parallel._backend, and the depth that loky keeps in its workers.
+PRIVATE = {"test_parallel_as_context_manager", "test_error_capture", "test_nested_parallelism_limit",
+           "test_nested_parallel_warnings[loky-multiprocessing-True]"}
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -29,7 +30,7 @@ def pytest_collection_modifyitems(items):
     for item in items:
         params = getattr(getattr(item, "callspec", None), "params", {})
         backends = [name for name, value in params.items() if "backend" in name and isinstance(value, str) and value == "loky"]
-        if backends and item.originalname not in PRIVATE:
+        if backends and not PRIVATE & {item.name, item.originalname}:
             params.update(dict.fromkeys(backends, "sheaf"))
             kept.append(item)
     items[:] = kept

@@ -112,10 +112,12 @@ def test_arrays_keep_their_dtype_and_belong_to_their_calls():
             means = Parallel(batch_size=1)(delayed(numpy.mean)(load(i)) for i in range(30))
             print(means == list(range(30)), alive < 15)
 
+            other = Parallel().__enter__()
+
             def outer():  # another Parallel ends while a call of this one waits
                 yield from (delayed(time.sleep)(0.3) for _ in range(2))
-                yield delayed(numpy.sum)(large[1])
-                Parallel()([delayed(abs)(1)])
+                yield from (delayed(numpy.sum)(large[1]) for _ in range(2))
+                other._backend.stop_call()
             print(Parallel(pre_dispatch="all", batch_size=1)(outer())[-1] == large[1].sum())
         """) == "('rational', 0) ('float64', [1.0, 200001.0])\nTrue True\nTrue\n"
 
