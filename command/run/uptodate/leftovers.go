@@ -128,7 +128,7 @@ func (o *outputSet) handleLeftovers() {
 			case hasFailed:
 				ofFailed.add(path)
 			case o.isStillNeeded(s, name):
-			case !pruner.remove(name, s.Versions[i]):
+			case !pruner.remove(name, s.Versions[i], h.Runs):
 				leftovers.add(path)
 			}
 		}
@@ -137,7 +137,7 @@ func (o *outputSet) handleLeftovers() {
 	pruner.report()
 	remedy := "to remove them, run with -resume -prune"
 	if o.run.opts.Prune {
-		remedy = "they were edited, or cannot be removed: remove them yourself"
+		remedy = "they have changed since their runs, or cannot be removed: remove them yourself"
 	}
 	warnings := ofFailed.appendTo(nil, "items that failed still have %s from an earlier run", "output")
 	warnings = leftovers.appendTo(warnings,
