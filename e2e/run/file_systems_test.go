@@ -19,6 +19,11 @@ func init() {
 // mountExFAT mounts $loop. The device is released with its mount.
 const mountExFAT = "mount.exfat-fuse -o allow_other,umask=0 $loop disk; losetup -d $loop"
 
+func TestExpiredTicket(t *testing.T) {
+	t.Parallel()
+	runScript(t, "testdata/expired_ticket.txtar")
+}
+
 // TestLoopbackIsDown: the command waited in silence.
 func TestLoopbackIsDown(t *testing.T) {
 	t.Parallel()

@@ -78,7 +78,7 @@ var steps = []struct {
 	{onCluster("up/sub/tool", "-resume", "--", "./{}"), 0, "0 of 1 item done"},
 	{onCluster("up/sub/tool", "-resume", "--", "./{}"), 0, "1 of 1 item done"},
 	{onCluster(`up\sub\*l`, "--", "echo {}"), 0, "up/sub/tool"},
-	{[]string{"run", "-on", "cluster", "pipeline.hcl"}, 0, "1 of 1"},
+	{[]string{"run", "-on", "cluster", "pipeline.hcl"}, 0, "1 succeeded"},
 	{onCluster("up/sub/tool", "--", "echo 1 > Twin; echo 2 > twin; cat {}"), 3, "ignores case"},
 	{onCluster("up/sub/tool", "-o", "res", "--", "echo 1 > {out}.A; echo 2 > {out}.a"), 3, "ignores case"},
 	{onCluster("up/sub/tool", "--", "cp {} 'a:b'"), 3, "no valid path on this machine"},
