@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
@@ -17,10 +18,13 @@ func TestNodesAndPoolsNameNoOtherNamespace(t *testing.T) {
 			{Path: "/usr/share", Namespaces: []string{"hidden-*"}}, {Path: "/usr/lib", Namespaces: []string{"hidden-team", "blue"}}}
 	})
 	ctx, root := t.Context(), s.clientFor(firstSecret)
+	if _, err := root.BootstrapACL(ctx, firstSecret); err != nil {
+		t.Fatal(err)
+	}
 	reader := s.clientFor(s.grant("blue", "namespace \"blue\" { policy = \"write\" }\nnode { policy = \"read\" }"))
 	pool := sheaf.Pool{Name: "spot", Max: 1, Namespaces: []string{"hidden-team"},
 		Node: sheaf.PoolNode{Cores: 1, Memory: 1 << 30, Sources: []string{"file:///hidden"}}}
-	if err := root.PutPool(ctx, pool); err != nil {
+	if err := errors.Join(root.PutNamespace(ctx, "hidden-team", api.NamespaceRequest{}), root.PutPool(ctx, pool)); err != nil {
 		t.Fatal(err)
 	}
 	read := func(c *api.Client) string {
