@@ -116,9 +116,9 @@ def test_workers_stay_warm():
 
 def test_size_and_proxies_are_as_with_the_standard_library():
     assert run_script("""
-        import multiprocessing, sheaf
+        import multiprocessing.managers, sheaf
         if __name__ == "__main__":
-            with sheaf.Executor(3) as pool, multiprocessing.Manager() as manager:
+            with sheaf.Executor(3) as pool, multiprocessing.managers.SyncManager(("127.0.0.1", 0)) as manager:
                 progress = manager.Queue()
                 pool.submit(progress.put, "done").result()
                 print(pool._max_workers, progress.get())
