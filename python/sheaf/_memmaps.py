@@ -4,9 +4,11 @@ import contextlib
 import math
 import mmap
 import os
+import shutil
 import sys
 import tempfile
 import weakref
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from ._show import warn
@@ -59,10 +61,10 @@ def _by_own_file(array: Any, root: Any) -> Any:
     return _by_file(type(array), os.fspath(root.filename), mode, array.shape, array.dtype, offset, array.strides)
 
 
-def _remove(path: str, owner: int) -> None:
+def _remove(remove: Callable[[str], None], path: str, owner: int) -> None:
     if os.getpid() == owner:  # a forked child has the object too
         with contextlib.suppress(FileNotFoundError):  # its session has ended
-            os.remove(path)
+            remove(path)
 
 
 class _SavedArray:
@@ -70,7 +72,7 @@ class _SavedArray:
 
     def __init__(self, array: Any, directory: str, mode: str) -> None:
         fd, path = tempfile.mkstemp(".array", "sheaf-", directory)
-        weakref.finalize(self, _remove, path, os.getpid())
+        weakref.finalize(self, _remove, os.remove, path, os.getpid())
         is_fortran = array.flags.f_contiguous and not array.flags.c_contiguous
         with open(fd, "wb") as file:
             (array.T if is_fortran else array).tofile(file)
@@ -88,6 +90,7 @@ class SavedArrays:
         self._max_sent_bytes, self._mode, self._folder = max_sent_bytes, mode, folder
         self._copies: dict[tuple[int, str], tuple[object, _SavedArray]] = {}  # by ID and directory, with a weak reference to the array
         self._used: list[_SavedArray] = []
+        self._own_folder = ""  # in the folder; it lasts as long as this object
 
     def reduce(self, array: Any, session: "Session") -> Any:
         """Returns the reduction of an array to its copy, or None if it gets none."""
@@ -108,8 +111,11 @@ class SavedArrays:
     def _directory(self, session: "Session") -> str:
         if self._folder is None or not session.local:  # other machines may not see the folder
             return session.scratch.root
-        os.makedirs(self._folder, exist_ok=True)
-        return os.path.abspath(os.fsdecode(self._folder))
+        if not self._own_folder:
+            os.makedirs(self._folder, exist_ok=True)
+            self._own_folder = tempfile.mkdtemp(prefix="sheaf-", dir=os.path.abspath(os.fsdecode(self._folder)))
+            weakref.finalize(self, _remove, shutil.rmtree, self._own_folder, os.getpid())
+        return self._own_folder
 
     def take_used(self) -> list[_SavedArray]:
         """Returns the copies that `reduce` has referred to since the last call."""

@@ -133,6 +133,7 @@ class _ParallelBackend(AutoBatchingMixin, Backend):  # type: ignore[misc]
     def terminate(self) -> None:
         self.reset_batch_stats()
         self._release()
+        self._arrays = SavedArrays()
         self.parallel = None  # the two refer to each other, which would keep the workers until a garbage collection
 
     def _release(self) -> None:

@@ -32,5 +32,7 @@ def pytest_collection_modifyitems(items):
         backends = [name for name, value in params.items() if "backend" in name and isinstance(value, str) and value == "loky"]
         if backends and not PRIVATE & {item.name, item.originalname}:
             params.update(dict.fromkeys(backends, "sheaf"))
+            if item.originalname == "test_multiple_generator_call_separated_gc":  # only loky fails the next call after a dropped one
+                params["error"] = False
             kept.append(item)
     items[:] = kept

@@ -83,7 +83,7 @@ def test_options_of_parallel():
         from joblib import Parallel, delayed
         def double(array):
             array *= 2
-            return float(array[0]), os.path.dirname(getattr(array, "filename", "")).endswith("folder")
+            return float(array[0]), "/folder/" in getattr(array, "filename", "")
         with joblib.parallel_backend("sheaf", n_jobs=2, initializer=os.chdir, initargs=["/"], idle_worker_timeout=5):
             print(*Parallel()([delayed(os.getcwd)()]))
             print(*Parallel(max_nbytes=None)([delayed(double)(numpy.ones(200_000))]))
