@@ -19,7 +19,7 @@ type afterSleep struct {
 func (s *afterSleep) RoundTrip(r *http.Request) (*http.Response, error) {
 	body := ""
 	if s.backAt.IsZero() {
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) // on the fake clock of synctest, so it takes no time
 		s.backAt = time.Now().Add(s.outage)
 	} else if !time.Now().Before(s.backAt) {
 		body = `{"done":true}` + "\n"

@@ -184,7 +184,7 @@ func (c *commandState) findRemovedFiles() {
 		case isStillPart, !isFile, old.Generated:
 		case e.writers.Has(e.paths.Resolve(path)):
 		case e.paths.IsIgnored(path):
-			c.keepIgnored(old)
+			c.carryIgnored(old)
 		case old.Role == journal.RoleListed && e.fallback.Origins.IsConsumed(path):
 		case runpath.IsGone(path):
 			c.change.add(path, old.Role, "%q is gone", path)
@@ -194,8 +194,8 @@ func (c *commandState) findRemovedFiles() {
 	}
 }
 
-// keepIgnored keeps the part of an ignored file as long as that is unchanged, so that it is not new to a run without -ignore.
-func (c *commandState) keepIgnored(old *journal.Part) {
+// carryIgnored keeps the part of an ignored file while that is unchanged, so that it is not new to a run without -ignore.
+func (c *commandState) carryIgnored(old *journal.Part) {
 	files := stamp.Stat([]string{old.Key}, old.Role == journal.RoleWith)
 	if now := (&journal.Part{Key: old.Key, Role: old.Role}); files.Stamp.Visible == old.Stamp.Visible && stampPart(now, old, &files) {
 		c.ignored = append(c.ignored, now)

@@ -75,7 +75,7 @@ func (d *Dir) Open() error {
 		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
 		d.lock, err = lock(join(d.staging, lockName))
 		if !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
-			d.learnSpelling(d.staging)
+			d.learnFolding(d.staging)
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ type owners struct {
 	realPath string            // of the output directory; "" if it does not exist yet
 	realDirs map[string]string // of the directories of items
 	hasItems bool              // below the output directory
-	spelling *spelling         // nil until the directory is known to exist
+	folding  *nameFolding      // nil until the directory is known to exist
 }
 
 func newOwners(dir string) owners {
@@ -45,16 +45,16 @@ func newOwners(dir string) owners {
 	}
 }
 
-// learnSpelling finds out which names the file system of a directory tells apart, unless that is known. It must precede Reserve.
-func (o *owners) learnSpelling(dir string) {
-	if o.spelling == nil {
-		o.spelling = new(probeSpelling(dir))
+// learnFolding finds out which names the file system of a directory tells apart, unless that is known. It must precede Reserve.
+func (o *owners) learnFolding(dir string) {
+	if o.folding == nil {
+		o.folding = new(probeFolding(dir))
 	}
 }
 
 func (o *owners) hash(name string) nameHash {
-	if o.spelling != nil {
-		name = o.spelling.canonical(name)
+	if o.folding != nil {
+		name = o.folding.canonical(name)
 	}
 	return nameHash{maphash.String(o.seeds[0], name), maphash.String(o.seeds[1], name)}
 }
@@ -87,7 +87,7 @@ func (o *owners) Protect(item string) {
 
 func (o *owners) protectReal(path string) {
 	if name, err := filepath.Rel(o.realPath, path); err == nil && filepath.IsLocal(name) {
-		o.learnSpelling(o.realPath)
+		o.learnFolding(o.realPath)
 		o.Reserve(filepath.ToSlash(name), Item)
 		o.hasItems = true
 	}

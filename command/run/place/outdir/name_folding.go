@@ -8,19 +8,19 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// spelling has the differences between names that a file system ignores.
-type spelling struct {
+// nameFolding has the differences between names that a file system ignores.
+type nameFolding struct {
 	ignoresCase  bool // as on macOS, Windows, exFAT and SMB
 	ignoresForm  bool // é as one character or as two, as on macOS
 	ignoresTrail bool // dots at the end, as on FAT and Windows
 }
 
-// probeSpelling tries other spellings of a new name in a directory. If it cannot create one, all names differ.
-func probeSpelling(dir string) spelling {
+// probeFolding tries other spellings of a new name in a directory. If it cannot create one, all names differ.
+func probeFolding(dir string) nameFolding {
 	probe, err := os.MkdirTemp(dir, StagingPrefix+"*é")
 	if err != nil { // the file system may take only ASCII
 		if probe, err = os.MkdirTemp(dir, StagingPrefix); err != nil {
-			return spelling{}
+			return nameFolding{}
 		}
 	}
 	defer func() { _ = os.Remove(probe) }() // otherwise the next run removes it
@@ -29,7 +29,7 @@ func probeSpelling(dir string) spelling {
 		_, err := os.Lstat(join(dir, other))
 		return other != name && err == nil
 	}
-	return spelling{
+	return nameFolding{
 		ignoresCase:  isAlias(strings.ToUpper(StagingPrefix) + strings.TrimPrefix(name, StagingPrefix)),
 		ignoresForm:  isAlias(norm.NFD.String(name)),
 		ignoresTrail: isAlias(name + "."),
@@ -37,7 +37,7 @@ func probeSpelling(dir string) spelling {
 }
 
 // canonical returns the same path for all paths that the file system does not tell apart.
-func (s spelling) canonical(path string) string {
+func (s nameFolding) canonical(path string) string {
 	if s.ignoresForm {
 		path = norm.NFC.String(path)
 	}
