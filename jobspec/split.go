@@ -23,6 +23,7 @@ func (b *block) split(s *sheaf.Split) {
 	b.sweep(s)
 	b.rows(s)
 	b.records(s)
+	b.singleBlock("listed", 0, func(in *block) { s.Listed = in.listed() })
 	combined := b.combinations(b.field("combine"))
 	if len(combined) > 0 {
 		s.Combine = &combined[0]
@@ -32,6 +33,16 @@ func (b *block) split(s *sheaf.Split) {
 			WithLimit("1").WithHint("put one into the other"))
 	}
 	b.reportUnknown()
+}
+
+// listed reads the listed block.
+func (b *block) listed() *sheaf.Listed {
+	l := &sheaf.Listed{}
+	b.stringListArg("paths", &l.Paths)
+	b.stringArg("size", &l.Size)
+	b.stringArg("identity", &l.Identity)
+	b.reportUnknown()
+	return l
 }
 
 // split checks a split with the same code that runs it. intRanges has the ranges of its numbers.
@@ -87,6 +98,13 @@ func (w *writer) split(s *sheaf.Split) {
 	w.sweep(s.Sweep)
 	w.rows(s.Rows)
 	w.records(s)
+	if l := s.Listed; l != nil {
+		w.open("listed", "")
+		w.stringListArg("paths", l.Paths)
+		w.stringArg("size", l.Size, "")
+		w.stringArg("identity", l.Identity, "")
+		w.close()
+	}
 	if s.Combine != nil {
 		w.combine(s.Combine)
 	}

@@ -27,6 +27,17 @@ type Split struct {
 	// Separator and Quotes set the dialect of the table in Rows, or of CSV records. If empty, they are detected.
 	Separator string `json:"separator,omitempty"` // one ASCII character
 	Quotes    string `json:"quotes,omitempty"`    // QuotesDouble, QuotesBackslash, QuotesEscape or QuotesNone
+
+	Listed *Listed `json:"listed,omitempty"` // with Rows: each row names a file of the inputs
+}
+
+// Listed names the columns of a table that is a listing of the inputs. A partition gets only the files of its rows, and nobody lists the
+// inputs again.
+type Listed struct {
+	// Paths are the columns with paths below the mounts. The first has the file. Tasks get all of them as paths that they can open.
+	Paths    []string `json:"paths"`
+	Size     string   `json:"size"`     // the column with the file's size in bytes
+	Identity string   `json:"identity"` // the column with its [Atom.Identity]; a task reads that version, or fails
 }
 
 // Values of Split.Quotes: how a table writes values that contain separators, line ends or quotes.

@@ -34,7 +34,7 @@ func (s *stager) request(r *execution.Run, partition, attempt uint32, full *shea
 	var own sheaf.Shard
 	if full != nil {
 		own, req.Broadcasts = full.CutBroadcasts(job)
-		isRows := job.Split.Columns() != nil
+		isRows := job.Split.Columns() != nil && job.Split.Listed == nil
 		if !isRows || job.Reuse { // other rows read all inputs as they are
 			req.Shard, req.Whole = own, false
 			if isRows && job.Split.Batched() {

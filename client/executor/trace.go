@@ -1,6 +1,8 @@
 package executor
 
 import (
+	"slices"
+
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/data/source"
@@ -29,9 +31,21 @@ func tracedPaths(job *sheaf.Job, sources source.Config, clientDir string) *drive
 		return &driverpb.Tracing{Reuse: true, Roots: toBytes(scope.Roots), Own: toBytes(scope.Own), Path: []byte(task.SearchPath())}
 	}
 	if r := deps.FindRequest(job.Meta); r != nil {
-		return &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(r.Own)}
+		return &driverpb.Tracing{Roots: toBytes(r.Roots), Own: toBytes(slices.Concat(r.Own, listedPaths(job, clientDir)))}
 	}
 	return nil
+}
+
+// listedPaths returns where tasks find the files that the rows of a job name. Their identities stand for them in the command's journal.
+func listedPaths(job *sheaf.Job, clientDir string) []string {
+	if job.Split == nil || job.Split.Listed == nil {
+		return nil
+	}
+	paths := []string{clientDir}
+	for _, in := range job.Inputs {
+		paths = append(paths, in.Mount)
+	}
+	return paths
 }
 
 // needsVerdicts reports whether a command of 0.4.0 has requested the traces of a job.

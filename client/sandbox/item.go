@@ -31,7 +31,7 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 	var i Item
 	switch {
 	case t.columns > 0:
-		i = t.rowItem(s.Key)
+		i = t.rowItem(s.Key, mounts)
 	case len(s.Data) == 0 || len(s.Data[0].Atoms) == 0:
 		i.key = s.Key
 	case t.tuples:
@@ -46,7 +46,7 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 	switch {
 	case t.columns > 0 && t.batched:
 		for _, d := range s.Data {
-			i.all = append(i.all, t.rowItem(d.Key))
+			i.all = append(i.all, t.rowItem(d.Key, mounts))
 		}
 	case t.columns == 0 && (t.config.repeats() || t.request != nil):
 		for _, a := range s.Atoms() {
@@ -57,10 +57,13 @@ func (t *Task) Item(s *sheaf.Shard, mounts []*driverpb.Mount) Item {
 }
 
 // rowItem returns the item of a row.
-func (t *Task) rowItem(key string) Item {
+func (t *Task) rowItem(key string, mounts []*driverpb.Mount) Item {
 	i := Item{key: key, row: sheaf.RowValues(key)}
 	for len(i.row) < t.columns {
 		i.row = append(i.row, "") // the manifest is corrupt
+	}
+	for _, column := range t.pathColumns {
+		i.row[column] = hostPath(i.row[column], mounts)
 	}
 	if t.columns == 1 {
 		i.path, i.name = i.row[0], i.row[0]

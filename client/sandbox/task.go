@@ -33,11 +33,12 @@ type Task struct {
 	env            []template
 	constantEnv    []string // env entries that are the same for all, at their index in env; "" for others
 
-	items       bool // each partition has an item
-	columns     int  // number of values of that item, if it is a row
-	tuples      bool // the item is a tuple of files
-	batched     bool // a partition may have several items
-	groupColumn int  // the column by which rows are grouped, or -1
+	items       bool  // each partition has an item
+	columns     int   // number of values of that item, if it is a row
+	tuples      bool  // the item is a tuple of files
+	batched     bool  // a partition may have several items
+	groupColumn int   // the column by which rows are grouped, or -1
+	pathColumns []int // see sheaf.Listed
 
 	workspace          *sheaf.Workspace // nil if there is none
 	files, dirs, stdin []template       // its paths
@@ -58,6 +59,13 @@ func Compile(run sheaf.RunID, job *sheaf.Job, n int, node Node) (*Task, error) {
 	}
 	if t.batched {
 		t.groupColumn = slices.Index(refs.columns, job.Split.GroupBy)
+	}
+	if job.Split != nil && job.Split.Listed != nil {
+		for i, name := range refs.columns {
+			if slices.Contains(job.Split.Listed.Paths, name) {
+				t.pathColumns = append(t.pathColumns, i)
+			}
+		}
 	}
 	var err error
 	if t.raw, err = marshalConfig(job.Task.Config); err != nil {

@@ -237,13 +237,7 @@ func (p *recordSplitter) flushPartition() error {
 		return tooManyPartitions("raise max_bytes")
 	}
 	v.Index = s.Partitions
-	if s.Partitions == 0 || v.Bytes < s.Smallest {
-		s.Smallest = v.Bytes
-	}
-	s.Largest = max(s.Largest, v.Bytes)
-	s.Partitions++
-	s.Atoms += int64(len(v.Atoms))
-	s.Bytes += v.Bytes
+	s.Add(v)
 	err := p.sink(v)
 	clear(v.Atoms)
 	v.Atoms, v.Bytes = v.Atoms[:0], 0

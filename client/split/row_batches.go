@@ -16,14 +16,15 @@ const maxBatchBytes = 32 << 20
 const rowOverhead = 9
 
 // rowBatcher collects rows in shards. The key of a shard is its first row. In a batch, each row is a datum with the row as its key,
-// and the first datum has the inputs.
+// and the first datum has the inputs. If the rows name files, each datum has its own file instead.
 type rowBatcher struct {
-	split      *sheaf.Split
-	sink       func(*shard.View) error
-	view       shard.View
-	inputs     int // number of their atoms
-	partitions int
-	rows       int
+	split  *sheaf.Split
+	sink   func(*shard.View) error
+	view   shard.View
+	inputs int                // number of their atoms
+	files  *shard.ListedFiles // nil unless the rows name files
+	stats  shard.Stats
+	rows   int
 
 	valueBytes, keyBytes int64 // of the open batch
 
@@ -33,16 +34,16 @@ type rowBatcher struct {
 	groups map[uint64]struct{} // hashes of the groups so far
 }
 
-func newRowBatcher(s *sheaf.Split, whole *shard.View, sink func(*shard.View) error) *rowBatcher {
-	return &rowBatcher{
-		split:  s,
-		sink:   sink,
-		view:   shard.View{Atoms: slices.Clone(whole.Atoms), Bytes: whole.Bytes},
-		inputs: len(whole.Atoms),
-		column: slices.Index(s.Columns(), s.GroupBy),
-		seed:   maphash.MakeSeed(),
-		groups: map[uint64]struct{}{},
+func newRowBatcher(job *sheaf.Job, whole *shard.View, sink func(*shard.View) error) *rowBatcher {
+	s := job.Split
+	b := &rowBatcher{split: s, sink: sink, column: slices.Index(s.Columns(), s.GroupBy), seed: maphash.MakeSeed(),
+		groups: map[uint64]struct{}{}}
+	if s.Listed != nil {
+		b.files = shard.NewListedFiles(job)
+	} else {
+		b.view, b.inputs = shard.View{Atoms: slices.Clone(whole.Atoms), Bytes: whole.Bytes}, len(whole.Atoms)
 	}
+	return b
 }
 
 // add adds the next row, which has that key.
@@ -50,9 +51,10 @@ func (b *rowBatcher) add(row []string, key string) error {
 	v := &b.view
 	b.rows++
 	if !b.split.Batched() {
-		v.Index, v.Key = b.partitions, key
-		b.partitions++
-		return b.sink(v)
+		if err := b.addAtoms(row); err != nil {
+			return err
+		}
+		return b.emit(key)
 	}
 	var size int64
 	for _, value := range row {
@@ -63,9 +65,12 @@ func (b *rowBatcher) add(row []string, key string) error {
 			return err
 		}
 	}
-	if len(v.Keys) > 0 {
-		v.Atoms = append(v.Atoms, placeholderAtoms()...)
-	} else if err := b.beginGroup(row); err != nil {
+	if len(v.Keys) == 0 {
+		if err := b.beginGroup(row); err != nil {
+			return err
+		}
+	}
+	if err := b.addAtoms(row); err != nil {
 		return err
 	}
 	v.Keys = append(v.Keys, key)
@@ -73,8 +78,22 @@ func (b *rowBatcher) add(row []string, key string) error {
 	b.valueBytes += size
 	b.keyBytes += int64(len(key)) + rowOverhead
 	if b.keyBytes > maxBatchBytes {
-		return sheaf.TooLarge.Errorf("the rows of partition %d are too long for a command line", b.partitions).WithField("split.rows").
-			WithLimit(sheaf.Size(maxBatchBytes).String()).WithHint("use smaller batches or groups")
+		return sheaf.TooLarge.Errorf("the rows of partition %d are too long for a command line", b.stats.Partitions).
+			WithField("split.rows").WithLimit(sheaf.Size(maxBatchBytes).String()).WithHint("use smaller batches or groups")
+	}
+	return nil
+}
+
+// addAtoms adds the atoms of the next row to the view.
+func (b *rowBatcher) addAtoms(row []string) error {
+	v := &b.view
+	switch {
+	case b.files != nil:
+		a, err := b.files.Atom(row)
+		v.Atoms, v.Bytes = append(v.Atoms, a), v.Bytes+a.Size
+		return err
+	case len(v.Keys) > 0:
+		v.Atoms = append(v.Atoms, placeholderAtoms()...)
 	}
 	return nil
 }
@@ -107,14 +126,22 @@ func (b *rowBatcher) beginGroup(row []string) error {
 
 // flush emits the open batch, if there is one.
 func (b *rowBatcher) flush() error {
-	v := &b.view
-	if len(v.Keys) == 0 {
+	if len(b.view.Keys) == 0 {
 		return nil
 	}
-	v.Index, v.Key = b.partitions, v.Keys[0]
-	b.partitions++
+	return b.emit(b.view.Keys[0])
+}
+
+// emit passes the view on as the next shard, and empties it.
+func (b *rowBatcher) emit(key string) error {
+	v := &b.view
+	v.Index, v.Key = b.stats.Partitions, key
+	b.stats.Add(v)
 	err := b.sink(v)
 	v.Atoms, v.Keys, v.Ends = v.Atoms[:b.inputs], v.Keys[:0], v.Ends[:0]
 	b.valueBytes, b.keyBytes = 0, 0
+	if b.files != nil {
+		v.Bytes = 0
+	}
 	return err
 }

@@ -26,7 +26,7 @@ func listCount(ctx context.Context, job *sheaf.Job, sources source.Config, sink 
 	return wholeStats(stats, v, job.Count), nil
 }
 
-// listRows emits a shard for each row or batch of rows, with all inputs.
+// listRows emits a shard for each row or batch of rows, with all inputs or with the files that the rows name.
 func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Config, sink func(*shard.View) error) (shard.Stats, error) {
 	if rows == nil || len(job.Split.Sweep) > 0 {
 		rows = jobRows(job.Split)
@@ -39,7 +39,7 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		v.Atoms = placeholderAtoms()
 	}
 	columns, n := len(job.Split.Columns()), 0
-	batches := newRowBatcher(job.Split, v, sink)
+	batches := newRowBatcher(job, v, sink)
 	err = rows(ctx, func(row []string) error {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -69,7 +69,10 @@ func listRows(ctx context.Context, job *sheaf.Job, rows Rows, sources source.Con
 		return shard.Stats{}, sheaf.Invalid.New("the table has no rows").WithField("split.rows").
 			WithHint("add one, or set allow_empty = true")
 	}
-	return wholeStats(stats, v, batches.partitions), nil
+	if job.Split.Listed != nil {
+		return batches.stats, nil
+	}
+	return wholeStats(stats, v, batches.stats.Partitions), nil
 }
 
 // jobRows returns the rows that a split has itself, or the combinations of its sweep.

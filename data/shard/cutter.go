@@ -122,17 +122,11 @@ func (c *cutter) flush() error {
 		return tooManyPartitions("split", fmt.Sprintf("the split makes more than %d partitions", c.maxPartitions))
 	}
 	c.view.Index = s.Partitions
-	if s.Partitions == 0 || c.view.Bytes < s.Smallest {
-		s.Smallest = c.view.Bytes
-	}
-	s.Largest = max(s.Largest, c.view.Bytes)
-	s.Partitions++
-	s.Atoms += int64(len(c.view.Atoms))
 	if s.Bytes > math.MaxInt64-c.view.Bytes {
 		return sheaf.Invalid.New("the sizes of all files together are too large").WithField("split").WithLimit("8 EiB").
 			WithHint("narrow the glob")
 	}
-	s.Bytes += c.view.Bytes
+	s.Add(&c.view)
 	if c.view.Ends != nil {
 		c.view.hoistCommonKey()
 	}

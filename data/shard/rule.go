@@ -69,9 +69,9 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, field: "split", onlyInput: everyInput,
 	}
 	if s.Columns() != nil || s.Rows != nil {
-		return r, userErrors(checkValues(s))
+		return r, userErrors(checkValues(s), checkListed(job))
 	}
-	err := errors.Join(checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy))
+	err := errors.Join(checkListed(job), checkEach(s), r.checkBatching(), r.setGroups(s.GroupBy))
 	if s.Each && !s.Batched() {
 		r.batch = 1
 	}

@@ -10,3 +10,14 @@ type Stats struct {
 	Listed     int64    // files and directories listed
 	Warnings   []string // sentences; at most one of each kind, with a count and an example
 }
+
+// Add counts the next shard.
+func (s *Stats) Add(v *View) {
+	if s.Partitions == 0 || v.Bytes < s.Smallest {
+		s.Smallest = v.Bytes
+	}
+	s.Largest = max(s.Largest, v.Bytes)
+	s.Partitions++
+	s.Atoms += int64(len(v.Atoms))
+	s.Bytes += v.Bytes
+}

@@ -8,6 +8,9 @@ import (
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if j.Split != nil && j.Split.Listed != nil {
+		return Listings, "runs on objects that the command has listed"
+	}
 	if slices.ContainsFunc(j.Tasks(), func(t *sheaf.Task) bool { return t.Trace != nil }) {
 		return Traces, "tasks that set trace"
 	}

@@ -5,17 +5,18 @@ package level
 
 // The levels. A level includes those before it.
 const (
-	First    = 0 // the format of 0.1.0
-	Regions  = 1 // runs over several regions, and access rules that regions share
-	Items    = 2 // jobs with items, records, files, devices or kept outputs of failed attempts
-	Starts   = 3 // jobs with triggers, parameters, their own retention or notifications
-	Recovery = 4 // failure groups by cause, recovery of lost outputs in other regions, and the job settings that [ForJob] lists
-	Commands = 5 // tasks in place, batches of items, and the other job settings that [ForJob] lists
-	Travel   = 6 // uploads, and tasks with a workspace, a setup or a worker
-	Pools    = 7 // transient clients, join tokens, pools and checkpoints
-	Teams    = 8 // quotas, usage, submitters and sign-in
-	Traces   = 9 // reuse compares the traces of tasks, and a task can turn them off
+	First    = 0  // the format of 0.1.0
+	Regions  = 1  // runs over several regions, and access rules that regions share
+	Items    = 2  // jobs with items, records, files, devices or kept outputs of failed attempts
+	Starts   = 3  // jobs with triggers, parameters, their own retention or notifications
+	Recovery = 4  // failure groups by cause, recovery of lost outputs in other regions, and the job settings that [ForJob] lists
+	Commands = 5  // tasks in place, batches of items, and the other job settings that [ForJob] lists
+	Travel   = 6  // uploads, and tasks with a workspace, a setup or a worker
+	Pools    = 7  // transient clients, join tokens, pools and checkpoints
+	Teams    = 8  // quotas, usage, submitters and sign-in
+	Traces   = 9  // reuse compares the traces of tasks, and a task can turn them off
+	Listings = 10 // splits whose rows name the files of the inputs
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Traces
+const Newest = Listings
