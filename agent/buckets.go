@@ -5,9 +5,7 @@ package agent
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path"
-	"strconv"
 
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/data/source/s3"
@@ -47,8 +45,7 @@ func (c *ClientConfig) sources(dst *client.Config) error {
 
 // addUserSources lets an agent that serves only its own user read what that user's other tools read.
 func addUserSources(dst *client.Config) {
-	instanceRole, _ := strconv.ParseBool(os.Getenv("SHEAF_INSTANCE_ROLE")) // anything else is false
-	dst.Buckets = append(dst.Buckets, s3.UserBuckets(instanceRole))
+	dst.Buckets = append(dst.Buckets, s3.UserBuckets())
 	for i := range dst.Web {
 		dst.Web[i].Private, dst.Web[i].Proxy = true, true
 	}

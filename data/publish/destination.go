@@ -2,7 +2,6 @@ package publish
 
 import (
 	"context"
-	"errors"
 	"io"
 	"io/fs"
 	"net/url"
@@ -10,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -52,10 +52,16 @@ type Destination interface {
 }
 
 // ErrVersionMismatch is returned by Replace if the current object has another version.
-var ErrVersionMismatch = errors.New("another version exists there")
+var ErrVersionMismatch = bucket.ErrVersionMismatch
 
-// maxSmall is the largest object that Get reads: a manifest.
-const maxSmall = 64 << 10
+const (
+	// maxSmall is the largest object that Get reads: a manifest.
+	maxSmall = 64 << 10
+	// largeObject is the size above which only a few objects are written concurrently.
+	largeObject = 1 << 20
+	// replaceBackoff is the delay after another writer has first replaced a manifest. It doubles each time.
+	replaceBackoff = 30 * time.Millisecond
+)
 
 // Config describes where this machine may write.
 type Config struct {
@@ -81,15 +87,12 @@ func (c Config) Open(rawURL string) (Destination, error) {
 	scheme, _, _ := strings.Cut(rawURL, "://")
 	switch scheme {
 	case "s3":
-		client, key, err := s3.Writable(c.Buckets, rawURL)
+		prefix, err := bucket.Open(c.Buckets, rawURL)
 		if err != nil {
 			return nil, err
 		}
-		prefix := strings.TrimSuffix(key, "/")
-		if prefix != "" {
-			prefix += "/"
-		}
-		return &bucketDestination{client: client, bucket: client.Bucket, prefix: prefix}, nil
+		prefix.Field = "publish.to"
+		return bucketDestination{prefix}, nil
 	case "file", "car":
 		u, err := url.Parse(rawURL)
 		if err != nil || u.Host != "" && u.Host != "localhost" || !path.IsAbs(u.Path) {

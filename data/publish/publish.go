@@ -103,7 +103,7 @@ func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32,
 			WithHint("another program may write there: publish to a separate location")
 	}
 	name := path.Join(string(run), ManifestName)
-	for backoff := baseBackoff / 8; ; backoff *= 2 {
+	for backoff := replaceBackoff; ; backoff *= 2 {
 		current, version, err := p.Get(ctx, name)
 		switch {
 		case err == nil && string(current) == string(staged):

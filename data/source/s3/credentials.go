@@ -2,13 +2,11 @@ package s3
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
-	"golang.org/x/sys/unix"
 )
 
 // renewInterval is the delay between attempts to renew credentials that are still valid.
@@ -72,10 +70,7 @@ var errNoKeys = errors.New("access key or secret key is empty")
 func filesState(files []string) string {
 	var all strings.Builder
 	for _, f := range files {
-		var s unix.Stat_t
-		if unix.Stat(f, &s) == nil {
-			fmt.Fprintln(&all, s.Ino, s.Size, s.Ctim)
-		}
+		all.WriteString(fileState(f) + "\n")
 	}
 	return all.String()
 }

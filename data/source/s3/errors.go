@@ -1,7 +1,9 @@
 package s3
 
 import (
+	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,6 +22,8 @@ func (c *Client) WrapError(field, step, permission string, err error) *sheaf.Err
 	switch r := minio.ToErrorResponse(err); {
 	case r.Code == minio.NoSuchBucket:
 		e.Class, e.Hint = sheaf.NotFound, "check the name of the bucket, and region and endpoint in the client's configuration"
+	case isUnknownKey(r):
+		e.Class, e.Hint = sheaf.Denied, "the service does not know the access key: check it in the client's s3 block"
 	case r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchUpload:
 		e.Class, e.Hint = sheaf.NotFound, "check the key"
 	case r.Code == minio.InvalidObjectState:
@@ -32,8 +36,6 @@ func (c *Client) WrapError(field, step, permission string, err error) *sheaf.Err
 		if r.Region != "" {
 			e.Hint = fmt.Sprintf("set region = %q in the client's s3 block", r.Region)
 		}
-	case r.Code == minio.InvalidAccessKeyID:
-		e.Class, e.Hint = sheaf.Denied, "the service does not know the access key: check it in the client's s3 block"
 	case r.Code == minio.SignatureDoesNotMatch:
 		e.Class, e.Hint = sheaf.Denied, "the secret key does not belong to the access key: check both in the client's s3 block"
 	case isExpired(r):
@@ -44,7 +46,31 @@ func (c *Client) WrapError(field, step, permission string, err error) *sheaf.Err
 		}
 		e.Class, e.Hint = sheaf.Denied, c.deniedHint(permission)
 	}
+	if c.config.user {
+		e.Hint = cmp.Or(c.userHint(err), e.Hint)
+	}
 	return e
+}
+
+// userHint returns the remedy for an error in terms of the user's own settings, or "" if it needs no other.
+func (c *Client) userHint(err error) string {
+	const where = "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or your profile"
+	_, isUntrusted := errors.AsType[x509.UnknownAuthorityError](err)
+	switch r := minio.ToErrorResponse(err); {
+	case r.Code == minio.NoSuchBucket:
+		return "check the name of the bucket, and that it exists at " + c.EndpointURL().String()
+	case isWrongRegion(r):
+		return "set AWS_REGION to " + cmp.Or(r.Region, "the bucket's region")
+	case isUnknownKey(r):
+		return c.EndpointURL().String() + " does not know the access key: check " + where
+	case r.Code == minio.SignatureDoesNotMatch:
+		return "the secret key does not belong to the access key: check " + where
+	case isExpired(r):
+		return "your credentials have expired: renew them"
+	case isUntrusted:
+		return "name the CA of the service with AWS_CA_BUNDLE"
+	}
+	return ""
 }
 
 // deniedHint returns the remedy for a request that was denied and needs a permission. S3 responds in the same way if a
@@ -83,6 +109,11 @@ func isWrongRegion(r minio.ErrorResponse) bool {
 		return true
 	}
 	return r.StatusCode == http.StatusMovedPermanently || r.StatusCode == http.StatusTemporaryRedirect
+}
+
+// isUnknownKey reports whether the service does not know the access key. Versity's gateway responds with 404 in that case.
+func isUnknownKey(r minio.ErrorResponse) bool {
+	return r.Code == minio.InvalidAccessKeyID || r.Code == "XAdminUserNotFound"
 }
 
 // isExpired reports whether the credentials have expired. S3 responds with 400 in that case.

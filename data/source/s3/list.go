@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 
@@ -39,6 +40,13 @@ func (s *bucketSource) List(ctx context.Context, scope source.Scope, yield func(
 	return l.run()
 }
 
+// Objects calls yield for each object below a prefix, even if its key is no path.
+func (c *Client) Objects(ctx context.Context, prefix string, yield func(key, etag string, size int64)) error {
+	s := &bucketSource{client: c, bucket: c.Bucket, prefix: prefix, unsorted: new(atomic.Bool)}
+	s.unsorted.Store(c.express)
+	return (&listing{s: s, ctx: ctx, root: prefix, yieldRaw: yield}).run()
+}
+
 // isDir reports whether objects are under a key taken as a directory.
 func (s *bucketSource) isDir(ctx context.Context, key string) (bool, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -57,6 +65,8 @@ type listing struct {
 	scope source.Scope
 	yield func([]sheaf.Entry) error
 	root  string // prefix of the wanted keys
+
+	yieldRaw func(key, etag string, size int64) // if set, it replaces yield
 
 	page         []objectInfo    // objects not passed to yield yet
 	complete     bool            // no objects follow those of page
@@ -189,6 +199,12 @@ func (l *listing) excludedPrefix(key string) (dir string, ok bool) {
 func (l *listing) emit(n int) error {
 	objects := l.page[:n]
 	l.page = l.page[n:]
+	if l.yieldRaw != nil {
+		for _, o := range objects {
+			l.yieldRaw(o.key, o.etag, o.size)
+		}
+		return l.ctx.Err()
+	}
 	entries := make([]sheaf.Entry, 0, n+n/4)
 	for _, o := range objects {
 		path := strings.TrimPrefix(o.key, l.s.prefix)

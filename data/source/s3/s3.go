@@ -33,6 +33,7 @@ type Bucket struct {
 	Region    string // default: queried from the service
 	PathStyle bool   // put the bucket in the path instead of the host name
 	Anonymous bool   // do not sign requests
+	CAFile    string // has further CAs for the service's certificate
 
 	RequesterPays bool   // accept the charges of a Requester Pays bucket
 	Encryption    string // server-side encryption of uploads, as in the header x-amz-server-side-encryption

@@ -1,13 +1,18 @@
 package s3
 
 import (
+	"crypto/x509"
+	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxSignatureAge is the maximum age of a signature when its request is sent. S3 rejects it after 15 minutes.
@@ -17,20 +22,48 @@ const maxSignatureAge = 5 * time.Minute
 // fetch their files.
 const maxIdleConns = 128
 
-// sharedTransport is the transport of all buckets, so that sources opened later use the connections of earlier ones.
-var sharedTransport = sync.OnceValues(func() (*http.Transport, error) {
-	t, err := minio.DefaultTransport(true) // it can also send requests without TLS
-	if err == nil {
-		t.MaxIdleConnsPerHost, t.MaxIdleConns = maxIdleConns, 2*maxIdleConns
+// transports has the transport for each CA file, so that sources opened later use the connections of earlier ones.
+var transports sync.Map
+
+// sharedTransport returns the transport that trusts the system's CAs, and those in a file unless that is "".
+func sharedTransport(caFile string) (*http.Transport, error) {
+	if t, ok := transports.Load(caFile); ok {
+		return t.(*http.Transport), nil
 	}
-	return t, err
-})
+	t, err := minio.DefaultTransport(true) // it can also send requests without TLS
+	if err != nil {
+		return nil, err
+	}
+	t.MaxIdleConnsPerHost, t.MaxIdleConns = maxIdleConns, 2*maxIdleConns
+	if caFile != "" {
+		if t.TLSClientConfig.RootCAs, err = loadCAs(caFile); err != nil {
+			return nil, sheaf.Invalid.New("read the CA bundle").WithCause(err).WithHint("check AWS_CA_BUNDLE, or ca_bundle in your profile")
+		}
+	}
+	shared, _ := transports.LoadOrStore(caFile, t)
+	return shared.(*http.Transport), nil
+}
+
+func loadCAs(file string) (*x509.CertPool, error) {
+	pem, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	if !pool.AppendCertsFromPEM(pem) {
+		return nil, fmt.Errorf("%q has no certificate in PEM", file)
+	}
+	return pool, nil
+}
 
 // transport returns the transport for the bucket's requests.
 func (b Bucket) transport() (http.RoundTripper, error) {
 	base := b.Transport
 	if base == nil {
-		t, err := sharedTransport()
+		t, err := sharedTransport(b.CAFile)
 		if err != nil {
 			return nil, err
 		}

@@ -1,0 +1,89 @@
+package bucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxAttempts limits the attempts at a whole operation, in addition to the retries of each request.
+	maxAttempts = 5
+	// baseBackoff is the delay after the first attempt; it doubles after each further one.
+	baseBackoff = 250 * time.Millisecond
+)
+
+// The permissions that errors name.
+const (
+	permRead        = "s3:GetObject and s3:ListBucket" // without the second, S3 returns 403 for a missing object
+	permWrite       = "s3:PutObject"
+	permList        = "s3:ListBucket"
+	permDelete      = "s3:DeleteObject"
+	permListUploads = "s3:ListBucketMultipartUploads"
+	permAbortUpload = "s3:AbortMultipartUpload"
+)
+
+// permissionError is the error of a request that needs a different permission from the rest of its step.
+type permissionError struct {
+	error
+	permission string
+}
+
+// retry repeats an operation until it succeeds, fails permanently, or runs out of attempts. permission is the one that it needs.
+func (b *Prefix) retry(ctx context.Context, step, permission string, do func() error) error {
+	backoff := baseBackoff
+	for attempt := 1; ; attempt++ {
+		err := b.classify(step, permission, do())
+		if err == nil || attempt == maxAttempts || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
+			return err
+		}
+		if wait.Sleep(ctx, backoff/2+rand.N(backoff)) != nil {
+			return err
+		}
+		backoff *= 2
+	}
+}
+
+// classify adds a class, the failed step and a remedy to a service's error.
+func (b *Prefix) classify(step, permission string, err error) error {
+	var r *readError
+	var sheafErr *sheaf.Error
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &r):
+		return r.error
+	case errors.Is(err, ErrVersionMismatch), errors.As(err, &sheafErr), errors.Is(err, context.Canceled),
+		errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("%s: %w", step, err)
+	}
+	if permErr, ok := errors.AsType[permissionError](err); ok {
+		err, permission = permErr.error, permErr.permission
+	}
+	e := b.client.WrapError(b.Field, step+" in "+b.URL(""), permission, err)
+	switch x := minio.ToErrorResponse(err); {
+	case x.Code == minio.NoSuchBucket: // NotFound means a missing object
+		e.Class = sheaf.Invalid
+	case e.Class == sheaf.Unavailable && (x.StatusCode == http.StatusBadRequest || x.StatusCode == http.StatusMethodNotAllowed) &&
+		!isTransient(x.Code):
+		e.Class, e.Hint = sheaf.Invalid, "check what the service allows"
+	}
+	return e
+}
+
+// isTransient reports whether a request that failed with 400 may succeed when retried.
+func isTransient(code string) bool {
+	switch code {
+	case "RequestTimeout", "SlowDown", minio.BadDigest, minio.IncompleteBody, minio.XAmzContentSHA256Mismatch:
+		return true
+	}
+	return false
+}

@@ -1,0 +1,176 @@
+package bucket
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/md5"
+	"encoding/base64"
+	"errors"
+	"io"
+	"mime"
+	"path"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// BinaryType is the Content-Type of an object about which nothing is known.
+	BinaryType = "application/octet-stream"
+	// probeName is the object that CheckWritable begins to upload.
+	probeName = ".sheaf-write-test"
+	// partSize is the minimum size of a part and the maximum size of a single request. Each part is in memory while
+	// it is sent. An object has at most ten thousand parts.
+	partSize = 16 << 20
+	maxParts = 10_000
+	// abortTimeout limits the abort of an upload.
+	abortTimeout = 10 * time.Second
+)
+
+// Object is an object to upload.
+type Object struct {
+	Name        string
+	Size        int64
+	ContentType string // by default it follows from the extension, as with `aws s3 cp`
+	// Open returns the content. It is called once for each attempt.
+	Open func() (io.ReadCloser, error)
+}
+
+// bufferSize returns the memory that the upload of an object needs.
+func bufferSize(size int64) int64 {
+	return min(size, max(partSize, (size/maxParts/partSize+1)*partSize))
+}
+
+// checkName returns an error if no object can have a name.
+func (b *Prefix) checkName(name string) error {
+	switch {
+	case len(name) > b.MaxName():
+		return sheaf.Invalid.Errorf("the key of %.60q in %.80s is %d bytes long", name, b.URL(""), len(b.prefix)+len(name)).
+			WithField(b.Field).WithLimitf("%d bytes", sheaf.MaxKeyLen).WithHint("write below a shorter prefix")
+	case !utf8.ValidString(name):
+		return sheaf.Invalid.Errorf("%q cannot be a key in %s: it is not UTF-8", name, b.URL("")).WithField(b.Field).
+			WithHint("rename the file")
+	}
+	return nil
+}
+
+// CheckWritable returns an error unless objects can be written. It starts a multipart upload and aborts it, so no object appears.
+func (b *Prefix) CheckWritable(ctx context.Context) error {
+	core, key := minio.Core{Client: b.client.Client}, b.prefix+probeName
+	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, b.client.PutOptions(BinaryType))
+	if err == nil {
+		b.abort(ctx, key, upload)
+	}
+	return b.classify("write objects", permWrite, err)
+}
+
+// Put uploads an object, a large one in parts, and returns its ETag. It appears whole, and replaces one of the same name.
+func (b *Prefix) Put(ctx context.Context, o Object) (etag string, err error) {
+	if err := b.checkName(o.Name); err != nil {
+		return "", err
+	}
+	typeByName, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(o.Name)), ";") // the charset is a guess
+	err = b.retry(ctx, "write "+o.Name, permWrite, func() error {
+		body, err := o.Open()
+		if err != nil {
+			return &readError{err}
+		}
+		defer body.Close()
+		opts := b.client.PutOptions(cmp.Or(o.ContentType, typeByName, BinaryType))
+		if o.Size > partSize {
+			etag, err = b.putParts(ctx, o, body, opts)
+			return err
+		}
+		data := make([]byte, o.Size)
+		if _, err := io.ReadFull(body, data); err != nil {
+			return &readError{err}
+		}
+		if err := expectEOF(body); err != nil {
+			return err
+		}
+		etag, err = b.putWhole(ctx, o.Name, data, opts)
+		return err
+	})
+	return etag, err
+}
+
+// expectEOF checks that the body ends here. Reading to the end also verifies its last bytes.
+func expectEOF(body io.Reader) error {
+	if _, err := io.ReadFull(body, make([]byte, 1)); !errors.Is(err, io.EOF) {
+		return &readError{errors.Join(err, errors.New("it is longer than expected"))}
+	}
+	return nil
+}
+
+// putWhole uploads an object in one request.
+func (b *Prefix) putWhole(ctx context.Context, name string, data []byte, opts minio.PutObjectOptions) (etag string, err error) {
+	core := minio.Core{Client: b.client.Client}
+	info, err := core.PutObject(ctx, b.bucket, b.prefix+name, bytes.NewReader(data), int64(len(data)), b.checksum(data), "", opts)
+	return info.ETag, err
+}
+
+// putParts uploads an object in parts. The library's PutObject would send it to Google Cloud Storage in one request
+// and buffer it in memory.
+func (b *Prefix) putParts(ctx context.Context, o Object, body io.Reader, opts minio.PutObjectOptions) (etag string, err error) {
+	core, key := minio.Core{Client: b.client.Client}, b.prefix+o.Name
+	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, opts)
+	if err != nil {
+		return "", err
+	}
+	var parts []minio.CompletePart
+	buf := make([]byte, bufferSize(o.Size))
+	for remaining := o.Size; remaining > 0 && err == nil; {
+		data := buf[:min(remaining, int64(len(buf)))]
+		if _, err = io.ReadFull(body, data); err != nil {
+			err = &readError{err}
+			break
+		}
+		remaining -= int64(len(data))
+		if remaining == 0 {
+			if err = expectEOF(body); err != nil {
+				break
+			}
+		}
+		// The checksum protects the part, since not every service accepts signed streams.
+		var part minio.ObjectPart
+		part, err = core.PutObjectPart(ctx, b.bucket, key, upload, len(parts)+1, bytes.NewReader(data), int64(len(data)),
+			minio.PutObjectPartOptions{Md5Base64: b.checksum(data), DisableContentSha256: true})
+		parts = append(parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag})
+	}
+	var info minio.UploadInfo
+	if err == nil {
+		info, err = core.CompleteMultipartUpload(ctx, b.bucket, key, upload, parts, minio.PutObjectOptions{})
+	}
+	if err != nil {
+		b.abort(ctx, key, upload)
+	}
+	return info.ETag, err
+}
+
+// abort aborts a multipart upload, if it can. Otherwise that is left to Clear, or to a lifecycle rule.
+func (b *Prefix) abort(ctx context.Context, key, upload string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
+	defer cancel()
+	_ = minio.Core{Client: b.client.Client}.AbortMultipartUpload(ctx, b.bucket, key, upload)
+}
+
+// checksum returns the Content-MD5 of an upload, which buckets with Object Lock require. Amazon's directory buckets
+// support neither.
+func (b *Prefix) checksum(data []byte) string {
+	if s3utils.IsS3ExpressBucket(b.bucket) {
+		return ""
+	}
+	sum := md5.Sum(data)
+	return base64.StdEncoding.EncodeToString(sum[:])
+}
+
+// readError is an error from reading the object to upload. It is not the service's fault and is returned unchanged.
+type readError struct{ error }
+
+func (r *readError) Unwrap() error { return r.error }

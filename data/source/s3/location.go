@@ -1,0 +1,42 @@
+package s3
+
+import (
+	"strings"
+
+	"github.com/sheaf-run/agent/data/source"
+)
+
+// Scheme begins the URLs of buckets.
+const Scheme = "s3://"
+
+// Location is an object, or a prefix if its key is empty or ends in a slash.
+type Location struct{ Bucket, Key string }
+
+// String returns the URL for people. It does not escape the key.
+func (l Location) String() string { return Scheme + l.Bucket + "/" + l.Key }
+
+// Dir returns the location as a prefix.
+func (l Location) Dir() Location {
+	if l.Key != "" && !strings.HasSuffix(l.Key, "/") {
+		l.Key += "/"
+	}
+	return l
+}
+
+// Cut returns the key of another location relative to this prefix, if it is below that.
+func (l Location) Cut(other Location) (name string, ok bool) {
+	name, ok = strings.CutPrefix(other.Key, l.Key)
+	return name, ok && other.Bucket == l.Bucket
+}
+
+// ParseLocation returns the location of a URL, without its version.
+func ParseLocation(rawURL string) (Location, error) {
+	bucket, key, _, err := parse(rawURL)
+	return Location{Bucket: bucket, Key: key}, err
+}
+
+// Root returns the prefix to which the paths of a source of this package are relative, and whether that has only one object.
+func Root(s source.Source) (root Location, isObject bool) {
+	b := s.(*bucketSource)
+	return Location{Bucket: b.bucket, Key: b.prefix}, b.singleName != ""
+}
