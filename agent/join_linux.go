@@ -37,6 +37,9 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	if err != nil {
 		return err
 	}
+	if opts.UserSources && !opts.InPlace {
+		addUserSources(&cc)
+	}
 	if opts.Launch != "" {
 		cc.Attributes[sheaf.LaunchAttribute] = opts.Launch
 	}

@@ -85,7 +85,7 @@ type supplier struct {
 
 func (s *supplier) supply(ctx context.Context, a *localagent.Agent, _ []*sheaf.Job, ready func()) error {
 	s.client, s.connector.Serve = a.Client, a.ServePipe
-	s.node = launch.Node{Args: []string{"-grace", "0s"},
+	s.node = launch.Node{Args: []string{"-grace", "0s", "-user-sources"},
 		Token: launch.Tokens(a.Client, api.JoinTokenRequest{Pool: "ssh", TTL: sheaf.Duration(tokenTTL)})}
 	if s.hostCache != "" {
 		s.node.Args = append(s.node.Args, "-host-cache="+s.hostCache)
