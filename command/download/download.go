@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -41,6 +42,8 @@ type Options struct {
 	// BareOutputs, if set, has the names of all outputs. Only they are written, directly into the directory.
 	BareOutputs []string
 	Quiet       bool // only a terminal gets the totals
+	// Bucket, if set, gets the BareOutputs instead of a directory.
+	Bucket *bucket.Prefix
 }
 
 // Write writes a run's result to a directory.
@@ -102,7 +105,13 @@ func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) erro
 			d.UI.Hintf("%s, %s", output.Count(p.Files, "file"), output.Bytes(p.Bytes))
 		}
 	}
-	sum, err := result.Write(ctx, dir, src)
+	var sum result.Summary
+	if o.Bucket != nil {
+		dir = o.Bucket.URL("")
+		sum, err = result.Upload(ctx, o.Bucket, src)
+	} else {
+		sum, err = result.Write(ctx, dir, src)
+	}
 	d.reportExisting(dir, sum)
 	if errors.Is(err, context.Canceled) {
 		return &exit.Error{Code: exit.Interrupted, Msg: "interrupted: run the same command again to continue"}

@@ -25,9 +25,10 @@ type fileCopy struct {
 	w        *writer
 	line     *output.Line
 	buf      []byte
-	existing *os.File // existing data, from the beginning of the file
-	unread   int64    // unused bytes of the existing data
-	dst      *os.File // nil only verifies the existing data; otherwise the same file as existing
+	existing *os.File  // existing data, from the beginning of the file
+	unread   int64     // unused bytes of the existing data
+	dst      *os.File  // nil only verifies the existing data; otherwise the same file as existing
+	upload   io.Writer // if set, it gets the content instead of dst, and there is no existing data
 
 	existingSize int64 // length of the existing data; beyond it, zeros need not be written
 	trailingHole bool  // the last write may have left a hole at the end
@@ -39,11 +40,14 @@ type fileCopy struct {
 	prefetched *transfer // of the current part, if it was prefetched
 }
 
+// verifiesOnly reports whether nothing is fetched.
+func (c *fileCopy) verifiesOnly() bool { return c.dst == nil && c.upload == nil }
+
 // run copies the file and returns its digest.
 func (c *fileCopy) run(ctx context.Context) (string, error) {
 	c.fileHash, c.existingSize = sha256.New(), c.unread
 	each := func(p sheaf.Part) error { return c.copyPart(ctx, p) }
-	if c.dst != nil && c.line.Count > 1 {
+	if !c.verifiesOnly() && c.line.Count > 1 {
 		f := c.newPrefetcher(ctx)
 		defer f.close()
 		each = func(p sheaf.Part) error {
@@ -60,7 +64,7 @@ func (c *fileCopy) run(ctx context.Context) (string, error) {
 	}
 	sum := hex.EncodeToString(c.fileHash.Sum(nil))
 	if c.line.SHA256 != "" && c.line.SHA256 != sum {
-		if c.dst == nil {
+		if c.verifiesOnly() {
 			c.mismatch = true
 			return "", nil
 		}
@@ -88,13 +92,13 @@ func (c *fileCopy) copyPart(ctx context.Context, p sheaf.Part) error {
 		}
 		c.unread -= reusable
 	}
-	if c.dst != nil && reusable < p.Size {
+	if !c.verifiesOnly() && reusable < p.Size {
 		if err := c.fetch(ctx, p, reusable, sum); err != nil {
 			return err
 		}
 	}
 	got := hex.EncodeToString(sum.Sum(nil))
-	if got != p.SHA256 && c.dst == nil {
+	if got != p.SHA256 && c.verifiesOnly() {
 		return errMismatch
 	}
 	if got != p.SHA256 && reusable > 0 { // the existing data is corrupt, and the rest of it may be too
@@ -139,7 +143,7 @@ func (c *fileCopy) fetch(ctx context.Context, p sheaf.Part, from int64, sum hash
 func isResumable(err error) bool {
 	_, isRemote := errors.AsType[*sheaf.Error](err)
 	_, isLocal := errors.AsType[*os.PathError](err) // a local error, such as a full disk
-	return !isRemote && !isLocal
+	return !isRemote && !isLocal && !errors.Is(err, io.ErrClosedPipe)
 }
 
 // stream copies one transfer and returns its number of bytes.
@@ -173,6 +177,10 @@ func (c *fileCopy) stream(ctx context.Context, p sheaf.Part, from int64, sum has
 
 // write writes fetched bytes, with holes for zeros unless they replace existing data.
 func (c *fileCopy) write(b []byte, offset int64) error {
+	if c.upload != nil {
+		_, err := c.upload.Write(b)
+		return err
+	}
 	c.trailingHole = b[len(b)-1] == 0
 	if offset >= c.existingSize {
 		return sparse.WriteAt(c.dst, b, offset)

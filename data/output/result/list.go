@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -53,6 +54,10 @@ type entry struct {
 	LinkB64     []byte  `json:"link_b64,omitempty"`
 	Partition   *int    `json:"partition,omitempty"`
 	Attempt     *uint32 `json:"attempt,omitempty"`
+
+	// These are set in a bucket. PartsSHA256 identifies the content of a joined file before it is read.
+	ETag        string `json:"etag,omitempty"`
+	PartsSHA256 string `json:"parts_sha256,omitempty"`
 	// The parts follow, see [piece].
 }
 
@@ -78,17 +83,32 @@ type list struct {
 }
 
 func newList(root *os.Root, h header) (*list, error) {
-	head, err := json.Marshal(h)
-	if err != nil {
-		return nil, err
-	}
 	f, err := root.OpenFile(listName, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o666)
 	if err != nil {
 		return nil, err
 	}
+	return beginList(f, h)
+}
+
+// beginList writes the first line of a list to an empty file.
+func beginList(f *os.File, h header) (*list, error) {
 	l := &list{f: f, buf: bufio.NewWriterSize(f, 64<<10)}
-	_, err = l.buf.WriteString(strings.TrimSuffix(string(head), "}") + filesKey)
+	head, err := json.Marshal(h)
+	if err == nil {
+		_, err = l.buf.WriteString(strings.TrimSuffix(string(head), "}") + filesKey)
+	}
 	return l, err
+}
+
+// addOutput adds a file of an output, with the partitions that have written it.
+func (l *list) addOutput(name string, e entry, line *output.Line) error {
+	if line.Count > 1 {
+		return l.add(name, e, line.Each)
+	}
+	if err := line.Each(func(p sheaf.Part) error { e.setOrigin(p.Partition, p.Attempt); return nil }); err != nil {
+		return err
+	}
+	return l.add(name, e, nil)
 }
 
 // add adds a file. parts, if not nil, iterates over its parts.

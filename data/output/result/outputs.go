@@ -119,13 +119,7 @@ func (w *writer) addToList(j *download) error {
 		e.Original = original
 		w.sum.Renamed++
 	}
-	if j.line.Count > 1 {
-		return w.list.add(j.name, e, j.line.Each)
-	}
-	if err := j.line.Each(func(p sheaf.Part) error { e.setOrigin(p.Partition, p.Attempt); return nil }); err != nil {
-		return err
-	}
-	return w.list.add(j.name, e, nil)
+	return w.list.addOutput(j.name, e, j.line)
 }
 
 // eachLine reads the merged manifest.

@@ -96,13 +96,7 @@ func (e *priorResult) each(topOnly bool, fn func(name string, listed entry) erro
 	defer f.Close()
 	lines := bufio.NewReaderSize(f, maxListLine)
 	for n, hasTable := 0, false; ; n++ {
-		line, err := lines.ReadSlice('\n')
-		if errors.Is(err, bufio.ErrBufferFull) {
-			line = bytes.Clone(line)
-			for errors.Is(err, bufio.ErrBufferFull) {
-				_, err = lines.ReadSlice('\n')
-			}
-		}
+		line, err := readListLine(lines)
 		switch {
 		case err != nil && !errors.Is(err, io.EOF):
 			return err
@@ -123,6 +117,18 @@ func (e *priorResult) each(topOnly bool, fn func(name string, listed entry) erro
 			return err
 		}
 	}
+}
+
+// readListLine returns the next line, as far as it fits into the reader's buffer.
+func readListLine(lines *bufio.Reader) ([]byte, error) {
+	line, err := lines.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		line = bytes.Clone(line)
+		for errors.Is(err, bufio.ErrBufferFull) {
+			_, err = lines.ReadSlice('\n')
+		}
+	}
+	return line, err
 }
 
 // parseEntry parses a line of a list, which may be cut within its parts. It rejects names that no result contains.

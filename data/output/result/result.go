@@ -247,10 +247,15 @@ func (w *writer) spoolManifest() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	w.spool = f
 	if err := w.root.Remove(spoolName); err != nil {
 		return "", errors.Join(err, f.Close())
 	}
+	return w.fillSpool(f)
+}
+
+// fillSpool is spoolManifest for an empty file, which it closes after an error.
+func (w *writer) fillSpool(f *os.File) (digest string, err error) {
+	w.spool = f
 	sum := sha256.New()
 	w.spoolSize, err = io.CopyBuffer(struct{ io.Writer }{io.MultiWriter(f, sum)}, struct{ io.Reader }{w.src.Manifest},
 		make([]byte, 256<<10))
