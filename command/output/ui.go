@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"charm.land/lipgloss/v2"
 	"github.com/spf13/cobra"
@@ -175,3 +176,17 @@ func IsTerminal(stream any) bool {
 // IgnoreSIGPIPE makes writes to a closed stdout or stderr fail instead of killing the process. It catches the signal, because
 // tasks would inherit an ignored one.
 func IgnoreSIGPIPE() { signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) }
+
+// counterInterval is the time between the lines of a Counter.
+const counterInterval = 3 * time.Second
+
+// Counter returns a function that shows the progress of work that may take long. format has a %s for the count.
+func (ui *UI) Counter(format string) func(count int) {
+	last := time.Now()
+	return func(count int) {
+		if now := time.Now(); now.Sub(last) >= counterInterval {
+			last = now
+			ui.Progressf(format, Comma(count))
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -32,10 +34,11 @@ type Local struct {
 	// Start runs an agent while use runs.
 	Start func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
 
-	Dir   string // -o
-	Cores int    // 0: all that the caller may use
-	Rerun bool
-	Env   map[string]string // -env
+	Dir    string // -o, unless that is a bucket
+	Bucket *bucket.Prefix
+	Cores  int // 0: all that the caller may use
+	Rerun  bool
+	Env    map[string]string // -env
 
 	file string       // the jobspec, whose path identifies the state
 	all  []*sheaf.Job // all jobs of the file
@@ -73,7 +76,7 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 
 // Run runs what has changed since the last time.
 func (l *Local) Run(ctx context.Context) error {
-	if err := CheckDir(l.UI, l.jobs, l.Dir); err != nil {
+	if err := cmp.Or(CheckDir(l.UI, l.jobs, l.Dir), CheckBucket(l.UI, l.jobs, l.Bucket)); err != nil {
 		return err
 	}
 	return l.open(ctx, func(p *Pipeline, state *statedir.Dir, agent *localagent.Agent) error {
@@ -91,7 +94,7 @@ func (l *Local) Run(ctx context.Context) error {
 			return err
 		}
 		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), p.PruneEarlierRuns(ctx, l.all))
-		if err == nil && l.Dir == "" && slices.ContainsFunc(l.jobs, hasResults) {
+		if err == nil && l.Dir == "" && l.Bucket == nil && slices.ContainsFunc(l.jobs, hasResults) {
 			l.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}
 		return err
@@ -130,7 +133,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 			}
 		}
 		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder, Status: l.Status,
-			StateDir: state.Path}
+			StateDir: state.Path, Bucket: l.Bucket}
 		return use(p, state, agent)
 	}
 	err = l.stopUnfinished(ctx, state)

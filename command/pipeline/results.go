@@ -18,25 +18,57 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
+
+// CheckBucket is CheckDir for a bucket, which may be nil.
+func CheckBucket(ui *output.UI, jobs []*sheaf.Job, dest *bucket.Prefix) error {
+	if dest == nil {
+		return nil
+	}
+	writers, err := findWriters(ui, jobs)
+	if err != nil {
+		return err
+	}
+	for _, writer := range writers {
+		for _, reader := range jobs {
+			if err := resultdir.CheckBucket(reader, dest.Sub(writer.Name).Location()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findWriters returns the jobs that write to -o.
+func findWriters(ui *output.UI, jobs []*sheaf.Job) ([]*sheaf.Job, error) {
+	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
+	if len(writers) == 0 {
+		ui.Warn("-o has no effect: no job has an output")
+	}
+	for _, writer := range writers {
+		if slices.Contains(outputNames(writer), "manifest.json") {
+			return nil, exit.Usagef("job %q: -o cannot write an output named manifest.json\nrename the output", writer.Name)
+		}
+	}
+	return writers, nil
+}
 
 // CheckDir checks before anything runs that the outputs of the jobs can be written to dir, and that no job reads them from there.
 func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	if dir == "" {
 		return nil
 	}
-	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
-	if len(writers) == 0 {
-		ui.Warn("-o has no effect: no job has an output")
-	} else if err := resultdir.CheckWritable(dir); err != nil {
+	writers, err := findWriters(ui, jobs)
+	if err != nil || len(writers) == 0 {
+		return err
+	}
+	if err := resultdir.CheckWritable(dir); err != nil {
 		return err
 	}
 	for _, writer := range writers {
-		if slices.Contains(outputNames(writer), "manifest.json") {
-			return exit.Usagef("job %q: -o cannot write an output named manifest.json\nrename the output", writer.Name)
-		}
 		for _, reader := range jobs {
 			if err := resultdir.CheckJob(ui, reader, filepath.Join(dir, writer.Name), false, false); err != nil {
 				return err
@@ -87,9 +119,9 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	return errors.Join(err, printErr, outcome)
 }
 
-// writeOutputs writes the outputs of each successful run to the subdirectory of dir that is named after its job.
+// writeOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
 func (p *Pipeline) writeOutputs(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) (err error) {
-	if dir == "" {
+	if dir == "" && p.Bucket == nil {
 		return nil
 	}
 	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
@@ -97,6 +129,9 @@ func (p *Pipeline) writeOutputs(ctx context.Context, conn *connection.Settings, 
 		job := p.Jobs[i]
 		if s.Status == sheaf.RunSucceeded && hasResults(job) {
 			opts := download.Options{BareOutputs: outputNames(job), Quiet: p.Local}
+			if p.Bucket != nil {
+				opts.Bucket = p.Bucket.Sub(job.Name)
+			}
 			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), opts))
 		}
 	}

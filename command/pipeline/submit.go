@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,8 +26,9 @@ const cleanupTimeout = 30 * time.Second
 type Pipeline struct {
 	UI     *output.UI
 	Client *api.Client
-	Jobs   []*sheaf.Job // in topological order
-	Rerun  bool         // reuse nothing
+	Jobs   []*sheaf.Job   // in topological order
+	Rerun  bool           // reuse nothing
+	Bucket *bucket.Prefix // if set, it gets the outputs instead of a directory
 	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
 	Local    bool
 	Builder  *flagjob.Builder // has loaded the jobs; set only if Local

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -131,6 +132,24 @@ func checkResultAsInput(ui *output.UI, job *sheaf.Job, dir string) error {
 	return nil
 }
 
+// CheckBucket rejects a job with an input that is within the prefix of a result, or whose split may read that result as data.
+func CheckBucket(job *sheaf.Job, result s3.Location) error {
+	rule := inputRule(job)
+	for _, in := range job.Inputs {
+		input, err := s3.ParseLocation(in.Source)
+		if err != nil { // it is no bucket
+			continue
+		}
+		_, isWithin := result.Cut(input.Dir())
+		name, hasResult := input.Dir().Cut(result)
+		if isWithin || hasResult && (rule == nil || in.Broadcast || rule.Descend(path.Join(in.Mount, name))) {
+			return exit.Usagef("job %q would read its results as input: %s overlaps with input %q\n"+
+				"name a prefix outside of the input with -o, or narrow the glob", job.Name, result, in.Name)
+		}
+	}
+	return nil
+}
+
 // FilesUnder returns the sorted paths of the files of the result in dir, if dir is under root.
 func FilesUnder(root, dir string) (files []string) {
 	rel, ok := userfile.RelativePath(root, dir)
@@ -166,13 +185,17 @@ func WarnPublishedInput(ui *output.UI, job *sheaf.Job) {
 // urlPrefix matches the beginning of a URL. A single letter is a drive of Windows.
 var urlPrefix = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
 
+// IsURL reports whether a value of -o is a URL.
+func IsURL(dir string) bool { return urlPrefix.MatchString(dir) }
+
 // CheckWritable returns an error if no result can be written to dir, which need not exist yet.
 func CheckWritable(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	if urlPrefix.MatchString(dir) {
-		return exit.Usagef("-o %q: results cannot be written to a URL\nname a directory, and copy it afterwards", dir)
+	if IsURL(dir) {
+		return exit.Usagef("-o %q: this command cannot write to a URL\n"+
+			"name a directory; for a bucket, use `agent run`, or a publish block in the jobspec", dir)
 	}
 	for ancestor := filepath.Clean(dir); ; ancestor = filepath.Dir(ancestor) {
 		info, err := os.Stat(ancestor)

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/listing"
 	"github.com/sheaf-run/agent/command/run/orphan"
 	"github.com/sheaf-run/agent/command/run/place"
+	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
@@ -26,9 +27,9 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	if err != nil {
 		return err
 	}
-	earlier := resume.None(ui, req)
+	earlier, bucket := resume.None(ui, req), place.OpenBucket(ctx, req)
 	if source.HasItems() {
-		if earlier, err = resume.Open(ui, req, tools); err != nil {
+		if earlier, err = resume.Open(ui, req, tools, bucket); err != nil {
 			return err
 		}
 	}
@@ -37,11 +38,18 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 		return err
 	}
 	place.Recover(ui, req)
+	if err := place.UploadUnsent(ui, req, bucket); err != nil {
+		return err
+	}
+	awaitOutputs := place.ListBucket(ctx, ui, req, bucket, earlier.HasRun())
 	selection, err := source.List(ctx, earlier.Journal, t.Concurrency())
 	if err != nil {
 		return err
 	}
 	defer listing.Close(ui, selection)
+	if err := awaitOutputs(selection.List); err != nil {
+		return err
+	}
 	w, err := workload.New(req, tools, selection)
 	if err != nil {
 		return err
@@ -56,12 +64,16 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	if err := w.CheckProgram(ui); err != nil {
 		return err
 	}
-	return execute(ctx, env, w, earlier, t)
+	return execute(ctx, env, w, earlier, bucket, t)
 }
 
 // execute plans the work that is pending, runs it on the target, and returns the outcome.
-func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *resume.Earlier, t target.Target) error {
+func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *resume.Earlier, bucket *outbucket.Bucket,
+	t target.Target) error {
 	ui := env.UI
+	if bucket != nil { // what has finished is still uploaded
+		defer env.Linger(ctx)()
+	}
 	dir, err := place.OpenDir(ui, w)
 	if err != nil {
 		return err
@@ -73,7 +85,7 @@ func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *res
 	}
 	w = w.WithPlan(state.Plan)
 	in := target.Inputs{Work: w, State: state, OnReturn: state.NoteReturn}
-	if in.Out, err = place.NewOut(ui, w, dir); err != nil {
+	if in.Out, err = place.NewOut(ui, w, dir, bucket); err != nil {
 		return err
 	}
 	place.WarnAppended(ui, w)

@@ -57,6 +57,11 @@ func run(ctx context.Context, env target.Env, req *request.Request, kind target.
 	if err != nil {
 		return err
 	}
+	if bucket := req.Output.Bucket; bucket != nil && !req.Output.DryRun {
+		if err := bucket.CheckWritable(ctx); err != nil {
+			return err
+		}
+	}
 	if req.Jobspec.File != "" {
 		env.UI.WarnIgnored(env.Command, "with a jobspec, which always reuses finished partitions", "resume")
 		return t.RunJobspec(ctx)

@@ -17,6 +17,10 @@ import (
 const (
 	// batchColumn has the same value in all rows of a partition.
 	batchColumn = "partition"
+	// sizeColumn and identityColumn have the listed version of an object.
+	sizeColumn, identityColumn = "size", "identity"
+	// maxMountBytes is what the directory in which a node stages objects may add to their paths.
+	maxMountBytes = 256
 	// argumentOverhead is what the kernel counts for an argument besides its bytes: a NUL and a pointer.
 	argumentOverhead = 9
 	// reservedBytes of the system's limit are left for the task's variables, and for interpreters and wrappers that add arguments.
@@ -64,6 +68,9 @@ func columnName(index int) string { return "v" + strconv.Itoa(index+1) }
 
 // setColumns chooses the columns of the job's rows.
 func (c *Command) setColumns() error {
+	if c.list.Kind == items.Objects { // see sheaf.Listed
+		c.columns = []part{{source: fromColumn}}
+	}
 	for _, w := range c.words(c.args) {
 		for i, p := range w {
 			switch {
@@ -133,6 +140,9 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 	for i := range c.columns {
 		split.Rows.Columns = append(split.Rows.Columns, columnName(i))
 	}
+	if c.list.Kind == items.Objects {
+		split.Listed, split.Rows.Columns = c.listed(), append(split.Rows.Columns, sizeColumn, identityColumn)
+	}
 	if c.several() {
 		split.GroupBy, split.Rows.Columns = batchColumn, append(split.Rows.Columns, batchColumn)
 	}
@@ -156,6 +166,10 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 				}
 				size += len(row[i])
 			}
+			if split.Listed != nil {
+				object := c.list.Object(at.member)
+				row[len(c.columns)], row[len(c.columns)+1] = strconv.FormatInt(object.Size, 10), object.Identity
+			}
 			mayBeTooLong := len(row)+len(`\x00`)*size > sheaf.MaxRowKey // if every byte is escaped
 			if mayBeTooLong && len(sheaf.RowKey(row)) > sheaf.MaxRowKey {
 				return nil, sheaf.TooLarge.Errorf("the placeholders of %.60q are too long", plan.Name(partition)).
@@ -166,6 +180,22 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 		}
 	}
 	return split, nil
+}
+
+// listed names the columns that describe the objects of the rows.
+func (c *Command) listed() *sheaf.Listed {
+	l := &sheaf.Listed{Size: sizeColumn, Identity: identityColumn}
+	for i, p := range c.columns {
+		if c.isObjectPath(p) {
+			l.Paths = append(l.Paths, columnName(i))
+		}
+	}
+	return l
+}
+
+// isObjectPath reports whether a part is a path to or beside the copy of an object, which only its node has.
+func (c *Command) isObjectPath(p part) bool {
+	return c.list.Kind == items.Objects && (p.source == fromColumn || p.source == fromPosition) && !isNameOnly(p.modifier)
 }
 
 // position says whose values replace the placeholders.
@@ -233,6 +263,9 @@ func (c *Command) setBudget() error {
 			switch {
 			case p.perMember() && c.repeats(w):
 				varying = append(varying, p)
+				if c.isObjectPath(p) {
+					size += maxMountBytes
+				}
 			case p.source == literal:
 				size += len(p.text)
 			default:

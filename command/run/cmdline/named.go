@@ -50,7 +50,7 @@ func (c *Command) namedWords() []word {
 			if path.isValue() && !c.hasFiles() {
 				path = word{path[0], {text: "/."}} // the value may name a directory
 			}
-			isDerived := path.hasPlaceholder() && !path.isValue() && !path.has(fromOut)
+			isDerived := path.hasPlaceholder() && !path.isValue() && !path.has(fromOut) && !slices.ContainsFunc(path, c.isObjectPath)
 			if isDerived && !seen[path.String()] {
 				seen[path.String()] = true
 				paths = append(paths, path)

@@ -7,6 +7,7 @@ import (
 
 	"mvdan.cc/sh/v3/pattern"
 
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
@@ -54,7 +55,7 @@ func (w word) unmark(text string) (parts word) {
 // commandColumn returns the column whose values are scripts, as in a list of commands.
 func (c *Command) commandColumn() (column int, ok bool) {
 	call, ok := shellscript.FindShell(c.Typed())
-	if !ok || c.hasFiles() {
+	if !ok || c.hasFiles() || c.list.Kind == items.Objects {
 		return 0, false
 	}
 	script := c.typed[call.Script]

@@ -173,6 +173,10 @@ func (c *Command) checkOut() error {
 	for i, w := range c.words(c.typed) {
 		c.outs = append(c.outs, findOuts(w, c.script != nil && i == c.script.index)...)
 	}
+	if l.HasOutBucket() && c.ClimbsFromOut() {
+		return sheaf.Invalid.New("a path above {out//} cannot be written to a bucket").
+			WithHint("name a shorter prefix with -o, and write below {out//}")
+	}
 	// Batches share -o, unless they would all write the same name there. Positions need batches that stay the same in a resumed run.
 	if fixed := slices.ContainsFunc(c.outs, outUse.isFixed); fixed || c.uses(fromNumber) || c.uses(fromPosition) {
 		l.NumberBatches(c.budget, fixed)

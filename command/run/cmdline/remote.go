@@ -24,7 +24,11 @@ func (c *Command) SetRewrite(rewrite func(path string) string) { c.rewrite = rew
 
 // taskPath returns a value of a member as its task gets it.
 func (c *Command) taskPath(value string, at position) string {
-	if c.rewrite != nil && !at.shown && c.hasFiles() {
+	switch {
+	case at.shown:
+	case c.list.Kind == items.Objects:
+		return items.MountPath(value)
+	case c.rewrite != nil && c.hasFiles():
 		return c.rewrite(value)
 	}
 	return value
@@ -48,14 +52,14 @@ func (c *Command) Names() (fixed []Name, ofMember func(member int) []Name) {
 		case p.String() == c.typed[0].String() && nodePython.MatchString(p.String()):
 		case !p.hasPlaceholder():
 			fixed = append(fixed, c.name(p, position{}))
-		case c.list.Kind == items.Staged, p.has(fromOut):
+		case c.list.Kind == items.Staged, p.has(fromOut), slices.ContainsFunc(p, c.isObjectPath):
 		case p.isValue() && c.hasFiles(): // it travels as the item
 		default:
 			varying = append(varying, p)
 		}
 	}
 	call, hasScript := shellscript.FindShell(c.Typed())
-	itemsAreScripts := hasScript && c.typed[call.Script].isItem() && c.list.Kind != items.Files
+	itemsAreScripts := hasScript && c.typed[call.Script].isItem() && c.list.Kind != items.Files && c.list.Kind != items.Objects
 	return fixed, func(member int) (names []Name) {
 		at, words := position{item: c.list.Item(member), member: member}, varying
 		if itemsAreScripts {

@@ -57,7 +57,7 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 		piece := c.list.Piece(int(plan.Items(partition)[0]))
 		line = piece.Before + line + piece.After
 	}
-	if !c.usesOut {
+	if !c.usesOut || c.list.HasOutBucket() {
 		return line
 	}
 	var dirs []string

@@ -33,6 +33,7 @@ type Collector struct {
 	finished bool
 	tally    *report.Tally
 	caveats  caveats
+	received int // partitions that have ended
 }
 
 // New returns the collector of a run.
@@ -51,9 +52,10 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 	defer release()
 	defer c.printer.ShowProgress(ctx, c.tally.Counts)()
 	c.announce(sheaf.RunID(s.ID))
-	if c.table != nil {
+	if c.table != nil && c.in.Work.Request.Output.Bucket == nil { // each version of an object costs money
 		go c.updateTable(ctx)
 	}
+	throttle := c.startThrottle(ctx, s)
 	checkStdout := func() error { // the partitions that have finished by then are still committed
 		if err := c.printer.Err(); err != nil {
 			stop(err)
@@ -67,7 +69,8 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 	f.Live = !w.Request.MayRetry()
 	f.HoldStdout = w.HoldsStdout()
 	f.Ended = func(e api.Ended) error {
-		err := c.ended(s, e, resume.WholeStdout(followCtx, e, f.OpenLog))
+		throttle()
+		err := c.ended(s, e, resume.WholeStdout(followCtx, e, f.OpenLog), stop)
 		if errors.Is(err, report.ErrOutput) { // further tasks would most likely fail the same way
 			stop(err)
 			return nil
@@ -82,7 +85,9 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 		c.printed(e)
 		return checkStdout()
 	}
-	if err := f.Follow(followCtx); err != nil {
+	err := f.Follow(followCtx)
+	c.awaitUploads()
+	if err != nil {
 		return err
 	}
 	c.printer.Flush()
@@ -93,13 +98,15 @@ func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 	return err
 }
 
-// ended commits or discards the files of a partition as soon as it has ended. It returns [report.ErrOutput] if the run should stop.
-func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Writer) error) error {
+// ended commits or discards the files of a partition as soon as it has ended. It returns [report.ErrOutput] if the run should stop,
+// or calls stop if that turns out later.
+func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Writer) error, stop func(error)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.finished {
 		return context.Canceled
 	}
+	c.received++
 	defer c.publish(e, stdout)
 	w, state := c.in.Work, c.in.State
 
@@ -138,14 +145,25 @@ func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Write
 		}
 		return report.ErrOutput
 	}
-	c.tally.Add(e)
+	record := func() {}
 	if state.CanResume() && !receipt.Stale {
 		result := resume.NewResult(e, w.Plan.Items(e.Partition), trace, stdout)
 		result.Outputs, result.Continued = receipt.Outputs, continued
-		state.Recorder.Record(result)
+		record = state.Recorder.Prepare(result)
 	}
-	c.in.Checkpoints.Remove(e.Partition)
+	if c.in.Out.Uploads != nil {
+		c.upload(e, record, stop)
+	} else {
+		c.succeed(e, record)
+	}
 	return nil
+}
+
+// succeed counts a partition whose outputs are in place. The caller holds mu.
+func (c *Collector) succeed(e api.Ended, record func()) {
+	c.tally.Add(e)
+	record()
+	c.in.Checkpoints.Remove(e.Partition)
 }
 
 // printed enters a partition into the summary, after its last output.
@@ -154,7 +172,7 @@ func (c *Collector) printed(e api.Ended) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e.State = c.tally.StateOf(e)
-	if e.State == sheaf.PartitionFailed {
+	if e.State == sheaf.PartitionFailed && !c.tally.IsExplained(e) {
 		c.status.AddFailure(c.tally.Explain(e, stderrLine))
 	}
 }

@@ -17,6 +17,7 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	if w.IsEmpty() { // no run was submitted, but the command has a status too
 		c.announce(sheaf.NewRunID("run"))
 	}
+	c.awaitUploads()
 	if state.CanResume() && c.isComplete(ctx) {
 		output.IgnoreSIGPIPE() // if nothing had to run, Follow has not done it
 		c.printer.ReplayRest()

@@ -29,12 +29,16 @@ func (c *Collector) announce(id sheaf.RunID) {
 
 // publish shows that a partition has ended in the progress bar, the status and the table. The caller holds mu.
 func (c *Collector) publish(e api.Ended, stdout func(io.Writer) error) {
-	c.printer.SetCounts(c.tally.Counts)
-	c.status.SetCounts(c.tally.Counts)
+	c.publishCounts()
 	if c.table != nil {
 		e.State = c.tally.StateOf(e)
 		c.table.Add(e, stdout)
 	}
+}
+
+func (c *Collector) publishCounts() {
+	c.printer.SetCounts(c.tally.Counts)
+	c.status.SetCounts(c.tally.Counts)
 }
 
 // updateTable rewrites results.csv until ctx is done or the run has finished.

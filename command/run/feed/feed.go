@@ -112,7 +112,7 @@ func (f *feed) run(ctx context.Context, m message, done *event) error {
 		return err
 	}
 
-	out, err := place.NewOut(f.ui, w, nil)
+	out, err := place.NewOut(f.ui, w, nil, nil)
 	if err != nil {
 		return err
 	}

@@ -22,17 +22,16 @@ func (l *List) group(ctx context.Context) error {
 			WithHint("write a regular expression that captures the key, as in '([^/]*)_R[12]'")
 	}
 	keys := make([]string, len(l.values))
-	for m, path := range l.values {
-		var ok bool
+	for m := range l.values {
+		path, ok := l.groupedPath(m), false
 		if keys[m], ok = groupKey(re, path, l.Kind == Files); !ok {
 			return sheaf.Invalid.Errorf("-group-by %q does not match %q", l.options.GroupBy, path).
 				WithHint("change the expression, or list only the files that it matches")
 		}
 	}
 	order := groupedOrder(keys)
-	values, position := make([]string, len(order)), make([]int32, len(order))
+	position := make([]int32, len(order))
 	for i, m := range order {
-		values[i] = l.values[m]
 		position[m] = int32(i)
 		if i == 0 || keys[m] != keys[order[i-1]] {
 			l.keys = append(l.keys, keys[m])
@@ -42,8 +41,8 @@ func (l *List) group(ctx context.Context) error {
 	for name, m := range l.inOut {
 		l.inOut[name] = int(position[m])
 	}
-	l.values, l.skips = values, nil
-	l.starts = append(l.starts, int32(len(values)))
+	l.values, l.skips, l.objects = reorder(l.values, order), reorder(l.skips, order), reorder(l.objects, order)
+	l.starts = append(l.starts, int32(len(order)))
 	for i := range l.keys {
 		if err := l.checkCaptures(re, i); err != nil {
 			return err
@@ -56,6 +55,26 @@ func (l *List) group(ctx context.Context) error {
 		return nil
 	}
 	return l.checkEven()
+}
+
+// groupedPath returns what -group-by has to match. For an object it is the path below the fixed part of its URL, as in a split.
+func (l *List) groupedPath(member int) string {
+	if l.Kind == Objects {
+		return l.values[member][l.skips[member]-1:]
+	}
+	return l.values[member]
+}
+
+// reorder returns a value of each member in another order, or nil if there are none.
+func reorder[T any](values []T, order []int32) []T {
+	if len(values) == 0 {
+		return nil
+	}
+	sorted := make([]T, len(order))
+	for i, m := range order {
+		sorted[i] = values[m]
+	}
+	return sorted
 }
 
 // groupedOrder returns the indexes of keys in an order in which equal keys are adjacent. Groups are in the order of their first members.
@@ -116,12 +135,12 @@ func (l *List) checkCaptures(re *regexp.Regexp, item int) error {
 		return nil
 	}
 	first, end := l.Members(item)
-	want := re.FindStringSubmatch(l.values[first])
-	for _, path := range l.values[first+1 : end] {
-		got := re.FindStringSubmatch(path)
+	want := re.FindStringSubmatch(l.groupedPath(first))
+	for m := first + 1; m < end; m++ {
+		got := re.FindStringSubmatch(l.groupedPath(m))
 		if got != nil && want != nil && !slices.Equal(got[1:], want[1:]) {
-			return sheaf.Invalid.Errorf("%q and %q have different captures, but the same key %q", l.values[first], path, l.keys[item]).
-				WithHint("capture the whole key with one pair of parentheses")
+			return sheaf.Invalid.Errorf("%q and %q have different captures, but the same key %q", l.values[first], l.values[m],
+				l.keys[item]).WithHint("capture the whole key with one pair of parentheses")
 		}
 	}
 	return nil

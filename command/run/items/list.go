@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,13 +22,14 @@ type Kind int
 
 // The kinds of lists.
 const (
-	None   Kind = iota // one item without a value: the command runs once
-	Files              // paths of files or directories on this machine
-	Lines              // lines of stdin
-	Rows               // rows of a table
-	Sweep              // combinations of parameters
-	Pieces             // parts of files on this machine, or of stdin
-	Staged             // the job's own split finds the items, so the list is empty: URLs
+	None    Kind = iota // one item without a value: the command runs once
+	Files               // paths of files or directories on this machine
+	Lines               // lines of stdin
+	Rows                // rows of a table
+	Sweep               // combinations of parameters
+	Pieces              // parts of files on this machine, or of stdin
+	Objects             // URLs of the objects in buckets, which this process has listed
+	Staged              // the job's own split finds the items, so the list is empty: URLs
 )
 
 // Options describe where the items come from. At most one of Args, Stdin, Rows and Sweep may be set.
@@ -42,8 +44,13 @@ type Options struct {
 	MaxBytes  int64 // -max-bytes: of the files of a batch, or of its values if they are not files
 	GroupBy   string
 	Uneven    bool
-	OutDir    string    // -o
 	Amend     AmendFunc // optional
+
+	OutDir    string       // -o, or the directory that stands for it
+	OutBucket *s3.Location // nil unless -o is a bucket
+	// ListsObjects makes a list of Objects of the URLs that allow it. OnListed, if set, gets their number from time to time.
+	ListsObjects bool
+	OnListed     func(count int)
 
 	// Spent reports whether a path that Amend has added belongs to a task that deleted all its items. It may be nil.
 	Spent   func(path string) bool
@@ -57,7 +64,7 @@ type List struct {
 	Warnings []string
 	Notes    []string
 
-	// Inputs and Split find the items of a Staged list.
+	// Inputs have the files of URLs, and Split finds those of a Staged list.
 	Inputs []sheaf.Input
 	Split  *sheaf.Split
 
@@ -70,6 +77,9 @@ type List struct {
 	base    string         // common directory of the listed paths, absolute
 	workDir string         // absolute
 	inOut   map[string]int // members that are stored below -o, by their path there
+
+	objects  []Object // by member
+	prefixes []string // the URLs below which the list has all objects; see IsOmitted
 
 	piped  bool // the values are in the order of stdin
 	pieces []pieceItem
@@ -88,6 +98,8 @@ func Read(ctx context.Context, o Options) (*List, error) {
 	l := &List{options: o, Columns: []string{"1"}}
 	var err error
 	switch {
+	case o.ListsObjects && len(o.Args) > 0 && !slices.ContainsFunc(o.Args, func(arg string) bool { return WhyUnlisted(arg) != "" }):
+		err = l.readObjects(ctx)
 	case slices.ContainsFunc(o.Args, isURL):
 		return l, l.setURLs()
 	case len(o.Args) > 0:
@@ -270,8 +282,16 @@ func (l *List) Batched() bool {
 	return l.Split.Each && (l.Split.BatchSize > 1 || l.Split.MaxBytes > 0)
 }
 
-// OutDir returns the directory of -o.
-func (l *List) OutDir() string { return l.options.OutDir }
+// OutDir returns -o as the user knows it.
+func (l *List) OutDir() string {
+	if l.HasOutBucket() {
+		return strings.TrimSuffix(l.options.OutBucket.String(), "/")
+	}
+	return l.options.OutDir
+}
+
+// HasOutBucket reports whether -o is a bucket.
+func (l *List) HasOutBucket() bool { return l.options.OutBucket != nil }
 
 // Key returns the key of a group.
 func (l *List) Key(item int) string { return l.keys[item] }

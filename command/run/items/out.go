@@ -77,6 +77,8 @@ func (l *List) Out(item int) string {
 		return l.pieces[item].out
 	case l.Kind == Sweep:
 		return l.assignments(item, escapeName)
+	case l.Kind == Objects:
+		return l.values[item][l.skips[item]:]
 	case l.Kind != Files:
 		return strconv.Itoa(l.Number(item))
 	}
@@ -180,9 +182,12 @@ func (l *List) conflictError(path string, output func(item int) string) error {
 	switch {
 	case l.Out(found[0]) != l.Out(found[1]):
 		hint = "write {out} without a modifier, which keeps the whole name"
-	case l.Kind == Files && l.keys == nil && l.ID(found[0]) != l.ID(found[1]):
+	case (l.Kind == Files || l.Kind == Objects) && l.keys == nil && l.ID(found[0]) != l.ID(found[1]):
 		hint = "write one glob for all of them, as in '{a,b}/*.jpg', so that {out} keeps their directories"
 	}
-	return sheaf.Invalid.Errorf("%q and %q would both write %q", l.Name(found[0]), l.Name(found[1]),
-		filepath.Join(l.options.OutDir, path)).WithHint(hint)
+	whole := filepath.Join(l.options.OutDir, path)
+	if l.HasOutBucket() {
+		whole = l.OutDir() + "/" + path
+	}
+	return sheaf.Invalid.Errorf("%q and %q would both write %q", l.Name(found[0]), l.Name(found[1]), whole).WithHint(hint)
 }

@@ -98,6 +98,9 @@ func (p *Plan) Total() int {
 
 // size returns the bytes that a member counts for -max-bytes.
 func (l *List) size(member int) (size int64) {
+	if l.Kind == Objects {
+		return l.objects[member].Size
+	}
 	if l.sizes != nil {
 		return l.sizes[member]
 	}

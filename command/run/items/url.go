@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -53,6 +54,28 @@ func skipDotfiles(glob string) string {
 	return strings.Join(names, "/")
 }
 
+// splitGlob returns the glob of a split for that of a URL, which may be "".
+func splitGlob(glob string) string {
+	if glob == "" {
+		return "/**"
+	}
+	return "/" + skipDotfiles(glob)
+}
+
+// checkOutside returns an error if -o and the source of a Staged list contain one another: its split would take outputs for items.
+func (l *List) checkOutside(source string) error {
+	items, err := s3.ParseLocation(source)
+	if err != nil || !l.HasOutBucket() { // the split reports an invalid one
+		return nil //nolint:nilerr // see above
+	}
+	_, hasItems := l.options.OutBucket.Cut(items)
+	if _, hasOut := items.Dir().Cut(*l.options.OutBucket); hasItems || hasOut {
+		return sheaf.Invalid.Errorf("-o %q overlaps with %q, whose directories or pieces are the items", l.OutDir(), source).
+			WithHint("choose a prefix for -o that is beside it")
+	}
+	return nil
+}
+
 // expandURLs expands the braces in the URLs of web servers, which cannot be listed.
 func expandURLs(args []string) (urls []string, err error) {
 	for _, arg := range args {
@@ -85,19 +108,22 @@ func (l *List) setURLs() error {
 		return err
 	}
 	l.Kind = Staged
-	l.Split = &sheaf.Split{BasePath: urlMount, Glob: "/**", Match: sheaf.MatchFiles, Each: o.GroupBy == "", GroupBy: o.GroupBy,
+	l.Split = &sheaf.Split{BasePath: urlMount, Glob: splitGlob(""), Match: sheaf.MatchFiles, Each: o.GroupBy == "", GroupBy: o.GroupBy,
 		BatchSize: o.BatchSize, MaxBytes: sheaf.Size(o.MaxBytes)}
 	for i, url := range urls {
 		source, glob := cutGlob(url)
+		if err := l.checkOutside(source); err != nil {
+			return err
+		}
 		in := sheaf.Input{Name: "input", Source: source, Mount: urlMount}
 		switch {
 		case glob != "" && len(urls) > 1:
 			return sheaf.Invalid.Errorf("the glob %q cannot be combined with other URLs", url).
 				WithHint("write one glob, as in 's3://bucket/{a,b}/*.jpg'")
 		case strings.HasSuffix(glob, "/"):
-			l.Split.Glob, l.Split.Match = "/"+skipDotfiles(glob), sheaf.MatchDirs
+			l.Split.Glob, l.Split.Match = splitGlob(glob), sheaf.MatchDirs
 		case glob != "":
-			l.Split.Glob = "/" + skipDotfiles(glob)
+			l.Split.Glob = splitGlob(glob)
 		case len(urls) > 1:
 			// Each URL gets a numbered directory. Zeros keep the numbers in order when the split sorts the paths.
 			number := fmt.Sprintf("%0*d", len(strconv.Itoa(len(urls))), i+1)

@@ -26,7 +26,7 @@ func describeForPage(w *workload.Work) string {
 		"columns":   w.Command.ColumnTitles(),
 		"command":   w.Command.Typed(),
 		"title":     pageTitle(w.Command.Typed()),
-		"out":       req.Output.Dir,
+		"out":       req.Output.Name(),
 		"no_memory": req.On.Local && req.Tasks.Memory == 0,
 		"cluster":   req.On.Standing,
 		"detached":  req.Remote.Detach,

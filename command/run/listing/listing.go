@@ -33,6 +33,9 @@ type Source struct {
 // Open finds the source of the items: the arguments before "--" and the flags, or else stdin if the command uses any.
 func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *request.Request) (*Source, error) {
 	s := &Source{ui: ui, req: req, options: items.Options{Args: req.Args, OutDir: req.Output.Dir}}
+	if b := req.Output.Bucket; b != nil {
+		s.options.OutBucket = new(b.Location())
+	}
 	if req.Pieces.IsSet() {
 		s.fromStdin = len(req.Args) == 0
 		if s.fromStdin && isTerminal(ui.Stdin) {
@@ -44,6 +47,7 @@ func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *req
 	f, o := &req.Items, &s.options
 	o.Null, o.GroupBy, o.Uneven = f.Table.Null, f.GroupBy, f.Uneven
 	o.BatchSize, o.MaxBytes = f.BatchSize, int64(f.MaxBytes)
+	o.ListsObjects = req.Resume.SkipsItems() || o.OutBucket != nil
 	var err error
 	if o.Sweep, err = builder.ParseSweep(f.Sweeps); err != nil {
 		return nil, err
@@ -74,6 +78,7 @@ func (s *Source) HasItems() bool {
 func (s *Source) List(ctx context.Context, earlier *uptodate.Earlier, concurrency int) (workload.Selection, error) {
 	o := s.options
 	o.Streams = []io.Writer{s.ui.Stdout, s.ui.Stderr}
+	o.OnListed = s.ui.Counter("listed %s items")
 	if s.req.Resume.SkipsItems() && !s.req.Pieces.IsSet() {
 		o.Amend, o.Spent = earlier.Amend, earlier.Spent
 	}

@@ -66,7 +66,7 @@ type adoption struct {
 
 func (a *adoption) run(ctx context.Context) error {
 	client, end, err := a.stop(ctx)
-	if err == nil && !a.orphan.Pieces {
+	if err == nil && a.orphan.hasResults() {
 		err = a.collect(ctx, client, end)
 	}
 	extendErr := a.journal.Extend(end)

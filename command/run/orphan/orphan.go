@@ -42,9 +42,13 @@ type inPlaceRun struct {
 	Run          string // "" on a temporary cluster, which nobody can query later
 	Region       string // as selected for the run
 	Pieces       bool   // they are cut again, so its results do not count
+	Uploads      bool   // its outputs go to a bucket, so they do not count either
 	Staging      string // "" without {out}
 	KeepReplaced bool
 }
+
+// hasResults reports whether the next command collects the successes of the run.
+func (r *inPlaceRun) hasResults() bool { return !r.Pieces && !r.Uploads }
 
 // Tracker keeps the record of a command up to date, so that the next command can deal with its runs if it is killed. The methods of a nil
 // Tracker do nothing.
@@ -133,11 +137,11 @@ func (t *Tracker) AddInPlace(in target.Inputs, run sheaf.RunID, region string) (
 		return nil
 	}
 	w := in.Work
-	r := &inPlaceRun{Run: string(run), Region: region, Pieces: w.Pieces != nil}
+	r := &inPlaceRun{Run: string(run), Region: region, Pieces: w.Pieces != nil, Uploads: in.Out.Uploads != nil}
 	if w.Command.UsesOut() {
 		r.Staging, r.KeepReplaced = in.Out.Dir.StagingName(), in.Out.Dir.KeepReplaced
 	}
-	if r.Run != "" && !r.Pieces {
+	if r.Run != "" && r.hasResults() {
 		err = in.State.Recorder.SaveTasks(w.Plan.Len(), func(partition int) uptodate.Task {
 			task := uptodate.Task{Units: w.Plan.Items(partition)}
 			if r.Staging != "" {

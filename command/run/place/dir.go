@@ -31,6 +31,10 @@ func OpenDir(ui *output.UI, w *workload.Work) (*outdir.Dir, error) {
 		return nil, err
 	}
 	dir := outdir.New(items.GuardDash(req.Output.Dir))
+	dir.ForBucket = req.Output.Bucket != nil
+	for name := range w.List.ObjectsInOut() {
+		dir.Reserve(name, outdir.Item)
+	}
 	if err := protectInputs(dir, w); err != nil {
 		return nil, err
 	}
@@ -55,8 +59,12 @@ func OpenDir(ui *output.UI, w *workload.Work) (*outdir.Dir, error) {
 	}
 	if w.Command.UsesOut() && protectsTargets(w.Command.Typed()) {
 		dir.KeepReplaced = true
+		consequence := "an existing file with other content is moved aside, with a warning"
+		if dir.ForBucket {
+			consequence = "an existing object is replaced"
+		}
 		ui.Warnf("{out} is always a new path, so tests such as -e and flags such as -n and --backup do not see the files in %q\n"+
-			"an existing file with other content is moved aside, with a warning; to skip finished items, use -resume", req.Output.Dir)
+			"%s; to skip finished items, use -resume", req.Output.Name(), consequence)
 	}
 	return dir, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
@@ -24,22 +25,33 @@ var ErrSameOut = errors.New("two tasks write")
 type Out struct {
 	// Dir is nil without -o.
 	Dir *outdir.Dir
+	// Uploads is nil unless -o is a bucket. Then Upload must follow each Commit.
+	Uploads *outbucket.Queue
 	// OnTable, if set, gets the path of the table of results once that is written.
 	OnTable func(path string)
 
-	ui   *output.UI
-	work *workload.Work
+	ui     *output.UI
+	work   *workload.Work
+	bucket *outbucket.Bucket
+	sealed outdir.Sealed // by the last Commit
 
 	committed, empty atomic.Int64 // tasks; the second counts those that left no file in {out}
 }
 
-// NewOut returns the destination for planned work. dir is that of OpenDir.
-func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir) (*Out, error) {
-	o := &Out{Dir: dir, ui: ui, work: w}
+// NewOut returns the destination for planned work. dir is that of OpenDir, and bucket that of OpenBucket.
+func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir, bucket *outbucket.Bucket) (*Out, error) {
+	o := &Out{Dir: dir, ui: ui, work: w, bucket: bucket}
+	if bucket != nil && w.Command.UsesOut() {
+		o.Uploads = bucket.NewQueue()
+	}
 	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
 		return o, nil
 	}
-	if err := dir.RecordItems(w.Plan.Len(), o.values); err != nil { // a task may move its item to {out}
+	partitions := w.Plan.Len()
+	if w.List.Kind == items.Objects { // tasks have only copies of them
+		partitions = 0
+	}
+	if err := dir.RecordItems(partitions, o.values); err != nil { // a task may move its item to {out}
 		return nil, fmt.Errorf("write to -o %q: %w", w.Request.Output.Dir, err)
 	}
 	return o, nil
@@ -113,11 +125,7 @@ func (o *Out) Commit(partition int) ([]string, error) {
 	if !w.Command.UsesOut() {
 		return nil, nil
 	}
-	name := ""
-	if w.Plan != nil {
-		name = w.Plan.Out(partition)
-	}
-	files, err := o.Dir.Commit(partition, name)
+	files, err := o.commit(partition)
 	if err != nil {
 		return files, o.explainConflict(err)
 	}
@@ -127,6 +135,21 @@ func (o *Out) Commit(partition int) ([]string, error) {
 	}
 	return files, nil
 }
+
+func (o *Out) commit(partition int) (files []string, err error) {
+	if o.bucket != nil {
+		o.sealed, err = o.Dir.Seal(partition)
+		return o.sealed.Names(), err
+	}
+	name := ""
+	if o.work.Plan != nil {
+		name = o.work.Plan.Out(partition)
+	}
+	return o.Dir.Commit(partition, name)
+}
+
+// Upload uploads the files of the last Commit in the background, and calls done with the outcome.
+func (o *Out) Upload(done func(error)) { o.Uploads.Add(o.sealed, done) }
 
 // CheckInPlace returns an error if the directory of -o was moved or removed during the run.
 func (o *Out) CheckInPlace() error {
@@ -139,8 +162,20 @@ func (o *Out) CheckInPlace() error {
 	return nil
 }
 
+// ReadTable returns the table of results that -o has, or nil.
+func (o *Out) ReadTable() ([]byte, error) {
+	if o.bucket != nil {
+		return o.bucket.Read(TableName)
+	}
+	content, _ := os.ReadFile(o.Dir.Path(TableName)) // one that cannot be read is moved aside
+	return content, nil
+}
+
 // WriteTable replaces the table of results.
 func (o *Out) WriteTable(content []byte) error {
+	if o.bucket != nil {
+		return o.bucket.Write(TableName, content)
+	}
 	err := o.Dir.WriteFile(TableName, func(f *os.File) error {
 		_, err := f.Write(content)
 		return err
@@ -163,6 +198,9 @@ func (o *Out) explainConflict(err error) error {
 	conflict, ok := errors.AsType[*outdir.ConflictError](err)
 	if !ok {
 		return err
+	}
+	if o.bucket != nil {
+		conflict.Path = o.bucket.URL(conflict.Path)
 	}
 	switch conflict.Owner {
 	case outdir.Item:

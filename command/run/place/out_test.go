@@ -24,7 +24,7 @@ func TestCommit(t *testing.T) {
 	}
 	dir, err := place.OpenDir(ui, w)
 	must(err)
-	out, err := place.NewOut(ui, w, dir)
+	out, err := place.NewOut(ui, w, dir, nil)
 	must(err)
 	for partition, name := range []string{"a", "b", "a"} {
 		must(out.Prepare(partition))

@@ -43,6 +43,9 @@ func WarnKept(ui *output.UI, req *request.Request) {
 	if dir == "" || req.Output.DryRun {
 		return
 	}
+	if req.Output.Bucket != nil {
+		warnUnsent(ui, req)
+	}
 	for _, kept := range outdir.Kept(dir) {
 		ui.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
 			"it may have the only copy: take what you need, and remove the directory", kept)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
@@ -80,6 +81,15 @@ func (t *Table) Add(e api.Ended, stdout func(io.Writer) error) {
 	}
 }
 
+// Reject enters that a partition has failed after all.
+func (t *Table) Reject(partition int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, item := range t.work.Plan.Items(partition) {
+		t.results[item].state = sheaf.PartitionFailed
+	}
+}
+
 // write writes the table. A last line stays in its own column unless other columns have all of its content. In the final table, what is
 // still pending is cancelled.
 func (t *Table) write(w io.Writer, isFinal bool) error {
@@ -130,15 +140,21 @@ func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal 
 	if err := t.write(&current, isFinal); err != nil {
 		return err
 	}
-	path := out.Dir.Path(place.TableName)
-	earlier, readErr := os.ReadFile(path)
+	req, path := t.work.Request, out.Dir.Path(place.TableName)
+	var earlier []byte
+	if keepsRows := t.work.List.Kind == items.Sweep && req.Resume.SkipsItems(); keepsRows || req.Output.Bucket == nil {
+		var err error
+		if earlier, err = out.ReadTable(); err != nil {
+			return err
+		}
+	}
 	isFromThisRun := t.saved != nil && *t.saved == sha256.Sum256(earlier)
-	isUpdate := readErr == nil && (isFromThisRun || state.IsOwnTable(earlier))
+	isUpdate := earlier != nil && (isFromThisRun || state.IsOwnTable(earlier))
 	if t.work.List.Kind == items.Sweep {
 		merged, others := resulttable.Merge(bytes.NewReader(earlier), bytes.NewReader(current.Bytes()), len(t.work.List.Columns))
 		switch {
 		case others == 0:
-		case !t.work.Request.Resume.SkipsItems():
+		case !req.Resume.SkipsItems():
 			isUpdate = false
 		default: // a resumed sweep keeps the rows of the combinations that it leaves out
 			current.Reset()
@@ -147,7 +163,7 @@ func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal 
 			}
 			if isFinal && state.Progress.StartsOver() {
 				ui.Warnf("%s keeps %s of other combinations, which ran with other code\nto update them, resume the whole sweep",
-					path, output.Count(others, "row"))
+					strings.TrimSuffix(req.Output.Name(), "/")+"/"+place.TableName, output.Count(others, "row"))
 			}
 		}
 	}

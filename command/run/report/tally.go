@@ -34,8 +34,9 @@ type Tally struct {
 
 // rejection is why a partition fails although its task has succeeded.
 type rejection struct {
-	err      error
-	isCommit bool
+	err         error
+	isCommit    bool
+	isExplained bool
 }
 
 // NewTally returns the tally of planned work. progress may be nil.
@@ -83,14 +84,27 @@ func (t *Tally) StateOf(e api.Ended) sheaf.PartitionState {
 	return e.State
 }
 
+// IsExplained reports whether Explain has got a partition whose task has succeeded.
+func (t *Tally) IsExplained(e api.Ended) bool { return t.rejected[e.Partition].isExplained }
+
 // Explain enters a partition that was counted as failed into the summary, and describes it in a line. message is from its stderr.
 func (t *Tally) Explain(e api.Ended, message string) string {
 	r, isRejected := t.rejected[e.Partition]
+	if isRejected {
+		r.isExplained = true
+		t.rejected[e.Partition] = r
+	}
 	command := t.work.Command
 	f := failure{partition: e.Partition, label: t.work.Label(e.Partition), host: e.Host}
 	switch {
 	case r.isCommit:
 		f.cause, f.message = ErrOutput.Error(), r.err.Error()
+		if t.work.Request.Output.Bucket != nil {
+			f.cause = "an output cannot be uploaded"
+			if cause, ok := errors.AsType[*sheaf.Error](r.err); ok {
+				f.hint = cause.Hint
+			}
+		}
 	case isRejected:
 		f.cause = r.err.Error()
 	default:

@@ -81,6 +81,7 @@ func (r *Request) checkFlags(ui *output.UI, flags *pflag.FlagSet) error {
 		r.Pieces.check(flags, &r.Items.Table),
 		r.Tasks.check(ui, flags),
 		r.Failure.check(flags),
+		r.Output.check(r.Jobspec.File != ""),
 		r.Resume.check(r.Feed),
 		r.checkRemote(ui),
 	)

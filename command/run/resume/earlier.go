@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/uptodate"
@@ -34,8 +35,9 @@ type Earlier struct {
 // None stands for the earlier runs of a command that cannot be resumed.
 func None(ui *output.UI, req *request.Request) *Earlier { return &Earlier{ui: ui, req: req} }
 
-// Open locks the state of a command and reads its journal. A run of everything continues without one if it has to.
-func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earlier, error) {
+// Open locks the state of a command and reads its journal. A run of everything continues without one if it has to. bucket is
+// nil unless -o is one.
+func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket *outbucket.Bucket) (*Earlier, error) {
 	e := None(ui, req)
 	if req.Output.DryRun && !req.Resume.SkipsItems() {
 		return e, nil
@@ -51,7 +53,7 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earl
 		return e, nil
 	}
 	e.Dir = dir
-	e.Journal, err = uptodate.Open(dir.Path, uptodate.Options{
+	opts := uptodate.Options{
 		Mode:    req.Resume.Mode,
 		Command: describeCommand(req, env),
 		DryRun:  req.Output.DryRun,
@@ -63,13 +65,19 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment) (*Earl
 		Notify:  func(message string) { ui.Notef("%s", output.Escape(message)) },
 		Warn:    ui.WarnLines,
 		Order:   func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
-	})
-	if err != nil {
+	}
+	if bucket != nil {
+		opts.Bucket = bucket
+	}
+	if e.Journal, err = uptodate.Open(dir.Path, opts); err != nil {
 		e.Close()
 		return nil, err
 	}
 	return e, nil
 }
+
+// HasRun reports whether the command has run before.
+func (e *Earlier) HasRun() bool { return e.Journal != nil && e.Journal.Exists() }
 
 // Close ends the journal and unlocks the directory. No task may be running any more.
 func (e *Earlier) Close() {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
@@ -23,8 +25,7 @@ func (e *Earlier) Plan(w *workload.Work, out *outdir.Dir) (s State, err error) {
 	if w.List.Kind == items.Staged {
 		e.Close()
 		if e.req.Resume.SkipsItems() {
-			return s, exit.Usagef("-resume and -only-failed do not work with URLs\n" +
-				"omit the flag, or make the bucket or each file an input of a jobspec: `agent run FILE` runs only what changed")
+			return s, rejectStaged(e.req.Args)
 		}
 	} else {
 		if s, err = e.start(w, traced, out); err != nil {
@@ -36,6 +37,19 @@ func (e *Earlier) Plan(w *workload.Work, out *outdir.Dir) (s State, err error) {
 		s.Trace = NewTraceRequest(e.req, s.Progress)
 	}
 	return s, nil
+}
+
+// rejectStaged says why a run cannot be resumed whose items only the job's own split finds.
+func rejectStaged(urls []string) error {
+	const format = "-resume and -only-failed do not work with %q: %s\n" +
+		"omit the flag, or make it an input of a jobspec: `agent run FILE` runs only what changed"
+	for _, url := range urls {
+		if reason := items.WhyUnlisted(url); reason != "" {
+			url, _, _ = strings.Cut(url, "?") // a query may be secret
+			return exit.Usagef(format, url, reason)
+		}
+	}
+	return exit.Usagef(format, urls[0], "only the nodes cut objects into pieces")
 }
 
 // wantsTrace reports whether the tasks are traced, if they can be.
@@ -132,6 +146,10 @@ func describeList(w *workload.Work, readsIndex bool) uptodate.Plan {
 	case items.Pieces:
 		p.Name, p.Paths = l.ID, l.Files
 		p.PieceBytes, p.TempDir = w.Pieces.MaxBytes, w.Pieces.Dir()
+	case items.Objects:
+		p.Objects, p.IsOmitted = true, l.IsOmitted
+		p.Paths = func(int) []string { return nil }
+		p.Version = func(member int) uint64 { return xxh3.HashString(l.Object(member).Identity) }
 	case items.Rows, items.Sweep:
 		p.Columns = l.Columns
 	}

@@ -45,6 +45,9 @@ type File struct {
 	Changed  int64
 }
 
+// Versioned returns the set of something that is no file, and has a hash of its version. 0 means that it does not exist.
+func Versioned(version uint64) Set { return Set{Stamp: Stamp{Visible: version}, names: version} }
+
 // StatFile is Stat for one path that does not count if it is a directory.
 func StatFile(path string) Set { return Stat([]string{path}, false) }
 

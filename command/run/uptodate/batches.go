@@ -86,7 +86,7 @@ func (b *batcher) labelUnfinished(succeeded []bool) {
 			labelled[item], b.labels[item] = true, label
 		}
 	})
-	if b.plan.Files || !shrunk {
+	if !b.plan.hasRows() || !shrunk {
 		return
 	}
 	next := 0

@@ -77,11 +77,11 @@ func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason str
 
 // revalidateOutputs compares the outputs of a success with what its task has left. It drops their versions if it replaces their stamp.
 func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
-	p := c.run.out
-	now := p.stampOutputs(s.Outputs, s.Written)
+	out, isGone := c.run.out, c.run.isOutputGone
+	now := stampOutputs(out, s.Outputs, s.Written)
 	if now.Content == s.Written.Content {
 		isOneFile := now.Visible != 0 && len(s.Outputs) == 1
-		if isOneFile || !slices.ContainsFunc(s.Outputs, p.isOutputGone) {
+		if isOneFile || !slices.ContainsFunc(s.Outputs, isGone) {
 			if now.Visible != s.Written.Visible {
 				s.Versions = nil
 			}
@@ -89,18 +89,18 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 			return ""
 		}
 	}
-	versions, anyIgnored := p.outputVersions(s), false
-	if c.run.opts.Accept && !slices.ContainsFunc(s.Outputs, p.isOutputGone) {
+	versions, anyIgnored := outputVersions(out, s), false
+	if c.run.opts.Accept && !slices.ContainsFunc(s.Outputs, isGone) {
 		s.Written, s.Versions = now, versions // so -prune still knows that they were edited
 		return ""
 	}
 	for i, name := range s.Outputs {
-		switch path := p.OutputPath(name); {
-		case p.IsIgnored(path):
+		switch path := out.label(name); {
+		case c.run.isIgnoredOutput(name):
 			anyIgnored = true
-		case p.isOutputGone(name):
+		case isGone(name):
 			return fmt.Sprintf("%q is gone", path)
-		case p.outputVersion(name) != versions[i]:
+		case out.version(name) != versions[i]:
 			return fmt.Sprintf("%q changed", path)
 		}
 	}
@@ -108,7 +108,7 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 		return ""
 	}
 	// The stamp of all outputs differs, but their versions do not show which one has changed.
-	return fmt.Sprintf("%q changed", p.OutputPath(s.Outputs[0]))
+	return fmt.Sprintf("%q changed", out.label(s.Outputs[0]))
 }
 
 // revalidateMember compares an item with its state after its task. It also sets m.otherModes.

@@ -59,7 +59,7 @@ func (c *comparer) resolvedItems() map[uint64]bool {
 // itemPaths returns the paths that an item or its values may be, in the form of traces.
 func (c *comparer) itemPaths(name string) (paths []string) {
 	for value := range strings.SplitSeq(name, "\x00") {
-		if value == "" {
+		if value == "" || c.run.plan.Objects {
 			continue
 		}
 		mayBePath := c.run.plan.Files || filepath.Base(value) == value || !runpath.IsGone(filepath.Dir(value))
@@ -76,7 +76,7 @@ func (c *comparer) describeTask(number int, s *journal.Success) deps.Task {
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return listed }}
 	}
 	if !listed {
-		isEditedRow := !c.run.plan.Files && !c.run.plan.Sweep && !s.Unlisted
+		isEditedRow := c.run.plan.hasRows() && !c.run.plan.Sweep && !s.Unlisted
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return isEditedRow }}
 	}
 	task := deps.Task{

@@ -34,7 +34,8 @@ const (
 type Options struct {
 	Mode    Mode
 	Command Command
-	DryRun  bool // nothing is written
+	DryRun  bool   // nothing is written
+	Bucket  Bucket // nil unless the outputs are objects
 	// With Resume, Accept counts finished items as up to date with the present files and variables. Rerun runs them all again.
 	Accept, Rerun bool
 	// Prune removes the outputs that a run from nothing would not write. Related has the journal directories of other commands on the
@@ -107,6 +108,9 @@ func (e *Earlier) Close() {
 	e.history.Close()
 	e.writers, e.fallback = nil, nil
 }
+
+// Exists reports whether the command has run before.
+func (e *Earlier) Exists() bool { return e.history.Exists() }
 
 // WasTraced reports whether the earlier run had its tasks traced.
 func (e *Earlier) WasTraced() bool { return e.history.Traced }

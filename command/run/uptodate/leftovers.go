@@ -30,7 +30,7 @@ func (o *outputSet) add(names ...string) {
 // noteForeign notes the outputs of an earlier success whose files this run leaves out. Below -o, the paths of other items may be the same
 // now, because they begin at the common directory of the list.
 func (o *outputSet) noteForeign(s *journal.Success, list *itemList) {
-	if !o.run.plan.Files || len(s.Outputs) == 0 || len(s.Members) == 0 {
+	if o.run.plan.hasRows() || len(s.Outputs) == 0 || len(s.Members) == 0 {
 		return
 	}
 	item := s.Members[0].Name
@@ -38,7 +38,7 @@ func (o *outputSet) noteForeign(s *journal.Success, list *itemList) {
 	omitted := !listed && o.run.plan.isOmitted(item)
 	for _, name := range s.Outputs {
 		delete(o.foreign, name)
-		if omitted && !o.run.out.isOutputGone(name) {
+		if omitted && !o.run.isOutputGone(name) {
 			o.foreign[name] = item
 		}
 	}
@@ -58,7 +58,7 @@ func (o *outputSet) addSuccess(s *journal.Success) {
 			return os.SameFile(own, other)
 		})
 		if !isSameItem {
-			o.replaced.add(o.run.paths.OutputPath(name) + " of " + item)
+			o.replaced.add(o.run.out.label(name) + " of " + item)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func (o *outputSet) warnReplaced() {
 
 // isLeftover reports whether an output of a void success still exists, and no success that counts has written it.
 func (o *outputSet) isLeftover(name string) bool {
-	return !o.counting[xxh3.HashString(name)] && !o.run.out.isOutputGone(name)
+	return !o.counting[xxh3.HashString(name)] && !o.run.isOutputGone(name)
 }
 
 // hasMovedUp reports whether an output of a void success was written again at a shorter path, as in a run on a subdirectory. A run on all
@@ -89,8 +89,7 @@ func (o *outputSet) hasMovedUp(s *journal.Success, name string) bool {
 
 // isStillNeeded reports whether an output of a void success stays without a warning.
 func (o *outputSet) isStillNeeded(s *journal.Success, name string) bool {
-	p := o.run.out
-	return o.hasMovedUp(s, name) || p.IsIgnored(p.OutputPath(name)) || p.IsItem(p.OutputPath(name))
+	return o.hasMovedUp(s, name) || o.run.isIgnoredOutput(name) || o.run.out.isItem(name)
 }
 
 // handleLeftovers implements [Recorder.HandleLeftovers].
@@ -112,7 +111,7 @@ func (o *outputSet) handleLeftovers() {
 		}
 	})
 
-	p, pruner := o.run.out, &pruner{run: o.run}
+	out, pruner := o.run.out, &pruner{run: o.run}
 	var leftovers, ofFailed examples
 	h.Visit(nil, func(s *journal.Success) {
 		if !s.Void {
@@ -124,17 +123,19 @@ func (o *outputSet) handleLeftovers() {
 				continue
 			}
 			o.add(name) // so that it is handled once
-			switch path := p.OutputPath(name); {
+			switch path := out.label(name); {
 			case hasFailed:
 				ofFailed.add(path)
 			case o.isStillNeeded(s, name):
-			case !pruner.remove(name, s.Versions[i], h.Runs):
+			case !pruner.add(name, s.Versions[i], h.Runs):
 				leftovers.add(path)
 			}
 		}
 	})
 	o.pruneRelated(&h, pruner)
-	pruner.report()
+	for _, name := range pruner.remove() {
+		leftovers.add(out.label(name))
+	}
 	remedy := "to remove them, run with -resume -prune"
 	if o.run.opts.Prune {
 		remedy = "they have changed since their runs, or cannot be removed: remove them yourself"

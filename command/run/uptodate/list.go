@@ -114,7 +114,7 @@ func (l *itemList) skipUnknown(states []State, found *findings) error {
 	case l.plan.hasPieces() && hasNew:
 		found.notes = append(found.notes, "the input or the size of its pieces has changed, so all new pieces run")
 		return nil
-	case len(lost) > 0 && hasNew && !l.plan.Files:
+	case len(lost) > 0 && hasNew && l.plan.hasRows():
 		found.notes = append(found.notes, "items that did not succeed have changed or are gone, so all new items run")
 		return nil
 	case len(lost) > 0:
@@ -147,7 +147,7 @@ func (l *itemList) skipUnknown(states []State, found *findings) error {
 // checkNumbers returns an error if a finished row has another number now, which its command line uses.
 func (l *itemList) checkNumbers() error {
 	p := l.plan
-	if p.Files || p.Groups || p.Batches || p.hasPieces() {
+	if !p.hasRows() || p.Groups || p.Batches || p.hasPieces() {
 		return nil
 	}
 	var moved examples

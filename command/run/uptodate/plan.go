@@ -18,10 +18,14 @@ import (
 // that only runs as a whole.
 type Plan struct {
 	Items, Units int
-	// Name identifies an item: its path, its URL and version, or its values.
+	// Name identifies an item: its path, its URL, or its values.
 	Name func(item int) string
 	// Paths returns the local files that an item consists of. Those that do not exist are ignored.
 	Paths func(item int) []string
+	// Version returns a hash of the listed version of an item, if Objects is set.
+	Version func(item int) uint64
+	// IsOmitted reports whether an object that the list lacks may still exist. It may be nil.
+	IsOmitted func(name string) bool
 	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
 	// IsFile reports whether an item is a file although Files is not set. It may be nil.
@@ -51,6 +55,7 @@ type Plan struct {
 	TempDir string
 
 	Files    bool // the items are files or directories, and their names are their paths
+	Objects  bool // the items are objects, and their names are their URLs
 	Groups   bool // the units are groups
 	Sweep    bool // the items are combinations, and {out} is named after their values
 	Commands bool // the items are scripts
@@ -70,6 +75,9 @@ func (p *Plan) isFile(item int) bool { return p.Files || (p.IsFile != nil && p.I
 func (p *Plan) isLost(item int, s *journal.Success) bool {
 	return item >= 0 && p.IsLost != nil && p.IsLost(item, s.Held)
 }
+
+// hasRows reports whether the items are values. Unlike a file or an object, one that is gone may have been corrected.
+func (p *Plan) hasRows() bool { return !p.Files && !p.Objects }
 
 func (p *Plan) hasPieces() bool { return p.PieceBytes > 0 }
 
@@ -137,6 +145,9 @@ func (p *Plan) label(name string) string {
 
 // statItem returns the present files of an item.
 func (p *Plan) statItem(item int) stamp.Set {
+	if p.Objects {
+		return stamp.Versioned(p.Version(item))
+	}
 	if p.Remote {
 		for _, path := range p.Paths(item) {
 			deps.Refresh(path)
@@ -147,4 +158,6 @@ func (p *Plan) statItem(item int) stamp.Set {
 
 // isOmitted reports whether an item that the list lacks is only left out of this run, so that its outputs are still good. Those of a row
 // are not, because they have its number.
-func (p *Plan) isOmitted(name string) bool { return p.Sweep || (p.Files && !runpath.IsGone(name)) }
+func (p *Plan) isOmitted(name string) bool {
+	return p.Sweep || (p.Files && !runpath.IsGone(name)) || (p.IsOmitted != nil && p.IsOmitted(name))
+}

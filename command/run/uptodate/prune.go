@@ -1,63 +1,48 @@
 package uptodate
 
 import (
-	"os"
-	"slices"
-	"time"
-
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
-	"github.com/sheaf-run/agent/command/run/stamp"
 )
 
 // pruner removes the outputs that a run from nothing would not write. With DryRun it names them instead.
 type pruner struct {
-	run     *run
-	removed int
+	run   *run
+	names []string // of the outputs to remove
 }
 
-// remove removes an output if -prune asks for that and the file is as its task left it, in one of some runs. It reports whether it did.
-func (p *pruner) remove(name string, version uint64, runs []journal.Period) bool {
+// add selects an output if -prune asks for that and it is as its task left it, in one of some runs. It reports whether it did.
+func (p *pruner) add(name string, version uint64, runs []journal.Period) bool {
 	opts, out := p.run.opts, p.run.out
 	switch {
-	case !opts.Prune || version == 0 || out.outputVersion(name) != version || !isFromRuns(out.OutputPath(name), runs):
+	case !opts.Prune || version == 0 || out.version(name) != version || !out.isFromRuns(name, runs):
 		return false
 	case opts.DryRun:
-		opts.Notify("-prune would remove " + out.OutputPath(name))
-	case out.removeOutput(name):
-		p.removed++
+		opts.Notify("-prune would remove " + out.label(name))
 	default:
-		return false
+		p.names = append(p.names, name)
 	}
 	return true
 }
 
-// isFromRuns reports whether a file last changed during one of some runs. A size and a modification time are not enough: another command
-// may have moved the only copy of an item to that name.
-func isFromRuns(path string, runs []journal.Period) bool {
-	info, err := os.Lstat(path)
+// remove removes the selected outputs, and returns those that stay.
+func (p *pruner) remove() (kept []string) {
+	kept, err := p.run.out.remove(p.names)
 	if err != nil {
-		return false
+		p.run.opts.Warn("-prune: " + output.WithHint(err))
 	}
-	changed, precision := stamp.ChangeTime(info), int64(0)
-	if changed%int64(time.Second) == 0 {
-		precision = int64(2 * time.Second) // that of FAT
+	if removed := len(p.names) - len(kept); removed > 0 && !p.run.opts.Quiet {
+		p.run.opts.Notify("-prune removed " + output.Count(removed, "file"))
 	}
-	return slices.ContainsFunc(runs, func(p journal.Period) bool { return p.Start-precision < changed && changed <= p.End })
-}
-
-func (p *pruner) report() {
-	if p.removed > 0 && !p.run.opts.Quiet {
-		p.run.opts.Notify("-prune removed " + output.Count(p.removed, "file"))
-	}
+	return kept
 }
 
 // pruneRelated removes what related commands have made of items that the user has deleted since. own is the journal of this command.
 func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
-	if !o.run.opts.Prune || !o.run.plan.Files || o.run.opts.Related == nil {
+	if !o.run.opts.Prune || !o.run.plan.Files || o.run.opts.Related == nil || o.run.opts.Bucket != nil {
 		return
 	}
 	consumed := map[uint64]bool{} // hashes of the items that tasks have moved or deleted
@@ -109,8 +94,8 @@ func (o *outputSet) previewPrune() {
 }
 
 func (o *outputSet) pruneOutputs(s *journal.Success, runs []journal.Period, p *pruner) {
-	for i, version := range o.run.out.outputVersions(s) {
-		if name := s.Outputs[i]; o.isLeftover(name) && !o.isStillNeeded(s, name) && p.remove(name, version, runs) {
+	for i, version := range outputVersions(o.run.out, s) {
+		if name := s.Outputs[i]; o.isLeftover(name) && !o.isStillNeeded(s, name) && p.add(name, version, runs) {
 			o.add(name) // so that it is handled once
 		}
 	}

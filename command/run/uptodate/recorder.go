@@ -92,27 +92,23 @@ type Result struct {
 
 func (r *Result) isTraced() bool { return r.Trace != nil && r.Trace.Gap == "" }
 
-// Record notes a success. A task that ran on copies is not recorded if the user has changed its files meanwhile.
-func (r *Recorder) Record(result Result) {
+// Record notes a success whose outputs are in place.
+func (r *Recorder) Record(result Result) { r.Prepare(result)() }
+
+// Prepare notes the state of a task that has just succeeded. The function that it returns records the success, once its outputs are in
+// place. A task that ran on copies is not recorded if the user has changed its files meanwhile.
+func (r *Recorder) Prepare(result Result) (record func()) {
 	if !r.log.IsOpen() {
-		return
+		return func() {}
 	}
 	plan, out := r.run.plan, r.run.out
 	trace := r.traces.localTrace(result.Trace, result.Outputs)
-	s := journal.Success{
-		Signature: plan.signature(int(result.Units[0])),
-		Outputs:   result.Outputs,
-		Written:   out.stampOutputs(result.Outputs, stamp.Stamp{}),
-		Continued: result.Continued,
-		Run:       r.run.started,
-	}
-	if len(s.Outputs) > 1 {
-		s.Versions = out.outputVersions(&s)
-	}
+	s := &journal.Success{Signature: plan.signature(int(result.Units[0])), Outputs: result.Outputs, Continued: result.Continued,
+		Run: r.run.started}
 	for item := range plan.items(result.Units) {
 		m, overtaken := r.newMember(item, &result, trace)
 		if overtaken {
-			return
+			return func() {}
 		}
 		s.Members = append(s.Members, m)
 	}
@@ -125,9 +121,15 @@ func (r *Recorder) Record(result Result) {
 	if result.Stdout != nil {
 		s.Stdout = r.stdout.Add(result.Stdout)
 	}
-	r.outputs.addSuccess(&s)
-	r.watchFiles(false)
-	r.log.Append(&s)
+	return func() {
+		s.Written = stampOutputs(out, s.Outputs, stamp.Stamp{})
+		if len(s.Outputs) > 1 {
+			s.Versions = outputVersions(out, s)
+		}
+		r.outputs.addSuccess(s)
+		r.watchFiles(false)
+		r.log.Append(s)
+	}
 }
 
 // RecordFailure notes the files that a task in place has written before it failed. NoteTrace must have seen its trace.

@@ -181,7 +181,7 @@ func (w *rewrite) neededMembers(s *journal.Success) (needed []journal.Member) {
 func (w *rewrite) void(s *journal.Success) {
 	v := journal.Success{Void: true, Due: s.Due, Trace: w.remainingOutputs(s)}
 	if !s.ConsumedItems() {
-		versions := w.run.out.outputVersions(s)
+		versions := outputVersions(w.run.out, s)
 		for i, name := range s.Outputs {
 			hash := xxh3.HashString(name)
 			if w.voided[hash] || (s.Void && !w.outputs.isLeftover(name)) {
@@ -194,7 +194,7 @@ func (w *rewrite) void(s *journal.Success) {
 	hasUnlisted := false
 	for _, m := range s.Members {
 		listed := w.list.has(m.Name)
-		ownsOutputs := len(v.Outputs) > 0 && (listed || w.run.plan.Sweep)
+		ownsOutputs := len(v.Outputs) > 0 && (listed || w.run.plan.isOmitted(m.Name))
 		explainsFiles := !listed && w.run.plan.Files
 		if ownsOutputs || explainsFiles {
 			v.Members = append(v.Members, journal.Member{Name: m.Name})
@@ -226,7 +226,7 @@ func (w *rewrite) remainingOutputs(s *journal.Success) []byte {
 	if t := s.DecodeTrace(); t != nil {
 		files = t.Accesses
 	}
-	for _, name := range s.Outputs {
+	for _, name := range e.localOutputs(s) {
 		path := e.paths.OutputPath(name)
 		if s.Void && e.history.IsOnlyListed(path) {
 			files = append(files, deps.Written(e.paths.Resolve(path), deps.Stamp{Kind: deps.Unknown}))

@@ -18,7 +18,7 @@ type run struct {
 	opts    *Options
 	dir     string
 	paths   *runpath.Paths
-	out     outputFiles
+	out     outputStore
 	words   *words
 	plan    *Plan
 	repeats map[int32]int64 // member.Repeat by item, where it is not 0
@@ -36,7 +36,11 @@ func (e *Earlier) newRun(plan Plan) *run {
 		}
 		e.words = findWords(e.opts.Command, plan.WorkDir, e.paths, e.isOwnOutput)
 	}
-	return &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths}, words: e.words, plan: &plan}
+	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths}, words: e.words, plan: &plan}
+	if e.opts.Bucket != nil {
+		r.out = outputObjects{e.opts.Bucket}
+	}
+	return r
 }
 
 // isOwnOutput reports whether a clean path is -o, or a file in it that the command itself produces.
@@ -53,6 +57,9 @@ func (e *Earlier) isOwnOutput(path string) bool {
 	}
 	return !p.Scope.Counts(p.Resolve(path), 0)
 }
+
+// isIgnoredOutput reports whether -ignore matches an output.
+func (r *run) isIgnoredOutput(name string) bool { return r.paths.IsIgnored(r.paths.OutputPath(name)) }
 
 func (r *run) disk() deps.Disk {
 	return deps.Disk{Dir: r.paths.Scope.Dir, Path: r.words.getenv("PATH"), Uncached: r.plan.Remote}

@@ -22,6 +22,7 @@ type savedPlan struct {
 type savedItem struct {
 	Name         string
 	Repeat       int64
+	Version      uint64
 	Paths, Named []string
 }
 
@@ -52,7 +53,11 @@ func (r *Recorder) SaveTasks(count int, task func(partition int) Task) error {
 	}
 	put(savedPlan{*plan, r.run.started, count})
 	for i := range plan.Items {
-		put(savedItem{Name: plan.Name(i), Repeat: r.run.repeats[int32(i)], Paths: plan.Paths(i), Named: plan.namedGlobs(i)})
+		item := savedItem{Name: plan.Name(i), Repeat: r.run.repeats[int32(i)], Paths: plan.Paths(i), Named: plan.namedGlobs(i)}
+		if plan.Objects {
+			item.Version = plan.Version(i)
+		}
+		put(item)
 	}
 	for unit := range plan.Units {
 		first, end := plan.Range(unit)
@@ -117,6 +122,7 @@ func (s *savedRun) plan() Plan {
 	p.Remote = true // 0.3.0 did not save that
 	p.Name = func(i int) string { return s.items[i].Name }
 	p.Paths = func(i int) []string { return s.items[i].Paths }
+	p.Version = func(i int) uint64 { return s.items[i].Version }
 	p.Named = func(i int) []string { return s.items[i].Named }
 	p.Range = func(unit int) (int, int) { return s.units[unit].First, s.units[unit].End }
 	p.Key = func(unit int) string { return s.units[unit].Key }

@@ -37,11 +37,19 @@ func (e *Earlier) visitTasks(name func(string), visit func(number int, s *journa
 
 // committedPaths returns the files that came through {out}, in the form of traces.
 func (e *Earlier) committedPaths(s *journal.Success) []string {
-	committed := make([]string, len(s.Outputs))
-	for i, name := range s.Outputs {
-		committed[i] = e.paths.Resolve(e.paths.OutputPath(name))
+	var committed []string
+	for _, name := range e.localOutputs(s) {
+		committed = append(committed, e.paths.Resolve(e.paths.OutputPath(name)))
 	}
 	return committed
+}
+
+// localOutputs returns the outputs of a success if they are files, which tasks may read.
+func (e *Earlier) localOutputs(s *journal.Success) []string {
+	if e.opts.Bucket != nil {
+		return nil
+	}
+	return s.Outputs
 }
 
 func (e *Earlier) addWriter(number int, s *journal.Success) {

@@ -39,6 +39,8 @@ type Dir struct {
 	// LinkAll has OpenForTasks link to the entries of all parents, and not only of those below the working directory. It is not the
 	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
 	LinkAll bool
+	// ForBucket means that the directory only stands for a bucket: files leave it by [Dir.Seal], and runs remove it when it is empty.
+	ForBucket bool
 
 	path       string // as the user typed it
 	staging    string
@@ -64,6 +66,9 @@ func (d *Dir) Open() error {
 	d.rescuer.restored = Recover(d.path)
 	for range maxCreateAttempts {
 		created, err := os.MkdirTemp(d.path, StagingPrefix)
+		if d.ForBucket && errors.Is(err, fs.ErrNotExist) && os.MkdirAll(d.path, 0o777) == nil { // another run has just removed it
+			continue
+		}
 		if err != nil {
 			return err
 		}
@@ -75,7 +80,9 @@ func (d *Dir) Open() error {
 		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
 		d.lock, err = lock(join(d.staging, lockName))
 		if !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
-			d.learnFolding(d.staging)
+			if !d.ForBucket { // each task has a directory of its own
+				d.learnFolding(d.staging)
+			}
 			return err
 		}
 	}
@@ -120,7 +127,10 @@ func (d *Dir) Close() error {
 			committed[filepath.Base(spare)] = true
 		}
 	}
-	err := d.rescuer.discardAll(d.lock, true, committed)
+	err := d.rescuer.discardAll(d.lock, !d.ForBucket, committed)
+	if d.ForBucket {
+		_ = os.Remove(d.unsentDir()) // unless it has files
+	}
 	if err == nil && d.OnClose != nil {
 		d.OnClose()
 	}

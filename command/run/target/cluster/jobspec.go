@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -50,7 +51,7 @@ func (t *Target) RunJobspec(ctx context.Context) error {
 		}
 	}
 	p := &pipeline.Pipeline{UI: ui, Client: t.client, Jobs: jobs, Rerun: req.Resume.Rerun, Local: true, Builder: t.env.Builder,
-		Status: t.env.Status}
+		Status: t.env.Status, Bucket: req.Output.Bucket}
 	state := t.openPipelineState()
 	if state != nil {
 		defer state.Close()
@@ -81,7 +82,7 @@ func (t *Target) loadJobs(ctx context.Context) (all, jobs []*sheaf.Job, err erro
 	if jobs, err = pipeline.Prepare(builder, all, req.Jobspec.Only); err != nil {
 		return nil, nil, err
 	}
-	if err := pipeline.CheckDir(t.env.UI, jobs, req.Output.Dir); err != nil {
+	if err := cmp.Or(pipeline.CheckDir(t.env.UI, jobs, req.Output.Dir), pipeline.CheckBucket(t.env.UI, jobs, req.Output.Bucket)); err != nil {
 		return nil, nil, err
 	}
 	if req.OnCopies() {

@@ -227,7 +227,9 @@ func (r *receiver) stageOut(d *download, partition int, files []returned.File) (
 		if err := f.Place(staged); err != nil {
 			return nil, err
 		}
-		names = append(names, r.out.Dir.Path(final))
+		if !r.out.Dir.ForBucket {
+			names = append(names, r.out.Dir.Path(final))
+		}
 	}
 	return names, nil
 }

@@ -64,7 +64,7 @@ func (s selector) omitFromProject() {
 	req := s.work.Request
 	if dir := req.Output.Dir; dir != "" {
 		s.files.Omit(dir)
-		if filepath.IsLocal(dir) {
+		if filepath.IsLocal(dir) && req.Output.Bucket == nil {
 			s.files.AddDir(dir)
 		}
 	}

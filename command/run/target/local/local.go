@@ -51,7 +51,7 @@ func (m *machine) RunJobspec(ctx context.Context) error {
 		return err
 	}
 	l := &pipeline.Local{UI: m.env.UI, Conn: m.env.Conn, Start: m.env.WithAgent, Dir: req.Output.Dir, Cores: req.Tasks.Jobs,
-		Status: m.env.Status, Rerun: req.Resume.Rerun, Env: env}
+		Status: m.env.Status, Rerun: req.Resume.Rerun, Env: env, Bucket: req.Output.Bucket}
 	if err := l.Load(ctx, m.env.Builder, req.Jobspec.File, req.Jobspec.Only); err != nil {
 		return err
 	}

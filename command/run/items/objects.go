@@ -1,0 +1,181 @@
+package items
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Object is the listed version of an object.
+type Object struct {
+	Identity string // as in [sheaf.Atom]
+	Size     int64
+}
+
+// WhyUnlisted returns why the items of an argument cannot be Objects, or "".
+func WhyUnlisted(arg string) string {
+	switch _, glob := cutGlob(arg); {
+	case !isURL(arg) || !strings.HasPrefix(arg, s3.Scheme):
+		return "only buckets list the version of each file"
+	case strings.HasSuffix(glob, "/"):
+		return "the directories of a bucket have no version"
+	}
+	return ""
+}
+
+// readObjects lists the objects of the arguments. One that several of them name is one item.
+func (l *List) readObjects(ctx context.Context) error {
+	l.Kind, l.inOut = Objects, map[string]int{}
+	lister := objectLister{list: l, open: s3.Opener([]s3.Bucket{s3.UserBuckets()})}
+	if len(l.options.Args) > 1 {
+		lister.seen = map[string]bool{}
+	}
+	for _, arg := range l.options.Args {
+		if err := lister.add(ctx, arg); err != nil {
+			return err
+		}
+	}
+	if !slices.ContainsFunc(l.options.Args, func(arg string) bool { _, glob := cutGlob(arg); return glob == "" }) {
+		l.prefixes = []string{s3.Scheme} // other globs are another command
+	}
+	return nil
+}
+
+// objectLister adds objects to a list.
+type objectLister struct {
+	list *List
+	open source.Opener
+	seen map[string]bool // URLs; nil if none can repeat
+}
+
+// add adds the objects of an argument, by the same rule as the split of a Staged list.
+func (o *objectLister) add(ctx context.Context, arg string) error {
+	l := o.list
+	url, glob := cutGlob(arg)
+	src, err := o.open(url)
+	if err != nil {
+		return err
+	}
+	root, isObject := s3.Root(src)
+	in := l.addInput(root.Bucket)
+	in.Source, in.Mount = url, urlMount
+	rule, err := shard.Compile(&sheaf.Job{Inputs: []sheaf.Input{in}, Split: &sheaf.Split{BasePath: urlMount, Glob: splitGlob(glob),
+		Match: sheaf.MatchFiles, Each: true, AllowEmpty: true}})
+	if err != nil {
+		return sheaf.Invalid.Errorf("invalid glob %q", arg).WithCause(err)
+	}
+	matches, sawOut := 0, false
+	splitter := shard.NewSplitter(rule, func(v *shard.View) error {
+		object := s3.Location{Bucket: root.Bucket, Key: root.Key + v.Atoms[0].Path[len(urlMount+"/"):]}
+		if _, inOut := l.belowOut(object); inOut && !isObject {
+			sawOut = true
+			return nil
+		}
+		matches++
+		return o.append(root, object, &v.Atoms[0])
+	})
+	outside := func(dir string) bool { // of -o, unless that has the root too
+		name, inOut := l.belowOut(s3.Location{Bucket: root.Bucket, Key: root.Key + strings.TrimPrefix(dir+"/", urlMount+"/")})
+		return !inOut || name != "" || dir == urlMount
+	}
+	err = walk(ctx, in, src, func(dir string) bool { return rule.Descend(dir) && outside(dir) }, splitter)
+	switch {
+	case err != nil:
+		return err
+	case matches == 0 && sawOut:
+		return sheaf.Invalid.Errorf("%q matches nothing", arg).
+			WithHint("globs never match below -o: choose a prefix for -o that does not contain the items")
+	case matches == 0:
+		return sheaf.Invalid.Errorf("%q matches nothing", arg).
+			WithHint("check the prefix; * matches neither a slash nor a leading dot, and **/ matches any number of directories")
+	case glob == "" && !isObject:
+		l.prefixes = append(l.prefixes, root.String())
+	}
+	return nil
+}
+
+// walk passes the entries of an open source to a splitter.
+func walk(ctx context.Context, in sheaf.Input, src source.Source, descend func(dir string) bool, splitter *shard.Splitter) error {
+	opened := func(string) (source.Source, error) { return src, nil }
+	tree, err := source.OpenTree([]sheaf.Input{in}, source.Config{Others: map[string]source.Opener{"s3": opened}})
+	if err != nil {
+		return err
+	}
+	if err := tree.Walk(ctx, descend, splitter.Add); err != nil {
+		if e, ok := errors.AsType[*sheaf.Error](err); ok { // the user has named no input
+			return e
+		}
+		return err
+	}
+	_, err = splitter.Finish()
+	return err
+}
+
+func (o *objectLister) append(root, object s3.Location, a *shard.Atom) error {
+	l := o.list
+	url := l.arena.join(object.String(), "")
+	switch {
+	case o.seen[url]:
+		return nil
+	case len(l.values) == sheaf.MaxPartitions:
+		return tooManyError()
+	case o.seen != nil:
+		o.seen[url] = true
+	}
+	if name, inOut := l.belowOut(object); inOut {
+		l.inOut[name] = len(l.values)
+	}
+	l.values = append(l.values, url)
+	l.skips = append(l.skips, uint16(len(url)-len(object.Key)+len(root.Key)))
+	l.objects = append(l.objects, Object{Identity: l.arena.join(a.Identity(), ""), Size: a.Size})
+	if l.options.OnListed != nil {
+		l.options.OnListed(len(l.values))
+	}
+	return nil
+}
+
+// belowOut returns the name of an object below -o, if it is there.
+func (l *List) belowOut(object s3.Location) (name string, ok bool) {
+	if !l.HasOutBucket() {
+		return "", false
+	}
+	return l.options.OutBucket.Cut(object)
+}
+
+// addInput returns the input through which tasks read a bucket. Its mount has the whole bucket, so a path does not depend on the glob.
+func (l *List) addInput(bucket string) sheaf.Input {
+	url := s3.Location{Bucket: bucket}.String()
+	if i := slices.IndexFunc(l.Inputs, func(in sheaf.Input) bool { return in.Source == url }); i >= 0 {
+		return l.Inputs[i]
+	}
+	l.Inputs = append(l.Inputs, sheaf.Input{Name: "bucket" + strconv.Itoa(len(l.Inputs)+1), Source: url, Mount: urlMount + "/" + bucket})
+	return l.Inputs[len(l.Inputs)-1]
+}
+
+// MountPath returns the path of an object below the mounts of the Inputs.
+func MountPath(url string) string { return urlMount + "/" + strings.TrimPrefix(url, s3.Scheme) }
+
+// Object returns the listed version of a member of a list of Objects.
+func (l *List) Object(member int) Object { return l.objects[member] }
+
+// IsOmitted reports whether an object that a list of Objects lacks may still exist, because no argument would have found it.
+func (l *List) IsOmitted(url string) bool {
+	return !slices.ContainsFunc(l.prefixes, func(prefix string) bool { return strings.HasPrefix(url, prefix) })
+}
+
+// ObjectsInOut returns the names of the items that are objects below -o.
+func (l *List) ObjectsInOut() iter.Seq[string] {
+	if l.Kind != Objects {
+		return maps.Keys(map[string]int(nil))
+	}
+	return maps.Keys(l.inOut)
+}

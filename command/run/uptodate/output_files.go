@@ -1,0 +1,73 @@
+package uptodate
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// outputFiles is the outputStore of a directory.
+type outputFiles struct{ paths *runpath.Paths }
+
+func (p outputFiles) label(name string) string { return p.paths.OutputPath(name) }
+
+func (p outputFiles) isItem(name string) bool { return p.paths.IsItem(p.paths.OutputPath(name)) }
+
+func (p outputFiles) stat(names []string) stamp.Set {
+	paths := make([]string, len(names))
+	for i, name := range names {
+		paths[i] = p.paths.OutputPath(name)
+	}
+	files := stamp.Stat(paths, false)
+	if len(files.Files) < len(paths) { // some may be links that lead to no file
+		for _, path := range paths {
+			files.AddTarget(path)
+		}
+	}
+	return files
+}
+
+// version hashes the size and the modification time.
+func (p outputFiles) version(name string) uint64 {
+	info, err := os.Lstat(p.paths.OutputPath(name))
+	if err != nil {
+		return 0
+	}
+	return deps.Mix(uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+}
+
+// isFromRuns reports whether a file last changed during one of some runs. A size and a modification time are not enough: another command
+// may have moved the only copy of an item to that name.
+func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
+	info, err := os.Lstat(p.paths.OutputPath(name))
+	if err != nil {
+		return false
+	}
+	changed, precision := stamp.ChangeTime(info), int64(0)
+	if changed%int64(time.Second) == 0 {
+		precision = int64(2 * time.Second) // that of FAT
+	}
+	return slices.ContainsFunc(runs, func(p journal.Period) bool { return p.Start-precision < changed && changed <= p.End })
+}
+
+// remove also removes the directories below -o that are empty then.
+func (p outputFiles) remove(names []string) (kept []string, _ error) {
+	for _, name := range names {
+		if os.Remove(p.paths.OutputPath(name)) != nil {
+			kept = append(kept, name)
+			continue
+		}
+		for dir := filepath.Dir(name); dir != "."; dir = filepath.Dir(dir) {
+			if os.Remove(p.paths.OutputPath(dir)) != nil {
+				break
+			}
+		}
+	}
+	return kept, nil
+}
