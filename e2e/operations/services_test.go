@@ -28,7 +28,7 @@ func startServices(s *site) {
 	// As in -resize 100x100 -path /thumbs /photos/*.jpg, where the program itself expands the pattern.
 	s.registry.put(s.t, "dpokidov/imagemagick:7",
 		program(`[ "$1 $2 $3" = "-resize 100x100 -path" ]; for f in $5; do head -c 100 $f > $4/${f##*/}; done`))
-	serveBuckets(s, "results")
+	serveBuckets(s, "results", "lake")
 }
 
 // bucketDir is the directory of the S3 service's buckets: a machine sees them as files.
