@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 
@@ -60,9 +61,7 @@ func (b *Prefix) MaxName() int { return sheaf.MaxKeyLen - len(b.prefix) }
 
 // List calls yield for each object, whatever its key.
 func (b *Prefix) List(ctx context.Context, yield func(name, etag string, size int64)) error {
-	return b.retry(ctx, "list", permList, func() error {
-		return b.client.Objects(ctx, b.prefix, func(key, etag string, size int64) { yield(key[len(b.prefix):], etag, size) })
-	})
+	return b.client.Objects(ctx, b.prefix, func(key, etag string, size int64) { yield(strings.TrimPrefix(key, b.prefix), etag, size) })
 }
 
 // Read calls read with the content of an object, once for each attempt, and returns its version for Replace. A missing object is NotFound.

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/minio/minio-go/v7"
@@ -42,7 +44,9 @@ func (b *Prefix) retry(ctx context.Context, step, permission string, do func() e
 	backoff := baseBackoff
 	for attempt := 1; ; attempt++ {
 		err := b.classify(step, permission, do())
-		if err == nil || attempt == maxAttempts || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
+		timeout, isNetwork := errors.AsType[net.Error](err)
+		isSilent := isNetwork && timeout.Timeout() // the library has waited for each of its own attempts
+		if err == nil || attempt == maxAttempts || isSilent || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
 			return err
 		}
 		if wait.Sleep(ctx, backoff/2+rand.N(backoff)) != nil {
@@ -72,17 +76,19 @@ func (b *Prefix) classify(step, permission string, err error) error {
 	switch x := minio.ToErrorResponse(err); {
 	case x.Code == minio.NoSuchBucket: // NotFound means a missing object
 		e.Class = sheaf.Invalid
-	case e.Class == sheaf.Unavailable && (x.StatusCode == http.StatusBadRequest || x.StatusCode == http.StatusMethodNotAllowed) &&
-		!isTransient(x.Code):
+	case e.Class == sheaf.Unavailable && slices.Contains(rejections, x.StatusCode) && !isTransient(x.Code):
 		e.Class, e.Hint = sheaf.Invalid, "check what the service allows"
 	}
 	return e
 }
 
-// isTransient reports whether a request that failed with 400 may succeed when retried.
+// rejections are the status codes with which a service rejects a request itself, and not its sender.
+var rejections = []int{http.StatusBadRequest, http.StatusMethodNotAllowed, http.StatusConflict}
+
+// isTransient reports whether a request that was rejected may succeed when retried.
 func isTransient(code string) bool {
 	switch code {
-	case "RequestTimeout", "SlowDown", minio.BadDigest, minio.IncompleteBody, minio.XAmzContentSHA256Mismatch:
+	case "RequestTimeout", "SlowDown", "OperationAborted", minio.BadDigest, minio.IncompleteBody, minio.XAmzContentSHA256Mismatch:
 		return true
 	}
 	return false

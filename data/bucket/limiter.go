@@ -21,7 +21,7 @@ type Limiter struct{ memory *semaphore.Weighted }
 // NewLimiter returns an idle limiter.
 func NewLimiter() *Limiter { return &Limiter{semaphore.NewWeighted(maxBuffered)} }
 
-// Group has uploads that end at the first error.
+// Group has uploads of which none starts after the first error. Those under way continue, so that their outcome is known.
 type Group struct {
 	limiter *Limiter
 	ctx     context.Context
@@ -30,7 +30,7 @@ type Group struct {
 	failed  atomic.Bool
 }
 
-// NewGroup returns an empty group. Wait must follow.
+// NewGroup returns an empty group, which starts uploads until ctx is done. Wait must follow.
 func (l *Limiter) NewGroup(ctx context.Context) *Group {
 	g := &Group{limiter: l}
 	g.ctx, g.cancel = context.WithCancelCause(ctx)
@@ -38,7 +38,7 @@ func (l *Limiter) NewGroup(ctx context.Context) *Group {
 }
 
 // Go starts the upload of an object of some size as soon as the limits allow it. After an error it does nothing.
-func (g *Group) Go(size int64, upload func(context.Context) error) {
+func (g *Group) Go(size int64, upload func() error) {
 	weight := min(max(bufferSize(size), maxBuffered/maxUploads), maxBuffered)
 	if g.limiter.memory.Acquire(g.ctx, weight) != nil {
 		g.failed.Store(true)
@@ -46,7 +46,7 @@ func (g *Group) Go(size int64, upload func(context.Context) error) {
 	}
 	g.running.Go(func() {
 		defer g.limiter.memory.Release(weight)
-		if err := upload(g.ctx); err != nil {
+		if err := upload(); err != nil {
 			g.failed.Store(true)
 			g.cancel(err)
 		}

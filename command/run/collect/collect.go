@@ -46,6 +46,7 @@ func New(ui *output.UI, status *localrun.Writer, in target.Inputs) *Collector {
 // Follow returns when the run has ended. When ctx is done it stops the run, and still collects the partitions that have finished.
 func (c *Collector) Follow(ctx context.Context, s target.Submission) error {
 	output.IgnoreSIGPIPE()
+	defer context.AfterFunc(ctx, c.explainInterrupt)()
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	followCtx, release := s.StopWhenDone(ctx)

@@ -21,7 +21,7 @@ const (
 // upload uploads the files that a partition has just committed, and counts it afterwards. An error stops the run.
 func (c *Collector) upload(e api.Ended, record func(), stop func(error)) {
 	e.Stdout, e.Stderr, e.Trace = nil, nil, nil // a thousand may wait
-	c.in.Out.Upload(func(err error) {
+	c.in.Out.Upload(func(uploaded []string, err error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.finished {
@@ -32,6 +32,9 @@ func (c *Collector) upload(e api.Ended, record func(), stop func(error)) {
 			c.succeed(e, record)
 			return
 		}
+		if state := c.in.State; state.CanResume() {
+			state.Recorder.RecordIncomplete(state.Plan.Items(e.Partition), uploaded)
+		}
 		c.tally.AddUncommitted(e, err)
 		c.status.AddFailure(c.tally.Explain(e, ""))
 		if c.table != nil {
@@ -39,6 +42,13 @@ func (c *Collector) upload(e api.Ended, record func(), stop func(error)) {
 		}
 		stop(report.ErrOutput)
 	})
+}
+
+// explainInterrupt says why the command continues after Ctrl-C, if it has files to upload.
+func (c *Collector) explainInterrupt() {
+	if uploads := c.in.Out.Uploads; uploads != nil && uploads.Len() > 0 {
+		c.ui.Hintf("uploading the files of finished tasks; to stop that, press Ctrl-C again")
+	}
 }
 
 func (c *Collector) awaitUploads() {

@@ -94,6 +94,8 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 	case matches == 0 && sawOut:
 		return sheaf.Invalid.Errorf("%q matches nothing", arg).
 			WithHint("globs never match below -o: choose a prefix for -o that does not contain the items")
+	case matches == 0 && strings.Contains(url, "%"):
+		return sheaf.Invalid.Errorf("%q matches nothing", arg).WithHintf("its prefix is %q: in a URL, write a literal %% as %%25", root.Key)
 	case matches == 0:
 		return sheaf.Invalid.Errorf("%q matches nothing", arg).
 			WithHint("check the prefix; * matches neither a slash nor a leading dot, and **/ matches any number of directories")

@@ -67,7 +67,7 @@ func uploadAll(bucket *outbucket.Bucket, tasks []outdir.Sealed) error {
 	queue, errs := bucket.NewQueue(), make([]error, len(tasks))
 	for i, task := range tasks {
 		queue.AwaitSpace()
-		queue.Add(task, func(err error) { errs[i] = err })
+		queue.Add(task, func(_ []string, err error) { errs[i] = err })
 	}
 	queue.Wait()
 	return cmp.Or(errs...)

@@ -149,7 +149,7 @@ func (o *Out) commit(partition int) (files []string, err error) {
 }
 
 // Upload uploads the files of the last Commit in the background, and calls done with the outcome.
-func (o *Out) Upload(done func(error)) { o.Uploads.Add(o.sealed, done) }
+func (o *Out) Upload(done func(uploaded []string, err error)) { o.Uploads.Add(o.sealed, done) }
 
 // CheckInPlace returns an error if the directory of -o was moved or removed during the run.
 func (o *Out) CheckInPlace() error {

@@ -14,6 +14,9 @@ import (
 // rerunFlag matches the flags that choose which items run again. A hint has only one.
 var rerunFlag = regexp.MustCompile(`^--?(resume|only-failed|rerun|accept)(=|$)`)
 
+// pruneFlag matches -prune, which needs -resume.
+var pruneFlag = regexp.MustCompile(`^--?prune(=|$)`)
+
 // PrintSummary prints what has failed or did not run, and the command that continues. A success is silent, except on a terminal.
 func (t *Tally) PrintSummary(ui *output.UI, interrupted, canResume bool) {
 	w, total := ui.Stderr, output.Comma(t.Total())
@@ -71,7 +74,8 @@ func describeRerun(ui *output.UI, flag string) string {
 func rerunCommand(args []string, flag string) string {
 	words, dash, run := []string{"agent"}, slices.Index(args, "--"), slices.Index(args, "run")
 	for i, arg := range args {
-		if i >= dash || !rerunFlag.MatchString(arg) {
+		isReplaced := rerunFlag.MatchString(arg) || flag != "-resume" && pruneFlag.MatchString(arg)
+		if i >= dash || !isReplaced {
 			words = append(words, arg)
 		}
 		if i == run {

@@ -113,24 +113,17 @@ func (o *outputSet) handleLeftovers() {
 
 	out, pruner := o.run.out, &pruner{run: o.run}
 	var leftovers, ofFailed examples
-	h.Visit(nil, func(s *journal.Success) {
-		if !s.Void {
-			return
+	hasFailed := func(m *journal.Member) bool { return failed[xxh3.HashString(m.Name)] > 0 }
+	o.visitLeftovers(&h, func(s *journal.Success, i int) bool { // first, because several successes may have versions of one output
+		return !s.AnyMember(hasFailed) && !o.isStillNeeded(s, s.Outputs[i]) && pruner.add(s.Outputs[i], s.Versions[i], h.Runs)
+	})
+	o.visitLeftovers(&h, func(s *journal.Success, i int) bool {
+		if name := s.Outputs[i]; s.AnyMember(hasFailed) {
+			ofFailed.add(out.label(name))
+		} else if !o.isStillNeeded(s, name) {
+			leftovers.add(out.label(name))
 		}
-		hasFailed := s.AnyMember(func(m *journal.Member) bool { return failed[xxh3.HashString(m.Name)] > 0 })
-		for i, name := range s.Outputs {
-			if !o.isLeftover(name) {
-				continue
-			}
-			o.add(name) // so that it is handled once
-			switch path := out.label(name); {
-			case hasFailed:
-				ofFailed.add(path)
-			case o.isStillNeeded(s, name):
-			case !pruner.add(name, s.Versions[i], h.Runs):
-				leftovers.add(path)
-			}
-		}
+		return true
 	})
 	o.pruneRelated(&h, pruner)
 	for _, name := range pruner.remove() {
@@ -144,6 +137,17 @@ func (o *outputSet) handleLeftovers() {
 	warnings = leftovers.appendTo(warnings,
 		"kept %s that earlier runs wrote, but that a new run on these items would not\n"+remedy, "output")
 	o.run.opts.warnAll(warnings)
+}
+
+// visitLeftovers calls handle with the leftovers among the outputs of void successes, by their index, until it has handled each name.
+func (o *outputSet) visitLeftovers(h *journal.History, handle func(s *journal.Success, i int) (handled bool)) {
+	h.Visit(nil, func(s *journal.Success) {
+		for i, name := range s.Outputs {
+			if s.Void && o.isLeftover(name) && handle(s, i) {
+				o.add(name)
+			}
+		}
+	})
 }
 
 // countFailed returns, by the hash of each name in a journal's list, how many items of that name have no success.

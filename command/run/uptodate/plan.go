@@ -161,3 +161,15 @@ func (p *Plan) statItem(item int) stamp.Set {
 func (p *Plan) isOmitted(name string) bool {
 	return p.Sweep || (p.Files && !runpath.IsGone(name)) || (p.IsOmitted != nil && p.IsOmitted(name))
 }
+
+// newExistenceCheck returns a function that reports whether a file or an object may exist, whether the list has it or not.
+func (p *Plan) newExistenceCheck() func(name string) bool {
+	if p.Files {
+		return func(name string) bool { return !runpath.IsGone(name) }
+	}
+	listed := make(map[uint64]bool, p.Items)
+	for item := range p.Items {
+		listed[xxh3.HashString(p.Name(item))] = true
+	}
+	return func(name string) bool { return listed[xxh3.HashString(name)] || p.isOmitted(name) }
+}

@@ -1,11 +1,12 @@
 package uptodate
 
 import (
+	"sync"
+
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/runpath"
 )
 
 // pruner removes the outputs that a run from nothing would not write. With DryRun it names them instead.
@@ -42,7 +43,7 @@ func (p *pruner) remove() (kept []string) {
 
 // pruneRelated removes what related commands have made of items that the user has deleted since. own is the journal of this command.
 func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
-	if !o.run.opts.Prune || !o.run.plan.Files || o.run.opts.Related == nil || o.run.opts.Bucket != nil {
+	if !o.run.opts.Prune || o.run.plan.hasRows() || o.run.opts.Related == nil || o.run.opts.Bucket != nil {
 		return
 	}
 	consumed := map[uint64]bool{} // hashes of the items that tasks have moved or deleted
@@ -57,7 +58,7 @@ func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
 		for dir := range o.run.opts.Related {
 			var h journal.History
 			_ = h.Load(dir) // that command reports what is corrupt
-			if h.Files {
+			if h.Files == o.run.plan.Files {
 				visit(&h)
 			}
 			h.Close()
@@ -66,7 +67,8 @@ func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
 	own.VisitAll(nil, noteConsumed)
 	visitRelated(func(h *journal.History) { h.VisitAll(nil, noteConsumed) })
 
-	stays := func(m *journal.Member) bool { return consumed[xxh3.HashString(m.Name)] || !runpath.IsGone(m.Name) }
+	existenceCheck := sync.OnceValue(o.run.plan.newExistenceCheck) // most commands have no related one
+	stays := func(m *journal.Member) bool { return consumed[xxh3.HashString(m.Name)] || existenceCheck()(m.Name) }
 	visitRelated(func(h *journal.History) {
 		h.VisitAll(nil, func(_ int, s *journal.Success) {
 			if len(s.Outputs) > 0 && !s.AnyMember(stays) {

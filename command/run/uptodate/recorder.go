@@ -132,6 +132,24 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	}
 }
 
+// RecordIncomplete notes the outputs of a task that are in place although others are not, so that Prune knows them. Its items run again.
+func (r *Recorder) RecordIncomplete(units []int32, outputs []string) {
+	if len(outputs) == 0 || !r.log.IsOpen() {
+		return
+	}
+	s := journal.Success{Void: true, Outputs: outputs}
+	for _, name := range outputs {
+		s.Versions = append(s.Versions, r.run.out.version(name))
+	}
+	for item := range r.run.plan.items(units) {
+		if name := r.run.plan.Name(item); r.run.plan.Files && runpath.IsGone(name) { // they may be the only copies
+			return
+		}
+		s.Members = append(s.Members, journal.Member{Name: r.run.plan.Name(item)})
+	}
+	r.log.Append(&s)
+}
+
 // RecordFailure notes the files that a task in place has written before it failed. NoteTrace must have seen its trace.
 func (r *Recorder) RecordFailure(units []int32, t *deps.Trace) {
 	if r.run.plan.OnCopies || t.IsEmpty() {

@@ -30,15 +30,15 @@ type rewrite struct {
 
 	draft journal.Draft
 
-	unlisted int             // successes of items that the list lacks
-	voided   map[uint64]bool // hashes of the outputs of void successes
+	unlisted int               // successes of items that the list lacks
+	voided   map[uint64]uint64 // the versions of the outputs of void successes, by the hashes of their names
 }
 
 // beginRewrite writes the entries that precede the successes.
 func beginRewrite(c *comparer, rec *Recorder, head journal.Header, states []State, parts []*journal.Part) (_ *rewrite, err error) {
 	r, mode := c.run, c.run.opts.Mode
 	w := &rewrite{run: r, earlier: c.earlier, list: c.list, products: c.fallback.Products, recorder: rec, outputs: rec.outputs,
-		voided: map[uint64]bool{}}
+		voided: map[uint64]uint64{}}
 	w.outputs.counting = map[uint64]bool{}
 	discardsStdout := mode == All || (mode == Resume && c.change.all != "" && !r.opts.holdsSuccesses())
 	if head.Generation, err = rec.stdout.Open(r.dir, &c.earlier.history, discardsStdout, r.opts.DryRun); err != nil {
@@ -184,10 +184,12 @@ func (w *rewrite) void(s *journal.Success) {
 		versions := outputVersions(w.run.out, s)
 		for i, name := range s.Outputs {
 			hash := xxh3.HashString(name)
-			if w.voided[hash] || (s.Void && !w.outputs.isLeftover(name)) {
+			known, isKnown := w.voided[hash]
+			isRedundant := isKnown && (known == versions[i] || w.run.out.version(name) != versions[i])
+			if isRedundant || (s.Void && !w.outputs.isLeftover(name)) {
 				continue
 			}
-			w.voided[hash] = true
+			w.voided[hash] = versions[i]
 			v.Outputs, v.Versions = append(v.Outputs, name), append(v.Versions, versions[i])
 		}
 	}

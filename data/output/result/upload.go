@@ -127,7 +127,7 @@ func (u *uploader) uploadFiles(ctx context.Context) error {
 			return nil
 		}
 		u.objects = append(u.objects, o)
-		group.Go(l.Size, func(ctx context.Context) error { return u.uploadFile(ctx, name, l, o) })
+		group.Go(l.Size, func() error { return u.uploadFile(ctx, name, l, o) })
 		return nil
 	})
 	return errors.Join(err, group.Wait())
@@ -186,7 +186,7 @@ func (u *uploader) deleteOthers(ctx context.Context) error {
 	group := bucket.NewLimiter().NewGroup(ctx)
 	for name, o := range u.previous {
 		if o.isIntact {
-			group.Go(0, func(ctx context.Context) error {
+			group.Go(0, func() error {
 				_, err := u.dest.Delete(ctx, name, o.has)
 				return err
 			})

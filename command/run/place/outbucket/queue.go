@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/sheaf-run/agent/command/run/place/outdir"
@@ -40,8 +41,9 @@ func (b *Bucket) NewQueue() *Queue {
 	return q
 }
 
-// Add uploads the files of a task, and calls done with the outcome. After a success it removes them. It does not block.
-func (q *Queue) Add(s outdir.Sealed, done func(error)) {
+// Add uploads the files of a task, and calls done with the names of those that have arrived. After a success it removes them. It does
+// not block.
+func (q *Queue) Add(s outdir.Sealed, done func(uploaded []string, err error)) {
 	var size int64
 	for _, f := range s.Files {
 		size += f.Size
@@ -49,11 +51,11 @@ func (q *Queue) Add(s outdir.Sealed, done func(error)) {
 	q.count(1, size)
 	go func() {
 		defer q.count(-1, -size)
-		err := q.upload(s)
+		uploaded, err := q.upload(s)
 		if err != nil && sheaf.ClassOf(err) == sheaf.Unavailable { // the others would each wait as long for the service
 			q.giveUp(err)
 		}
-		done(err)
+		done(uploaded, err)
 		if err == nil {
 			s.Remove()
 		}
@@ -67,19 +69,22 @@ func (q *Queue) count(tasks int, bytes int64) {
 	q.shorter.Broadcast()
 }
 
-func (q *Queue) upload(s outdir.Sealed) error {
+func (q *Queue) upload(s outdir.Sealed) (uploaded []string, err error) {
+	uploaded = make([]string, len(s.Files))
 	group := q.limiter.NewGroup(q.ctx)
-	for _, f := range s.Files {
+	for i, f := range s.Files {
 		open := func() (io.ReadCloser, error) { return os.Open(filepath.Join(s.Root, filepath.FromSlash(f.Name))) }
-		group.Go(f.Size, func(ctx context.Context) error {
-			etag, err := q.bucket.prefix.Put(ctx, bucket.Object{Name: f.Name, Size: f.Size, Open: open})
+		group.Go(f.Size, func() error {
+			etag, err := q.bucket.prefix.Put(context.WithoutCancel(q.ctx), bucket.Object{Name: f.Name, Size: f.Size, Open: open})
 			if err == nil {
 				q.bucket.note(f.Name, etag, f.Size)
+				uploaded[i] = f.Name
 			}
 			return err
 		})
 	}
-	return group.Wait()
+	err = group.Wait()
+	return slices.DeleteFunc(uploaded, func(name string) bool { return name == "" }), err
 }
 
 // IsFull reports whether no further task should be added.
