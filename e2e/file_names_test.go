@@ -21,6 +21,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -110,8 +111,8 @@ func TestArbitraryFileNames(t *testing.T) {
 	site, ca := startFlakyWebServer(t, web)
 	header := filepath.Join(t.TempDir(), "header")
 	write(t, header, "Authorization: Bearer t0ken\n")
-	service := startS3Gateway(t, "data")
-	client := service.client(t)
+	service := s3test.Start(t, "data")
+	client := service.Client(t)
 	pack := filepath.Join(data, "tree.car")
 	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, fmt.Sprintf(`  file_root %q {
   }
@@ -122,7 +123,7 @@ func TestArbitraryFileNames(t *testing.T) {
     private     = true
     ca_file     = %q
     header_file = %q
-  }`, data, startIPFSGateway(t, pack), ca, header)+s3Block(t, service.url.String()))
+  }`, data, startIPFSGateway(t, pack), ca, header)+s3test.ClientBlock(t, service.URL.String()))
 
 	anyName := func(string) bool { return true }
 	isUTF8 := utf8.ValidString

@@ -6,13 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -22,67 +17,13 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 )
-
-const (
-	s3Key    = "key"
-	s3Secret = "secretsecret"
-)
-
-// s3Gateway is an S3 service in its own process that stores objects as files.
-type s3Gateway struct {
-	dir string // contains a directory for each bucket
-	url *url.URL
-}
-
-// startS3Gateway starts a service with these buckets. It stops when the test ends.
-func startS3Gateway(t *testing.T, buckets ...string) *s3Gateway {
-	t.Helper()
-	return startS3GatewayWith(t, nil, buckets...)
-}
-
-// startS3GatewayWith is startS3Gateway with options for the storage.
-func startS3GatewayWith(t *testing.T, options []string, buckets ...string) *s3Gateway {
-	t.Helper()
-	address := fmt.Sprint("127.0.0.1:", harness.FreePort(t))
-	g := &s3Gateway{dir: t.TempDir(), url: &url.URL{Scheme: "http", Host: address}}
-	for _, b := range buckets {
-		if err := os.Mkdir(filepath.Join(g.dir, b), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	cmd := exec.Command(harness.Tool(t, "versitygw"), append(append([]string{"--quiet", "--port", address, "posix"}, options...), g.dir)...)
-	cmd.Env = append(os.Environ(), "ROOT_ACCESS_KEY="+s3Key, "ROOT_SECRET_KEY="+s3Secret)
-	harness.StartDaemon(t, cmd)
-	harness.WaitFor(t, "the S3 service listens", func() bool {
-		c, err := net.Dial("tcp", address)
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
-	})
-	return g
-}
-
-// proxy starts a proxy for the service. It forwards a request unless intercept has handled it and returned true.
-func (g *s3Gateway) proxy(t *testing.T, intercept func(http.ResponseWriter, *http.Request) bool) string {
-	t.Helper()
-	proxy := httputil.NewSingleHostReverseProxy(g.url)
-	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !intercept(w, r) {
-			proxy.ServeHTTP(w, r)
-		}
-	}))
-	t.Cleanup(s.Close)
-	return s.URL
-}
 
 // failEveryTenth fails every tenth request.
 func failEveryTenth() func(http.ResponseWriter, *http.Request) bool {
@@ -96,21 +37,10 @@ func failEveryTenth() func(http.ResponseWriter, *http.Request) bool {
 	}
 }
 
-// client returns a client that bypasses any proxy.
-func (g *s3Gateway) client(t *testing.T) *minio.Client {
+// fillBucket writes n objects of a few bytes below in/ to a bucket, and returns their digests by path.
+func fillBucket(t *testing.T, g *s3test.Service, bucket string, n int) map[string]string {
 	t.Helper()
-	c, err := minio.New(g.url.Host,
-		&minio.Options{Creds: credentials.NewStaticV4(s3Key, s3Secret, ""), Region: "us-east-1", BucketLookup: minio.BucketLookupPath})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
-
-// fill writes n objects of a few bytes below in/ to a bucket, and returns their digests by path.
-func (g *s3Gateway) fill(t *testing.T, bucket string, n int) map[string]string {
-	t.Helper()
-	c := g.client(t)
+	c := g.Client(t)
 	want := map[string]string{}
 	puts, ctx := errgroup.WithContext(t.Context())
 	puts.SetLimit(16)
@@ -127,18 +57,6 @@ func (g *s3Gateway) fill(t *testing.T, bucket string, n int) map[string]string {
 		t.Fatal(err)
 	}
 	return want
-}
-
-// incompleteUploads returns the keys of a bucket's incomplete multipart uploads.
-func (g *s3Gateway) incompleteUploads(t *testing.T, bucket string) (keys []string) {
-	t.Helper()
-	for u := range g.client(t).ListIncompleteUploads(t.Context(), bucket, "", true) {
-		if u.Err != nil {
-			t.Fatal(u.Err)
-		}
-		keys = append(keys, u.Key)
-	}
-	return keys
 }
 
 // copyJob returns a job that copies the objects of the bucket data to a path in the bucket results.
@@ -184,21 +102,6 @@ func objectCount(t *testing.T, n int) int {
 func sha256Hex(content string) string {
 	sum := sha256.Sum256([]byte(content))
 	return hex.EncodeToString(sum[:])
-}
-
-// s3Block returns the part of a client's configuration that gives access to the service.
-func s3Block(t *testing.T, endpoint string) string {
-	secret := filepath.Join(t.TempDir(), "secret")
-	write(t, secret, s3Secret)
-	return fmt.Sprintf(`
-  s3 "*" {
-    endpoint        = %q
-    region          = "us-east-1"
-    path_style      = true
-    access_key      = %q
-    secret_key_file = %q
-    writable        = true
-  }`, endpoint, s3Key, secret)
 }
 
 // checkPublished compares the files in a directory with the expected digests of one output's files. It must contain
@@ -274,9 +177,9 @@ func TestPublishToBucket(t *testing.T) {
 			[2]string{"wasm", `module = "` + buildWasm(t, "./testdata/copier") + `"`},
 			[2]string{"containerd", `image = "docker-archive:` + containerdtest.DockerArchive(t, image) + `"`})
 	}
-	g := startS3Gateway(t, "data", "results")
-	want := g.fill(t, "data", n)
-	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, s3Block(t, g.proxy(t, failEveryTenth())))
+	g := s3test.Start(t, "data", "results")
+	want := fillBucket(t, g, "data", n)
+	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, s3test.ClientBlock(t, g.Proxy(t, failEveryTenth())))
 	for _, c := range configs {
 		start := time.Now()
 		a.MustRun("job", "run", "-id", "copy-"+c[0], jobspec(t, copyJob(c[0], c[1], 100, c[0]+"/")))
@@ -284,8 +187,8 @@ func TestPublishToBucket(t *testing.T) {
 		if got, want := a.Status("copy-"+c[0]).Published, "s3://results/"+c[0]+"/copy-"+c[0]+"/manifest.json"; got != want {
 			t.Errorf("%s: got %q, want %q", c[0], got, want)
 		}
-		checkPublished(t, filepath.Join(g.dir, "results", c[0]), "copy-"+c[0], want)
-		if remaining := g.incompleteUploads(t, "results"); len(remaining) > 0 {
+		checkPublished(t, filepath.Join(g.Dir, "results", c[0]), "copy-"+c[0], want)
+		if remaining := g.IncompleteUploads(t, "results"); len(remaining) > 0 {
 			t.Errorf("got incomplete uploads %q, want none", remaining)
 		}
 	}
@@ -304,11 +207,11 @@ func TestPublisherIsKilled(t *testing.T) {
 	n := objectCount(t, 400)
 	// The publisher is killed after this many puts. While the first file waits, at most publish.ahead others follow it.
 	killAfterPuts := int64(min(n/8, 200))
-	g := startS3Gateway(t, "data", "results")
-	want := g.fill(t, "data", n)
+	g := s3test.Start(t, "data", "results")
+	want := fillBucket(t, g, "data", n)
 	large := strings.Repeat("0123456789abcde\n", 33<<20/16) // uploaded in three parts, and the first to be published
 	want["00/large.txt"] = sha256Hex(large)
-	if _, err := g.client(t).PutObject(t.Context(), "data", "in/00/large.txt", strings.NewReader(large), int64(len(large)),
+	if _, err := g.Client(t).PutObject(t.Context(), "data", "in/00/large.txt", strings.NewReader(large), int64(len(large)),
 		minio.PutObjectOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -332,7 +235,7 @@ func TestPublisherIsKilled(t *testing.T) {
 			reached <- name
 		}()
 		fails := failEveryTenth()
-		endpoint := g.proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
+		endpoint := g.Proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
 			select {
 			case <-gone:
 				return fails(w, r)
@@ -354,7 +257,7 @@ func TestPublisherIsKilled(t *testing.T) {
 			return true
 		})
 		t.Cleanup(release) // before the proxy closes
-		clients[name] = startClient(t, server, name, execOnly, s3Block(t, endpoint))
+		clients[name] = startClient(t, server, name, execOnly, s3test.ClientBlock(t, endpoint))
 	}
 	c := server.API
 	harness.WaitFor(t, "both clients are ready", func() bool {
@@ -370,24 +273,24 @@ func TestPublisherIsKilled(t *testing.T) {
 	case <-time.After(harness.CommandTimeout()):
 		t.Fatalf("nothing is being published: %s", server.Run("job", "explain", "killed").Stdout)
 	}
-	found := strings.Join(listFiles(t, filepath.Join(g.dir, "results", "killed")), "\n")
+	found := strings.Join(listFiles(t, filepath.Join(g.Dir, "results", "killed")), "\n")
 	if strings.Contains(found, "manifest.json") || !strings.Contains(found, "/outputs/out/") {
 		t.Errorf("got\n%s\nwant some outputs and no manifest", found)
 	}
-	if half := g.incompleteUploads(t, "results"); len(half) != 1 {
+	if half := g.IncompleteUploads(t, "results"); len(half) != 1 {
 		t.Errorf("got incomplete uploads %q, want one", half)
 	}
 	clients[publisher].Kill()
 	release()
 	server.MustRun("job", "wait", "killed")
 	t.Logf("%d objects copied and published, the publisher killed in between, in %s", n+1, time.Since(start).Round(100*time.Millisecond))
-	if remaining := g.incompleteUploads(t, "results"); len(remaining) > 0 {
+	if remaining := g.IncompleteUploads(t, "results"); len(remaining) > 0 {
 		t.Errorf("got incomplete uploads %q, want none", remaining)
 	}
-	if err := os.RemoveAll(filepath.Join(g.dir, "results", ".sgwtmp")); err != nil { // the service's temporary files
+	if err := os.RemoveAll(filepath.Join(g.Dir, "results", ".sgwtmp")); err != nil { // the service's temporary files
 		t.Fatal(err)
 	}
-	checkPublished(t, filepath.Join(g.dir, "results"), "killed", want)
+	checkPublished(t, filepath.Join(g.Dir, "results"), "killed", want)
 }
 
 // TestPublishToDirectory: cancelled and failed runs publish nothing, and deleting a run keeps its publication.

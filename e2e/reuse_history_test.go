@@ -20,6 +20,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 )
 
 var historySeed = flag.Uint64("history-seed", 1, "seed of TestReuseEqualsRerun")
@@ -33,8 +34,8 @@ func TestReuseEqualsRerun(t *testing.T) {
 	root := t.TempDir()
 	write(t, filepath.Join(root, "ca.pem"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})))
 	const sources = "file_root %q {}\nhttps \"127.0.0.1\" {\nprivate = true\nca_file = %q\n}"
-	s3 := startS3Gateway(t, historyBucket)
-	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, s3Block(t, s3.url.String()),
+	s3 := s3test.Start(t, historyBucket)
+	a := startCombined(t, `drivers = ["exec", "wasm", "containerd"]`, s3test.ClientBlock(t, s3.URL.String()),
 		fmt.Sprintf(sources, root, filepath.Join(root, "ca.pem")))
 	for n, c := range []struct {
 		name, split string
@@ -58,7 +59,7 @@ func TestReuseEqualsRerun(t *testing.T) {
 			own := *a
 			own.T = t
 			h := newHistory(&own, c.name, filepath.Join(root, c.name), c.split)
-			h.web, h.url, h.s3 = web, s.URL, s3.client(t)
+			h.web, h.url, h.s3 = web, s.URL, s3.Client(t)
 			if strings.HasPrefix(c.name, "broadcast") {
 				h.put("items/a.sh", "a")
 				h.put("items/b.sh", "b")

@@ -17,6 +17,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 )
 
 // tableFields are fields of a table that are hard to cut: some have newlines, or look like the end of a record.
@@ -75,9 +76,9 @@ func TestHugeTable(t *testing.T) {
 		}
 		piece, suffixes = "64MiB", []string{"", ".gz", ".zst"}
 	}
-	g := startS3Gateway(t, "data")
+	g := s3test.Start(t, "data")
 	var requested atomic.Int64 // bytes of objects
-	service := g.proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
+	service := g.Proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
 		var from, to int64
 		if n, _ := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-%d", &from, &to); n == 2 && r.Method == http.MethodGet {
 			requested.Add(to - from + 1)
@@ -85,8 +86,8 @@ func TestHugeTable(t *testing.T) {
 		return false
 	})
 	secret := filepath.Join(t.TempDir(), "secret")
-	write(t, secret, s3Secret+"\n")
-	dir := filepath.Join(g.dir, "data")
+	write(t, secret, s3test.Secret+"\n")
+	dir := filepath.Join(g.Dir, "data")
 	a := startCombined(t, execOnly, fmt.Sprintf(`  file_root %q {
   }
   s3 "data" {
@@ -95,7 +96,7 @@ func TestHugeTable(t *testing.T) {
     path_style      = true
     access_key      = %q
     secret_key_file = %q
-  }`, dir, service, s3Key, secret))
+  }`, dir, service, s3test.Key, secret))
 	for _, suffix := range suffixes {
 		inputDir, out := io.Pipe()
 		var rows, sum int64
@@ -104,7 +105,7 @@ func TestHugeTable(t *testing.T) {
 			rows, sum, err = writeTable(out, suffix, size<<20)
 			out.CloseWithError(err)
 		}()
-		object, err := g.client(t).PutObject(t.Context(), "data", "table.csv"+suffix, inputDir, -1,
+		object, err := g.Client(t).PutObject(t.Context(), "data", "table.csv"+suffix, inputDir, -1,
 			minio.PutObjectOptions{PartSize: 16 << 20})
 		if err != nil {
 			t.Fatal(err)

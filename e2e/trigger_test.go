@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -47,10 +48,10 @@ func TestChainOfTriggers(t *testing.T) {
 	const objects = 8
 	perFile := "\n  split {\n    glob = \"/*.txt\"\n  }"
 	names := []string{"thumbs", "index", "report"}
-	g := startS3Gateway(t, "photos")
+	g := s3test.Start(t, "photos")
 	put := func(name, content string) {
 		t.Helper()
-		if _, err := g.client(t).PutObject(t.Context(), "photos", name, strings.NewReader(content), int64(len(content)),
+		if _, err := g.Client(t).PutObject(t.Context(), "photos", name, strings.NewReader(content), int64(len(content)),
 			minio.PutObjectOptions{}); err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +59,7 @@ func TestChainOfTriggers(t *testing.T) {
 	for i := range objects {
 		put(fmt.Sprintf("%d.txt", i), fmt.Sprintf("photo %d\n", i))
 	}
-	a := startCombined(t, execOnly, s3Block(t, g.url.String()))
+	a := startCombined(t, execOnly, s3test.ClientBlock(t, g.URL.String()))
 	// The last jobs come first: they wait for results.
 	a.MustRun("job", "run", jobspec(t, triggeredJob("report", "job://index/out", "")))
 	a.MustRun("job", "run", jobspec(t, triggeredJob("index", "job://thumbs/out", perFile)))

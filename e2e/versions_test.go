@@ -9,23 +9,25 @@ import (
 	"testing"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/sheaf-run/agent/e2e/s3test"
 )
 
 // TestVersionsOfObjects: in a versioned bucket, objects that are overwritten or deleted between the split and the tasks
 // are read as they were listed. A job may also name a version of an object.
 func TestVersionsOfObjects(t *testing.T) {
-	g := startS3GatewayWith(t, []string{"--versioning-dir", t.TempDir()}, "data", "results")
-	c := g.client(t)
+	g := s3test.StartWith(t, []string{"posix", "--versioning-dir", t.TempDir()}, "data", "results")
+	c := g.Client(t)
 	if err := c.EnableVersioning(t.Context(), "data"); err != nil {
 		t.Fatal(err)
 	}
 	const n = 30
-	want := g.fill(t, "data", n)
+	want := fillBucket(t, g, "data", n)
 	changed := make(chan struct{})
 	release := sync.OnceFunc(func() { close(changed) })
 	reading := make(chan struct{}) // closed when the first object is requested
 	read := sync.OnceFunc(func() { close(reading) })
-	endpoint := g.proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
+	endpoint := g.Proxy(t, func(_ http.ResponseWriter, r *http.Request) bool {
 		if strings.HasPrefix(r.URL.Path, "/data/in/") {
 			read()
 			<-changed
@@ -33,7 +35,7 @@ func TestVersionsOfObjects(t *testing.T) {
 		return false
 	})
 	t.Cleanup(release) // before the proxy closes
-	a := startCombined(t, execOnly, s3Block(t, endpoint))
+	a := startCombined(t, execOnly, s3test.ClientBlock(t, endpoint))
 	copier := `command = "` + buildProgram(t, "./testdata/copier") + `"`
 	a.MustRun("job", "run", "-detach", "-id", "listed", jobspec(t, copyJob("exec", copier, 7, "")))
 	<-reading
@@ -52,7 +54,7 @@ func TestVersionsOfObjects(t *testing.T) {
 	}
 	release()
 	a.MustRun("job", "wait", "listed")
-	checkPublished(t, filepath.Join(g.dir, "results"), "listed", want)
+	checkPublished(t, filepath.Join(g.Dir, "results"), "listed", want)
 
 	for i, kind := range []string{"replaced", "deleted"} {
 		name := fmt.Sprintf("object-%05d.txt", i)
@@ -69,6 +71,6 @@ func TestVersionsOfObjects(t *testing.T) {
 		spec := strings.NewReplacer("s3://data/in/", "s3://data/in/000/"+name+"?versionId="+version, "/*/*.txt",
 			"/*.txt").Replace(copyJob("exec", copier, 1, kind))
 		a.MustRun("job", "run", "-id", kind, jobspec(t, spec))
-		checkPublished(t, filepath.Join(g.dir, "results", kind), kind, map[string]string{name: want["000/"+name]})
+		checkPublished(t, filepath.Join(g.Dir, "results", kind), kind, map[string]string{name: want["000/"+name]})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/e2e/slurmtest"
 )
 
@@ -44,6 +45,8 @@ var slurmScenarios = []struct {
 		seq 2 | env a.b=x agent run -on slurm -q -nodes 2 -env SECRET -o out -- ./task {} {out}; stat -c %a out/1; cat out/*
 		echo in | fails '' slurm -- 'cat; grep -rls "$SECRET" .sheaf* $HOME $TMPDIR
 			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET; exit 7'; clean`},
+	{name: "buckets", want: s3test.ScenarioOutput + "clean\n",
+		script: "S3_ADDRESS=127.0.0.1:9000 on='-on slurm'; configure() { :; }\n" + s3test.Scenario + "clean"},
 	{name: "request", want: "3 556M 5:00 short\n", script: `
 		slurm -walltime 5m -memory 100MiB -sbatch "-p 'short' -c3" -- 'squeue -h -j $SLURM_JOB_ID -o "%C %m %l %P"'`},
 	// A pipeline requested the default memory of a jobspec, far less than the default of a site.
@@ -126,6 +129,7 @@ END
 func TestRunOnSlurm(t *testing.T) {
 	t.Parallel()
 	slurm := slurmtest.StartIsolated(t, 2, 16)
+	s3test.Install(t)
 	for _, s := range slurmScenarios {
 		if s.long && !harness.Long {
 			continue

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/e2e/sshtest"
 )
 
@@ -183,6 +184,9 @@ END
 		put() { ssh -n h1 "echo $1 > /var/tmp/only-there" > /dev/null; }
 		put old; run; run; agent run -on ssh:h1 -dry-run p.hcl | grep -c 'nothing: 1 partition'
 		put new; run`, "old\nran\nold\n1\nnew\nran\n"},
+	{"buckets", []string{""}, `S3_ADDRESS=10.9.1.1:9000 on='-on ssh:h1'
+		configure() { ssh h1 'mkdir .aws; cat > .aws/config' < $1 &> /dev/null; }
+		` + s3test.Scenario, s3test.ScenarioOutput},
 	{"host cache", []string{""}, `head -c 70M /dev/urandom > ../db
 		cached() { ssh -n h1 'find c/h1 -size +1M -printf "%i\n"' | tail -n +2; }
 		for i in 1 2; do
@@ -218,6 +222,7 @@ END
 }
 
 func TestScenarios(t *testing.T) {
+	s3test.Install(t)
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -1,0 +1,2 @@
+// Package buckets tests `agent run` with items and -o in a real S3 service.
+package buckets
