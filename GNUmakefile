@@ -72,7 +72,7 @@ test: build test-tools ## install what the tests need, then run all of them; use
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
               drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/python e2e/regions \
-              e2e/isolation e2e/remote e2e/ssh e2e/upload
+              e2e/buckets e2e/isolation e2e/remote e2e/ssh e2e/upload
 NEED_TOOLS := data/publish e2e/parallel
 SLOW       := drivers/wasm server server/simtest server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/resume e2e/pipelines
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
@@ -139,8 +139,9 @@ race-test: system-packages ## run the concurrent packages, and a cluster under f
 e2e-single: system-packages ## compare the drivers, with one partition per file, and fetch 70,000 files; takes minutes
 	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs' ./e2e -long
 
-e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them; takes minutes
+e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them, and resume 100 histories of a bucket; takes minutes
 	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 60m -run 'TestOracle' ./e2e/buckets -long
 
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
 	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e -long
@@ -196,9 +197,9 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 bench-peers: ## install the Debian packages that make bench compares with
 	@./e2e/bench/install-peers
 
-bench: build bench-peers ## measure performance against targets, limits and peers; takes up to an hour
+bench: build bench-peers $(TOOLS)/versitygw ## measure performance against targets, limits and peers; takes up to an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,rate,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,rate,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

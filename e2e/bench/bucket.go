@@ -4,11 +4,13 @@ import (
 	"crypto/md5"
 	"encoding/hex"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"sort"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wait"
@@ -16,6 +18,7 @@ import (
 
 const (
 	bucketName    = "bench"
+	copiesName    = "copies"
 	objectsPerDir = 1000 // objects per prefix
 	maxKeys       = 1000 // maximum keys in a page of a listing, as in S3
 )
@@ -26,6 +29,7 @@ type bucket struct {
 	n           int
 	withContent bool          // each object contains its key; otherwise it is empty
 	latency     time.Duration // of each response
+	written     atomic.Int64  // objects of the bucket of copies
 }
 
 func newBucket(n int) *bucket {
@@ -70,6 +74,10 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !delayResponse(r, b.latency) {
 		return
 	}
+	if key, ok := strings.CutPrefix(r.URL.Path, "/"+copiesName+"/"); ok {
+		b.serveCopies(w, r, key)
+		return
+	}
 	key, ok := strings.CutPrefix(r.URL.Path, "/"+bucketName+"/")
 	switch {
 	case !ok || r.Method != http.MethodGet && r.Method != http.MethodHead:
@@ -84,6 +92,23 @@ func (b *bucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		w.Header().Set("ETag", `"`+b.etag(key)+`"`)
 		http.ServeContent(w, r, "", bucketTime, strings.NewReader(b.content(key)))
+	}
+}
+
+// serveCopies serves a second bucket, which takes a copy of each object under the same key. It stores none, and lists all.
+func (b *bucket) serveCopies(w http.ResponseWriter, r *http.Request, key string) {
+	switch r.Method {
+	case http.MethodGet:
+		b.list(w, r)
+	case http.MethodPut:
+		if content, err := io.ReadAll(r.Body); err == nil && string(content) == b.content(key) {
+			b.written.Add(1)
+			w.Header().Set("ETag", `"`+b.etag(key)+`"`)
+		}
+	case http.MethodPost: // the test of writing
+		fmt.Fprint(w, "<InitiateMultipartUploadResult><UploadId>1</UploadId></InitiateMultipartUploadResult>")
+	default:
+		w.WriteHeader(http.StatusNoContent)
 	}
 }
 

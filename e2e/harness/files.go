@@ -27,16 +27,25 @@ func build(out, pkg string, env []string, flags ...string) error {
 	return nil
 }
 
-// Tool returns the path of a program that `make test` installs in bin/tools.
-func Tool(t testing.TB, name string) string {
-	t.Helper()
+// FindTool returns the path of a program that `make test` installs in bin/tools.
+func FindTool(name string) (string, error) {
 	goMod, err := exec.Command("go", "env", "GOMOD").Output()
 	path := filepath.Join(filepath.Dir(strings.TrimSpace(string(goMod))), "bin", "tools", name)
 	if err == nil {
 		_, err = os.Stat(path)
 	}
 	if err != nil {
-		t.Fatalf("%v: run `make test-tools`", err)
+		return "", fmt.Errorf("%w: run `make test-tools`", err)
+	}
+	return path, nil
+}
+
+// Tool is FindTool for a test.
+func Tool(t testing.TB, name string) string {
+	t.Helper()
+	path, err := FindTool(name)
+	if err != nil {
+		t.Fatal(err)
 	}
 	return path
 }
