@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -302,7 +303,7 @@ func (w *Writer) flush(open bool) error {
 func pack(raw []byte) []byte {
 	packed := encoder().EncodeAll(raw, append(make([]byte, 0, len(raw)/2), packedZstd))
 	if len(packed) <= len(raw) {
-		return packed
+		return bytes.Clone(packed) // it is kept, and often fills a small part of its buffer
 	}
 	return append([]byte{packedRaw}, raw...)
 }
