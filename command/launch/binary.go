@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 
@@ -32,7 +33,7 @@ type Binary struct {
 	digest   func() (string, error)
 }
 
-// OpenBinaries opens agents for other architectures, and then this program, if it is one for Linux.
+// OpenBinaries opens the named agents, then this program if it is one for Linux, and then those that lie beside it.
 func OpenBinaries(names []string) (list []*Binary, err error) {
 	for _, name := range names {
 		b, err := openBinary(name)
@@ -41,8 +42,13 @@ func OpenBinaries(names []string) (list []*Binary, err error) {
 		}
 		list = append(list, b)
 	}
-	if b, err := openBinary("/proc/self/exe"); err == nil {
-		list = append(list, b)
+	self, _ := os.Executable() // without it, there are none beside it
+	self, _ = filepath.EvalSymlinks(self)
+	beside := func(name string) string { return filepath.Join(filepath.Dir(self), name) }
+	for _, name := range []string{"/proc/self/exe", beside("agent-linux-amd64"), beside("agent-linux-arm64")} {
+		if b, err := openBinary(name); err == nil && filepath.IsAbs(name) {
+			list = append(list, b)
+		}
 	}
 	return list, nil
 }

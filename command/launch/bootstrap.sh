@@ -22,19 +22,25 @@ receive() {
   return 1
 }
 
-# install DIGEST SIZE sets $agent. If the cache is full or noexec, the copy is temporary.
-install() {
-  cache=${XDG_CACHE_HOME:-$HOME/.cache}/sheaf/agents
-  agent=$cache/$1
+# keep DIGEST SIZE CACHE sets $agent to a file in the directory CACHE.
+keep() {
+  agent=$3/$1
   if [ -x "$agent" ] && has_size "$agent" "$2"; then
     touch -c "$agent" || :
-  elif receive "$cache" "$2"; then
-    mv -f "$agent" "$cache/$1" && agent=$cache/$1 && rmdir "$temporary" && temporary=
-    find "$cache"/* -prune -mtime +30 -exec rm -rf {} + || :
   else
-    for dir in ${TMPDIR:+"$TMPDIR"} /tmp /var/tmp /dev/shm; do receive "$dir" "$2" && return; done
-    return 1
+    receive "$3" "$2" || return
+    mv -f "$agent" "$3/$1" && agent=$3/$1 && rmdir "$temporary" && temporary=
+    find "$3"/* -prune -mtime +30 -exec rm -rf {} + || :
   fi
+}
+
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/sheaf/agents
+
+# install DIGEST SIZE sets $agent. If the cache is full or noexec, the copy is temporary.
+install() {
+  keep "$1" "$2" "$cache" && return
+  for dir in ${TMPDIR:+"$TMPDIR"} /tmp /var/tmp /dev/shm; do receive "$dir" "$2" && return; done
+  return 1
 }
 
 # run AGENT CONFIG ARGUMENT... runs the client on stdin and stdout. The configuration may have credentials.
@@ -52,4 +58,12 @@ start() {
   install "$1" "$2" || { reply no-space; exit 1; }
   shift 2
   run "$agent" "$@"
+}
+
+# serve DIGEST SIZE SPARE ARGUMENT... runs an agent that outlasts the login. SPARE is a second cache, or empty.
+serve() {
+  keep "$1" "$2" "$cache" || { [ -n "$3" ] && keep "$1" "$2" "$3"; } || { reply no-space; exit 1; }
+  shift 3
+  reply start
+  exec "$agent" "$@"
 }

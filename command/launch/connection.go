@@ -63,11 +63,12 @@ type Connector struct {
 
 // Connection is a running client on a host.
 type Connection struct {
-	cmd            *exec.Cmd
-	stdin          io.WriteCloser
-	stdout, stderr *os.File
-	exited         chan struct{}
-	lastBanner     string // the last line on stdout since the last reply
+	cmd             *exec.Cmd
+	stdin           io.WriteCloser
+	stdout, stderr  *os.File
+	exited          chan struct{}
+	mayHavePrompted bool
+	lastBanner      string // the last line on stdout since the last reply
 
 	leave, done chan struct{}
 	err         error // set before done is closed
@@ -98,21 +99,19 @@ func (c *Connector) Connect(ctx context.Context, host, name string, node Node, m
 	return conn, nil
 }
 
-// startClient sends a host its binary, unless it has that already, and starts it.
+// startClient starts the client on a host. This machine needs no copy of the binary.
 func (c *Connector) startClient(conn *Connection, host, name string, node Node, facts hostFacts) error {
-	words, binary, err := c.startCommand(host, facts)
-	if err != nil {
+	config := cmp.Or(node.Config, personalConfig(host, facts.path))
+	args := append([]string{config, "-launch", name, "-server-timeout", silenceTimeout.String()}, node.Args...)
+	if host == LocalHost {
+		path, err := os.Executable()
+		if err == nil {
+			_, err = conn.call(append([]string{"run", path}, args...))
+		}
 		return err
 	}
-	config := cmp.Or(node.Config, personalConfig(host, facts.path))
-	words = append(words, config, "-launch", name, "-server-timeout", silenceTimeout.String())
-	words = append(words, node.Args...)
-	reply, err := conn.request(strings.NewReader(output.ShellJoin(words) + "\n"))
-	for err == nil && reply == "send" && binary != nil {
-		c.OnCopy(host)
-		reply, err = conn.request(binary.content())
-	}
-	if err == nil && reply != "start" {
+	started, err := c.startAgent(conn, host, facts, "start", args)
+	if err == nil && !started {
 		return errors.New(
 			"the agent cannot be stored there: ~/.cache, TMPDIR, /tmp, /var/tmp and /dev/shm are full, read-only or noexec\n" +
 				"free some space, or set TMPDIR in the shell's startup file on the host")
@@ -120,19 +119,22 @@ func (c *Connector) startClient(conn *Connection, host, name string, node Node, 
 	return err
 }
 
-// startCommand returns the function of bootstrap.sh that starts the agent on a host, with its first arguments, and the binary that the
-// host may request. This machine needs none.
-func (c *Connector) startCommand(host string, facts hostFacts) (words []string, binary *Binary, err error) {
-	if host == LocalHost {
-		path, err := os.Executable()
-		return []string{"run", path}, nil, err
-	}
-	binary, err = selectBinary(c.Binaries, facts.system, facts.machine)
+// startAgent calls a function of bootstrap.sh that starts the agent, and sends the binary if the host requests it.
+func (c *Connector) startAgent(conn *Connection, host string, facts hostFacts, function string, args []string) (started bool, err error) {
+	binary, err := selectBinary(c.Binaries, facts.system, facts.machine)
 	if err != nil {
-		return nil, nil, err
+		return false, err
 	}
 	digest, err := binary.digest()
-	return []string{"start", digest, strconv.FormatInt(binary.size, 10)}, binary, err
+	if err != nil {
+		return false, err
+	}
+	reply, err := conn.call(append([]string{function, digest, strconv.FormatInt(binary.size, 10)}, args...))
+	for err == nil && reply == "send" {
+		c.OnCopy(host)
+		reply, err = conn.request(binary.content())
+	}
+	return reply == "start", err
 }
 
 // personalConfig returns the configuration of a client on a machine of the caller, whose disk is full of unrelated files.
@@ -156,7 +158,7 @@ func startConnection(cmd *exec.Cmd) (_ *Connection, err error) {
 	}
 	_ = os.Remove(c.stderr.Name()) // it stays open
 	if err := c.start(); err != nil {
-		_ = c.stderr.Close()
+		c.closeStderr()
 		_ = c.stdout.Close()
 		return nil, err
 	}
@@ -203,6 +205,11 @@ func (c *Connection) during(ctx context.Context, step func() error) error {
 	return err
 }
 
+// call runs a command in the shell, and returns its reply.
+func (c *Connection) call(words []string) (string, error) {
+	return c.request(strings.NewReader(output.ShellJoin(words) + "\n"))
+}
+
 // request writes to the shell, and returns its reply. It reads nothing beyond that.
 func (c *Connection) request(content io.Reader) (string, error) {
 	_, _ = io.Copy(c.stdin, content) // if the other end has exited, its stderr explains more
@@ -230,7 +237,7 @@ func (e *exitError) Error() string { return e.message }
 
 // close ends the input, gives the process some time to exit, and returns its error.
 func (c *Connection) close(timeout time.Duration) error {
-	defer c.stderr.Close()
+	defer c.closeStderr()
 	defer c.stdout.Close()
 	_ = c.stdin.Close() // it may be closed
 	select {
@@ -253,6 +260,13 @@ func (c *Connection) close(timeout time.Duration) error {
 		}
 	}
 	return &exitError{state.ExitCode(), message}
+}
+
+func (c *Connection) closeStderr() {
+	_ = c.stderr.Close()           // only read
+	if runtime.GOOS == "windows" { // it removes no open files
+		_ = os.Remove(c.stderr.Name())
+	}
 }
 
 // Done is closed when the client has exited, or the connection has failed.
@@ -278,5 +292,9 @@ func (p pipe) Write(b []byte) (int, error) { return p.stdin.Write(b) }
 
 // Close ends the input and interrupts Read. The output stays open, so that the other end does not die of SIGPIPE.
 func (p pipe) Close() error {
-	return errors.Join(p.stdin.Close(), p.stdout.SetReadDeadline(time.Now()))
+	err := p.stdout.SetReadDeadline(time.Now())
+	if errors.Is(err, os.ErrNoDeadline) { // as on Windows
+		err = p.stdout.Close()
+	}
+	return errors.Join(p.stdin.Close(), err)
 }

@@ -51,11 +51,15 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	if err := ctx.Err(); err != nil {
 		return nil, hostFacts{}, err
 	}
-	return startShell(ctx, sshCommand(config.options(), nil, destination))
+	conn, facts, err := startShell(ctx, sshCommand(config.options(), nil, destination))
+	if err == nil {
+		conn.mayHavePrompted = true
+	}
+	return conn, facts, err
 }
 
 func canPrompt() bool {
-	tty, err := os.Open("/dev/tty")
+	tty, err := os.Open(Terminal)
 	if err == nil {
 		_ = tty.Close() // not used
 	}
@@ -73,13 +77,9 @@ func sshDestination(host string) []string {
 	return []string{"-p", port, "--", user + name}
 }
 
-// sshCommand returns the command that starts a shell. ssh needs the terminal, but must outlast Ctrl-C. The remote command is a word
-// that every login shell understands.
+// sshCommand returns the command that starts a shell. The remote command is a word that every login shell understands.
 func sshCommand(options, more, destination []string) *exec.Cmd {
-	wrapper := []string{"-c", `trap '' HUP INT TERM; exec ssh "$@"`, "sh"}
-	cmd := exec.Command("sh", slices.Concat(wrapper, options, more, destination, []string{"sh"})...)
-	dieWithParent(cmd)
-	return cmd
+	return shielded("ssh", slices.Concat(options, more, destination, []string{"sh"})...)
 }
 
 // startShell starts a command that runs a shell, and defines the functions of bootstrap.sh in it.
