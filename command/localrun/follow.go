@@ -14,7 +14,7 @@ func RequestStop(path string) error { return os.WriteFile(filepath.Join(path, st
 type Tail struct {
 	Path   string
 	To     io.Writer
-	offset int64
+	Offset int64 // how much was copied
 }
 
 // StderrSize returns how much the command of the record in path has printed to stderr. It is 0 unless the command is detached.
@@ -36,10 +36,10 @@ func (t *Tail) CopyUpTo(end int64) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // only read
-	if _, err := f.Seek(t.offset, io.SeekStart); err != nil {
+	if _, err := f.Seek(t.Offset, io.SeekStart); err != nil {
 		return err
 	}
-	n, err := io.Copy(t.To, io.LimitReader(f, end-t.offset))
-	t.offset += n
+	n, err := io.Copy(t.To, io.LimitReader(f, end-t.Offset))
+	t.Offset += n
 	return err
 }

@@ -39,6 +39,9 @@ func (s Info) mayBeAlive() bool {
 	return !errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 
+// HasExited reports whether the command has run on this machine, and its process is gone.
+func (s Info) HasExited() bool { return s.IsOnThisHost() && !s.mayBeAlive() }
+
 // Confirm watches the records that look silent for some seconds, and takes those whose status changes for running.
 func Confirm(ctx context.Context, records ...*Record) {
 	var watchers sync.WaitGroup
@@ -87,7 +90,7 @@ func (r *Record) awaitChange(ctx context.Context, limit time.Duration, each func
 				r.Status = sheaf.RunRunning
 			}
 			return nil
-		case current.Status == Silent && current.IsOnThisHost() && !current.mayBeAlive():
+		case current.Status == Silent && current.HasExited():
 			r.Status, r.isConfirmed = Silent, true
 			return nil
 		case each != nil:

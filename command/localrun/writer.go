@@ -14,8 +14,12 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// stopPoll is how often a command looks for the file that stops it.
-const stopPoll = 500 * time.Millisecond
+const (
+	// stopPoll is how often a command looks for the file that stops it.
+	stopPoll = 500 * time.Millisecond
+	// progressInterval replaces writeInterval while the counts change.
+	progressInterval = time.Second
+)
 
 // Writer keeps the status of this command up to date. Its methods may be called concurrently, and do nothing on nil. It ignores errors,
 // because a run must not fail for the lack of its status.
@@ -45,13 +49,19 @@ func Start(path string, info Info, interrupt func()) *Writer {
 func (w *Writer) loop(ctx context.Context, interrupt func()) {
 	defer close(w.ended)
 	writtenAt := time.Now()
+	var written sheaf.PartitionCounts
 	for wait.Sleep(ctx, stopPoll) == nil {
 		if _, err := os.Stat(filepath.Join(w.path, stopFile)); err == nil {
 			interrupt()
 		}
-		if time.Since(writtenAt) >= writeInterval {
-			writtenAt = time.Now()
-			w.write()
+		interval := writeInterval
+		w.update(func(info *Info) {
+			if info.Partitions != written {
+				interval = progressInterval
+			}
+		})
+		if time.Since(writtenAt) >= interval {
+			writtenAt, written = time.Now(), w.write().Partitions
 		}
 	}
 }

@@ -44,6 +44,8 @@ type UI struct {
 	Template string // -t
 	Quiet    bool   // -q
 	NoColor  bool
+	// Relayed means that stderr is a file which another command shows on a terminal.
+	Relayed bool
 
 	// Rewriter, if set, adapts the command lines in hints, warnings and errors, so that they work when pasted.
 	Rewriter func(string) string
@@ -99,7 +101,7 @@ func (ui *UI) Warn(warnings ...string) {
 
 // Progressf is like Hintf, but prints only to a terminal.
 func (ui *UI) Progressf(format string, args ...any) {
-	if IsTerminal(ui.Stderr) {
+	if ui.Relayed || IsTerminal(ui.Stderr) {
 		ui.Hintf(format, args...)
 	}
 }

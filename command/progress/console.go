@@ -1,4 +1,4 @@
-package report
+package progress
 
 import (
 	"bytes"
@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -24,34 +23,35 @@ const (
 	eraseLine = "\r\x1b[K"
 )
 
-// stream is stdout or stderr.
-type stream struct {
+// consoleStream is stdout or stderr.
+type consoleStream struct {
 	w        io.Writer
 	terminal bool
 	err      error // of the first write that failed
 	midLine  bool  // the last write did not end its line
 }
 
-// console writes the output of tasks byte for byte, as a shell does, and keeps a progress bar below it on a terminal.
-type console struct {
+// Console writes the output of tasks byte for byte, as a shell does, and keeps a progress bar below it on a terminal.
+type Console struct {
 	ui *output.UI
 
 	counts atomic.Pointer[sheaf.PartitionCounts]
 
 	mu             sync.Mutex // held during writes, which may block
-	stdout, stderr stream
+	stdout, stderr consoleStream
 	barShown       bool
 	tagged         []byte // reused between writes
 }
 
-func newConsole(ui *output.UI) *console {
-	return &console{ui: ui,
-		stdout: stream{w: ui.Stdout, terminal: output.IsTerminal(ui.Stdout)},
-		stderr: stream{w: ui.Stderr, terminal: output.IsTerminal(ui.Stderr)}}
+// NewConsole returns the console of the streams of ui.
+func NewConsole(ui *output.UI) *Console {
+	return &Console{ui: ui,
+		stdout: consoleStream{w: ui.Stdout, terminal: output.IsTerminal(ui.Stdout)},
+		stderr: consoleStream{w: ui.Stderr, terminal: output.IsTerminal(ui.Stderr)}}
 }
 
-// write writes a chunk of a task's output, with the tag before each line. A closed stderr must not stop the run, so only stdout fails.
-func (c *console) write(stderr bool, tag string, data []byte) error {
+// Write writes a chunk of a task's output, with the tag before each line. A closed stderr must not stop the run, so only stdout fails.
+func (c *Console) Write(stderr bool, tag string, data []byte) error {
 	if len(data) == 0 {
 		return nil
 	}
@@ -81,28 +81,29 @@ func (c *console) write(stderr bool, tag string, data []byte) error {
 	return c.stdout.err
 }
 
-// endLines terminates unfinished lines: always on stderr and on terminals, and on any stdout if all is set.
-func (c *console) endLines(all bool) error {
+// EndLines terminates unfinished lines: always on stderr and on terminals, and on any stdout if all is set.
+func (c *Console) EndLines(all bool) error {
 	if c.stderr.midLine {
-		_ = c.write(true, "", []byte("\n")) // only stdout fails
+		_ = c.Write(true, "", []byte("\n")) // only stdout fails
 	}
 	if c.stdout.midLine && (all || c.stdout.terminal) {
-		return c.write(false, "", []byte("\n"))
+		return c.Write(false, "", []byte("\n"))
 	}
 	return nil
 }
 
-func (c *console) setCounts(counts sheaf.PartitionCounts) { c.counts.Store(&counts) }
+// SetCounts sets what the bar shows.
+func (c *Console) SetCounts(counts sheaf.PartitionCounts) { c.counts.Store(&counts) }
 
-// showBar keeps the progress bar up to date until the returned function is called.
-func (c *console) showBar(ctx context.Context) (stop func()) {
+// ShowBar keeps the progress bar up to date until the returned function is called. The run has begun at start.
+func (c *Console) ShowBar(ctx context.Context, start time.Time) (stop func()) {
 	if !c.stderr.terminal || c.ui.Quiet {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for start := time.Now(); wait.Sleep(ctx, barRefresh) == nil; {
+		for wait.Sleep(ctx, barRefresh) == nil {
 			c.drawBar(time.Since(start))
 		}
 		c.mu.Lock()
@@ -115,7 +116,7 @@ func (c *console) showBar(ctx context.Context) (stop func()) {
 	}
 }
 
-func (c *console) drawBar(elapsed time.Duration) {
+func (c *Console) drawBar(elapsed time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stderr.midLine || c.stdout.midLine && c.stdout.terminal {
@@ -123,14 +124,14 @@ func (c *console) drawBar(elapsed time.Duration) {
 	}
 	counts := *c.counts.Load()
 	counts.Total = max(counts.Total, counts.Succeeded+counts.Failed) // it is unknown for a staged list
-	width := progress.TerminalWidth(c.stderr.w) - 1
+	width := TerminalWidth(c.stderr.w) - 1
 	text := output.Truncate(barText(counts, elapsed), width)
-	bar := progress.Bar(c.ui, c.stderr.w, counts, min(barColumns, max(width-len(text), 0)))
+	bar := Bar(c.ui, c.stderr.w, counts, min(barColumns, max(width-len(text), 0)))
 	fmt.Fprint(c.stderr.w, eraseLine, bar, text)
 	c.barShown = true
 }
 
-func (c *console) eraseBar() {
+func (c *Console) eraseBar() {
 	if c.barShown {
 		fmt.Fprint(c.stderr.w, eraseLine)
 		c.barShown = false

@@ -19,16 +19,16 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 )
 
-// recordVariable gives the new process the directory of its record, which has its stdout and stderr.
-const recordVariable = "SHEAF_DETACHED"
+// RecordVariable gives the new process the directory of its record.
+const RecordVariable = "SHEAF_DETACHED"
 
 // submitPoll is how often the first process looks for the submission.
 const submitPoll = 20 * time.Millisecond
 
 // TakeRecord returns the directory of this process's record if [Start] has started it, and otherwise "". Tasks do not inherit the answer.
 func TakeRecord() string {
-	path := os.Getenv(recordVariable)
-	_ = os.Unsetenv(recordVariable) // the name is valid
+	path := os.Getenv(RecordVariable)
+	_ = os.Unsetenv(RecordVariable) // the name is valid
 	return path
 }
 
@@ -93,9 +93,9 @@ func spawn(args []string, path string, stdin io.Reader) (*exec.Cmd, error) {
 	}
 	defer func() { _ = stderr.Close() }()
 	cmd := exec.Command(self, args...)
-	cmd.Env = append(os.Environ(), recordVariable+"="+path)
+	cmd.Env = append(os.Environ(), RecordVariable+"="+path)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stderr
-	cmd.SysProcAttr = newSession()
+	cmd.SysProcAttr = NewSession()
 	return cmd, cmd.Start()
 }
 

@@ -4,4 +4,5 @@ package detach
 
 import "syscall"
 
-func newSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+// NewSession returns the attributes of a process that outlives its terminal.
+func NewSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-func newSession() *syscall.SysProcAttr {
+// NewSession returns the attributes of a process that outlives its terminal.
+func NewSession() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.DETACHED_PROCESS}
 }

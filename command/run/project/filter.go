@@ -25,7 +25,7 @@ func NewFilter(dir string) (*Filter, error) {
 // Ignores reports whether .sheafignore lists a path, or whether it is a directory of version control, an environment or a cache.
 func (f *Filter) Ignores(p string, isDir bool) bool {
 	name := filepath.Join(f.dir, filepath.FromSlash(p))
-	return f.rules.forbids(name, isDir) || (isDir && isToolDir(name))
+	return f.rules.forbids(name, isDir) || (isDir && IsToolDir(name))
 }
 
 // IsSecret reports whether a path, or the target of its link, has variables or private keys.

@@ -74,7 +74,7 @@ func (w *walker) isExcluded(p string) bool {
 
 func (w *walker) hasExcludedAncestor(p string) bool {
 	for dir := path.Dir(p); dir != w.root && !IsAncestor(dir); dir = path.Dir(dir) {
-		if w.isExcluded(dir) || isToolDir(w.tree.Local(dir)) {
+		if w.isExcluded(dir) || IsToolDir(w.tree.Local(dir)) {
 			return true
 		}
 	}
@@ -118,7 +118,7 @@ func (w *walker) noteIgnored(p string, info fs.FileInfo) {
 	}
 	switch name := w.tree.Local(p); {
 	case info.IsDir():
-		if !isToolDir(name) && !isSecret(name, info) {
+		if !IsToolDir(name) && !isSecret(name, info) {
 			w.ignoredDirs = append(w.ignoredDirs, p)
 		}
 	case w.tree.History.hasPath(p), w.tree.History.wasRenamed(p, info):

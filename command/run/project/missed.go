@@ -42,7 +42,7 @@ func (m *Missed) addUnlisted(p string, l deps.Listing, failed bool) {
 	case m.tree.SendsToAll(p):
 	case m.tree.omitted[p] && m.tree.isDir(p) && !m.tree.Sends(p): // such as -o
 	case !l.Python:
-		if !isToolDir(m.tree.Local(p)) {
+		if !IsToolDir(m.tree.Local(p)) {
 			m.add(p)
 		}
 	case m.tree.omitted[p]:

@@ -1,9 +1,6 @@
 package project
 
 import (
-	"bytes"
-	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,10 +12,11 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-const ownIgnoreFile = ".sheafignore"
+// OwnIgnoreFile lists the paths that never travel.
+const OwnIgnoreFile = ".sheafignore"
 
 var (
-	ignoreFiles = []string{".gitignore", ownIgnoreFile} // the later one overrides
+	ignoreFiles = []string{".gitignore", OwnIgnoreFile} // the later one overrides
 	toolDirs    = []string{".git", ".hg", ".svn", ".bzr", ".jj", "node_modules", ".cache"}
 )
 
@@ -26,7 +24,7 @@ var (
 type rules struct {
 	matchers map[string]*gitignore.Matcher // of top, and of each repository below it
 	own      *gitignore.Matcher            // only .sheafignore
-	ownFiles []patterns                    // the files that own has
+	ownFiles []IgnoreFile                  // the files that own has
 	top      string                        // the patterns are relative to it
 	limited  bool
 }
@@ -68,18 +66,17 @@ func (r *rules) load(dir string) error {
 		r.addRepository(dir)
 	}
 	for _, name := range ignoreFiles {
-		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || !info.Mode().IsRegular() {
+		data, err := readIgnoreFile(filepath.Join(dir, name))
+		if err != nil {
+			return err
+		}
+		if data == nil {
 			continue
 		}
-		data, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
-			return fmt.Errorf("read %s: %w", name, errors.Unwrap(err))
-		}
-		data = bytes.TrimPrefix(data, []byte("\uFEFF"))
 		r.matcher(dir).AddPatterns(data, r.relative(dir))
-		if name == ownIgnoreFile {
+		if name == OwnIgnoreFile {
 			r.own.AddPatterns(data, r.relative(dir))
-			r.ownFiles = append(r.ownFiles, patterns{data, r.relative(dir)})
+			r.ownFiles = append(r.ownFiles, IgnoreFile{data, r.relative(dir)})
 		}
 	}
 	return nil
@@ -89,7 +86,7 @@ func (r *rules) excludes(name string, info fs.FileInfo) bool {
 	if info.Name() == ".git" || sheaf.IsCache(info.Name()) {
 		return true
 	}
-	return r.matches(name, info.IsDir()) || (info.IsDir() && isToolDir(name))
+	return r.matches(name, info.IsDir()) || (info.IsDir() && IsToolDir(name))
 }
 
 // forbids reports whether .sheafignore excludes a file or one of its directories. Unlike .gitignore, it has no exceptions.
@@ -104,21 +101,17 @@ func (r *rules) forbids(name string, isDir bool) bool {
 	return false
 }
 
-// isToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
-func isToolDir(dir string) bool {
-	name := filepath.Base(dir)
-	return slices.Contains(toolDirs, name) || sheaf.IsCache(name) || IsEnvironment(dir) || hasMarker(dir, "CACHEDIR.TAG")
+// IsToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
+func IsToolDir(dir string) bool {
+	return HasToolName(filepath.Base(dir)) || IsEnvironment(dir) || hasMarker(dir, "CACHEDIR.TAG")
 }
+
+// HasToolName is [IsToolDir] by the name alone.
+func HasToolName(name string) bool { return slices.Contains(toolDirs, name) || sheaf.IsCache(name) }
 
 func hasMarker(dir, marker string) bool {
 	_, err := os.Lstat(filepath.Join(dir, marker))
 	return err == nil
-}
-
-// patterns is the content of an ignore file in a directory, which is relative to the top of the rules.
-type patterns struct {
-	data []byte
-	dir  string
 }
 
 // addRepository starts the patterns of a repository. As in Git, no .gitignore of an outer one applies in it. A .sheafignore does.
@@ -128,7 +121,7 @@ func (r *rules) addRepository(dir string) {
 		m.AddPatterns(data, r.relative(dir))
 	}
 	for _, p := range r.ownFiles {
-		m.AddPatterns(p.data, p.dir)
+		m.AddPatterns(p.Data, p.Dir)
 	}
 	r.matchers[dir] = m
 }

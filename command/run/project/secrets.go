@@ -22,11 +22,17 @@ var (
 
 // isSecret reports whether a file or directory has variables or private keys.
 func isSecret(name string, info fs.FileInfo) bool {
-	base := filepath.Base(name)
-	if secretName.MatchString(base) && !sampleName.MatchString(base) {
-		return true
-	}
-	if !info.Mode().IsRegular() || info.Size() > maxKeyBytes || !slices.Contains(keyExts, strings.ToLower(filepath.Ext(base))) {
+	return HasSecretName(filepath.Base(name)) || info.Mode().IsRegular() && IsPrivateKey(name, info.Size())
+}
+
+// HasSecretName reports whether files and directories with this name have variables or keys.
+func HasSecretName(name string) bool {
+	return secretName.MatchString(name) && !sampleName.MatchString(name)
+}
+
+// IsPrivateKey reports whether a regular file of this size has a private key.
+func IsPrivateKey(name string, size int64) bool {
+	if size > maxKeyBytes || !slices.Contains(keyExts, strings.ToLower(filepath.Ext(name))) {
 		return false
 	}
 	data, _ := os.ReadFile(name) // the upload reports errors
@@ -48,5 +54,5 @@ func (d Dir) leadsToSecret(p string) bool {
 func (d Dir) StaysBehind(dir string) bool {
 	name := d.Local(dir)
 	info, err := os.Stat(name)
-	return err == nil && (isToolDir(name) || isSecret(name, info))
+	return err == nil && (IsToolDir(name) || isSecret(name, info))
 }

@@ -42,7 +42,7 @@ func (b *Builder) find(word, glob string) (paths []string, err error) {
 		case b.tree.inEnvironment(p):
 			b.environments.Add(p)
 		case b.tree.leadsToSecret(p):
-		case !info.IsDir() || !isToolDir(b.tree.Local(p)):
+		case !info.IsDir() || !IsToolDir(b.tree.Local(p)):
 			paths = append(paths, p)
 		}
 	}

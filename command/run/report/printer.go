@@ -9,8 +9,10 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/internal/errorline"
@@ -28,7 +30,7 @@ const (
 // Err and SetCounts may be called concurrently with its other methods.
 type Printer struct {
 	work    *workload.Work
-	console *console
+	console *progress.Console
 	earlier *uptodate.Progress // nil unless it has items to replay
 
 	stdoutErr atomic.Pointer[error]
@@ -41,11 +43,11 @@ type Printer struct {
 	stdoutBegun bool
 }
 
-// NewPrinter returns the printer of planned work. progress may be nil.
-func NewPrinter(ui *output.UI, w *workload.Work, progress *uptodate.Progress) *Printer {
-	p := &Printer{work: w, console: newConsole(ui)}
+// NewPrinter returns the printer of planned work. earlier may be nil.
+func NewPrinter(ui *output.UI, w *workload.Work, earlier *uptodate.Progress) *Printer {
+	p := &Printer{work: w, console: progress.NewConsole(ui)}
 	if w.Request.Resume.SkipsItems() {
-		p.earlier = progress
+		p.earlier = earlier
 	}
 	return p
 }
@@ -70,11 +72,11 @@ func (p *Printer) ShowProgress(ctx context.Context, counts sheaf.PartitionCounts
 		return func() {}
 	}
 	p.SetCounts(counts)
-	return p.console.showBar(ctx)
+	return p.console.ShowBar(ctx, time.Now())
 }
 
 // SetCounts updates the progress bar.
-func (p *Printer) SetCounts(counts sheaf.PartitionCounts) { p.console.setCounts(counts) }
+func (p *Printer) SetCounts(counts sheaf.PartitionCounts) { p.console.SetCounts(counts) }
 
 // Write prints a chunk of a partition's output.
 func (p *Printer) Write(partition int, stderr bool, data []byte) {
@@ -91,7 +93,7 @@ func (p *Printer) Write(partition int, stderr bool, data []byte) {
 	if p.work.Request.Output.Tag && p.tag == "" && !p.work.Once() {
 		p.tag = output.Escape(p.work.Label(partition)) + "\t"
 	}
-	p.noteErr(p.console.write(stderr, p.tag, data))
+	p.noteErr(p.console.Write(stderr, p.tag, data))
 }
 
 // HasBegunStdout reports whether some stdout of a partition is printed, and its end is not.
@@ -118,7 +120,7 @@ func (p *Printer) begin(partition int) {
 // Flush ends the output of the current partition.
 func (p *Printer) Flush() {
 	if !p.work.Once() {
-		p.noteErr(p.console.endLines(p.work.Request.Output.Tag))
+		p.noteErr(p.console.EndLines(p.work.Request.Output.Tag))
 	}
 	p.tag, p.stdoutBegun = "", false
 	p.stderrTail = p.stderrTail[:0]
@@ -150,7 +152,7 @@ func (p *Printer) replay(first, count int, stdout io.Reader) error {
 	}
 	for {
 		n, readErr := stdout.Read(p.buffer)
-		if err := p.console.write(false, tag, p.buffer[:n]); err != nil {
+		if err := p.console.Write(false, tag, p.buffer[:n]); err != nil {
 			return err
 		}
 		if errors.Is(readErr, io.EOF) {
@@ -160,5 +162,5 @@ func (p *Printer) replay(first, count int, stdout io.Reader) error {
 			return readErr
 		}
 	}
-	return p.console.endLines(tagged)
+	return p.console.EndLines(tagged)
 }

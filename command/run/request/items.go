@@ -66,15 +66,25 @@ func (f *Items) AreRequired() bool {
 	return f.BatchSize > 0 || f.MaxBytes > 0 || f.GroupBy != "" || f.Table.Null
 }
 
-// slashGlobs replaces the separator of Windows in globs. Where a glob has slashes or escapes a closing bracket, a backslash is an escape
-// there too.
+// slashGlobs applies [SlashPath] to globs.
 func slashGlobs(lists ...[]string) {
 	for _, list := range lists {
 		for i, arg := range list {
-			hasEscapes := strings.Contains(arg, "/") || strings.Contains(arg, `\]`) || strings.Contains(arg, `\}`)
-			if strings.ContainsAny(arg, "*?[{") && !hasEscapes {
-				list[i] = filepath.ToSlash(arg)
+			if isGlob(arg) {
+				list[i] = SlashPath(arg)
 			}
 		}
 	}
+}
+
+func isGlob(arg string) bool { return strings.ContainsAny(arg, "*?[{") }
+
+// SlashPath replaces the separator of Windows in a path or a glob. Where a glob has slashes or escapes a closing bracket, a backslash is
+// an escape there too.
+func SlashPath(arg string) string {
+	hasEscapes := strings.Contains(arg, "/") || strings.Contains(arg, `\]`) || strings.Contains(arg, `\}`)
+	if isGlob(arg) && hasEscapes {
+		return arg
+	}
+	return filepath.ToSlash(arg)
 }

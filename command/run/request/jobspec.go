@@ -15,7 +15,7 @@ var (
 	// jobspecFlags apply only to `agent run FILE`.
 	jobspecFlags = []string{"only", "var", "var-file", "param"}
 	// sharedFlags apply to a jobspec and to a command. A jobspec always resumes.
-	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach"}
+	sharedFlags = []string{"o", "j", "on", "shared-fs", "dry-run", "resume", "rerun", "json", "t", "q", "ui", "env", "detach", "via"}
 )
 
 // Jobspec selects the jobs of a file.
