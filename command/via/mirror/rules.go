@@ -1,0 +1,94 @@
+package mirror
+
+import (
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/workdir"
+)
+
+// Class says in which directions a path travels.
+type Class uint8
+
+// The classes of paths.
+const (
+	Travels Class = iota
+	// OnlySent are ignored paths that -with names, and ignore files: the host must not choose what it gets.
+	OnlySent
+	Stays
+)
+
+// Rules are those of the user's machine. Both sides apply them.
+type Rules struct {
+	Ignores *project.Ignores
+	With    []string
+}
+
+// classifier applies rules to the paths of one side.
+type classifier struct {
+	root    string
+	ignores *project.Ignores
+	with    map[string]bool // false for the directories above such paths
+	dirs    map[string]Class
+}
+
+func newClassifier(root string, rules Rules) *classifier {
+	c := &classifier{root: root, ignores: rules.Ignores, with: map[string]bool{}, dirs: map[string]Class{"": Travels}}
+	if c.ignores == nil {
+		c.ignores = new(project.Ignores)
+	}
+	for _, p := range rules.With {
+		for dir := parent(p); dir != "" && !c.with[dir]; dir = parent(dir) {
+			c.with[dir] = false
+		}
+		c.with[p] = true
+	}
+	return c
+}
+
+// class returns the class of a path, which need not exist on this side.
+func (c *classifier) class(p string, isDir bool) Class {
+	if !isDir {
+		return c.classify(p, false)
+	}
+	class, known := c.dirs[p]
+	if !known {
+		class = c.classify(p, true)
+		c.dirs[p] = class
+	}
+	return class
+}
+
+func (c *classifier) classify(p string, isDir bool) Class {
+	above := c.class(parent(p), true)
+	name := strings.ToLower(path.Base(p)) // the file system may ignore case
+	_, leadsToWith := c.with[p]
+	switch {
+	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix):
+		return Stays
+	case project.HasToolName(name), project.HasSecretName(name), isDir && project.IsToolDir(filepath.Join(c.root, p)):
+		if !leadsToWith {
+			return Stays
+		}
+		return OnlySent
+	case above == OnlySent, c.ignores.Matches(p, isDir):
+		if !leadsToWith && !c.isBelowWith(p) {
+			return Stays
+		}
+		return OnlySent
+	case name == project.OwnIgnoreFile:
+		return OnlySent
+	}
+	return Travels
+}
+
+func (c *classifier) isBelowWith(p string) bool {
+	for p != "" {
+		if p = parent(p); c.with[p] {
+			return true
+		}
+	}
+	return false
+}

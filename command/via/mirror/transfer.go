@@ -1,0 +1,277 @@
+package mirror
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"runtime"
+	"syscall"
+	"time"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/workdir"
+)
+
+const (
+	// partialPrefix begins the name of a file that has not arrived whole. The rest is a hash of its path and version.
+	partialPrefix = workdir.ReservedPrefix + "part-"
+	// bufferBytes is large enough to make system calls negligible.
+	bufferBytes = 256 << 10
+	// ownerWrite is a permission that a partial file always has.
+	ownerWrite = 0o200
+	// noWait keeps a FIFO from blocking, and saves Go four system calls for each file.
+	noWait = syscall.O_NONBLOCK
+)
+
+// ErrVanished means that a file was removed or cut short after it was listed. The next plan sees that.
+var ErrVanished = errors.New("the file has vanished")
+
+// Partials has the sizes of the partial files of a side, by their paths.
+type Partials map[string]int64
+
+func partialPath(p string, source Stat) string {
+	sum := xxh3.HashString(fmt.Sprintf("%q %d %d %d", p, source.Size, source.Time, source.Mode))
+	return path.Join(parent(p), fmt.Sprintf("%s%x", partialPrefix, sum))
+}
+
+// Take returns how much has arrived of a version of a file, and removes it from the set. Those that nobody takes are obsolete.
+func (s Partials) Take(p string, source Stat) (offset int64) {
+	if len(s) == 0 || source.Kind != File {
+		return 0
+	}
+	partial := partialPath(p, source)
+	offset = min(s[partial], source.Size)
+	delete(s, partial)
+	return offset
+}
+
+// Part is a file to transfer. If the file is still that version, its first Offset bytes are left out.
+type Part struct {
+	Path   string
+	Source Stat
+	Offset int64
+}
+
+// header precedes the content of a file, and a byte that says whether it is valid follows it.
+type header struct {
+	Source  Stat // zero if there is no content
+	Mode    fs.FileMode
+	Offset  int64
+	Failure string
+}
+
+// Stream carries values, and the contents of files between them. One goroutine may read while another writes.
+type Stream struct {
+	*gob.Encoder
+	*gob.Decoder
+	// OnContent is called with the size of each piece of a file.
+	OnContent func(bytes int)
+
+	in  *bufio.Reader
+	out *bufio.Writer
+}
+
+// NewStream returns the stream of a connection.
+func NewStream(conn io.ReadWriter) *Stream {
+	s := &Stream{in: bufio.NewReaderSize(conn, bufferBytes), out: bufio.NewWriterSize(conn, bufferBytes), OnContent: func(int) {}}
+	s.Encoder, s.Decoder = gob.NewEncoder(s.out), gob.NewDecoder(s.in)
+	return s
+}
+
+func (s *Stream) Read(b []byte) (int, error) { return s.in.Read(b) }
+
+func (s *Stream) Write(b []byte) (int, error) { return s.out.Write(b) }
+
+// Flush sends what was written.
+func (s *Stream) Flush() error { return s.out.Flush() }
+
+// Send writes a file to a stream. It returns only the errors of that; the receiver learns of others.
+func (t *Tree) Send(s *Stream, part Part) error {
+	f, h, err := t.open(part)
+	if errors.Is(err, fs.ErrNotExist) {
+		return s.Encode(header{})
+	}
+	if err != nil {
+		return s.Encode(header{Failure: cause(err).Error()})
+	}
+	defer f.Close()
+	if err := s.Encode(h); err != nil {
+		return err
+	}
+	isValid := byte(1)
+	for at := h.Offset; at < h.Source.Size; {
+		if s.out.Available() == 0 {
+			if err := s.out.Flush(); err != nil {
+				return err
+			}
+		}
+		piece := s.out.AvailableBuffer()[:min(h.Source.Size-at, int64(s.out.Available()))]
+		if _, err := f.ReadAt(piece, at); err != nil { // the receiver expects as many bytes all the same
+			isValid = 0
+		}
+		if _, err := s.out.Write(piece); err != nil {
+			return err
+		}
+		at += int64(len(piece))
+		s.OnContent(len(piece))
+	}
+	return s.out.WriteByte(isValid)
+}
+
+// open opens a file to be sent. Its header has the version at this time, so a change during the transfer is a later edit.
+func (t *Tree) open(part Part) (*os.File, header, error) {
+	f, err := os.OpenFile(t.name(part.Path), os.O_RDONLY|noWait, 0)
+	if err != nil {
+		return nil, header{}, err
+	}
+	info, err := f.Stat()
+	if err == nil && !info.Mode().IsRegular() {
+		err = fs.ErrNotExist
+	}
+	if err != nil {
+		return nil, header{}, errors.Join(err, f.Close())
+	}
+	h := header{Mode: info.Mode().Perm()}
+	if h.Source, _ = statOf(f.Name(), info); h.Source == part.Source { // only a link has an error
+		h.Offset = part.Offset
+	}
+	if runtime.GOOS == "windows" { // it has no permission to execute
+		var head [4]byte
+		n, _ := f.ReadAt(head[:], 0) // the file may be shorter
+		if h.Mode = 0o666; scriptscan.IsExecutable(head[:n]) {
+			h.Mode = 0o777
+		}
+	}
+	return f, h, nil
+}
+
+// Receipt completes the arrival of a file, and returns its versions on the other side and on this one.
+type Receipt func() (source, written Stat, err error)
+
+func failedReceipt(err error) Receipt {
+	return func() (_, _ Stat, _ error) { return Stat{}, Stat{}, err }
+}
+
+// Receive reads a file from a stream, to put it in the place of an expected version. A small one is written only by its receipt, which
+// may be called concurrently with others. The stream stays usable after a [PathError] and [ErrVanished], which only receipts return.
+func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
+	var h header
+	switch err := s.Decode(&h); {
+	case err != nil:
+		return nil, err
+	case h.Failure != "":
+		return failedReceipt(&PathError{p, h.Failure}), nil
+	case h.Source.Kind != File:
+		return failedReceipt(ErrVanished), nil
+	}
+	fill := func(w io.Writer) error { return s.copyContent(w, h) }
+	if err := t.prepare(p); err != nil {
+		return failedReceipt(failure(p, err)), skip(fill)
+	}
+	if size := h.Source.Size; h.Offset == 0 && size >= 0 && size <= bufferBytes && expected.Kind != Dir {
+		content := bytes.NewBuffer(make([]byte, 0, size))
+		if err := fill(content); err != nil {
+			return failedReceipt(err), unlessVanished(err)
+		}
+		return func() (_, _ Stat, _ error) {
+			written, err := t.write(p, h, expected, func(w io.Writer) error {
+				_, err := content.WriteTo(w)
+				return err
+			})
+			return h.Source, written, err
+		}, nil
+	}
+	written, err := t.write(p, h, expected, fill)
+	if _, isPath := errors.AsType[*PathError](err); !isPath && unlessVanished(err) != nil {
+		return nil, err
+	}
+	return func() (_, _ Stat, _ error) { return h.Source, written, err }, nil
+}
+
+func unlessVanished(err error) error {
+	if errors.Is(err, ErrVanished) {
+		return nil
+	}
+	return err
+}
+
+// skip reads a content that cannot be written.
+func skip(fill func(io.Writer) error) error { return unlessVanished(fill(io.Discard)) }
+
+// write fills the partial file of a path, and commits it. It stays only if the stream breaks, for the next transfer to continue it.
+func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) error) (written Stat, err error) {
+	partial := t.name(partialPath(p, h.Source))
+	f, err := openPartial(partial, h)
+	if err != nil {
+		return written, cmp.Or(skip(fill), failure(p, err))
+	}
+	err = cmp.Or(fill(io.NewOffsetWriter(f, h.Offset)), f.Close())
+	switch _, isOwn := errors.AsType[*fs.PathError](err); {
+	case err == nil:
+		written, err = t.commit(partial, p, h, expected)
+		err = failure(p, err)
+	case isOwn:
+		err = fmt.Errorf("cannot write %q: %w", p, cause(err))
+	case !errors.Is(err, ErrVanished):
+		return written, err
+	}
+	if err != nil {
+		_ = os.Remove(partial) // otherwise the next transfer does
+	}
+	return written, err
+}
+
+func openPartial(partial string, h header) (*os.File, error) {
+	if h.Offset != 0 {
+		if stat, _ := lstat(partial); h.Offset < 0 || stat.Size < h.Offset { // an error is no size
+			return nil, errors.New("the part that had arrived is gone")
+		}
+	}
+	return os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|noWait, h.Mode.Perm()|0o600)
+}
+
+// copyContent copies the content that follows a header.
+func (s *Stream) copyContent(w io.Writer, h header) error {
+	for left := h.Source.Size - h.Offset; left > 0; {
+		if _, err := s.in.Peek(1); err != nil {
+			return err
+		}
+		piece, _ := s.in.Peek(int(min(left, int64(s.in.Buffered())))) // these bytes are buffered
+		if _, err := w.Write(piece); err != nil {
+			return err
+		}
+		n, _ := s.in.Discard(len(piece))
+		left -= int64(n)
+		s.OnContent(n)
+	}
+	isValid, err := s.in.ReadByte()
+	if err == nil && isValid == 0 {
+		return ErrVanished
+	}
+	return err
+}
+
+// commit gives a complete file its time and its name.
+func (t *Tree) commit(partial, p string, h header, expected Stat) (Stat, error) {
+	_ = os.Chtimes(partial, time.Time{}, time.Unix(0, h.Source.Time)) // some shares let only their owner set it
+	written, err := lstat(partial)                                    // after the rename, it might have been edited
+	if err == nil && h.Mode&ownerWrite == 0 && runtime.GOOS != "windows" && os.Chmod(partial, written.Mode&^ownerWrite) == nil {
+		written, err = lstat(partial) // Windows could not replace such a file
+	}
+	if err == nil {
+		err = t.clear(p, expected, File)
+	}
+	if err == nil {
+		err = os.Rename(partial, t.name(p))
+	}
+	return written, err
+}

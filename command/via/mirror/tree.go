@@ -1,0 +1,138 @@
+package mirror
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/run/place/move"
+)
+
+var (
+	errInvalidName = errors.New("it is no valid name on this machine")
+	errOccupied    = errors.New("it has just changed, or another name differs from it only in case")
+	errNoDirectory = errors.New("a directory above it is a link or a file, or another name differs from that only in case")
+)
+
+// PathError is the failure of one path. Others can still travel.
+type PathError struct {
+	Path, Reason string
+}
+
+func (e *PathError) Error() string { return e.Path + ": " + e.Reason }
+
+func failure(p string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &PathError{p, cause(err).Error()}
+}
+
+// Tree changes one side. It writes nothing outside its root or through a link, and replaces only the version that its caller expects.
+type Tree struct {
+	root string
+	// listed, if set, has the only directories that may exist already. A file system may have other names for them, such as GIT~1.
+	listed Listing
+	dirs   map[string]bool // those that are known to be directories
+}
+
+// NewTree returns the tree of a directory. Unless listed is nil, existing directories must be spelled as in it.
+func NewTree(root string, listed Listing) *Tree {
+	return &Tree{root: root, listed: listed, dirs: map[string]bool{"": true}}
+}
+
+func (t *Tree) name(p string) string { return filepath.Join(t.root, p) }
+
+// isValid reports whether a path names a file below the root, and whether this system would store it under that name.
+func isValid(p string) bool {
+	for name := range strings.SplitSeq(p, "/") {
+		if name == "" || name == "." || name == ".." || strings.ContainsRune(name, 0) {
+			return false
+		}
+		if runtime.GOOS == "windows" {
+			if _, err := filepath.Localize(name); err != nil || strings.TrimRight(name, ". ") != name {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// makeDir creates a directory with its parents, unless it exists.
+func (t *Tree) makeDir(dir string) error {
+	if t.dirs[dir] {
+		return nil
+	}
+	if err := t.makeDir(parent(dir)); err != nil {
+		return err
+	}
+	err := os.Mkdir(t.name(dir), 0o777)
+	if errors.Is(err, fs.ErrExist) {
+		var stat Stat
+		if stat, err = lstat(t.name(dir)); err == nil && (stat.Kind != Dir || t.listed != nil && t.listed[dir].Kind != Dir) {
+			err = errNoDirectory
+		}
+	}
+	t.dirs[dir] = err == nil
+	return err
+}
+
+// prepare checks a path, and creates its directory.
+func (t *Tree) prepare(p string) error {
+	if !isValid(p) {
+		return errInvalidName
+	}
+	return t.makeDir(parent(p))
+}
+
+// clear checks that a path is absent or the expected version, and removes it unless a rename of the new kind can replace it.
+func (t *Tree) clear(p string, expected Stat, kind Kind) error {
+	stat, err := lstat(t.name(p))
+	switch {
+	case err != nil, stat.Kind == Absent, stat.Kind == Dir && kind == Dir: // makeDir checks the last
+		return err
+	case stat != expected:
+		return errOccupied
+	case stat.Kind == Dir, kind == Dir, kind == Absent:
+		delete(t.dirs, p)
+		return os.Remove(t.name(p))
+	}
+	return nil
+}
+
+// Remove removes a path that a listing of this side has, unless it has changed or is a directory with entries. It returns what is left.
+func (t *Tree) Remove(p string, expected Stat) (left Stat, err error) {
+	err = t.clear(p, expected, Absent)
+	switch {
+	case err == nil:
+		return Stat{}, nil
+	case errors.Is(err, errOccupied), errors.Is(err, fs.ErrExist): // the latter includes ENOTEMPTY
+		return expected, nil
+	}
+	return expected, failure(p, err)
+}
+
+// Create writes a directory or a link in the place of an expected version, and returns the new one.
+func (t *Tree) Create(p string, source, expected Stat) (Stat, error) {
+	err := t.prepare(p)
+	if err == nil {
+		err = t.clear(p, expected, source.Kind)
+	}
+	switch {
+	case err != nil:
+	case source.Kind == Dir:
+		return Stat{Kind: Dir}, failure(p, t.makeDir(p))
+	default:
+		err = move.Symlink(filepath.FromSlash(source.Target), t.name(p), 0)
+	}
+	return Stat{Kind: Link, Target: source.Target}, failure(p, err)
+}
+
+// Digest returns a hash of the content of a file, or "" if it cannot be read.
+func (t *Tree) Digest(p string) string { return move.Digest(t.name(p)) }
+
+// Discard removes a partial file. Otherwise a later transfer tries again.
+func (t *Tree) Discard(p string) { _ = os.Remove(t.name(p)) }
