@@ -21,6 +21,9 @@ var streamFormats = map[string][]string{
 // prepareFlags runs before every command. It warns about values that a later one replaces and about empty ones, which usually are
 // unset shell variables, and it expands ~.
 func (e *env) prepareFlags(c *cobra.Command, _ []string) error {
+	if e.via.Forwards(c) {
+		return nil
+	}
 	c.Flags().Visit(func(f *pflag.Flag) {
 		v, ok := f.Value.(*recordedValue)
 		if !ok {
@@ -47,6 +50,9 @@ func (e *env) prepareFlags(c *cobra.Command, _ []string) error {
 
 // warnUnusedFlags runs after every command that succeeded, and warns about global flags that had no effect.
 func (e *env) warnUnusedFlags(c *cobra.Command, _ []string) {
+	if e.via.Forwards(c) {
+		return
+	}
 	if !e.ui.FormatUsed {
 		e.ui.WarnIgnored(c, "here: the command has no JSON form", "json", "t")
 	}

@@ -173,7 +173,7 @@ func (e *env) withLocalList(c *cobra.Command) *cobra.Command {
 		}
 		if records := localrun.List(); len(records) > 0 {
 			localrun.Confirm(c.Context(), records...)
-			if !e.ui.Structured() {
+			if !e.ui.Structured() && !c.Flags().Changed("via") {
 				e.ui.Hintf("no agent is running, so these are the runs of `agent run` with your home directory")
 			}
 			return e.listLocalRuns(records)

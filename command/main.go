@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/via"
 )
 
 // interruptGrace is how long a command may take to exit after Ctrl-C. One that needs longer is blocked on a terminal, a pipe or a
@@ -33,8 +34,9 @@ type env struct {
 	version string
 	ui      *output.UI
 	conn    *connection.Settings
+	via     *via.Flag
 
-	hostsAgent    atomic.Bool // an agent runs in this process
+	hostsAgent    atomic.Bool // an agent runs in this process, or on the host of -via
 	namespaceUsed bool        // -namespace had an effect, even without a cluster
 }
 
@@ -52,7 +54,9 @@ func Main(version string, args []string) int {
 }
 
 func newEnv(version string, ui *output.UI) *env {
-	return &env{version: version, ui: ui, conn: &connection.Settings{Notef: ui.Notef}}
+	e := &env{version: version, ui: ui, conn: &connection.Settings{Notef: ui.Notef}}
+	e.via = via.NewFlag(ui, func() { e.hostsAgent.Store(true) })
+	return e
 }
 
 // setArgs connects the root command to its arguments and streams.
@@ -75,11 +79,12 @@ func report(ui *output.UI, err error) int {
 
 func (e *env) root() *cobra.Command {
 	root := newGroup("agent", "Run data-parallel batch work on many machines",
-		e.run(), e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
-		e.events(), e.monitor(), e.top(), e.usage(), e.login(),
+		e.via.Run(e.run()), e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
+		e.events(), e.monitor(), e.top(), e.usage(), e.login(), e.via.HostCommand(),
 		newGroup("job", "Manage jobs and their runs",
-			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.jobStatus(), e.withLocalList(e.jobList()), e.jobInspect(),
-			e.jobStop(), e.jobHold(), e.jobRelease(), e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.jobWait(), e.jobAttach(),
+			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.via.Query(e.jobStatus()),
+			e.via.Query(e.withLocalList(e.jobList())), e.jobInspect(), e.via.Query(e.jobStop()), e.jobHold(), e.jobRelease(),
+			e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.via.Query(e.jobWait()), e.via.Attach(e.jobAttach()),
 			e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
 		newGroup("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus(), partitionCheckout(e)),
 		newGroup("eval", "Inspect evaluations", e.evalList()),

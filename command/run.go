@@ -15,6 +15,7 @@ import (
 const runHelp = `Runs a command once for each item, in parallel, in your directory and with your variables. It needs no cluster.
 With -on ssh:HOST,HOST or -on cluster it runs there instead: your project and items travel to the nodes, and new files come back.
 With -on slurm it runs in your directory, on nodes that it allocates.
+With -via HOST the whole command runs on that host, in a mirror of your directory, and needs no connection.
 Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and agent exits with its code.
 Output is printed in the order of the items. Ctrl-C stops the tasks and keeps what has finished.
 
@@ -47,6 +48,6 @@ func (e *env) run() *cobra.Command {
 		"  agent run pipeline.hcl -o out"
 	env.Command = c
 	c.RunE = run.Bind(env)
-	showCommonFlags(c, "o resume j n rows sweep group-by pipe on with env cores memory retries timeout detach dry-run")
+	showCommonFlags(c, "o resume j n rows sweep group-by pipe on via with env cores memory retries timeout detach dry-run")
 	return c
 }

@@ -1,0 +1,123 @@
+package host
+
+import (
+	"bytes"
+	"context"
+	"encoding/gob"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/sheaf-run/agent/command/via/mirror"
+)
+
+func (s server) log() *mirror.Log { return &mirror.Log{Path: filepath.Join(s.state, "manifest")} }
+
+// create creates the mirror, unless it exists. The manifest of an earlier one would take all of its files for removed.
+func (s server) create() (isNew bool, err error) {
+	if err := os.MkdirAll(s.state, 0o700); err != nil {
+		return false, err
+	}
+	if _, err := os.Stat(s.dir); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if err := os.RemoveAll(s.log().Path); err != nil {
+		return false, err
+	}
+	return true, os.Mkdir(s.dir, 0o700)
+}
+
+// list replies with the size of a compressed snapshot, and that.
+func (s server) list(ctx context.Context, stream *mirror.Stream, request ListRequest) error {
+	snapshot, err := s.snapshot(ctx, request)
+	if err != nil {
+		return err
+	}
+	var data bytes.Buffer
+	w := s2.NewWriter(&data)
+	if err := errors.Join(gob.NewEncoder(w).Encode(snapshot), w.Close(), writeReply(stream, int64(data.Len()))); err != nil {
+		return err
+	}
+	_, err = data.WriteTo(stream)
+	return err
+}
+
+func (s server) snapshot(ctx context.Context, request ListRequest) (_ *Snapshot, err error) {
+	result := &Snapshot{Path: s.dir}
+	for _, name := range request.Require {
+		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
+			return &Snapshot{Missing: name}, nil
+		}
+	}
+	if result.IsNew, err = s.create(); err != nil {
+		return nil, err
+	}
+	result.Runs = s.runs(ctx)
+	if result.Manifest, err = s.log().Read(); err != nil {
+		return nil, err
+	}
+	scan, err := mirror.List(s.dir, request.Rules, request.Within)
+	if err != nil {
+		return nil, err
+	}
+	scan.HideKeys(func(p string) mirror.Stat { return result.Manifest[p].There })
+	result.Listing, result.Partials = scan.Listing, scan.Partials
+	if request.Within == "" {
+		result.Removed = s.removedByRuns(result)
+	}
+	if request.OnlyChanged {
+		for p, r := range result.Manifest {
+			if r.There == result.Listing[p] || !mirror.IsWithin(p, request.Within) && !mirror.IsWithin(request.Within, p) {
+				delete(result.Listing, p)
+				delete(result.Manifest, p)
+			}
+		}
+	}
+	return result, nil
+}
+
+// removedByRuns returns the recorded paths that are absent, and were so at the end of a run that is not settled. If that has left no
+// listing, this one stands in.
+func (s server) removedByRuns(now *Snapshot) map[string]bool {
+	var absent []string
+	for p, r := range now.Manifest {
+		if r.There.Kind != mirror.Absent && now.Listing[p].Kind == mirror.Absent {
+			absent = append(absent, p)
+		}
+	}
+	removed := map[string]bool{}
+	for _, run := range now.Runs {
+		if run.End == nil || run.IsSettled || len(absent) == 0 {
+			continue
+		}
+		var atEnd mirror.Listing
+		_ = s.find(run.ID).read(listingFile, &atEnd) // then all are absent from it
+		for _, p := range absent {
+			if atEnd[p].Kind == mirror.Absent && !atEnd.Hides(p) {
+				removed[p] = true
+			}
+		}
+	}
+	return removed
+}
+
+func (s server) get(stream *mirror.Stream, parts []mirror.Part) error {
+	tree := mirror.NewTree(s.dir, nil)
+	for _, part := range parts {
+		if err := tree.Send(stream, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s server) digests(paths []string) (map[string]string, error) {
+	tree, digests := mirror.NewTree(s.dir, nil), map[string]string{}
+	for _, p := range paths {
+		digests[p] = tree.Digest(p)
+	}
+	return digests, nil
+}

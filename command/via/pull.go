@@ -1,0 +1,253 @@
+package via
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/wait"
+	"github.com/sheaf-run/agent/internal/workdir"
+)
+
+const (
+	// conflictsDir has the host's versions of the files that have changed on both sides.
+	conflictsDir = workdir.ReservedPrefix + "conflicts"
+	// minOutPoll is the least time between two listings of -o. outPause is that time in multiples of the last listing, so that a large
+	// directory keeps a login node busy for a tenth of the time.
+	minOutPoll, outPause = 500 * time.Millisecond, 10
+)
+
+// pull executes a plan of [mirror.State.Pull], and reports what is unusual.
+func (s *syncer) pull(state comparison, plan []mirror.Action) error {
+	p := newPuller(s.command, state)
+	p.meter = s.meter
+	err := p.execute(plan)
+	if p.removed > 0 {
+		s.ui.Notef("deleted %s here that a run has removed", output.Count(p.removed, "file"))
+	}
+	for _, a := range p.conflicts {
+		s.reported[a.Path] = true
+	}
+	if len(p.conflicts) > 0 {
+		s.ui.Warnf("changed both here and on %s: %s\nyour versions stay, and those of the host are in %s", s.command.hostName(),
+			names(p.conflicts), p.savedIn)
+	}
+	failures := filter(p.failures, func(f mirror.PathError) bool { return !s.reported[f.Path] })
+	for _, f := range failures {
+		s.reported[f.Path] = true
+	}
+	if len(failures) > 0 {
+		s.ui.Warnf("cannot fetch from %s: %s", s.command.hostName(), describe(failures))
+	}
+	return err
+}
+
+// pullAsTheyAppear fetches the files of a directory until ctx is done. It leaves removals, conflicts and errors to the end of the run.
+func (s *syncer) pullAsTheyAppear(ctx context.Context, dir string) {
+	var previous mirror.Listing
+	for pause := minOutPoll; wait.Sleep(ctx, pause) == nil; {
+		unlock, err := tryLock()
+		if err != nil {
+			continue
+		}
+		var took time.Duration
+		previous, took, err = s.pullStable(dir, previous)
+		unlock()
+		if err != nil {
+			return
+		}
+		pause = max(minOutPoll, outPause*took)
+	}
+}
+
+// pullStable fetches the changes in a directory that the previous listing had too, so not the files that are being written. It returns its
+// listing, and how long that took.
+func (s *syncer) pullStable(dir string, previous mirror.Listing) (_ mirror.Listing, took time.Duration, err error) {
+	if s.own == nil {
+		if err := s.listOwn(); err != nil {
+			return nil, 0, err
+		}
+	}
+	began := time.Now()
+	there, err := s.command.client.List(host.ListRequest{Rules: s.own.Rules, Within: dir, OnlyChanged: true})
+	if err != nil {
+		return nil, 0, err
+	}
+	took = time.Since(began)
+	isStable := func(p string) bool { return there.Listing[p].Kind != mirror.Absent && there.Listing[p] == previous[p] }
+	hasChanges := false
+	for p, stat := range there.Listing {
+		hasChanges = hasChanges || stat.Kind != mirror.Ignored && isStable(p)
+	}
+	if !hasChanges {
+		return there.Listing, took, nil
+	}
+	own, err := mirror.List(s.command.dir, s.own.Rules, dir)
+	if err != nil {
+		return nil, 0, err
+	}
+	state := newComparison(own, there)
+	state.own.Partials = nil // those of an interrupted transfer wait for the end of the run
+	plan := filter(state.Pull(), func(a mirror.Action) bool { return a.Op != mirror.Conflict && isStable(a.Path) })
+	return there.Listing, took, newPuller(s.command, state).execute(plan)
+}
+
+// puller executes one plan.
+type puller struct {
+	client   *host.Client
+	dir      string
+	tree     *mirror.Tree
+	partials mirror.Partials
+	meter    func(verb string, total int64) func(bytes int) // may be nil
+
+	savedIn string       // the directory of this plan's conflicts, once it has one
+	saved   *mirror.Tree // of that
+
+	removed   int
+	conflicts []mirror.Action
+	failures  []mirror.PathError
+}
+
+func newPuller(c *command, state comparison) *puller {
+	return &puller{client: c.client, dir: c.dir, tree: mirror.NewTree(c.dir, state.Here), partials: state.own.Partials}
+}
+
+func (p *puller) execute(plan []mirror.Action) error {
+	if err := p.acceptEqual(plan); err != nil {
+		return err
+	}
+	var parts []mirror.Part
+	var bytes int64
+	for _, a := range plan {
+		if hasContent(a) {
+			part := mirror.Part{Path: a.Path, Source: a.There}
+			if a.Op == mirror.Fetch {
+				part.Offset = p.partials.Take(a.Path, a.There)
+			}
+			parts, bytes = append(parts, part), bytes+a.There.Size-part.Offset
+		}
+	}
+	for obsolete := range p.partials {
+		p.tree.Discard(obsolete)
+	}
+	if len(plan) == 0 {
+		return nil
+	}
+	files, done, err := p.client.Get(parts)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if p.meter != nil {
+		files.OnContent = p.meter("fetched", bytes)
+	}
+	_, err = p.client.Apply(func(records *mirror.Stream) error {
+		for _, a := range plan {
+			if err := p.executeAndRecord(a, files, records); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return err
+}
+
+func hasContent(a mirror.Action) bool {
+	return (a.Op == mirror.Fetch || a.Op == mirror.Conflict) && a.There.Kind == mirror.File
+}
+
+// acceptEqual turns the conflicts between equal files into notes. They follow a lost record, or the same edit on both sides.
+func (p *puller) acceptEqual(plan []mirror.Action) error {
+	var paths []string
+	for _, a := range plan {
+		if a.Op == mirror.Conflict && hasContent(a) && a.Here.Kind == mirror.File && a.Here.Size == a.There.Size {
+			paths = append(paths, a.Path)
+		}
+	}
+	if len(paths) == 0 {
+		return nil
+	}
+	digests, err := p.client.Digests(paths)
+	for i, a := range plan {
+		if digest := digests[a.Path]; digest != "" && a.Op == mirror.Conflict && a.Here.Kind == mirror.File && digest == p.tree.Digest(a.Path) {
+			plan[i].Op = mirror.Note
+		}
+	}
+	return err
+}
+
+func (p *puller) executeAndRecord(a mirror.Action, files, records *mirror.Stream) error {
+	record, err := p.executeAction(a, files)
+	if failure, ok := errors.AsType[*mirror.PathError](err); ok {
+		p.failures = append(p.failures, *failure)
+		return nil
+	}
+	if errors.Is(err, mirror.ErrVanished) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(records.Encode(mirror.Action{Op: mirror.Note, Path: a.Path, Record: record}), records.Flush())
+}
+
+// executeAction returns the record of a path after an action.
+func (p *puller) executeAction(a mirror.Action, files *mirror.Stream) (r mirror.Record, err error) {
+	switch a.Op {
+	case mirror.RemoveHere:
+		if r.Here, err = p.tree.Remove(a.Path, a.Here); r.Here.Kind == mirror.Absent && a.Here.Kind != mirror.Dir {
+			p.removed++
+		}
+		return r, err
+	case mirror.Fetch:
+		r.There, r.Here, err = fetch(p.tree, a, a.Here, files)
+		r.Fetched = true
+		return r, err
+	case mirror.Conflict:
+		if err := p.createConflictsDir(); err != nil {
+			return r, err
+		}
+		if a.There, _, err = fetch(p.saved, a, mirror.Stat{}, files); err == nil {
+			p.conflicts = append(p.conflicts, a)
+		}
+		return a.Resolved(), err
+	default:
+		return a.Record, nil
+	}
+}
+
+// fetch writes the host's version of a path to a tree.
+func fetch(tree *mirror.Tree, a mirror.Action, expected mirror.Stat, files *mirror.Stream) (source, written mirror.Stat, err error) {
+	if hasContent(a) {
+		receipt, err := tree.Receive(files, a.Path, expected)
+		if err != nil {
+			return source, written, err
+		}
+		return receipt()
+	}
+	written, err = tree.Create(a.Path, a.There, expected)
+	return a.There, written, err
+}
+
+// createConflictsDir creates an empty directory, so that no version replaces that of an earlier conflict.
+func (p *puller) createConflictsDir() error {
+	for n := 1; p.saved == nil; n++ {
+		if p.savedIn = conflictsDir; n > 1 {
+			p.savedIn = filepath.Join(conflictsDir, strconv.Itoa(n))
+		}
+		name := filepath.Join(p.dir, p.savedIn)
+		if err := os.Mkdir(name, 0o777); err == nil {
+			p.saved = mirror.NewTree(name, mirror.Listing{})
+		} else if !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,124 @@
+package via
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/resultdir"
+	runrequest "github.com/sheaf-run/agent/command/run/request"
+)
+
+// request is what this machine needs to know of `agent run`. Only the host interprets the rest.
+type request struct {
+	args        []string // for the host
+	key, values string   // as in [host.Command]
+	env         []string
+	stdin       *io.SectionReader // nil without a file
+	out         string            // as in [host.Command]
+	with        []string
+	absolute    []string // the items that exist on this machine
+	detach      bool
+}
+
+func newRequest(ui *output.UI, c *cobra.Command, l line) (r request, err error) {
+	for _, name := range []string{"ui", "feed"} {
+		if c.Flags().Changed(name) {
+			return r, exit.Usagef("-%s cannot be combined with -via, whose run needs no connection", name)
+		}
+	}
+	r.detach, _ = c.Flags().GetBool("detach") // the flag exists
+	l = l.without("detach", binaryFlag)
+	for i, a := range l.args {
+		if !a.isPath || resultdir.IsURL(a.value) {
+			continue
+		}
+		l.args[i].value = runrequest.SlashPath(a.value)
+		if p := path.Clean(l.args[i].value); p == ".." || strings.HasPrefix(p, "../") {
+			return r, exit.Usagef("%q is above this directory, and -via sends only what is in it\nrun the command further up", a.value)
+		}
+		if a.isItem && filepath.IsAbs(a.value) && exists(a.value) {
+			r.absolute = append(r.absolute, l.args[i].value)
+		}
+	}
+	if dir, ok := inMirror(l.last("o")); ok {
+		r.out = dir + "/"
+	}
+	for _, value := range l.values("with") {
+		r.with = append(r.with, matches(value)...)
+	}
+	for _, name := range l.values("env") {
+		if value, ok := os.LookupEnv(name); ok && !strings.Contains(name, "=") {
+			r.env = append(r.env, name+"="+value)
+		}
+	}
+	if r.stdin, err = openStdin(ui, l); err != nil {
+		return r, err
+	}
+	r.args = l.words()
+	key := sha256.New()
+	_, _ = fmt.Fprintf(key, "%q", l.without(flagName).words()) // a hash has no errors
+	if r.stdin != nil {
+		if _, err := io.Copy(key, r.stdin); err != nil {
+			return r, fmt.Errorf("read stdin: %w", err)
+		}
+	}
+	r.key = fmt.Sprintf("%x", key.Sum(nil))
+	r.values = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q", r.key, r.env)))
+	return r, nil
+}
+
+func exists(name string) bool {
+	_, err := os.Lstat(name)
+	return err == nil
+}
+
+// inMirror returns the path in the mirror that an argument names, if it is relative. The top is "".
+func inMirror(value string) (p string, ok bool) {
+	isElsewhere := path.IsAbs(value) || filepath.IsAbs(value) || resultdir.IsURL(value) || value == "~" || strings.HasPrefix(value, "~/")
+	return path.Join("/", value)[1:], value != "" && !isElsewhere
+}
+
+// matches returns the paths in the mirror that a value of -with names. The host reports one that names nothing.
+func matches(value string) (paths []string) {
+	names := []string{value}
+	if _, ok := inMirror(value); ok && !exists(value) {
+		names, _ = doublestar.Glob(os.DirFS("."), path.Clean(value), doublestar.WithNoHidden())
+	}
+	for _, name := range names {
+		if p, ok := inMirror(name); ok {
+			paths = append(paths, p)
+		}
+	}
+	return paths
+}
+
+// openStdin returns the rest of stdin if it is a file that the command may read.
+func openStdin(ui *output.UI, l line) (*io.SectionReader, error) {
+	named := runrequest.Request{Args: l.items(), Items: runrequest.Items{Rows: l.last("rows"), Sweeps: l.values("sweep")}}
+	stdin, isFile := ui.Stdin.(*os.File)
+	if !isFile || !named.MayReadStdin() {
+		return nil, nil
+	}
+	info, err := stdin.Stat()
+	switch {
+	case err != nil: // Windows has no stdin for some programs
+	case info.Mode().IsRegular():
+		at, err := stdin.Seek(0, io.SeekCurrent)
+		return io.NewSectionReader(stdin, at, max(info.Size()-at, 0)), err
+	case info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0:
+		return nil, exit.Usagef("-via cannot read from a pipe, which would end with the connection\n"+
+			"save the input in a file, and write < FILE or -rows FILE; without any input, write < %s", os.DevNull)
+	}
+	return nil, nil
+}

@@ -1,0 +1,217 @@
+package via
+
+import (
+	"context"
+	"errors"
+	"path"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/command/via/mirror"
+)
+
+const (
+	// announcedBytes is the amount from which a transfer is announced: it may be a mistake.
+	announcedBytes = 1 << 30
+	// meterInterval is the time between the lines that show the progress of a transfer.
+	meterInterval = 3 * time.Second
+)
+
+// syncer executes the plans of package mirror. It keeps no manifest between them, because another command may change that.
+type syncer struct {
+	command *command
+	ui      *output.UI
+	with    []string
+
+	own      *mirror.Scan                 // the last whole listing of this side
+	next     func() (*mirror.Scan, error) // the one that has begun, or nil
+	reported map[string]bool              // the paths that have not come back in their place
+}
+
+func newSyncer(c *command, with []string) *syncer {
+	return &syncer{command: c, ui: c.ui, with: with, reported: map[string]bool{}}
+}
+
+// outcome returns a silent error if a file of the host has not come back in its place.
+func (s *syncer) outcome() error {
+	if len(s.reported) > 0 {
+		return &exit.Error{Code: exit.Failure}
+	}
+	return nil
+}
+
+// tryLock keeps other commands of this directory from transferring files.
+func tryLock() (unlock func(), err error) {
+	dir, err := statedir.Open(flagName)
+	if err != nil {
+		return nil, err
+	}
+	return dir.Close, nil
+}
+
+// lock is tryLock that waits.
+func (s *syncer) lock(ctx context.Context) (unlock func(), err error) {
+	began, isExplained := time.Now(), false
+	for ctx.Err() == nil {
+		if unlock, err = tryLock(); !errors.Is(err, statedir.ErrLocked) { // each attempt waits a moment
+			return unlock, err
+		}
+		if !isExplained && time.Since(began) > meterInterval {
+			isExplained = true
+			s.ui.Hintf("waiting for another command that transfers the files of this directory")
+		}
+	}
+	return nil, &exit.Error{Code: exit.Interrupted}
+}
+
+// comparison is the state of both sides.
+type comparison struct {
+	mirror.State
+	own  *mirror.Scan
+	host *host.Snapshot
+}
+
+func newComparison(own *mirror.Scan, there *host.Snapshot) comparison {
+	return comparison{mirror.State{Manifest: there.Manifest, Here: own.Listing, There: there.Listing, Removed: there.Removed,
+		Class: own.Class}, own, there}
+}
+
+// startListing begins the next listing of this side, so that it takes no time after a login.
+func (s *syncer) startListing() {
+	list := sync.OnceValues(func() (*mirror.Scan, error) { return mirror.ListOwn(s.command.dir, s.with, redirects(s.ui)) })
+	s.next = list
+	go func() { _, _ = list() }() // listOwn gets the outcome
+}
+
+func (s *syncer) listOwn() (err error) {
+	if s.next == nil {
+		s.startListing()
+	}
+	s.own, err = s.next()
+	s.next = nil
+	return err
+}
+
+// compare lists both sides.
+func (s *syncer) compare(request host.ListRequest) (comparison, error) {
+	if err := s.listOwn(); err != nil {
+		return comparison{}, err
+	}
+	request.Rules = s.own.Rules
+	there, err := s.command.client.List(request)
+	if err != nil {
+		return comparison{}, err
+	}
+	if there.Missing != "" {
+		return comparison{}, exit.Usagef("%q exists here but not on %s, and absolute paths are those of the host\n"+
+			"write a path below this directory; quote ~ to mean the home on the host", there.Missing, s.command.hostName())
+	}
+	if there.IsNew {
+		s.ui.Notef("the mirror of this directory is %s:%s", s.command.hostName(), output.Escape(there.Path))
+	}
+	s.own.HideKeys(func(p string) mirror.Stat {
+		if request.OnlyChanged && there.Manifest[p] == (mirror.Record{}) && there.Listing[p].Kind == mirror.Absent {
+			return s.own.Listing[p] // no plan looks at it
+		}
+		return there.Manifest[p].Here
+	})
+	return newComparison(s.own, there), nil
+}
+
+// settle records that the files of some runs were fetched.
+func (s *syncer) settle(runs []host.Run) error {
+	var ids []string
+	for _, run := range runs {
+		ids = append(ids, run.ID)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return s.command.client.Settle(ids)
+}
+
+// pullEnded fetches what ended runs have left. out is the -o of one, as in [host.Command].
+func (s *syncer) pullEnded(out string) error {
+	state, err := s.compare(host.ListRequest{OnlyChanged: true})
+	if err != nil {
+		return err
+	}
+	if err := s.pull(state, state.Pull()); err != nil {
+		return err
+	}
+	if dir := strings.TrimSuffix(out, "/"); dir != "" && state.Class(dir, true) != mirror.Travels {
+		s.ui.Notef("-o is ignored, so it stays in %s:%s", s.command.hostName(), output.Escape(path.Join(state.host.Path, dir)))
+	}
+	return s.settle(filter(state.host.Runs, isUnsettled))
+}
+
+// push executes a plan of [mirror.State.Push].
+func (s *syncer) push(state comparison, plan []mirror.Action) error {
+	if len(plan) == 0 && len(state.host.Partials) == 0 {
+		return nil
+	}
+	parts, bytes := map[string]mirror.Part{}, int64(0)
+	for _, a := range plan {
+		if a.Op == mirror.Send && a.Here.Kind == mirror.File {
+			parts[a.Path] = mirror.Part{Path: a.Path, Source: a.Here, Offset: state.host.Partials.Take(a.Path, a.Here)}
+			bytes += a.Here.Size - parts[a.Path].Offset
+		}
+	}
+	var obsolete []mirror.Action
+	for p := range state.host.Partials {
+		obsolete = append(obsolete, mirror.Action{Op: mirror.Discard, Path: p})
+	}
+	if bytes > announcedBytes {
+		s.ui.Notef("sending %s to %s", output.Bytes(bytes), s.command.hostName())
+	}
+	tree := mirror.NewTree(s.command.dir, nil)
+	applied, err := s.command.client.Apply(func(stream *mirror.Stream) error {
+		stream.OnContent = s.meter("sent", bytes)
+		for _, a := range append(obsolete, plan...) {
+			err := stream.Encode(a)
+			if part, isFile := parts[a.Path]; isFile && err == nil {
+				err = tree.Send(stream, part)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if applied.Removed > 0 {
+		s.ui.Notef("deleted %s on %s", output.Count(applied.Removed, "file"), s.command.hostName())
+	}
+	if err == nil && len(applied.Failures) > 0 {
+		return exit.Errorf(exit.Failure, "cannot update the mirror on %s: %s", s.command.hostName(), describe(applied.Failures))
+	}
+	return err
+}
+
+// describe names the paths of some failures, with the reason of the first.
+func describe(failures []mirror.PathError) string {
+	var paths output.Examples
+	for _, f := range failures {
+		paths.Add(f.Path)
+	}
+	separator := ": "
+	if len(failures) > 1 {
+		separator = "; the first: "
+	}
+	return paths.String() + separator + output.Escape(failures[0].Reason) + "\ncorrect that, or list the paths in .sheafignore"
+}
+
+// meter returns a function that shows the progress of a transfer.
+func (s *syncer) meter(verb string, total int64) func(bytes int) {
+	done, shown := int64(0), time.Now()
+	return func(bytes int) {
+		if done += int64(bytes); time.Since(shown) >= meterInterval {
+			shown = time.Now()
+			s.ui.Progressf("%s %s of %s", verb, output.Bytes(done), output.Bytes(total))
+		}
+	}
+}
