@@ -149,9 +149,9 @@ e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes m
 recipes-test: system-packages ## follow docs/recipes.md with the real programs, from Debian and conda-forge; needs micromamba
 	$(AS_ROOT) e2e/operations/with-real-programs $(LONG_TEST) -timeout 30m ./e2e/operations -run 'TestRecipes|TestRealJobs|TestOneLiners'
 
-windows-test: build ## run the Windows command line under Wine, against a local agent; takes minutes
+windows-test: build system-packages ## run the Windows command line under Wine, against a local agent and an SSH host; takes minutes
 	@./e2e/wine/install
-	$(GO) run ./e2e/wine -agent bin/agent
+	$(AS_ROOT) $(GO) run ./e2e/wine -agent bin/agent
 
 cluster-test: system-packages ## test three servers and five clients under every fault; takes about an hour
 	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
@@ -199,7 +199,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against targets, limits and peers; takes up to an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,rate,project,pool,ssh,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

@@ -41,6 +41,7 @@ var parts = []part{
 	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},
 	{"ssh", "agent run -on ssh, vs. parallel --sshlogin", (*bench).ssh},
+	{"via", "agent run -via, vs. rsync and ssh", (*bench).via},
 	{"slurm", "agent run -on slurm, vs. a job array", (*bench).onSlurm},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
 	{"results", "large results of a local run, vs. a rename", (*bench).results},

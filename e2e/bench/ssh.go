@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/e2e/sshtest"
@@ -26,20 +27,11 @@ func (b *bench) ssh(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(s.dir)
-	dir := filepath.Join(s.dir, "hosts")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return fmt.Errorf("create a directory: %w", err)
-	}
-	network, err := sshtest.Start(ctx, dir, []string{"", ""})
+	network, err := s.startHosts(ctx, 2)
 	if err != nil {
 		return err
 	}
 	defer network.Stop()
-	for _, h := range network.Hosts { // GNU parallel cannot skip a banner
-		if err := os.Remove(filepath.Join(h.Dir, "home", ".bashrc")); err != nil {
-			return err
-		}
-	}
 	rate := func(n int, line string) (float64, error) {
 		cmd := s.command(ctx, fmt.Sprintf("PATH=$HOME/hosts/bin:$PATH; mkdir -p empty; cd empty; seq %d | %s", n, line))
 		network.Enter(cmd)
@@ -62,6 +54,15 @@ func (b *bench) ssh(ctx context.Context) error {
 		Detail: fmt.Sprintf("%.0f/s, GNU parallel %.1f/s on %d tasks; one task takes %.2f s, and %.2f s when the agent is copied", rates[2],
 			rates[3], peer, 1/rates[1], 1/rates[0])})
 	return s.hostCache(ctx, network)
+}
+
+// startHosts starts SSH hosts without a banner, which GNU parallel and rsync cannot skip.
+func (s shellBench) startHosts(ctx context.Context, count int) (*sshtest.Network, error) {
+	dir := filepath.Join(s.dir, "hosts")
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return nil, fmt.Errorf("create a directory: %w", err)
+	}
+	return sshtest.Start(ctx, dir, slices.Repeat([]string{"echo return > home/.bashrc"}, count))
 }
 
 // hostCache measures what a second command with the same large file sends to a host, by the counter of the network interface.

@@ -87,7 +87,7 @@ func comparePairs(n int, pair func(i int) (own, peer *exec.Cmd, err error)) (rat
 		for _, k := range []int{i % 2, 1 - i%2} {
 			syscall.Sync() // neither pays for what the other has left in the page cache
 			start := time.Now()
-			if err := commands[k].Run(); err != nil {
+			if _, err := measureCommand(commands[k]); err != nil {
 				return 0, "", fmt.Errorf("%s: %w", commands[k], err)
 			}
 			times[k] = append(times[k], time.Since(start))

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/e2e/slurmtest"
+	"github.com/sheaf-run/agent/e2e/sshtest"
 )
 
 // slurmPrelude precedes each script. Each has its own account, by which it finds its jobs, and its own TMPDIR, by which it finds its
@@ -47,6 +48,14 @@ var slurmScenarios = []struct {
 			scontrol write batch_script $SLURM_JOB_ID - | grep $SECRET; exit 7'; clean`},
 	{name: "buckets", want: s3test.ScenarioOutput + "clean\n",
 		script: "S3_ADDRESS=127.0.0.1:9000 on='-on slurm'; configure() { :; }\n" + s3test.Scenario + "clean"},
+	// Only the login shell finds the cluster.
+	{name: "via a login node", want: "1 2 3 4\n1 2 3 4\n4\n5\n1 2 3 4 5\n", script: `unset SLURM_CONF
+		task='echo {seed} >> $HOME/ran; echo {seed} | tee {out}; until [ {seed} != 4 -o -e $HOME/go ]; do sleep 0.1; done'
+		run=(agent run -via h1 -on slurm -resume -o runs -sweep); on_host() { ssh -n h1 "echo; $1" 2> /dev/null | tail -n +3; }
+		"${run[@]}" seed=1..4 -- "$task" > ~/first 2> ~/err & await '[ -e runs/seed=3 ]'; pkill -KILL -P $! -x ssh
+		await 'grep -q "logging in again" ~/err'; disown; kill -9 $!; on_host 'touch go'
+		"${run[@]}" seed=1..4 -- "$task" 2> ~/err | xargs; cat runs/seed=* | xargs; grep -c succeeded runs/results.csv
+		"${run[@]}" seed=5 -detach -- "$task" &> ~/err; agent job attach -via h1 . 2> ~/err; on_host 'sort ran | xargs'`},
 	{name: "request", want: "3 556M 5:00 short\n", script: `
 		slurm -walltime 5m -memory 100MiB -sbatch "-p 'short' -c3" -- 'squeue -h -j $SLURM_JOB_ID -o "%C %m %l %P"'`},
 	// A pipeline requested the default memory of a jobspec, far less than the default of a site.
@@ -130,6 +139,11 @@ func TestRunOnSlurm(t *testing.T) {
 	t.Parallel()
 	slurm := slurmtest.StartIsolated(t, 2, 16)
 	s3test.Install(t)
+	login, bin, err := sshtest.StartLoginNode(t.Context(), harness.TempDir(t), slurm.Netns, "echo export "+slurm.Env+" > home/.profile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(login.Kill)
 	for _, s := range slurmScenarios {
 		if s.long && !harness.Long {
 			continue
@@ -149,7 +163,7 @@ func TestRunOnSlurm(t *testing.T) {
 			defer cancel()
 			cmd := exec.CommandContext(ctx, "bash", "-c", slurmPrelude+s.script)
 			cmd.Dir, cmd.WaitDelay, cmd.SysProcAttr = dir, pipeTimeout, &syscall.SysProcAttr{Setsid: true}
-			cmd.Env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "PRIVATE=" + private}
+			cmd.Env = []string{"PATH=" + bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "PRIVATE=" + private}
 			cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 			slurm.Enter(cmd, nobody)
 			if got, err := cmd.CombinedOutput(); string(got) != s.want {

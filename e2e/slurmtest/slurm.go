@@ -29,8 +29,9 @@ type Cluster struct {
 	Env string
 	// Private is a directory of [StartIsolated] whose contents the nodes do not see.
 	Private string
+	// Netns is the path of its network namespace; "" for that of this process.
+	Netns   string
 	daemons []*harness.Process
-	netns   string // the path of its network namespace; "" for that of this process
 }
 
 // config configures a cluster of only this machine, whose daemons keep everything in dir.
@@ -81,7 +82,7 @@ func StartIsolated(t testing.TB, nodes, cpus int) *Cluster {
 	holder := harness.StartDaemon(t, exec.Command("unshare", "-n", "sh", "-ec",
 		"ip link set lo up; ip address add 127.0.0.2/8 dev lo; echo up; exec sleep infinity"))
 	harness.WaitFor(t, "the network is up", func() bool { return strings.Contains(holder.Log(), "up") })
-	c := &Cluster{netns: fmt.Sprintf("/proc/%d/ns/net", holder.PID()), Private: harness.TempDir(t)}
+	c := &Cluster{Netns: fmt.Sprintf("/proc/%d/ns/net", holder.PID()), Private: harness.TempDir(t)}
 	dir := harness.TempDir(t)
 	if _, err := harness.Call(func(ctx context.Context) (*Cluster, error) { return c.start(ctx, dir, nodes, cpus) }); err != nil {
 		t.Fatal(err)
@@ -101,9 +102,9 @@ func StartIsolated(t testing.TB, nodes, cpus int) *Cluster {
 
 // Enter makes a command run in the cluster's network namespace, as the user and group uid.
 func (c *Cluster) Enter(cmd *exec.Cmd, uid int) {
-	if cmd.Env = append(cmd.Environ(), c.Env); c.netns != "" {
+	if cmd.Env = append(cmd.Environ(), c.Env); c.Netns != "" {
 		wrapped := exec.Command("nsenter",
-			slices.Concat([]string{"--net=" + c.netns, fmt.Sprint("--setuid=", uid), fmt.Sprint("--setgid=", uid)}, cmd.Args)...)
+			slices.Concat([]string{"--net=" + c.Netns, fmt.Sprint("--setuid=", uid), fmt.Sprint("--setgid=", uid)}, cmd.Args)...)
 		cmd.Path, cmd.Args = wrapped.Path, wrapped.Args
 	}
 }
@@ -118,7 +119,7 @@ func (c *Cluster) start(ctx context.Context, dir string, nodes, cpus int) (_ *Cl
 	if err != nil {
 		return nil, err
 	}
-	if c.netns != "" { // all are free there, and the nodes need a range
+	if c.Netns != "" { // all are free there, and the nodes need a range
 		ports.HTTP, ports.RPC = 6817, 6818
 	}
 	key := make([]byte, 1024)

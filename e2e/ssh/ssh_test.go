@@ -49,12 +49,14 @@ END
 stop_client() { ssh -n $1 "kill $(cat $S/client)" &> /dev/null; }
 `
 
-// scenarios have hosts, a script, and what it prints on stdout. Afterwards no process and no temporary file may be left on any machine.
-var scenarios = []struct {
+// A scenario has hosts, a script, and what it prints on stdout. Afterwards no process and no temporary file may be left on any machine.
+type scenario struct {
 	name         string
 	hosts        []string
 	script, want string
-}{
+}
+
+var scenarios = []scenario{
 	{"all hosts work", []string{"", noexecHome, fullHome}, `
 		agent run -on ssh:h1,h2,tester@h3:22,local -sweep x=1..4 -cores $(nproc) -env S -- "$gate; : {x}" &
 		await '[ $(ls $S | wc -l) = 4 ]'; touch $S/go; wait $!; echo $?; ls $S | grep -c 'started-h[123]$'
@@ -223,6 +225,10 @@ END
 
 func TestScenarios(t *testing.T) {
 	s3test.Install(t)
+	runScenarios(t, scenarios)
+}
+
+func runScenarios(t *testing.T, scenarios []scenario) {
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

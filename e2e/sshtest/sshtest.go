@@ -84,16 +84,38 @@ func Start(ctx context.Context, dir string, setups []string, hidden ...string) (
 			strconv.Itoa(h.PID()), dir)); err != nil {
 			return nil, err
 		}
-		if err := harness.Poll(ctx, harness.PollInterval, func() (bool, error) {
-			if !h.Running() {
-				return false, errors.New("sshd has exited: " + h.Log())
-			}
-			return strings.Contains(h.Log(), "listening"), nil
-		}); err != nil {
+		if err := h.awaitListening(ctx); err != nil {
 			return nil, err
 		}
 	}
 	return n, nil
+}
+
+func (h *Host) awaitListening(ctx context.Context) error {
+	return harness.Poll(ctx, harness.PollInterval, func() (bool, error) {
+		if !h.Running() {
+			return false, errors.New("sshd has exited: " + h.Log())
+		}
+		return strings.Contains(h.Log(), "listening"), nil
+	})
+}
+
+// StartLoginNode starts one host, h1, on the loopback interface of an existing network namespace, such as that of a Slurm cluster. It
+// shares the processes of this machine. bin belongs first in PATH.
+func StartLoginNode(ctx context.Context, dir, netns, setup string) (h *Host, bin string, err error) {
+	if err := run(exec.CommandContext(ctx, "bash", "-ec", userScript+"\necho HostName 127.0.0.1 >> config", "bash", dir)); err != nil {
+		return nil, "", err
+	}
+	h = &Host{Dir: filepath.Join(dir, "h1")}
+	cmd := exec.Command("nsenter", "--net="+netns, "unshare", "--mount", "--uts", "bash", "-ec", hostScript, "bash", h.Dir, setup)
+	if h.Process, err = harness.StartProcess(cmd, h.Dir+".log"); err != nil {
+		return nil, "", err
+	}
+	if err := h.awaitListening(ctx); err != nil {
+		h.Kill()
+		return nil, "", err
+	}
+	return h, filepath.Join(dir, "bin"), nil
 }
 
 func isolate(cmd *exec.Cmd, log string) (*harness.Process, error) {

@@ -1,5 +1,5 @@
-// Wine runs the Windows program's commands against an agent on this machine. It needs the Debian packages wine64 and
-// binutils-mingw-w64-x86-64.
+// Wine runs the Windows program's commands against an agent on this machine. It needs root, sshd, and the Debian packages
+// wine64 and binutils-mingw-w64-x86-64.
 package main
 
 import (
@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -44,13 +45,10 @@ func run(ctx context.Context, agent string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	w := &windows{dir: dir, program: filepath.Join(dir, "agent.exe")}
+	w := windows{dir: dir, program: filepath.Join(dir, "agent.exe")}
 	fmt.Println("building the program for Windows …")
-	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-s -w -checklinkname=0", "-o",
-		w.program, "./e2e/wine/agent")
-	build.Env = append(os.Environ(), "GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
+	if err := w.build(ctx, "agent"); err != nil {
+		return err
 	}
 	cmd := exec.Command(agent, "dev", "-http-port", "0", "-rpc-port", "0", "-gossip-port", "0")
 	cmd.Dir = dir
@@ -69,27 +67,46 @@ func run(ctx context.Context, agent string) error {
 	}
 	var failed []error
 	for _, s := range steps {
-		out, code := w.command(ctx, s.args...)
-		fmt.Printf("%d  agent %s\n", code, strings.Join(s.args, " "))
-		if code != s.code || !strings.Contains(out, s.want) {
-			failed = append(failed, fmt.Errorf("agent %s: exit code %d, want %d with %q\n%s",
-				strings.Join(s.args, " "), code, s.code, s.want, out))
-		}
+		failed = append(failed, w.expect(ctx, s))
 	}
 	for _, result := range []string{"run", "prefix/drive_c/" + longPath} {
 		failed = append(failed, check(filepath.Join(dir, result)))
 	}
-	for name, want := range returned {
-		if got, _ := os.ReadFile(filepath.Join(dir, name)); string(got) != want { // a missing file differs too
-			failed = append(failed, fmt.Errorf("%s: got %q, want %q", name, got, want))
+	return errors.Join(append(failed, w.expectFiles(returned), w.via(ctx, agent))...)
+}
+
+// build builds a program below this directory.
+func (w windows) build(ctx context.Context, name string) error {
+	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-s -w -checklinkname=0", "-o",
+		filepath.Join(w.dir, name+".exe"), "./e2e/wine/"+name)
+	build.Env = append(os.Environ(), "GOOS=windows", "GOARCH=amd64", "CGO_ENABLED=0")
+	if out, err := build.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
+}
+
+func (w windows) expect(ctx context.Context, s step) error {
+	out, code := w.command(ctx, s.args...)
+	fmt.Printf("%d  agent %s\n", code, strings.Join(s.args, " "))
+	if code != s.code || !strings.Contains(out, s.want) {
+		return fmt.Errorf("agent %s: exit code %d, want %d with %q\n%s", strings.Join(s.args, " "), code, s.code, s.want, out)
+	}
+	return nil
+}
+
+func (w windows) expectFiles(contents map[string]string) (err error) {
+	for name, want := range contents {
+		if got, _ := os.ReadFile(filepath.Join(w.dir, name)); string(got) != want { // a missing file differs too
+			err = errors.Join(err, fmt.Errorf("%s: got %q, want %q", name, got, want))
 		}
 	}
-	return errors.Join(failed...)
+	return err
 }
 
 // install sets up Windows. Wine 8 lacks a library from which Go reads random numbers: another one has the same function
 // under another name.
-func (w *windows) install(ctx context.Context) error {
+func (w windows) install(ctx context.Context) error {
 	library := "prefix/drive_c/windows/system32/bcryptprimitives.dll"
 	definition := "LIBRARY bcryptprimitives.dll\nEXPORTS\n  ProcessPrng = advapi32.SystemFunction036\n"
 	if err := errors.Join(
@@ -117,9 +134,12 @@ func (w *windows) install(ctx context.Context) error {
 }
 
 // command runs a command of the Windows program, and returns its output and exit code.
-func (w *windows) command(ctx context.Context, args ...string) (string, int) {
+func (w windows) command(ctx context.Context, args ...string) (string, int) {
 	cmd := exec.CommandContext(ctx, "wine", append([]string{w.program}, args...)...)
-	cmd.Dir, cmd.Env, cmd.Stdin = w.dir, w.env, strings.NewReader(job)
+	cmd.Dir, cmd.Env = w.dir, w.env
+	if !slices.Contains(args, "-via") { // it rejects a pipe
+		cmd.Stdin = strings.NewReader(job)
+	}
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.ProcessState == nil {
 		return err.Error(), -1

@@ -43,12 +43,14 @@ func onCluster(args ...string) []string {
 // returned has the files that those commands must leave.
 var returned = map[string]string{"up/sub/tool.txt": "uploaded\nagain\n", "res/deep/tool": "again\n"}
 
-// steps are commands in their order, with the expected exit code and a part of the output.
-var steps = []struct {
+// step is a command with the expected exit code and a part of the output.
+type step struct {
 	args []string
 	code int
 	want string
-}{
+}
+
+var steps = []step{
 	{[]string{"version"}, 0, "client wine"},
 	{[]string{"job", "validate", "job.hcl"}, 0, `job "names" is valid`},
 	{[]string{"job", "validate", "-"}, 0, `job "names" is valid`},
