@@ -90,7 +90,7 @@ func TestEveryCommandNamesTheExitCodes(t *testing.T) {
 // TestHelpAligns: the descriptions of all flags begin in the same column.
 func TestHelpAligns(t *testing.T) {
 	for command, want := range map[string]string{
-		"job wait": "\n  -h, -help           help for wait\n  -timeout duration   stop waiting after this time\n",
+		"job wait": "\n  -h, -help            help for wait\n  -timeout duration    stop waiting after this time\n",
 		"fmt":      "\n  -check      change no files; exit with code 2 if one is not formatted\n  -h, -help   help for fmt\n",
 	} {
 		out, _, err := execute(t, append(strings.Fields(command), "-help")...)

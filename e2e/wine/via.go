@@ -42,7 +42,7 @@ func (w windows) via(ctx context.Context, agent string) error {
 	}
 	defer l.Close()
 	cut := network.Relay(l, 0)
-	w.env = append(w.env, "WINEPATH="+w.dir, "SSH_KEYS="+dir, "SSH_ADDRESS="+l.Addr().String())
+	w.env = append(w.env, "WINEPATH=Z:"+strings.ReplaceAll(w.dir, "/", `\`), "SSH_KEYS="+dir, "SSH_ADDRESS="+l.Addr().String())
 	w.dir = filepath.Join(w.dir, "study")
 	home := filepath.Join(network.Hosts[0].Dir, "home")
 	write := func(name, content string) error {

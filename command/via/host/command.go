@@ -31,7 +31,8 @@ func TakeRelay() (isOnHost, toTerminal bool) {
 
 // NewCommand returns the hidden command. It calls linger if it must not be cut short after a signal.
 func NewCommand(linger func()) *cobra.Command {
-	return &cobra.Command{Use: commandName, Hidden: true, DisableFlagParsing: true, RunE: func(c *cobra.Command, args []string) error {
+	c := &cobra.Command{Use: commandName, Short: "Serve -via on a host", Hidden: true, DisableFlagParsing: true, Args: cobra.RangeArgs(1, 4)}
+	c.RunE = func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 4 && args[0] == "serve" && args[1] == protocol:
 			output.IgnoreSIGPIPE() // what has arrived is still recorded
@@ -43,7 +44,8 @@ func NewCommand(linger func()) *cobra.Command {
 			return become()
 		}
 		return exit.Usagef("the agent for the host is of another release than your command\nname the right one with -agent-binary")
-	}}
+	}
+	return c
 }
 
 // standardStreams is the connection of a login.
