@@ -31,7 +31,6 @@ func warningFiles() map[string]string {
 		"data/a": "", "list.txt": "a b\n", "t.csv": "name,city\n$(x),Paris\n",
 		"a/conf": "1", "b/conf": "2", "a/run*": "a", "here/run*": "b",
 		"script.json":  job(`["sh", "-c", "echo ${row.name}"]`, rows),
-		"braces.json":  job(`["echo", "{name}"]`, rows),
 		"param.json":   job(`["sh", "-c", "echo ${param.p}"]`, `, "parameters": [{"name": "p", "default": "${schedule.date}"}]`),
 		"range.json":   job(`[]`, `, "split": {"sweep": [{"name": "n", "values": ["a..e"]}]}`),
 		"outputs.json": job(`[]`, `, "outputs": [{"name": "o", "path": "/o"}]`),
@@ -44,37 +43,6 @@ func warningFiles() map[string]string {
 		"twice.hcl":      strings.Replace(countJobspec, "count = 3", `meta = { a = 1, "a" = 2 }`, 1),
 		"caf\xe9/j.hcl":  strings.Replace(splitJobspec, "file:///srv/texts", ".", 1),
 		"unused.hcl":     "variable \"v\" { default = 1 }\n" + countJobspec,
-	}
-}
-
-// TestEveryPlaceholderIsReplacedOrReported: placeholders that a split does not have reached the program as text.
-func TestEveryPlaceholderIsReplacedOrReported(t *testing.T) {
-	t.Chdir(treetest.Write(t, warningFiles()))
-	everywhere := []string{"{}", "{#}", "{/}", "{//}", "{.}", "{/.}", "${item.path}", "${row.name}", "${partition.index}", "${param.p}"}
-
-	withItems := []string{"{1}", "{3}", "{key}", "{%}", "{1/.}", "{2/}", "{1//}", "{name.}", "{+/}", "{= s/a/b/ =}"}
-	withColumns := []string{"{name}", "{city}", "{nme}", "{sample}", "{sample/.}"}
-	for split, flags := range splitFlags {
-		texts := everywhere
-		if split != "count" && split != "glob" {
-			texts = slices.Concat(texts, withItems)
-		}
-		if !strings.Contains(flags, "-input") && split != "count" {
-			texts = slices.Concat(texts, withColumns)
-		}
-		for _, text := range texts {
-			for _, position := range [][]string{{"--", "echo", text}, {"--", "echo", "--x=" + text}, {"-env", "X=" + text, "--", "echo"}} {
-				args := slices.Concat(strings.Fields("job run -print "+flags), position)
-				got := runCLI(t.Context(), args...)
-				if got.code != 0 {
-					t.Fatalf("%q: got %s, want a job", args, got.err)
-				}
-				stays := strings.Contains(got.out, sheaf.EscapeTemplate(text)+`"`)
-				if warned := strings.Contains(got.diagnostics(), text+" stays"); stays != warned {
-					t.Errorf("%q: got text that stays %t and a warning %t, want both or neither\n%s", args, stays, warned, got.err)
-				}
-			}
-		}
 	}
 }
 
@@ -103,7 +71,7 @@ func TestEveryReferenceIsFilledOrRejected(t *testing.T) {
 // and must be left alone.
 func TestWarnings(t *testing.T) {
 	r := startRecorder(t, warningFiles())
-	const table, each, records = "-rows t.csv ", "-input data:/in -each ", "-input data:/in -records lines "
+	const table, each = "-rows t.csv ", "-input data:/in -each "
 	for _, tt := range []struct{ args, want string }{ // arguments are separated by spaces, and _ is a space within one
 		{table + "-- sh -c echo_{name}", "{name} becomes a part of the shell's script"},
 		{table + "-- timeout 5 sh -c echo_{name}", "shell's script"},
@@ -124,33 +92,11 @@ func TestWarnings(t *testing.T) {
 		{table + "-- sh -c {name}", ""},
 		{table + `-- sh -c echo_"$1" sh {name}`, ""},
 		{table + "-- sh script.sh -c {name}x", ""},
-		{table + "-- awk -v x={name} {print}", ""},
-		{each + "-- awk {print_$1}", ""},
-		{each + "-- grep -E [0-9]{2}", ""},
-		{each + `-- sh -c wc_"$0"`, ""},
-		{each + `-- sh -c wc_"$1"`, "becomes $0"},
-		{each + `-- sh -c wc_"$1" {}`, "becomes $0"},
-		{records + "-- sh -c grep_7|wc", "standard input is empty"},
-		{records + "-- python3 filter.py", "standard input is empty"},
-		{records + "-image alpine -- wc", "standard input is empty"},
-		{records + "-- wc {}", ""},
-		{"-input data:/in -glob /* -- wc -l", "does not name the files"},
-		{"-input data:/in -glob /* -- /opt/count", ""},
 		{"-input data:/in -each key.json", "${item.key} is empty"},
 		{"cross.json", "${item.key} is empty"},
 		{"twice.hcl", `key "a" is set twice`},
-		{"-count 2 -- find . -exec cat {} +", ""},
-		{"-count 2 -- sh -c f()_{_:;_};_echo_${HOME}", ""},
-		{table + "-- sh -c echo_${city} sh {name}", "${city} stays"},
-		{table + "-- grep {name}[0-9]{2}", "write {2,2}"},
-		{table + "-- grep A{2}", "write {2,2}"},
-		{"-rows t.csv -no-header -- grep {1}\\d{2}", "write {2,2}"},
-		{table + "-- echo {1}.{2}", ""},
-		{"-rows t.csv -no-header -- echo run{1}-{2}", ""},
-		{table + "-o out/{name} -- echo {name}", "{name} in -o stays"},
-		{table + "-output o:/{name} -- echo {name}", "{name} in -output stays"},
-		{"-env X={nme} script.json", "did you mean {name}"},
-		{"braces.json", "write ${row.name}"},
+		{table + "-- echo {sample}", "{sample} stays as it is: the columns are {name}, {city}"},
+		{table + "-- echo x{nme}", "{nme} stays"},
 		{"-sweep n=0..8:4 -- echo", "not a range"},
 		{"-sweep n=2024-01-01..2024-01-03 -- echo", "not a range"},
 		{"-sweep n={1..5} -- echo", "not a range"},

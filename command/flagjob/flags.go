@@ -122,22 +122,9 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 	if err := jobspec.Check(j, schema.BuiltIn()); err != nil {
 		return nil, flagDiagnostics(err, flags.Changed)
 	}
-	f.collectWarnings(p, command, flags)
-	f.warn(p.stdinWarning(j))
-	return j, nil
-}
-
-// collectWarnings collects the warnings about the values of -sweep, and about placeholders in the command and in flags.
-func (f *jobFlags) collectWarnings(p *placeholders, command []string, flags *pflag.FlagSet) {
 	f.warn(f.items.warnings)
 	f.warn(p.warnings(slices.Concat(command, f.envs)))
-	for _, name := range []string{"image", "wasm", "glob", "base-path", "o"} {
-		if flag := flags.Lookup(name); flag != nil {
-			f.warn(p.flagWarnings(name, flag.Value.String()))
-		}
-	}
-	f.warn(p.flagWarnings("input", f.inputs...))
-	f.warn(p.flagWarnings("output", f.outputs...))
+	return j, nil
 }
 
 func (f *jobFlags) warn(warnings []string) { f.warnings = append(f.warnings, warnings...) }

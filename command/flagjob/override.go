@@ -63,7 +63,8 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if err := jobspec.CheckLocal(j, nil); err != nil {
 		return flagDiagnostics(err, flags.Changed)
 	}
-	f.collectWarnings(p, nil, flags)
+	f.warn(f.items.warnings)
+	f.warn(p.warnings(f.envs))
 	return nil
 }
 

@@ -1,10 +1,13 @@
 package flagjob
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -20,6 +23,9 @@ const PlaceholderHelp = "With -each, -records, -rows and -sweep, each partition 
 	"  {key}    the group, with -group-by\n" +
 	"  {#}      the number of the partition, from 1\n" +
 	"Other braces stay as they are, and so does ${NAME}. A program without placeholders gets {} as its last argument."
+
+// soleName matches an argument that is the name of a column in braces.
+var soleName = regexp.MustCompile(`^\{([\pL_][\pL\pN_-]*)\}$`)
 
 // placeholders replaces strings such as {} with references to the item of a partition.
 type placeholders struct {
@@ -46,8 +52,10 @@ func (p *placeholders) reference(name string) (string, bool) {
 	if column, ok := p.column(name); ok {
 		return "${" + sheaf.RowReference(column) + "}", true
 	}
-	if column, m, _ := p.cutModifier(name); column != "" && len(p.columns) == 1 { // the only column is the item
-		name = string(m)
+	if base, m := modifier.Cut(name); m != modifier.None && len(p.columns) == 1 { // the only column is the item
+		if _, ok := p.column(base); ok {
+			name = string(m)
+		}
 	}
 	switch {
 	case name == "":
@@ -71,17 +79,6 @@ func (p *placeholders) column(name string) (string, bool) {
 		return p.columns[n-1], true
 	}
 	return "", false
-}
-
-// cutModifier splits a name such as "1/." into a column and a modifier. column is "" if it names none.
-func (p *placeholders) cutModifier(name string) (column string, m modifier.Modifier, ok bool) {
-	base, m := modifier.Cut(name)
-	if m == modifier.None {
-		return "", m, false
-	}
-	column, known := p.column(base)
-	_, err := strconv.Atoi(base)
-	return column, m, known || base == "" || err == nil || columnName.MatchString(base)
 }
 
 // displayName returns the placeholder for a reference.
@@ -150,6 +147,25 @@ func (p *placeholders) checkSpelling(name string) {
 	if jobspec.Nearest(name, p.columns) != "" && !strings.ContainsAny(name, "{ ") && !slices.Contains(p.misspelled, name) {
 		p.misspelled = append(p.misspelled, name)
 	}
+}
+
+// warnings names the arguments that are nothing but the name of a missing column, and the misspelled ones within others.
+func (p *placeholders) warnings(args []string) (list []string) {
+	unknown := slices.Clone(p.misspelled)
+	for _, arg := range args {
+		m := soleName.FindStringSubmatch(arg)
+		if m == nil || p.columns == nil || slices.Contains(unknown, m[1]) {
+			continue
+		}
+		if _, isKnown := p.reference(m[1]); !isKnown {
+			unknown = append(unknown, m[1])
+		}
+	}
+	for _, name := range unknown {
+		list = append(list, fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name,
+			output.Shorten(output.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
+	}
+	return list
 }
 
 // command returns the arguments of a command as templates. If they have no placeholders, not even misspelled ones, and appendValues is set,

@@ -2,6 +2,7 @@ package flagjob
 
 import (
 	"fmt"
+	"iter"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,7 +10,6 @@ import (
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/scriptscan"
-	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -61,15 +61,41 @@ func mayBeCode(job *sheaf.Job, ref string, params map[string]string) bool {
 	return false
 }
 
-var (
-	scheduleReference = regexp.MustCompile(`\$\{schedule\.[a-z_.]+\}`)
-	// readsItem matches a shell script that can find its item without $1.
-	readsItem = regexp.MustCompile(`\$\{?0|SHEAF_(ITEM|ROW|INPUT|SHARD|PARTITION)`)
-	readsArgs = regexp.MustCompile(`\$\{?[1-9@*]`)
-)
+var scheduleReference = regexp.MustCompile(`\$\{schedule\.[a-z_.]+\}`)
 
-// scriptWarnings warns about values that become code, and about an item that a shell script never sees. displayName returns a reference as
-// the user wrote it.
+// knownValues returns the values of a reference to a column or a parameter. params has the values of -param.
+func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[string] {
+	var values []string
+	for _, p := range job.Parameters {
+		if ref != sheaf.ParameterReference(p.Name) {
+			continue
+		}
+		if v, ok := params[p.Name]; ok {
+			values = []string{v}
+		} else if p.Default != nil {
+			values = []string{*p.Default}
+		}
+	}
+	columns := job.Split.Columns()
+	column, isColumn := sheaf.ReferredColumn(ref)
+	isItemValue := strings.HasPrefix(ref, "item.") && ref != "item.number" && ref != "item.key"
+	if columns == nil || !(isColumn || isItemValue) {
+		return slices.Values(values)
+	}
+	i := max(0, slices.Index(columns, column)) // an item is the only column
+	if job.Split.Rows == nil {
+		return slices.Values(job.Split.Sweep[i].Values)
+	}
+	return func(yield func(string) bool) {
+		for row := range job.Split.Rows.All() {
+			if !yield(row[i]) {
+				return
+			}
+		}
+	}
+}
+
+// scriptWarnings warns about values that become code. displayName returns a reference as the user wrote it.
 func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
 	argv := taskArgv(t)
 	for _, s := range scriptscan.FindInline(argv) {
@@ -89,26 +115,8 @@ func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, dis
 					"pass it as an argument or a variable instead", name, s.Program))
 			}
 		}
-		if !s.Shell || s.Index+1 == len(argv) {
-			continue
-		}
-		next, _ := sheaf.TemplateReferences(argv[s.Index+1])
-		item := slices.IndexFunc(next, isItemReference)
-		usesMount := len(jobspec.NamedMounts(job)) > 0
-		readsZero := strings.Contains(code, "$0") || strings.Contains(code, "${0")
-		findsItemElsewhere := readsItem.MatchString(code) || usesMount
-		expectsArgument := readsArgs.MatchString(code) || !findsItemElsewhere
-		if item >= 0 && !readsZero && expectsArgument {
-			name := displayName(next[item])
-			warnings = append(warnings, fmt.Sprintf("%s becomes $0 of the shell's script, which does not use it; standard input is empty\n"+
-				"pass it as $1: sh -c '… \"$1\" …' sh %s", name, name))
-		}
 	}
 	return warnings
-}
-
-func isItemReference(ref string) bool {
-	return strings.HasPrefix(ref, "item.") || strings.HasPrefix(ref, "row.")
 }
 
 // WarnJob warns about parts of a complete job that are probably unintended.
@@ -119,8 +127,6 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	displayName := func(ref string) string { return "${" + ref + "}" }
 	if b.FromFlags() {
 		displayName = newPlaceholders(job.Split).displayName
-	} else {
-		warnings = append(warnings, newPlaceholders(job.Split).jobspecWarnings(taskArgv(&job.Task))...)
 	}
 	if s := job.Split; s != nil && s.Columns() == nil && sheaf.RefersTo(&job.Task, "item.key") {
 		switch {
@@ -136,7 +142,6 @@ func (b *Builder) WarnJob(job *sheaf.Job) {
 	}
 	for _, t := range jobTasks(job) {
 		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
-		warnings = append(warnings, optionWarnings(job, t, values, displayName)...)
 	}
 	b.UI.Warn(warnings...)
 }

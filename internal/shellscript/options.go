@@ -47,6 +47,6 @@ func SplitHint(name string) string {
 // ValuePrefix begins the names of the variables that have the values of run-time references in a jobspec's shell.
 const ValuePrefix = "SHEAF_VALUE_"
 
-// BareUse returns an expansion of a variable that [Rewrite] never writes. In a job's script it marks one of [Script.Bare], whose values
-// are read only later.
+// BareUse returns an expansion of a variable that [Rewrite] never writes. A job's script has it for each of [Script.Bare], and stored
+// task keys depend on that spelling.
 func BareUse(variable string) string { return `"$` + variable + `"` }
