@@ -6,8 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
-
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -15,6 +13,9 @@ import (
 
 // resubmitTimeout is how long a submission is retried after its first failure. An election takes at most 3 s.
 const resubmitTimeout = 10 * time.Second
+
+// minResubmitDelay and maxResubmitDelay bound the time between its attempts.
+const minResubmitDelay, maxResubmitDelay = 500 * time.Millisecond, 2 * time.Second
 
 // submit sends a job until an agent accepts or rejects it.
 func (r *submitter) submit(ctx context.Context, client *api.Client, job *sheaf.Job) (api.SubmitReply, error) {
@@ -42,9 +43,8 @@ func (r *submitter) createRun(ctx context.Context, id sheaf.RunID, send func() (
 // resubmit repeats send while its outcome is unknown. If it stays unknown, the error passes through onUnknown.
 func (r *submitter) resubmit(ctx context.Context, send func() (api.SubmitReply, error),
 	onUnknown func(error) error) (api.SubmitReply, error) {
-	delays := backoff.NewExponentialBackOff()
 	var deadline time.Time
-	for {
+	for retry := 0; ; retry++ {
 		reply, err := send()
 		apiErr, _ := errors.AsType[*sheaf.Error](err)
 		transient := apiErr != nil && (apiErr.Class == sheaf.Unavailable || apiErr.Class == sheaf.TimedOut)
@@ -63,7 +63,7 @@ func (r *submitter) resubmit(ctx context.Context, send func() (api.SubmitReply, 
 		case time.Now().After(deadline):
 			return reply, onUnknown(err)
 		}
-		if err := wait.Sleep(ctx, delays.NextBackOff()); err != nil {
+		if err := wait.Sleep(ctx, wait.Jitter(wait.Backoff(minResubmitDelay, maxResubmitDelay, retry))); err != nil {
 			return reply, onUnknown(err)
 		}
 	}

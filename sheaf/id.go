@@ -56,10 +56,20 @@ func CheckName(kind, s string) error {
 
 // NewRunID generates an ID from a job's name and 40 random bits, such as "thumbs-1f3a09c2d4".
 func NewRunID(job string) RunID {
-	b := make([]byte, 5)
-	if _, err := rand.Read(b); err != nil {
-		panic("read random bytes: " + err.Error())
-	}
-	suffix := "-" + hex.EncodeToString(b)
-	return RunID(strings.TrimRight(job[:min(len(job), MaxNameLen-len(suffix))], "-._") + suffix)
+	b := make([]byte, runIDBytes)
+	_, _ = rand.Read(b) // never fails
+	return RunID(runIDPrefix(job) + hex.EncodeToString(b))
+}
+
+// runIDBytes is the size of the random part of a generated ID.
+const runIDBytes = 5
+
+func runIDPrefix(job string) string {
+	return strings.TrimRight(job[:min(len(job), MaxNameLen-len("-")-2*runIDBytes)], "-._") + "-"
+}
+
+// IsGeneratedFor reports whether [NewRunID] could have returned the ID for a job.
+func (id RunID) IsGeneratedFor(job string) bool {
+	digits, ok := strings.CutPrefix(string(id), runIDPrefix(job))
+	return ok && len(digits) == 2*runIDBytes && strings.Trim(digits, "0123456789abcdef") == ""
 }

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -29,6 +28,10 @@ const (
 	// client, long enough that a thousand clients don't overrun a returning leader.
 	baseBackoff = 30 * time.Millisecond
 	maxBackoff  = 5 * time.Second
+	// attemptsPerDelay is how often each delay is used, so that a new leader is found soon after its election.
+	attemptsPerDelay = 2
+	// quietRetries take about as long as an election. Later failures are worth a warning.
+	quietRetries = 12
 	// electionJitter is the longest additional delay after the loss of one of several servers. The others have no leader yet, and all
 	// clients connecting at the same time would delay the election. Queued executions continue meanwhile.
 	electionJitter = 600 * time.Millisecond
@@ -130,7 +133,7 @@ var errRejected = errors.New("refused")
 // corrected there.
 func (s *Session) Run(ctx context.Context) error {
 	var (
-		backoff   = baseBackoff
+		retry     int    // attempts since the last stable stream
 		hint      string // the leader's address, according to the last server
 		redirects int    // hints that were followed in a row
 		next      int    // the known server to try without a hint
@@ -165,13 +168,13 @@ func (s *Session) Run(ctx context.Context) error {
 			}
 			if welcomed {
 				if time.Since(started) >= minStableStream {
-					backoff = baseBackoff
+					retry = 0
 				}
 				redirects = 0
 				next, jitter = s.afterLoss(address)
 				s.cfg.Logger.Info("session ended", "server", address, "error", err)
 			} else {
-				s.logFailure(ctx, address, err)
+				s.logFailure(ctx, address, retry, err)
 			}
 		}
 		if hint != "" && hint != address && redirects < maxRedirects {
@@ -179,30 +182,24 @@ func (s *Session) Run(ctx context.Context) error {
 			continue
 		}
 		redirects = 0
-		if wait.Sleep(ctx, jitter+backoff/2+rand.N(backoff)) != nil {
+		if wait.Sleep(ctx, jitter+wait.Jitter(wait.Backoff(baseBackoff, maxBackoff, retry/attemptsPerDelay))) != nil {
 			return nil //nolint:nilerr // the end of ctx is a normal shutdown
 		}
-		backoff = min(backoff*3/2, maxBackoff)
+		retry++
 	}
 }
 
-// logFailure logs why no session was opened. Errors that a later attempt may not have are only for debugging.
-func (s *Session) logFailure(ctx context.Context, address string, err error) {
+// logFailure logs why no session was opened. The first failures are only for debugging.
+func (s *Session) logFailure(ctx context.Context, address string, retry int, err error) {
 	if status.Code(err) == codes.AlreadyExists || errors.Is(err, errRejected) {
 		s.cfg.Logger.Error("the servers rejected this node; retrying", "server", address, "error", err)
 		return
 	}
 	level := slog.LevelDebug
-	if isTLSError(err) {
+	if retry >= quietRetries {
 		level = slog.LevelWarn
 	}
 	s.cfg.Logger.Log(ctx, level, "cannot open a session", "server", address, "error", err)
-}
-
-// isTLSError reports whether a TLS handshake failed. gRPC flattens that error into the message of a status, so there is only its text to go
-// by.
-func isTLSError(err error) bool {
-	return strings.Contains(err.Error(), "handshake failed") || strings.Contains(err.Error(), "tls: ")
 }
 
 // afterLoss returns which of the known servers to try first after a stream has ended, and how much longer to wait for that.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -45,23 +44,13 @@ func newPublishedFilter(job *sheaf.Job, enclosed func(dir string) bool) *publish
 // excludes reports whether a directory of the tree is left out. It is safe for concurrent use.
 func (f *publishedFilter) excludes(dir string) bool {
 	parent := path.Dir(dir)
-	if !isRunOf(f.job, path.Base(dir)) {
+	if !sheaf.RunID(path.Base(dir)).IsGeneratedFor(f.job) {
 		return false
 	}
 	if f.enclosed != nil && f.enclosed(parent) {
 		return false
 	}
 	return slices.ContainsFunc(f.mounts, func(mount string) bool { return sheaf.PathWithin(parent, mount) })
-}
-
-// isRunOf reports whether [sheaf.NewRunID] may have generated an ID for a job.
-func isRunOf(job, id string) bool {
-	i := strings.LastIndexByte(id, '-') + 1
-	if i == 0 || strings.Trim(id[i:], "0123456789abcdef") != "" {
-		return false
-	}
-	model := string(sheaf.NewRunID(job))
-	return len(model) == len(id) && strings.LastIndexByte(model, '-')+1 == i && model[:i] == id[:i]
 }
 
 // wrap applies the filter, which may be nil, to the arguments of a walk.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"slices"
@@ -41,7 +40,6 @@ type permissionError struct {
 
 // retry repeats an operation until it succeeds, fails permanently, or runs out of attempts. permission is the one that it needs.
 func (b *Prefix) retry(ctx context.Context, step, permission string, do func() error) error {
-	backoff := baseBackoff
 	for attempt := 1; ; attempt++ {
 		err := b.classify(step, permission, do())
 		timeout, isNetwork := errors.AsType[net.Error](err)
@@ -49,10 +47,9 @@ func (b *Prefix) retry(ctx context.Context, step, permission string, do func() e
 		if err == nil || attempt == maxAttempts || isSilent || ctx.Err() != nil || sheaf.ClassOf(err) != sheaf.Unavailable {
 			return err
 		}
-		if wait.Sleep(ctx, backoff/2+rand.N(backoff)) != nil {
+		if wait.Sleep(ctx, wait.Jitter(wait.Backoff(baseBackoff, time.Minute, attempt-1))) != nil {
 			return err
 		}
-		backoff *= 2
 	}
 }
 

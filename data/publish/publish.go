@@ -103,7 +103,7 @@ func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32,
 			WithHint("another program may write there: publish to a separate location")
 	}
 	name := path.Join(string(run), ManifestName)
-	for backoff := replaceBackoff; ; backoff *= 2 {
+	for retry := 0; ; retry++ {
 		current, version, err := p.Get(ctx, name)
 		switch {
 		case err == nil && string(current) == string(staged):
@@ -123,6 +123,7 @@ func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32,
 		if !errors.Is(err, ErrVersionMismatch) {
 			return fmt.Errorf("write the manifest: %w", err)
 		}
+		backoff := wait.Backoff(replaceBackoff, 2*maxBackoff, retry)
 		if backoff > maxBackoff {
 			return sheaf.Unavailable.New("write the manifest: other programs keep changing " + name).WithCause(err).WithField("publish.to").
 				WithHint("publish to a separate location")

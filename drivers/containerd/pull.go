@@ -82,7 +82,7 @@ func (d *Driver) fromRegistry(
 		return resolvedImage{image: cached, digest: cached.Target().Digest.String()}, nil
 	}
 	var waited time.Duration
-	for backoff := firstBackoff; ; backoff *= 2 {
+	for retry := 0; ; retry++ {
 		img, err := d.pull(ctx, conn, snapshotter, name, domain, secret)
 		if err == nil {
 			return resolvedImage{image: img, digest: img.Target().Digest.String()}, nil
@@ -98,7 +98,7 @@ func (d *Driver) fromRegistry(
 					outageErr, cached.Labels()[labelPulled], used)}, nil
 		}
 		failure := sheaf.Unavailable.New(outageErr.Error() + "; " + outageErr.hint())
-		delay := max(backoff, time.Until(outageErr.until))
+		delay := max(wait.Backoff(firstBackoff, time.Hour, retry), time.Until(outageErr.until))
 		if outageErr.permanent {
 			return resolvedImage{}, failure
 		}

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"github.com/hashicorp/memberlist"
 
 	"github.com/sheaf-run/agent/internal/wait"
@@ -89,10 +88,8 @@ func (p *Pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error 
 // not count.
 func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 	markTried := sync.OnceFunc(func() { close(p.tried) })
-	delay := backoff.NewExponentialBackOff()
-	delay.InitialInterval, delay.MaxInterval = minJoinBackoff, maxJoinBackoff
 	own := p.Address()
-	for {
+	for retry := 0; ; retry++ {
 		others := slices.DeleteFunc(slices.Clone(p.join), func(address string) bool { return address == own })
 		if len(others) == 0 {
 			markTried()
@@ -112,7 +109,7 @@ func (p *Pool) joinAny(ctx context.Context, list *memberlist.Memberlist) error {
 			p.log.Info("joined the gossip pool", "contacted", n, "members", list.NumMembers())
 			return nil
 		}
-		next := delay.NextBackOff()
+		next := wait.Jitter(wait.Backoff(minJoinBackoff, maxJoinBackoff, retry/2)) // twice each: peers often start a moment later
 		p.log.Warn("could not join the gossip pool: "+joinFailureReason(list.LocalNode().Name, err)+
 			"; compare addresses, region and gossip key",
 			"join", p.join, "retry", next, "error", err)

@@ -3,6 +3,7 @@ package wait
 
 import (
 	"context"
+	"math/rand/v2"
 	"time"
 )
 
@@ -35,3 +36,6 @@ func Backoff(base, limit time.Duration, retry int) time.Duration {
 	}
 	return base << retry
 }
+
+// Jitter returns a random delay of half to one and a half times d, so that callers who have failed together do not retry together.
+func Jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }

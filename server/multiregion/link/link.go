@@ -98,7 +98,7 @@ func (l *Links) Run(ctx context.Context) error {
 
 // runSessions opens one session with a region after the other.
 func (l *Links) runSessions(ctx context.Context, region string) error {
-	backoff := minBackoff
+	retry := 0
 	for {
 		changed := l.Federation.Changed()
 		start := time.Now()
@@ -108,15 +108,15 @@ func (l *Links) runSessions(ctx context.Context, region string) error {
 		}
 		l.recordFailure(region, err)
 		if time.Since(start) > maxBackoff || errors.Is(err, errResync) {
-			backoff = minBackoff
+			retry = 0
 		}
-		timer := time.NewTimer(backoff)
-		backoff = min(2*backoff, maxBackoff)
+		timer := time.NewTimer(wait.Backoff(minBackoff, maxBackoff, retry))
+		retry++
 		select {
 		case <-ctx.Done():
 		case <-changed:
 			// The region may be back, or have its next leader. It must hear from here within the grace of its runs.
-			backoff = minBackoff
+			retry = 0
 		case <-timer.C:
 		}
 		timer.Stop()
