@@ -62,7 +62,8 @@ func TestNoDrawers(t *testing.T) {
 func TestTopLevel(t *testing.T) {
 	known := map[string]bool{}
 	for _, n := range strings.Fields(`agent api client command data docs drivers e2e internal jobspec packaging python server sheaf tools ui
-		.ci main.go go.mod go.sum GNUmakefile README.md ARCHITECTURE.md RATIONALE.md CONTRIBUTING.md LICENSE .gitignore .golangci.yml`) {
+		.ci .github main.go go.mod go.sum GNUmakefile README.md ARCHITECTURE.md RATIONALE.md CONTRIBUTING.md SECURITY.md LICENSE
+		.gitignore .golangci.yml`) {
 		known[n] = true
 	}
 	_, files := tracked(t)

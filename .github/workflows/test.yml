@@ -1,0 +1,42 @@
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade tests build earlier releases
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      # Tests without root create user namespaces, which Ubuntu restricts. The runner's own containerd conflicts with Ubuntu's.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 && sudo apt-get remove -y containerd.io
+      - run: .ci/run
+
+  portable:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    defaults:
+      run:
+        shell: bash
+    steps:
+      - run: git config --global core.autocrlf false # tests compare files byte for byte
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: go.mod
+      - run: tools/portable-tests
