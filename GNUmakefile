@@ -6,9 +6,10 @@ SHELL       := /bin/bash
 GO     ?= go
 MODULE := github.com/sheaf-run/agent
 TOOLS  := $(CURDIR)/bin/tools
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+VERSION := $(shell sed -n 's/^const release = "\(.*\)"/\1/p' command/version.go)
+COMMIT ?= $(shell git describe --always --abbrev=8 --exclude '*' --dirty=.dirty 2>/dev/null)
 TAGS   := hashicorpmetrics
-LDFLAGS := -s -w -X main.version=$(VERSION)
+LDFLAGS := -s -w -X main.commit=$(COMMIT)
 OUT    ?= bin/agent
 export CGO_ENABLED ?= 0
 # All commands build with the same flags, so that each package is compiled once.
@@ -28,33 +29,31 @@ AS_ROOT = sudo env PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) 
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help build demo test test-quick test-tools check lint generate time-zones pictures system-packages
+.PHONY: help version build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale command-lines packages packages-test
+.PHONY: race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
-build: ## build bin/agent, static
+version: ## print the release of this source
+	@echo $(VERSION)
+
+build: ## build bin/agent, static, and its second name bin/sheaf
 	$(GO) build -trimpath -tags $(TAGS) -ldflags '$(LDFLAGS)' -o $(OUT) .
+	@[ $(OUT) != bin/agent ] || ln -sf agent bin/sheaf
 
 PAGE_TOOLS := e2e/page/node_modules/.package-lock.json
 
 SYSTEMS ?= darwin/arm64 darwin/amd64 windows/amd64 windows/arm64
 
-command-lines: ## build the command line for macOS and Windows, as bin/agent-SYSTEM-ARCH; takes minutes
-	@for system in $(SYSTEMS); do \
-	  out=bin/agent-$${system/\//-}; [[ $$system != windows/* ]] || out+=.exe; echo "$$out"; \
-	  GOOS=$${system%/*} GOARCH=$${system#*/} $(MAKE) --no-print-directory -s build OUT=$$out; \
-	done
-
 packages: $(TOOLS)/nfpm ## build packages in bin/packages; ARCHS=amd64 FORMATS=deb builds only that one
-	packaging/build '$(VERSION)' '$(ARCHS)' '$(FORMATS)'
+	packaging/build '$(VERSION)' '$(ARCHS)' '$(FORMATS)' '$(SYSTEMS)'
 
 packages-test: ## install each package of `make packages` in a fresh system, and run a job with it; takes minutes
 	$(AS_ROOT) packaging/test
 
 ARCHS   ?= amd64 arm64
-FORMATS ?= deb rpm tar image kubernetes wheel
+FORMATS ?= deb rpm tar image kubernetes wheel laptops
 
 $(TOOLS)/nfpm: tools/packaging/go.mod
 	cd tools/packaging && $(GO) build -o $@ github.com/goreleaser/nfpm/v2/cmd/nfpm
@@ -97,14 +96,18 @@ $(TOOLS)/protoc-gen-go: go.mod
 $(TOOLS)/golangci-lint: tools/go.mod
 	cd tools && $(GO) build -o $@ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 
+$(TOOLS)/actionlint: tools/actionlint/go.mod
+	cd tools/actionlint && $(GO) build -o $@ github.com/rhysd/actionlint/cmd/actionlint
+
 $(TOOLS)/gotestsum: tools/go.mod
 	cd tools && $(GO) build -o $@ gotest.tools/gotestsum
 
 $(TOOLS)/versitygw: tools/versitygw/go.mod
 	cd tools/versitygw && $(GO) build -o $@ github.com/versity/versitygw/cmd/versitygw
 
-lint: $(TOOLS)/golangci-lint $(PAGE_TOOLS) system-packages
+lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) system-packages
 	$(TOOLS)/golangci-lint run
+	$(TOOLS)/actionlint -shellcheck= -pyflakes= .github/workflows/*.yml
 	/usr/bin/python3 -m flake8 --config python/.flake8 $$(git ls-files '*.py') packaging/wheel
 	cd python && /usr/bin/python3 -m mypy
 	cd e2e/page && node_modules/.bin/tsc -p .

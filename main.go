@@ -9,8 +9,8 @@ import (
 	"github.com/sheaf-run/agent/jobspec"
 )
 
-// version is set by the linker in `make build`.
-var version string
+// commit is set by the linker in `make build`.
+var commit string
 
 func main() {
 	if jobspec.IsChild(os.Args) {
@@ -19,5 +19,5 @@ func main() {
 	if handled, code := builtin.PluginMain(os.Args[1:]); handled {
 		os.Exit(code)
 	}
-	os.Exit(command.Main(version, os.Args[1:]))
+	os.Exit(command.Main(commit, os.Args))
 }

@@ -69,6 +69,7 @@ func completionCommand(ui *output.UI) *cobra.Command {
 		"Prints a script that completes commands and flags in a shell.",
 		func(c *cobra.Command, args []string) error {
 			root := c.Root()
+			root.Use = ui.Program // the script completes that name
 			switch args[0] {
 			case "bash":
 				var script strings.Builder

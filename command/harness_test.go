@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 		os.Exit(code)
 	}
 	if os.Getenv("SHEAF_DETACHED") != "" { // `agent run -detach` starts this binary again, which must not repeat the tests
-		os.Exit(Main("", os.Args[1:]))
+		os.Exit(Main("", os.Args))
 	}
 	state, err := os.MkdirTemp("", "state-") // of local runs
 	if err == nil {

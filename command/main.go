@@ -5,6 +5,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,20 +41,26 @@ type env struct {
 	namespaceUsed bool        // -namespace had an effect, even without a cluster
 }
 
-// Main runs the command in args and returns its exit code. The version may be empty if the linker set none.
-func Main(version string, args []string) int {
+// Main runs a command line, which begins with the program, and returns its exit code. commit may be empty if the linker set none.
+func Main(commit string, args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	info, _ := debug.ReadBuildInfo()
-	ui := &output.UI{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	e := newEnv(programVersion(version, info), ui)
+	ui := &output.UI{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Program: typedName(args[0])}
+	e := newEnv(programVersion(commit, info), ui)
 	root := e.root()
-	setArgs(root, ui, args)
+	setArgs(root, ui, args[1:])
+	if ui.Program != firstName { // help is written in pieces
+		var help strings.Builder
+		root.SetOut(completionOutput(args[1:], &help))
+		defer func() { ui.Printf("%s", renameProgram(root, ui.Program, help.String())) }()
+	}
 	// An agent in this process takes as long as it needs to stop its tasks.
 	return report(ui, exit.WithGrace(ctx, interruptGrace, e.hostsAgent.Load, func() error { return root.ExecuteContext(ctx) }))
 }
 
 func newEnv(version string, ui *output.UI) *env {
+	ui.Program = cmp.Or(ui.Program, firstName)
 	e := &env{version: version, ui: ui, conn: &connection.Settings{Notef: ui.Notef}}
 	e.via = via.NewFlag(ui, func() { e.hostsAgent.Store(true) })
 	return e
@@ -78,7 +85,7 @@ func report(ui *output.UI, err error) int {
 }
 
 func (e *env) root() *cobra.Command {
-	root := newGroup("agent", "Run data-parallel batch work on many machines",
+	root := newGroup(firstName, "Run data-parallel batch work on many machines",
 		e.via.Run(e.run()), e.dev(), e.start(), e.format(), e.showVersion(), completionCommand(e.ui), manualCommand(e.version),
 		e.events(), e.monitor(), e.top(), e.usage(), e.login(), e.via.HostCommand(),
 		newGroup("job", "Manage jobs and their runs",
@@ -137,6 +144,7 @@ func (e *env) root() *cobra.Command {
 	e.conn.Bind(flags)
 	recordValues(root)
 	e.ui.Rewriter = func(message string) string { return addRegionFlag(root, e.conn.Flags.Region, message) }
+	e.ui.Renamer = func(message string) string { return renameProgram(root, e.ui.Program, message) }
 	return root
 }
 

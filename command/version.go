@@ -2,23 +2,31 @@ package command
 
 import (
 	"context"
+	"fmt"
 	"runtime/debug"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
 )
 
-// programVersion returns the version that the linker set. Otherwise it returns the module's, which `go install` records.
-func programVersion(linked string, info *debug.BuildInfo) string {
-	switch {
-	case linked != "":
-		return linked
-	case info == nil || info.Main.Version == "" || info.Main.Version == "(devel)":
-		return "dev"
-	default:
-		return info.Main.Version
+// release is the version of this source. The makefile reads this line, and python/pyproject.toml has the same number.
+const release = "0.5.0"
+
+// commitDigits is how much of a commit a version shows.
+const commitDigits = 8
+
+// programVersion returns the release with its commit, as in 0.5.0+0123abcd. That is the one that the linker has set, or that Go has
+// recorded.
+func programVersion(commit string, info *debug.BuildInfo) string {
+	if commit == "" && info != nil {
+		if i := slices.IndexFunc(info.Settings, func(s debug.BuildSetting) bool { return s.Key == "vcs.revision" }); i >= 0 {
+			commit = fmt.Sprintf("%.*s", commitDigits, info.Settings[i].Value)
+		}
 	}
+	return strings.TrimSuffix(release+"+"+commit, "+")
 }
 
 func (e *env) showVersion() *cobra.Command {

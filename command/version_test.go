@@ -1,25 +1,23 @@
 package command
 
 import (
+	"os"
 	"runtime/debug"
 	"strings"
 	"testing"
 )
 
 func TestProgramVersion(t *testing.T) {
-	module := func(version string) *debug.BuildInfo {
-		return &debug.BuildInfo{Main: debug.Module{Path: "github.com/sheaf-run/agent", Version: version}}
-	}
+	recorded := &debug.BuildInfo{Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: "0123abcdef"}}}
 	for _, c := range []struct {
 		linked string
 		info   *debug.BuildInfo
 		want   string
 	}{
-		{"v1.2.3-4-gabcdef0", module("v1.2.3"), "v1.2.3-4-gabcdef0"}, // make build
-		{"", module("v1.2.3"), "v1.2.3"},                             // go install …@v1.2.3
-		{"", module("(devel)"), "dev"},                               // go build outside a repository
-		{"", module(""), "dev"},                                      // go test
-		{"", nil, "dev"},
+		{"4567cdef.dirty", recorded, release + "+4567cdef.dirty"}, // make build
+		{"", recorded, release + "+0123abcd"},                     // go build
+		{"", new(debug.BuildInfo), release},                       // go install
+		{"", nil, release},
 	} {
 		if got := programVersion(c.linked, c.info); got != c.want {
 			t.Errorf("programVersion(%q, %+v) = %q, want %q", c.linked, c.info, got, c.want)
@@ -36,5 +34,12 @@ func TestVersionFlag(t *testing.T) {
 		if out, _, err := execute(t, strings.Fields(args)...); err != nil || out != want {
 			t.Errorf("agent %s: got %q, %v, want %q", args, out, err, want)
 		}
+	}
+}
+
+func TestPythonHasTheRelease(t *testing.T) {
+	data, err := os.ReadFile("../python/pyproject.toml")
+	if want := `version = "` + release + `"`; err != nil || !strings.Contains(string(data), want) {
+		t.Errorf("got %v, want %s in pyproject.toml", err, want)
 	}
 }

@@ -13,10 +13,12 @@ description: |-
   Sheaf splits files into partitions, runs a program on each on many machines,
   retries failures, keeps every output exactly once, and merges the outputs.
 
-  The program "agent" is server, client and command line.
+  The program "agent" is server, client and command line. Its second name is
+  "sheaf".
 
 contents:
   - {src: agent, dst: /usr/bin/agent}
+  - {src: agent, dst: /usr/bin/sheaf, type: symlink}
   - {src: sheaf.service, dst: /usr/lib/systemd/system/sheaf.service}
   - {src: sheaf-server.conf, dst: /usr/share/sheaf/sheaf-server.conf}
   - {src: "snakemake/*", dst: /usr/share/sheaf/snakemake/}
@@ -24,9 +26,13 @@ contents:
   - {src: sheaf.hcl, dst: /etc/sheaf.d/sheaf.hcl, type: config|noreplace}
   - {src: "man/*", dst: /usr/share/man/man1/}
   - {src: completion/agent, dst: /usr/share/bash-completion/completions/agent}
+  - {src: completion/sheaf, dst: /usr/share/bash-completion/completions/sheaf}
   - {src: completion/agent.fish, dst: /usr/share/fish/vendor_completions.d/agent.fish}
+  - {src: completion/sheaf.fish, dst: /usr/share/fish/vendor_completions.d/sheaf.fish}
   - {src: completion/_agent, dst: /usr/share/zsh/vendor-completions/_agent, packager: deb}
+  - {src: completion/_sheaf, dst: /usr/share/zsh/vendor-completions/_sheaf, packager: deb}
   - {src: completion/_agent, dst: /usr/share/zsh/site-functions/_agent, packager: rpm}
+  - {src: completion/_sheaf, dst: /usr/share/zsh/site-functions/_sheaf, packager: rpm}
   - {src: copyright, dst: /usr/share/doc/sheaf/copyright, packager: deb}
   - {src: lintian-overrides, dst: /usr/share/lintian/overrides/sheaf, packager: deb}
   - {src: changelog.gz, dst: /usr/share/doc/sheaf/changelog.gz, packager: deb}

@@ -20,9 +20,9 @@ func (s Info) Print(ui *output.UI) {
 		ui.Printf("error:\n%s\n", output.Indent(s.Error, "  "))
 	}
 	if s.Status == Silent {
-		ui.Println(s.DescribeSilence())
+		ui.Println(ui.Rename(s.DescribeSilence()))
 	} else if s.Status == sheaf.RunCancelled && s.Continue != "" {
-		ui.Println(s.continuation())
+		ui.Println(ui.Rename(s.continuation()))
 	}
 }
 

@@ -39,6 +39,9 @@ type UI struct {
 
 	// Args is the command line as it was typed, without the program.
 	Args []string
+	// Program is the name by which that was started, and Renamer, if set, puts it into the command lines of a message.
+	Program string
+	Renamer func(string) string
 
 	JSON     bool   // -json
 	Template string // -t
@@ -72,12 +75,20 @@ func (ui *UI) Color(w io.Writer, s string, style lipgloss.Style) string {
 	return style.Render(first) + s[len(first):]
 }
 
-// Rewrite applies the Rewriter to a message.
+// Rewrite applies the Rewriter and the Renamer to a message.
 func (ui *UI) Rewrite(message string) string {
-	if ui.Rewriter == nil {
+	if ui.Rewriter != nil {
+		message = ui.Rewriter(message)
+	}
+	return ui.Rename(message)
+}
+
+// Rename applies only the Renamer.
+func (ui *UI) Rename(message string) string {
+	if ui.Renamer == nil {
 		return message
 	}
-	return ui.Rewriter(message)
+	return ui.Renamer(message)
 }
 
 // Hintf is like Notef, but -q hides it. It is for progress, counts and suggested commands.
@@ -143,7 +154,7 @@ func (ui *UI) WarnIgnored(c *cobra.Command, condition string, flags ...string) {
 
 // Error prints an error and its hint to stderr, after a prefix.
 func (ui *UI) Error(prefix string, err error) {
-	message := prefix + err.Error()
+	message := prefix + ui.Rename(err.Error())
 	e, ok := errors.AsType[*sheaf.Error](err)
 	if ok && e.Hint != "" {
 		message += "\n  " + ui.Rewrite(e.Hint)

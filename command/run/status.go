@@ -37,7 +37,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
-	command := cmdline.Retype(append([]string{"agent"}, env.UI.Args...))
+	command := cmdline.Retype(append([]string{env.UI.Program}, env.UI.Args...))
 	info := localrun.Info{Command: output.Shorten(command, maxCommandBytes), Detached: req.Background, OnCluster: req.On.Standing}
 	env.Status = localrun.Start(path, info, interrupt)
 	err := run(ctx, env)

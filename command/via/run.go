@@ -59,7 +59,7 @@ func (c *command) begin(s *syncer, r request) (run host.Run, err error) {
 		return *existing, nil
 	}
 	start := host.Command{ID: newID(), Key: r.key, Values: r.values, Args: r.args, Out: r.out, Rules: s.own.Rules,
-		OnTerminal: output.IsTerminal(c.ui.Stderr)}
+		Program: c.ui.Program, OnTerminal: output.IsTerminal(c.ui.Stderr)}
 	// After Ctrl-C it would be unknown whether the command has started.
 	return host.Run{ID: start.ID, Out: r.out}, c.do(context.Background(), func() error { return c.client.Start(start, r.env, r.stdin) })
 }
@@ -168,7 +168,8 @@ func (c *command) attach() error {
 
 // query is any other command of `agent job`. It runs like `agent run`, so that it too gets the login shell and outlasts a break.
 func (c *command) query() error {
-	start := host.Command{ID: newID(), Args: c.line.without(binaryFlag).words(), IsQuery: true, OnTerminal: output.IsTerminal(c.ui.Stderr)}
+	start := host.Command{ID: newID(), Args: c.line.without(binaryFlag).words(), IsQuery: true,
+		Program: c.ui.Program, OnTerminal: output.IsTerminal(c.ui.Stderr)}
 	if err := c.do(c.interrupted, func() error { return c.client.Start(start, nil, nil) }); err != nil {
 		return err
 	}

@@ -163,7 +163,7 @@ func TestInstallations(t *testing.T) {
 					binary = filepath.Join(dir, "agent")
 					harness.WriteFile(t, binary, "#!/bin/sh\nexec "+harness.Binary+` "$@"`)
 				}
-				requirement = run(t, "../..", "packaging/wheel", "v1.2.3-rc1-4-g0123abc", runtime.GOARCH, binary, dir)
+				requirement = run(t, "../..", "packaging/wheel", runtime.GOARCH, binary, dir)
 			} else {
 				run(t, dir, "sh", "-ec", "git init -q; git add python; git -c user.name=test -c user.email=test@localhost commit -qm test")
 				i.env = []string{"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin"}
@@ -171,7 +171,7 @@ func TestInstallations(t *testing.T) {
 			run(t, dir, i.python, "-m", "pip", "--isolated", "install", "--no-index", "--no-cache-dir", "--no-build-isolation", requirement)
 			run(t, dir, "rm", "-r", "python/sheaf")
 			if source == "wheel" {
-				run(t, dir, "venv/bin/agent", "version")
+				run(t, dir, "sh", "-ec", "venv/bin/agent -version; venv/bin/sheaf -version")
 			}
 			if !harness.Long {
 				i.pytest(t, harness.TempDir(t), nil, nil, "test_docs.py", "-k", "python-1")

@@ -51,7 +51,7 @@ type step struct {
 }
 
 var steps = []step{
-	{[]string{"version"}, 0, "client wine"},
+	{[]string{"version"}, 0, "+wine"},
 	{[]string{"job", "validate", "job.hcl"}, 0, `job "names" is valid`},
 	{[]string{"job", "validate", "-"}, 0, `job "names" is valid`},
 	{[]string{"job", "plan", "job.hcl"}, 0, "would run 1 partition"},

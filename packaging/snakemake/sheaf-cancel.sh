@@ -1,3 +1,3 @@
 #!/bin/sh
 # Stops runs. Snakemake accepts only a program without arguments here.
-exec agent job stop "$@"
+exec "$(command -v sheaf || echo agent)" job stop "$@"

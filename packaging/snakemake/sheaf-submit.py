@@ -4,6 +4,7 @@
 import json
 import os
 import shlex
+import shutil
 import sys
 
 PREFIX = "# properties = "
@@ -13,7 +14,7 @@ with open(script, encoding="utf-8") as lines:
     job = next(json.loads(line[len(PREFIX):]) for line in lines if line.startswith(PREFIX))
 resources = job.get("resources", {})
 
-command = ["agent", "run", "-q", "-on", "cluster", "-shared-fs", "-detach", "-env", "PATH"]
+command = [shutil.which("sheaf") or "agent", "run", "-q", "-on", "cluster", "-shared-fs", "-detach", "-env", "PATH"]
 command += ["-cores", str(max(job.get("threads", 1), 1))]
 if resources.get("mem_mb"):
     command += ["-memory", f"{resources['mem_mb']}M"]
@@ -21,4 +22,4 @@ gpus = resources.get("gpus") or resources.get("gpu") or resources.get("nvidia_gp
 if gpus:
     command += ["-gpus", str(gpus)]
 
-os.execvp("agent", command + ["--", shlex.quote(os.path.join(".", os.path.relpath(script)))])
+os.execvp(command[0], command + ["--", shlex.quote(os.path.join(".", os.path.relpath(script)))])

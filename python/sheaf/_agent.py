@@ -29,14 +29,14 @@ _REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.ma
 
 
 def find() -> str:
-    """Returns the path of `agent`. That of the wheel comes first, also if its environment is not activated."""
+    """Returns the path of the program, which others called `agent` may hide. That of the wheel comes first, also if its environment is not activated."""
     if path := os.environ.get("SHEAF_AGENT"):
         if found := shutil.which(path):
             return os.path.abspath(found)
         raise SheafError(f"SHEAF_AGENT={path!r} is not a program")
-    if found := shutil.which("agent", path=sysconfig.get_path("scripts")) or shutil.which("agent"):
+    if found := shutil.which("sheaf", path=sysconfig.get_path("scripts")) or shutil.which("sheaf") or shutil.which("agent"):
         return os.path.abspath(found)
-    raise SheafError("cannot find the program `agent` in PATH\ninstall the wheel for this platform, which contains it, "
+    raise SheafError("cannot find the program `sheaf` or `agent` in PATH\ninstall the wheel for this platform, which contains it, "
                      "or get it from https://github.com/sheaf-run/agent; SHEAF_AGENT can name it")
 
 

@@ -76,6 +76,7 @@ type Command struct {
 	ID string
 	// Key is a hash of the command line with its stdin, and Values one of the variables that it sends.
 	Key, Values string
+	Program     string // the name that was typed
 	Args        []string
 	// Out is a relative -o, with a slash at the end: "/" for the directory itself, and "" for none.
 	Out   string

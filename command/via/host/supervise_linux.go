@@ -117,7 +117,7 @@ func become() error {
 	if err := errors.Join(err, r.redirect()); err != nil {
 		return err
 	}
-	return errors.Join(os.Remove(r.path(loginFile)), syscall.Exec(self, append([]string{"agent"}, c.Args...), os.Environ()))
+	return errors.Join(os.Remove(r.path(loginFile)), syscall.Exec(self, append([]string{c.Program}, c.Args...), os.Environ()))
 }
 
 // redirect connects the standard streams of this process to the record.

@@ -12,5 +12,5 @@ func main() {
 	if jobspec.IsChild(os.Args) {
 		os.Exit(jobspec.ChildMain(os.Args, os.Stdin, os.Stdout))
 	}
-	os.Exit(command.Main("wine", os.Args[1:]))
+	os.Exit(command.Main("wine", os.Args))
 }
