@@ -52,7 +52,7 @@ func (w windows) via(ctx context.Context, agent string) error {
 		write("in/2", "two\n"), write("in/3", "three\n")); err != nil {
 		return err
 	}
-	args := []string{"run", "-via", "h1", "-resume", "-j1", `in\*`, "-o", `out\deep`, "--", "./tool", "{}", "{out}"}
+	args := []string{"run", "-via", "h1", "-resume", "-j1", "-ignore", home + "/go", `in\*`, "-o", `out\deep`, "--", "./tool", "{}", "{out}"}
 	if err := w.interrupt(ctx, args, cut, home); err != nil {
 		return err
 	}
