@@ -41,6 +41,8 @@ var parts = []part{
 	{"upload", "uploads vs. rsync, and a repeated one vs. find", (*bench).upload},
 	{"pool", "from a pool without nodes to a finished run", (*bench).pool},
 	{"ssh", "agent run -on ssh, vs. parallel --sshlogin", (*bench).ssh},
+	{"joblib", "short calls through joblib, vs. loky", (*bench).shortCalls},
+	{"previous", "agent run -- true, vs. the previous release", (*bench).previous},
 	{"via", "agent run -via, vs. rsync and ssh", (*bench).via},
 	{"slurm", "agent run -on slurm, vs. a job array", (*bench).onSlurm},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},

@@ -56,9 +56,6 @@ func (b *bench) shellRun(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
-	if err := s.duration(ctx, "run.true", "agent run -- true", `$agent run -- true`, 120); err != nil {
-		return err
-	}
 	if err := s.tracing(ctx); err != nil {
 		return err
 	}
@@ -160,23 +157,6 @@ func (s shellBench) compare(ctx context.Context, c shellCase) error {
 	}
 	s.add(Figure{Key: c.key, Name: "agent run: " + c.name, Value: quantile(ratios, 0.5), Unit: "x", Target: c.target, Limit: 1,
 		LimitName: "xargs -P2 -n1", Detail: detail})
-	return nil
-}
-
-// duration adds the median time of a line.
-func (s shellBench) duration(ctx context.Context, key, name, line string, targetMs float64) error {
-	var ms []float64
-	var sum runCost
-	for range max(2, s.scaled(localPairs)) {
-		cost, err := s.measure(ctx, line)
-		if err != nil {
-			return err
-		}
-		ms, sum = append(ms, float64(cost.wall)/float64(time.Millisecond)), sum.plus(cost)
-	}
-	slices.Sort(ms)
-	s.add(Figure{Key: key, Name: name, Value: quantile(ms, 0.5), Unit: "ms", Target: targetMs, AtMost: true,
-		Detail: "on average " + sum.mean(len(ms))})
 	return nil
 }
 

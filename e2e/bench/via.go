@@ -40,7 +40,8 @@ func (b *bench) via(ctx context.Context) error {
 	if err := v.firstTransfer(ctx, "via.large", "-via: first transfer of 1 GiB", 1, b.scaled(uploadMiB)<<20); err != nil {
 		return err
 	}
-	if err := v.firstTransfer(ctx, "via.small", "-via: first transfer of 20,000 small files", b.scaled(uploadFiles), uploadFileSize); err != nil {
+	if err := v.firstTransfer(ctx, "via.small", "-via: first transfer of 20,000 small files", b.scaled(uploadFiles),
+		uploadFileSize); err != nil {
 		return err
 	}
 	return v.resume(ctx)
@@ -84,9 +85,12 @@ func (v viaBench) resume(ctx context.Context) error {
 	if _, err := measureCommand(v.inTree(ctx, own+"; "+peer+"; "+own)); err != nil {
 		return err
 	}
-	ratio, detail, err := comparePairs(uploadRounds, func(int) (_, _ *exec.Cmd, _ error) { return v.inTree(ctx, own), v.inTree(ctx, peer), nil })
+	ratio, detail, err := comparePairs(uploadRounds, func(int) (_, _ *exec.Cmd, _ error) {
+		return v.inTree(ctx, own), v.inTree(ctx, peer), nil
+	})
 	if err == nil {
-		v.add(Figure{Key: "via.resume", Name: "-via: an unchanged -resume, in times rsync, ssh and rsync", Value: ratio, Unit: "x", Target: 1,
+		v.add(Figure{Key: "via.resume", Name: "-via: an unchanged -resume, in times rsync, ssh and rsync", Value: ratio, Unit: "x",
+			Target: 1,
 			AtMost: true, Detail: detail})
 	}
 	return err
