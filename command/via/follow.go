@@ -61,8 +61,8 @@ func (f *follower) finish() error {
 func (f *follower) outcome() error {
 	switch end := f.run.End; {
 	case end.IsLost:
-		return exit.Errorf(exit.Failure, "the command on %s has vanished, as in a restart of the host\nto continue a run, repeat it with -resume",
-			f.command.hostName())
+		return exit.Errorf(exit.Failure, "the command on %s has vanished, as in a restart of the host\n"+
+			"to continue a run, repeat it with -resume", f.command.hostName())
 	case end.ExitCode != exit.OK:
 		return &exit.Error{Code: end.ExitCode}
 	}

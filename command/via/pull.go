@@ -176,7 +176,8 @@ func (p *puller) acceptEqual(plan []mirror.Action) error {
 	}
 	digests, err := p.client.Digests(paths)
 	for i, a := range plan {
-		if digest := digests[a.Path]; digest != "" && a.Op == mirror.Conflict && a.Here.Kind == mirror.File && digest == p.tree.Digest(a.Path) {
+		digest := digests[a.Path]
+		if digest != "" && a.Op == mirror.Conflict && a.Here.Kind == mirror.File && digest == p.tree.Digest(a.Path) {
 			plan[i].Op = mirror.Note
 		}
 	}

@@ -106,7 +106,8 @@ func (c *command) prepare(s *syncer, r request) (*host.Run, error) {
 	}
 	if replaced := filter(edits, mirror.Action.Replaces); len(replaced) > 0 {
 		return nil, exit.Usagef("another command is running on %s, and this one would replace or remove %s there\n"+
-			"wait for it: %s\nor stop it: %s", c.hostName(), names(replaced), c.jobCommand("attach", underWay[0]), c.jobCommand("stop", underWay[0]))
+			"wait for it: %s\nor stop it: %s", c.hostName(), names(replaced), c.jobCommand("attach", underWay[0]), c.jobCommand("stop",
+			underWay[0]))
 	}
 	notes := filter(upkeep, func(a mirror.Action) bool { return a.Op == mirror.Note })
 	return nil, s.push(state, append(notes, edits...))

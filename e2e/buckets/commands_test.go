@@ -97,7 +97,8 @@ for line in open(os.environ["SHEAF_WORKER_IN"]):
 			map[string]string{"s1": "s1_R2\ns1_R1\n", "s2": "s2_R2\ns2_R1\n"}},
 		{`'s3://lake/reads/s2*' -worker -- python3 worker.py`, map[string]string{"s2_R1.fq": "s2_R1\n", "s2_R2.fq": "s2_R2\n"}},
 		{`-sweep x=1,2 -- 'echo {x} | tee {out}'`,
-			map[string]string{"x=1": "1\n", "x=2": "2\n", "results.csv": "x,status,exit_code,last_line\n1,succeeded,0,1\n2,succeeded,0,2\n"}},
+			map[string]string{"x=1": "1\n", "x=2": "2\n",
+				"results.csv": "x,status,exit_code,last_line\n1,succeeded,0,1\n2,succeeded,0,2\n"}},
 	} {
 		script := fmt.Sprintf("agent run -resume -o s3://lake/%d %s", i, c.args)
 		u.run(0, script)

@@ -47,7 +47,8 @@ var pageSetups = map[string]pageSetup{
 	"splitting":  {example: true},
 	"results": {example: true,
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
-	"buckets": {after: map[string]string{"Buckets": `agent run 's3://lake/{thumbs,errors}/*/*' -- cat | xargs | grep -x 'ERROR down pixels'`}},
+	"buckets": {after: map[string]string{
+		"Buckets": `agent run 's3://lake/{thumbs,errors}/*/*' -- cat | xargs | grep -x 'ERROR down pixels'`}},
 	"via": {swap: func(*site) [2]string { return [2]string{" -on slurm", ""} },
 		after: map[string]string{"From your laptop": "grep -x 3,succeeded,0,9 runs/results.csv"}},
 	"agent": {},

@@ -16,7 +16,8 @@ cut_connection() { kill -KILL $(pgrep -P $1 -x ssh); }
 `
 
 var viaScenarios = []scenario{
-	{"files travel both ways", []string{""}, `mkdir -p empty .git/hooks venv data; touch venv/pyvenv.cfg .git/HEAD .env data/big "$(printf 'a\377 b')"
+	{"files travel both ways", []string{""}, `mkdir -p empty .git/hooks venv data
+		touch venv/pyvenv.cfg .git/HEAD .env data/big "$(printf 'a\377 b')"
 		printf -- '-----BEGIN PRIVATE KEY-----\n' > key.json; echo data/ > .sheafignore; echo '*.in' > .gitignore; ln -s 1.in link
 		printf '#!/bin/sh\ncat $1 > $2; hostname' > tool; chmod +x tool; touch -d @1000.123456789 1.in
 		via -resume '*.in' -o out -- ./tool {} {out}; said 'mirror of this directory is h1:/.*/sheaf/work-'; cat out/* | xargs
@@ -51,17 +52,23 @@ var viaScenarios = []scenario{
 		touch $S/go; ended; via "${third[@]}" | xargs; ls out | xargs; wc -l < $S/ran; via "${third[@]}" > /dev/null; wc -l < $S/ran`,
 		"1 2 3\n1.in 2.in 3.in\n3\n6\n"},
 	{"ctrl-c", []string{""}, `agent run -via h1 "${third[@]}" > /dev/null 2> ~/err & started; kill -INT -$!; wait $!; echo $?
-		said 'agent run .*-via h1.*-resume\|agent run .*-resume.*-via h1'; ls -A out; touch $S/go; via -resume "${third[@]}"; xargs < $S/ran`,
+		said 'agent run .*-via h1.*-resume\|agent run .*-resume.*-via h1'; ls -A out; touch $S/go; via -resume "${third[@]}"
+		xargs < $S/ran`,
 		"130\n1\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
-	{"detach and another command", []string{""}, `id=$(via -detach "${third[@]}"); started; job() { agent job "$1" -via h1 "${@:2}" 2> ~/err; }
+	{"detach and another command", []string{""}, `id=$(via -detach "${third[@]}"); started
+		job() { agent job "$1" -via h1 "${@:2}" 2> ~/err; }
 		job list | grep -c "^$id *running"; job status -brief .; job wait -timeout 10ms .; echo $?
 		touch new; via -- ls new; echo edit >> 1.in; via -- true; echo $?; said 'would replace or remove "1.in"'
-		job stop $id -t '{{.status}}'; job attach $id | xargs; ls out; job attach nosuch; echo $?; cd ..; job status .; said 'agent job list -via h1'`,
+		job stop $id -t '{{.status}}'; job attach $id | xargs; ls out; job attach nosuch; echo $?; cd ..; job status .
+		said 'agent job list -via h1'`,
 		"1\nrunning\n124\nnew\n2\n1\ncancelled\n1 2 3\n1.in\n2.in\n2\n1\n"},
-	{"conflicts", []string{""}, `echo 4 > 4.in; task="$gate"'; for i in 1 2 4; do echo host > $i.in; done; rm 3.in; mkdir both; touch both/x'
-		agent run -via h1 -env S -- "$task" 2> ~/err & started; echo mine > 1.in; rm 2.in; echo mine > 3.in; echo host > 4.in; echo mine > both
+	{"conflicts", []string{""}, `echo 4 > 4.in
+		task="$gate"'; for i in 1 2 4; do echo host > $i.in; done; rm 3.in; mkdir both; touch both/x'
+		agent run -via h1 -env S -- "$task" 2> ~/err & started; echo mine > 1.in; rm 2.in; echo mine > 3.in; echo host > 4.in
+		echo mine > both
 		touch $S/go; wait $!; echo $?; said 'both here and on h1: "1.in", "both", "both/x"$'; cat *.in .sheaf-conflicts/1.in | xargs
-		via -- 'cat *.in both | xargs'; there 'echo again > 1.in'; echo me > 1.in; via -- cat 1.in; echo $?; cat .sheaf-conflicts/{,2/}1.in`,
+		via -- 'cat *.in both | xargs'; there 'echo again > 1.in'; echo me > 1.in; via -- cat 1.in; echo $?
+		cat .sheaf-conflicts/{,2/}1.in`,
 		"1\n1\nmine host mine host host\nmine host mine host mine\nme\n1\nhost\nagain\n"},
 	{"removed by the run, and purged", []string{""}, `via '*.in' -- gzip; ls *.in* | xargs; via -- 'ls *.in*' | xargs
 		echo new > 1.in; there 'rm train 2.in.gz'; via -- 'ls *.in* train' | xargs
@@ -69,21 +76,26 @@ var viaScenarios = []scenario{
 		there 'rm -r $PWD'; via -- 'ls | wc -l'`,
 		"1.in 1.in.gz 2.in 2.in.gz 3.in 3.in.gz\n1.in.gz 2.in.gz 3.in.gz\n1.in 1.in.gz 2.in.gz 3.in.gz train\n3.in.gz\n0\nonly-there\n7\n"},
 	{"ignored paths are no deletions", []string{""}, `via '*.in' -o out -- cp {} {out}; printf 'out\n3.in\n' > .sheafignore; rm -r out
-		via 1.in -o out -- 'cp {} {out}.tmp; rm {out}.tmp; mkdir -p .git/hooks; touch .git/hooks/x .env; echo > .sheafignore'; said 'stays in h1:.*/out$'
+		via 1.in -o out -- 'cp {} {out}.tmp; rm {out}.tmp; mkdir -p .git/hooks; touch .git/hooks/x .env; echo > .sheafignore'
+		said 'stays in h1:.*/out$'
 		ls -A | xargs; wc -l < .sheafignore; there 'ls out | xargs'
 		rm .sheafignore; via -- true; ls out | xargs; rm out/1.in; via -- ls out`,
 		"1\n.sheafignore 1.in 2.in 3.in train\n2\n1.in 2.in 3.in\n1.in 2.in 3.in\n2.in\n3.in\n"},
 	{"read-only files", []string{""}, `chmod 444 1.in; via -- 'echo oops > 1.in; touch made; chmod 500 made'; cat 1.in; stat -c %a made`,
 		"1\n500\n"},
-	{"another value of a variable", []string{""}, `task=(-env S -env V -- "echo \$V >> \$S/ran; $gate"); V=1 via -detach "${task[@]}" > /dev/null
+	{"another value of a variable", []string{""}, `task=(-env S -env V -- "echo \$V >> \$S/ran; $gate")
+		V=1 via -detach "${task[@]}" > /dev/null
 		started; V=2 via -detach "${task[@]}" > /dev/null; said 'earlier values'; touch $S/go; ended; V=2 via "${task[@]}"; xargs < $S/ran`,
 		"1\n1 2\n"},
-	{"the host restarts", []string{""}, `agent run -via h1 -resume "${third[@]}" > /dev/null 2> ~/err & await '[ -e $S/started-h1 -a -e out/2.in ]'
+	{"the host restarts", []string{""},
+		`agent run -via h1 -resume "${third[@]}" > /dev/null 2> ~/err & await '[ -e $S/started-h1 -a -e out/2.in ]'
 		there 'kill -KILL -1'; wait $!; echo $?; said vanished; touch $S/go; via -resume "${third[@]}" | xargs; xargs < $S/ran
 		there 'rm -rf $TMPDIR/*'`, "1\n1\n1 2 3\n1.in 2.in 3.in 3.in\n"},
-	{"a noexec home, and a full disk", []string{noexecHome + `; mkdir scratch; mount -t tmpfs -o size=200m none scratch`}, `via -- true; said 'another disk'
+	{"a noexec home, and a full disk", []string{noexecHome + `; mkdir scratch; mount -t tmpfs -o size=200m none scratch`}, `via -- true
+		said 'another disk'
 		to=h1:$(there 'dirname $HOME')/scratch; via -via $to -- cat 1.in
-		head -c 200M /dev/zero > large; via -via $to -- true; echo $?; said 'cannot write "large": no space'; rm large; via -via $to -- ls -A | xargs`,
+		head -c 200M /dev/zero > large; via -via $to -- true; echo $?; said 'cannot write "large": no space'; rm large
+		via -via $to -- ls -A | xargs`,
 		"1\n1\n1\n1\n1.in 2.in 3.in train\n"},
 	{"a pipeline", []string{""}, `cat > p.hcl <<'END'
 job "a" {
@@ -101,11 +113,13 @@ END
 		via -- echo ran; said 'loginctl enable-linger'`, "ran\n1\n"},
 	// More attempts could lock the account.
 	{"a login that prompts is not repeated", []string{""}, `ssh=$(command -v ssh); cp ${ssh%/bin/ssh}/key ~/key; chmod 600 ~/key
-		ssh-keygen -qp -N phrase -f ~/key > /dev/null; sed "s|^IdentityFile.*|IdentityFile ~+/key|; s|~+|$HOME|" ${ssh%/bin/ssh}/config > ~/config
+		ssh-keygen -qp -N phrase -f ~/key > /dev/null
+		sed "s|^IdentityFile.*|IdentityFile ~+/key|; s|~+|$HOME|" ${ssh%/bin/ssh}/config > ~/config
 		mkdir ~/bin; printf '#!/bin/sh\nexec /usr/bin/ssh -F ~/config "$@"\n' > ~/bin/ssh
 		printf '#!/bin/sh\necho >> ~/prompts; echo phrase\n' > ~/bin/ask; chmod +x ~/bin/*
 		export PATH=~/bin:$PATH SSH_ASKPASS=~/bin/ask SSH_ASKPASS_REQUIRE=force
-		agent run -via h1 -env S -- "$gate" 2> ~/err & started; cut_connection $!; wait $!; echo $?; said 'repeat the command'; wc -l < ~/prompts
+		agent run -via h1 -env S -- "$gate" 2> ~/err & started; cut_connection $!; wait $!; echo $?; said 'repeat the command'
+		wc -l < ~/prompts
 		mkfifo ~/keys; gate=$gate script -qec 'exec agent run -via h1 -env S -- "$gate"' /dev/null < ~/keys > ~/err & exec 3> ~/keys
 		await 'grep -q already ~/err'; cut_connection $(pgrep -P $!); await 'grep -q "press Enter" ~/err'; wc -l < ~/prompts
 		touch $S/go; echo >&3; wait $!; echo $?; wc -l < ~/prompts`, "1\n1\n1\n2\n0\n3\n"},

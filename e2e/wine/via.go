@@ -28,7 +28,8 @@ func (w windows) via(ctx context.Context, agent string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := errors.Join(os.Chmod(dir, 0o755), w.build(ctx, "ssh"), os.Symlink(agent, filepath.Join(w.dir, "agent-linux-amd64"))); err != nil {
+	if err := errors.Join(os.Chmod(dir, 0o755), w.build(ctx, "ssh"), os.Symlink(agent, filepath.Join(w.dir,
+		"agent-linux-amd64"))); err != nil {
 		return err
 	}
 	network, err := sshtest.Start(ctx, dir, []string{""})
@@ -52,7 +53,8 @@ func (w windows) via(ctx context.Context, agent string) error {
 		write("in/2", "two\n"), write("in/3", "three\n")); err != nil {
 		return err
 	}
-	args := []string{"run", "-via", "h1", "-resume", "-j1", "-ignore", home + "/go", `in\*`, "-o", `out\deep`, "--", "./tool", "{}", "{out}"}
+	args := []string{"run", "-via", "h1", "-resume", "-j1", "-ignore", home + "/go", `in\*`, "-o", `out\deep`, "--", "./tool", "{}",
+		"{out}"}
 	if err := w.interrupt(ctx, args, cut, home); err != nil {
 		return err
 	}
@@ -61,7 +63,8 @@ func (w windows) via(ctx context.Context, agent string) error {
 		write("in/2", "again\n"),
 		w.expect(ctx, step{args, 0, "2 of 3 items done"}),
 		w.expect(ctx, step{[]string{"job", "status", "-via", "h1", "."}, 0, "succeeded"}),
-		w.expect(ctx, step{[]string{"run", "-via", "h1", "--", `touch aux a:b dot. '..\up' Twin twin`}, 1, `"..\\up", "a:b", "aux" and 2 more`}),
+		w.expect(ctx, step{[]string{"run", "-via", "h1", "--", `touch aux a:b dot. '..\up' Twin twin`}, 1,
+			`"..\\up", "a:b", "aux" and 2 more`}),
 		w.expect(ctx, step{[]string{"run", "in/1", "--", "cat"}, 2, "agent run -via HOST in/1 -- cat"}))
 	ran, _ := os.ReadFile(filepath.Join(home, "ran")) // a missing file differs too
 	if want := "in/1\nin/2\nin/3\nin/2\n"; string(ran) != want {

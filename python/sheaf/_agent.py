@@ -29,7 +29,7 @@ _REMEDIES = {"initializer": _SET_UP, "initargs": _SET_UP, "chunksize": "sheaf.ma
 
 
 def find() -> str:
-    """Returns the path of the program, which others called `agent` may hide. That of the wheel comes first, also if its environment is not activated."""
+    """Returns the path of the program. That of the wheel comes first, also if its environment is not activated."""
     if path := os.environ.get("SHEAF_AGENT"):
         if found := shutil.which(path):
             return os.path.abspath(found)

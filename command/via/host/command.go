@@ -31,7 +31,8 @@ func TakeRelay() (isOnHost, toTerminal bool) {
 
 // NewCommand returns the hidden command. It calls linger if it must not be cut short after a signal.
 func NewCommand(linger func()) *cobra.Command {
-	c := &cobra.Command{Use: commandName, Short: "Run the side of -via on a host", Hidden: true, DisableFlagParsing: true, Args: cobra.RangeArgs(1, 4)}
+	c := &cobra.Command{Use: commandName, Short: "Run the side of -via on a host", Hidden: true, DisableFlagParsing: true,
+		Args: cobra.RangeArgs(1, 4)}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		switch {
 		case len(args) == 4 && args[0] == "serve" && args[1] == protocol:

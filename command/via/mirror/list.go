@@ -169,7 +169,8 @@ func lstat(name string) (Stat, error) {
 }
 
 func listError(p string, err error) error {
-	return sheaf.Invalid.Errorf("cannot read %q: %v", path.Join(".", p), cause(err)).WithHint("make it readable, or list it in .sheafignore")
+	return sheaf.Invalid.Errorf("cannot read %q: %v", path.Join(".", p), cause(err)).
+		WithHint("make it readable, or list it in .sheafignore")
 }
 
 // cause returns an error of the file system without its paths.

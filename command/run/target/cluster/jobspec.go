@@ -82,7 +82,8 @@ func (t *Target) loadJobs(ctx context.Context) (all, jobs []*sheaf.Job, err erro
 	if jobs, err = pipeline.Prepare(builder, all, req.Jobspec.Only); err != nil {
 		return nil, nil, err
 	}
-	if err := cmp.Or(pipeline.CheckDir(t.env.UI, jobs, req.Output.Dir), pipeline.CheckBucket(t.env.UI, jobs, req.Output.Bucket)); err != nil {
+	out := req.Output
+	if err := cmp.Or(pipeline.CheckDir(t.env.UI, jobs, out.Dir), pipeline.CheckBucket(t.env.UI, jobs, out.Bucket)); err != nil {
 		return nil, nil, err
 	}
 	if req.OnCopies() {
