@@ -209,7 +209,7 @@ const (
 	// manifests and a snapshot would each hold the table twice.
 	largeTableBytes = 32 << 20
 	// largeTableGCPercent is the GOGC value of such a run. Its heap is mostly the table, which has no pointers.
-	largeTableGCPercent = 25
+	largeTableGCPercent = 15
 )
 
 // runLocalAgent is a variable so that tests can see what -local submits.
