@@ -30,7 +30,8 @@ type nodeState struct {
 	queue          []*wire.Executions // placed in this term and never sent, in order
 	queued         int                // executions in queue
 	sent           map[string]*sentRun
-	retractions    map[string]uint64 // ID of the outstanding request on this stream, by run
+	retractions    map[string]uint64         // ID of the outstanding request on this stream, by run
+	postponed      map[string]*wire.TakeBack // the last request that had to wait for that one, by run
 	lastRetraction uint64
 }
 
@@ -52,7 +53,8 @@ type item struct {
 func (c *Core) nodeState(id sheaf.NodeID) *nodeState {
 	b := c.nodes[id]
 	if b == nil {
-		b = &nodeState{id: id, sent: map[string]*sentRun{}, retractions: map[string]uint64{}}
+		b = &nodeState{id: id, sent: map[string]*sentRun{}, retractions: map[string]uint64{},
+			postponed: map[string]*wire.TakeBack{}}
 		c.nodes[id] = b
 	}
 	return b
@@ -173,12 +175,17 @@ func (c *Core) Withdraw(node sheaf.NodeID, run sheaf.RunID, session uint64, limi
 }
 
 // Retract returns a request for the node to drop up to limit queued executions of a run. It returns nil if the node has no open stream, or
-// has not responded to an earlier request for the run.
+// has not responded to an earlier request for the run; see [Core.Postponed].
 func (c *Core) Retract(node sheaf.NodeID, run sheaf.RunID, generation uint32, limit uint32) *wire.TakeBack {
 	b := c.nodes[node]
-	if b == nil || !b.open || limit == 0 || b.retractions[string(run)] != 0 {
+	if b == nil || !b.open || limit == 0 {
 		return nil
 	}
+	if b.retractions[string(run)] != 0 {
+		b.postponed[string(run)] = &wire.TakeBack{Generation: generation, Most: limit}
+		return nil
+	}
+	delete(b.postponed, string(run))
 	b.lastRetraction++
 	b.retractions[string(run)] = b.lastRetraction
 	return &wire.TakeBack{Id: b.lastRetraction, Run: string(run), Generation: generation, Most: limit}
@@ -200,6 +207,18 @@ func (c *Core) Retracted(node sheaf.NodeID, t *wire.TakenBack) []*fsm.Release {
 		return nil
 	}
 	return buildReleases(node, b.session, []*wire.Executions{t.Dropped}, nil, false)
+}
+
+// Postponed returns what is left of the request that has waited for a response, or nil. The earlier request may have reached the node
+// before the work did. Call it after Retracted.
+func (c *Core) Postponed(node sheaf.NodeID, response *wire.TakenBack) *wire.TakeBack {
+	b, run := c.nodes[node], response.GetDropped().GetRun()
+	if b == nil || b.postponed[run] == nil || b.retractions[run] != 0 {
+		return nil
+	}
+	request := b.postponed[run]
+	delete(b.postponed, run)
+	return c.Retract(node, sheaf.RunID(run), request.Generation, request.Most-min(request.Most, uint32(count(response.Dropped))))
 }
 
 // Answered records that the client has received the verdicts on its results. These executions are no longer at the

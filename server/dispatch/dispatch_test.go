@@ -294,3 +294,23 @@ func TestReleasesFitCommands(t *testing.T) {
 		t.Errorf("got %+v, want none assigned", c)
 	}
 }
+
+// A request that reached the node before the work did hid the next one, so the work stayed there.
+func TestPostponedRetraction(t *testing.T) {
+	for dropped, want := range []uint32{2, 1, 0} {
+		b := newFixture(t)
+		b.hello("boot1", nil, nil, nil)
+		first := b.core.Retract("n", "r", 1, 2)
+		b.place(0, 4, true)
+		b.core.Next("n", 4, b.snap())
+		b.core.Retract("n", "r", 1, 2)
+		response := &wire.TakenBack{Id: first.Id, Dropped: &wire.Executions{Run: "r"}}
+		if dropped > 0 {
+			response.Dropped = list(2, uint32(dropped), 1)[0]
+		}
+		b.core.Retracted("n", response)
+		if got := b.core.Postponed("n", response).GetMost(); got != want {
+			t.Errorf("%d dropped: got a request for %d, want %d", dropped, got, want)
+		}
+	}
+}

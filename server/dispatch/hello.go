@@ -44,6 +44,7 @@ func (c *Core) Hello(h *wire.Hello, snap *state.Snapshot) (Reconciliation, error
 	b.open, b.session, b.stream = true, h.Session, c.streams
 	b.sent = map[string]*sentRun{}
 	clear(b.retractions)
+	clear(b.postponed)
 
 	if n.Remote != "" {
 		h = withoutForeign(h, snap)

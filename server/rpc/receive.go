@@ -93,6 +93,9 @@ func (s *session) handleResults(ctx context.Context, r *wire.Results) error {
 func (s *session) handleRetracted(ctx context.Context, t *wire.TakenBack) error {
 	s.hub.mu.Lock()
 	releases := s.hub.core.Retracted(s.node, t)
+	if next := s.hub.core.Postponed(s.node, t); next != nil {
+		s.enqueue(&wire.FromServer{Body: &wire.FromServer_TakeBack{TakeBack: next}})
+	}
 	s.hub.mu.Unlock()
 	for _, r := range releases {
 		if _, err := s.hub.propose(ctx, fsm.NewCommand(r)); err != nil {
