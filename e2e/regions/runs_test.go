@@ -90,7 +90,13 @@ func (c policyRuns) checkDuringOutage(cut time.Time) {
 	for _, l := range c.all() {
 		l.release()
 	}
-	if s := c.fails.waitEnd(); s.Status != sheaf.RunFailed || time.Since(cut) < grace {
+	s, silent := c.fails.waitEnd(), cut
+	for _, region := range s.Regions {
+		if region.GivenUp && region.SilentSince != nil { // its last contact precedes the cut
+			silent = *region.SilentSince
+		}
+	}
+	if s.Status != sheaf.RunFailed || time.Since(silent) < grace {
 		c.t.Errorf("fail, after %s: got %+v, want a failure after the grace period", time.Since(cut), s)
 	}
 	if s := c.skips.waitEnd(); s.Status != sheaf.RunSucceeded || s.Partitions.Failed < gatedPerRegion ||
