@@ -49,7 +49,7 @@ var pageSetups = map[string]pageSetup{
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
 	"buckets": {after: map[string]string{
 		"Buckets": `agent run 's3://lake/{thumbs,errors}/*/*' -- cat | xargs | grep -x 'ERROR down pixels'`}},
-	"via": {swap: func(*site) [2]string { return [2]string{" -on slurm", ""} },
+	"via": {swap: func(*site) [2]string { return [2]string{" -on slurm", ""} }, varying: []string{"From your laptop"},
 		after: map[string]string{"From your laptop": "grep -x 3,succeeded,0,9 runs/results.csv"}},
 	"agent": {},
 	"api":   {after: map[string]string{"The HTTP API": "grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
@@ -91,7 +91,8 @@ var copies = map[string]string{
 // configuration, and types each command, in the order of the page. The content of an example determines its kind.
 func TestPages(t *testing.T) {
 	files := slices.DeleteFunc(pages(t), func(f string) bool {
-		return f == guideFile || f == regionsFile || f == recipesFile || filepath.Base(f) == "python.md" // see e2e/python
+		isPolicy := filepath.Base(f) == "SECURITY.md"                                                                // it has no examples, and would share a machine with docs/security.md
+		return isPolicy || f == guideFile || f == regionsFile || f == recipesFile || filepath.Base(f) == "python.md" // see e2e/python
 	})
 	var machines []machine
 	for i, f := range files {
