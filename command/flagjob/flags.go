@@ -124,6 +124,7 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 	}
 	f.warn(f.items.warnings)
 	f.warn(p.warnings(slices.Concat(command, f.envs)))
+	f.warn(p.stdinWarning(command))
 	return j, nil
 }
 

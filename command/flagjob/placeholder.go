@@ -1,13 +1,10 @@
 package flagjob
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -23,9 +20,6 @@ const PlaceholderHelp = "With -each, -records, -rows and -sweep, each partition 
 	"  {key}    the group, with -group-by\n" +
 	"  {#}      the number of the partition, from 1\n" +
 	"Other braces stay as they are, and so does ${NAME}. A program without placeholders gets {} as its last argument."
-
-// soleName matches an argument that is the name of a column in braces.
-var soleName = regexp.MustCompile(`^\{([\pL_][\pL\pN_-]*)\}$`)
 
 // placeholders replaces strings such as {} with references to the item of a partition.
 type placeholders struct {
@@ -147,25 +141,6 @@ func (p *placeholders) checkSpelling(name string) {
 	if jobspec.Nearest(name, p.columns) != "" && !strings.ContainsAny(name, "{ ") && !slices.Contains(p.misspelled, name) {
 		p.misspelled = append(p.misspelled, name)
 	}
-}
-
-// warnings names the arguments that are nothing but the name of a missing column, and the misspelled ones within others.
-func (p *placeholders) warnings(args []string) (list []string) {
-	unknown := slices.Clone(p.misspelled)
-	for _, arg := range args {
-		m := soleName.FindStringSubmatch(arg)
-		if m == nil || p.columns == nil || slices.Contains(unknown, m[1]) {
-			continue
-		}
-		if _, isKnown := p.reference(m[1]); !isKnown {
-			unknown = append(unknown, m[1])
-		}
-	}
-	for _, name := range unknown {
-		list = append(list, fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name,
-			output.Shorten(output.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
-	}
-	return list
 }
 
 // command returns the arguments of a command as templates. If they have no placeholders, not even misspelled ones, and appendValues is set,

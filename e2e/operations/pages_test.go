@@ -91,7 +91,8 @@ var copies = map[string]string{
 // configuration, and types each command, in the order of the page. The content of an example determines its kind.
 func TestPages(t *testing.T) {
 	files := slices.DeleteFunc(pages(t), func(f string) bool {
-		isPolicy := filepath.Base(f) == "SECURITY.md"                                                                // it has no examples, and would share a machine with docs/security.md
+		// The policy has no examples, and would share a machine with docs/security.md.
+		isPolicy := filepath.Base(f) == "SECURITY.md"
 		return isPolicy || f == guideFile || f == regionsFile || f == recipesFile || filepath.Base(f) == "python.md" // see e2e/python
 	})
 	var machines []machine
