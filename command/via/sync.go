@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// announcedBytes is the amount from which a transfer is announced: it may be a mistake.
-	announcedBytes = 1 << 30
+	// largeTransferBytes is the threshold above which a size is printed first: the transfer may be a mistake.
+	largeTransferBytes = 1 << 30
 	// meterInterval is the time between the lines that show the progress of a transfer.
 	meterInterval = 3 * time.Second
 )
@@ -166,7 +166,7 @@ func (s *syncer) push(state comparison, plan []mirror.Action) error {
 	for p := range state.host.Partials {
 		obsolete = append(obsolete, mirror.Action{Op: mirror.Discard, Path: p})
 	}
-	if bytes > announcedBytes {
+	if bytes > largeTransferBytes {
 		s.ui.Notef("sending %s to %s", output.Bytes(bytes), s.command.hostName())
 	}
 	tree := mirror.NewTree(s.command.dir, nil)

@@ -99,6 +99,7 @@ func delay(from, to net.Conn, by time.Duration) {
 	}()
 	defer to.Close()
 	for p := range pieces {
+		// This is the simulated network latency.
 		time.Sleep(time.Until(p.due))
 		_, _ = to.Write(p.data) // the other direction notices the end
 	}

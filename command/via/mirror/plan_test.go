@@ -122,7 +122,7 @@ func (w *world) run(*rapid.T) {
 	for p, r := range w.manifest {
 		if w.there[p].Kind == Absent {
 			w.removed[p] = true
-			delete(w.hosts, r.There.Size) // a purge before the end of a run cannot be told from it
+			delete(w.hosts, r.There.Size) // a purge during a run counts as its deletion
 		} else if w.there[p] != r.There { // also if it has removed the file first
 			delete(w.hosts, r.Here.Size)
 			if w.there[p].Kind == File {
