@@ -320,9 +320,9 @@ class Worker:
         if self.task["kind"] == "calls":
             if os.path.exists(setup := os.path.join(self.lib, "setup")):
                 with open(setup, "rb") as file:
-                    self.call(pickle.load(file))
+                    self.load_call(pickle.load(file))()
                 self.call_dir = os.getcwd()
-            return self.call
+            return self.load_call
         if self.task["kind"] == "urls" and self.task["resume"]:
             with open(os.path.join(self.lib, "finished"), "rb") as file:
                 self.finished = set(read_pickles(file))
@@ -412,15 +412,15 @@ class Worker:
         except Exception:
             return False
 
-    def call(self, call: tuple[bytes, bool, bytes, list[str], State]) -> Any:
-        """Runs a call of an Executor."""
+    def load_call(self, call: tuple[bytes, bool, bytes, list[str], State]) -> Callable[[], Any]:
+        """Loads a call of an Executor."""
         function, keep, arguments, main_classes, variables = call
         self.main_classes = set(main_classes)
         if self.call_dir:
             os.chdir(self.call_dir)
         (args, kwargs), loaded = self.load_with(
             variables, lambda: (pickle.loads(arguments), load_and_keep(function) if keep else pickle.loads(function)))
-        return loaded(*args, **kwargs)
+        return lambda: loaded(*args, **kwargs)
 
     def dump_result(self, value: object) -> bytes:
         if self.task["local"] or self.cwd == self.task["cwd"]:
@@ -454,7 +454,11 @@ class Worker:
             if isinstance(item, str):  # it may be relative
                 os.chdir(self.cwd)
             value = self.item = item if isinstance(item, str) else pickle.loads(item)
-            value = self.function(*value) if self.task["spread"] else self.function(value)
+            function, args = self.function, value if self.task["spread"] else (value,)
+            if self.task["kind"] == "calls":
+                function, args = function(value), ()
+            self.pacer.wait()  # after loading, which may import modules
+            value = function(*args)
         except BaseException as error:
             if os.getpid() != self.pid:  # a child of os.fork must not go on with the batch
                 if isinstance(error, SystemExit) and (error.code is None or isinstance(error.code, int)):
@@ -484,7 +488,6 @@ class Worker:
         for failures in range(retries + 1):
             if failures:
                 pace.back_off(failures)
-            self.pacer.wait()
             record = self.attempt(item)._replace(stdout=self.taps[0].take(), stderr=self.taps[1].take())
             if record.status == RETURNED:
                 break
