@@ -2,11 +2,11 @@
 
 import atexit
 import concurrent.futures
-import contextlib
 import functools
 import itertools
 import os
 import pickle
+import queue
 import sys
 import threading
 import types
@@ -14,13 +14,15 @@ import weakref
 from collections import deque
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Future
-from typing import Any, NamedTuple, ParamSpec, TypeVar
+from typing import Any, ParamSpec, TypeVar
 
-from . import _worker
-from ._errors import SheafError, short
+from . import _channels, _futures, _worker
+from ._errors import short
+from ._futures import Call
 from ._memmaps import SavedArrays, Sharer
+from ._runs import Runs
 from ._scratch import main_classes
-from ._session import Event, Session, load_error, unloadable, unpicklable
+from ._session import Session, unpicklable
 from ._state import Survey, is_own
 from ._undone import Copied
 
@@ -28,21 +30,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 Setup = tuple[Callable[..., Any], tuple[Any, ...]]  # a function that each worker calls first, and its arguments
 
-# A slot gets as many calls as it is expected to finish in this time, which hides the cost of a run. They can no longer be cancelled.
-_GATHER_MS = 250
-
-
-class _Call(NamedTuple):
-    future: "Future[Any]"
-    function: str  # its name
-    name: str  # with the arguments
-    file: str  # below the scratch directory
-    loads: Callable[[bytes], Any]  # for its result
-
-
-class _Request:
-    def __init__(self, calls: list[_Call], slots: int) -> None:
-        self.calls, self.slots = dict(enumerate(calls)), slots  # the calls that have not ended
+# After this time without a call, workers count as idle for the agent, which ends them half a minute later.
+_IDLE_SECONDS = 1
 
 
 class Executor(concurrent.futures.Executor):
@@ -117,11 +106,12 @@ def _release(pools: "list[_Pool]") -> None:
 
 
 def _surroundings() -> object:
-    return os.getpid(), os.getcwd(), dict(os.environ), list(sys.path), list(sys.argv)
+    variables = getattr(os.environ, "_data", os.environ)  # decoding them would take a sixth of a short call
+    return os.getpid(), os.getcwd(), dict(variables), list(sys.path), list(sys.argv)
 
 
 def _pickle_call(survey: Survey, fn: Callable[..., Any], args: Any, kwargs: Any) -> tuple[bytes, _worker.State]:
-    """Returns what Worker.call takes, and the state of the caller that is in it."""
+    """Returns what Worker.load_call takes, and the state of the caller that is in it."""
     keep = isinstance(fn, types.FunctionType) and not fn.__closure__
     function, arguments = survey.dump_function(fn), survey.dump_item((args, kwargs))
     state = survey.state()
@@ -144,7 +134,10 @@ class _Pool:
         try:
             if setup:
                 self._write_setup(*setup)
-            self._session.start("calls")
+            is_direct = _channels.supports(options)
+            self._session.start("calls", has_channels=is_direct)
+            # It belongs to the thread.
+            self._transport: _channels.Channels | Runs = _channels.Channels(self._session, self) if is_direct else Runs(self._session, self)
         except BaseException:
             self._session.close()
             raise
@@ -152,12 +145,9 @@ class _Pool:
         self._numbers = itertools.count()
         # The lock guards the next three fields. It is reentrant, because the garbage collector may call shutdown in any thread.
         self._lock = threading.RLock()
-        self._queue: deque[_Call] = deque()
+        self._queue: deque[Call] = deque()
         self._closed = False
         self._broken = ""
-        # These belong to the thread.
-        self._requests: dict[int, _Request] = {}
-        self._recent: dict[str, tuple[int, float]] = {}  # by function: its calls since the executor was last idle, and their duration
         self.thread = threading.Thread(target=self._serve, name="sheaf.Executor", daemon=True)
         self.thread.start()
         atexit.register(self.shutdown)
@@ -198,8 +188,9 @@ class _Pool:
             if data:
                 file = f"items/call-{next(self._numbers)}"
                 self._session.scratch.write(file, _worker.LENGTH.pack(len(data)) + data)
-                self._queue.append(_Call(future, function, name, file, survey.sent.loads))
-        self._wake()
+                self._queue.append(Call(future, function, name, file, survey.sent.loads))
+        if threading.current_thread() is not self.thread:  # that one dispatches after each callback
+            self._wake()
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
@@ -219,7 +210,7 @@ class _Pool:
                 raise
 
     def running(self) -> list[str]:
-        return [call.name for request in list(self._requests.values()) for call in list(request.calls.values())]
+        return [call.name for call in self._transport.running()]
 
     def interrupt(self) -> None:
         self.shutdown(wait=False, cancel_futures=True)
@@ -234,16 +225,8 @@ class _Pool:
         try:
             if self._previous:
                 self._previous.join()
-            while True:
-                self._handle(self._session.events.get())
-                if not self._session.events.empty():
-                    continue
-                self._dispatch()
-                with self._lock:
-                    if not self._queue and not self._requests:
-                        self._recent.clear()
-                        if self._closed:
-                            return
+            while self._step():
+                pass
         except BaseException as error:
             reason = self._broken = str(error) or repr(error)
         finally:
@@ -251,66 +234,41 @@ class _Pool:
                 self._closed = True
                 queued, self._queue = self._queue, deque()
             self._session.close()
-            running = [call for request in self._requests.values() for call in request.calls.values()]
+            running = [call for call in self._transport.running() if not call.future.done()]
             for call in running + [call for call in queued if call.future.set_running_or_notify_cancel()]:
                 call.future.set_exception(BrokenExecutor(f"{call.name}: {reason}"))
+            self._transport.close()
             atexit.unregister(self.shutdown)
 
-    def _dispatch(self) -> None:
-        """Gathers calls into a run on the free slots."""
-        slots = min(self._session.slots, self._limit()) if self._limit else self._session.slots
-        free = slots - sum(min(request.slots, len(request.calls)) for request in self._requests.values())
-        calls: list[_Call] = []
-        room = float(free)  # in slots
-        while room > 0:
-            with self._lock:
-                if not self._queue:
-                    break
-                count, ms = self._recent.get(self._queue[0].function, (1, _GATHER_MS))
-                share = min(max(ms / _GATHER_MS, 1 / count), 1)
-                if share > room + 1e-9:
-                    break
-                call = self._queue.popleft()
-            if call.future.set_running_or_notify_cancel():
-                calls.append(call)
-                room -= share
-            else:
-                self._remove(call)
-        if calls:
-            slots = min(free, len(calls))
-            number = self._session.request((f"{self._session.scratch.name}/{call.file}" for call in calls), j=slots)
-            self._requests[number] = _Request(calls, slots)
-
-    def _handle(self, event: Event) -> None:
+    def _step(self) -> bool:
+        """Handles the next event, and reports whether the pool goes on."""
+        transport, events = self._transport, self._session.events
+        try:
+            event = events.get(timeout=_IDLE_SECONDS if transport.is_open() else None)
+        except queue.Empty:
+            transport.rest()
+            return True
         if event["type"] == "exit":
             self._session.fail(event)
-        elif event["type"] == "done":
-            for call in self._requests.pop(event["id"]).calls.values():
-                call.future.set_exception(SheafError(f"{call.name}: {event.get('error', 'its run has ended without it')}"))
-                self._remove(call)
-        elif event["type"] == "ended":
-            calls, first = self._requests[event["id"]].calls, event.get("first", 0)
-            call, ms = calls[first], max(event.get("duration_ms", 0), 1)
-            count, mean = self._recent.get(call.function, (0, ms))
-            self._recent[call.function] = count + 1, max(ms, 0.9 * mean + 0.1 * ms)
-            self._session.show_logs(event)
-            self._resolve(call, event)
-            del calls[first]
-            self._session.discard(event)
-            self._remove(call)
+        transport.handle(event)
+        if not events.empty():
+            return True
+        transport.dispatch()
+        with self._lock:
+            if self._queue or not self._closed:
+                return True
+        transport.rest()
+        return transport.is_open()
 
-    def _resolve(self, call: _Call, ended: Event) -> None:
-        if "failure" in ended:
-            return call.future.set_exception(self._session.crash(ended, call.name))
-        record, = self._session.records(ended)
-        if record.status != _worker.RETURNED:
-            return call.future.set_exception(load_error(record, call.name, call.loads))
-        try:
-            value = call.loads(record.payload)
-        except Exception as error:
-            return call.future.set_exception(unloadable(call.name, error))
-        call.future.set_result(value)
+    def count_slots(self) -> int:
+        return min(self.slots, self._limit()) if self._limit else self.slots
 
-    def _remove(self, call: _Call) -> None:
-        with contextlib.suppress(FileNotFoundError):
-            os.remove(self._session.scratch.path(call.file))
+    def take(self, fits: Callable[[Call], bool]) -> Call | None:
+        while True:
+            with self._lock:
+                if not self._queue or not fits(self._queue[0]):
+                    return None
+                call = self._queue.popleft()
+            if call.future.set_running_or_notify_cancel():
+                return call
+            _futures.remove(self._session, call)

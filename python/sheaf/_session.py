@@ -10,12 +10,13 @@ import os
 import pickle
 import queue
 import re
+import shutil
 import subprocess
 import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any, NoReturn
+from typing import IO, Any, NoReturn
 
 from . import _agent, _pace, _variables, _worker
 from ._errors import CrashError, OutOfMemoryError, RemoteTraceback, SheafError, TaskTimeoutError
@@ -66,7 +67,7 @@ class Session:
         atexit.register(self.close)
         _sessions.add(self)
 
-    def start(self, kind: str, resume: bool = False, spread: bool = False) -> None:
+    def start(self, kind: str, resume: bool = False, spread: bool = False, has_channels: bool = False) -> None:
         """Starts the binary, and returns when it takes requests."""
         options, self.resumes = self._options, resume
         uses_this_python = self.in_place and not options.get("python") and not options.get("conda")
@@ -89,6 +90,7 @@ class Session:
         self.slots = event.get("slots", 1)
         self.scratch.write_task(kind=kind, resume=resume, cwd=os.getcwd(), spread=spread, variables=_variables.changed(options),
                                 retries=int(options.get("retries") or 0), has_timeout=bool(options.get("timeout")),
+                                has_channels=has_channels,
                                 interval=self.slots / self._calls_per_second if self._calls_per_second else 0)
         with self._stderr_lock:
             show("stderr", "".join(self._held or []))
@@ -164,12 +166,12 @@ class Session:
     def _log(self, event: Event, stream: str) -> str:
         return self.scratch.path("logs", f"{event['id']}-{event['partition']}.{stream}")
 
-    def _results(self, event: Event) -> str:
-        return self.scratch.path("results", _worker.result_name(event["run"], event["partition"], event.get("attempt")))
-
     def records(self, ended: Event) -> Iterator[Record]:
         """Returns the records of a partition that has succeeded."""
-        with open(self._results(ended), "rb") as file:
+        return self.read_result(result_of(ended))
+
+    def read_result(self, name: str) -> Iterator[Record]:
+        with open(self.scratch.path("results", name), "rb") as file:
             for header in iter(lambda: file.read(_worker.HEADER.size), b""):
                 status, *sizes = _worker.HEADER.unpack(header)
                 record = Record(status, *map(file.read, sizes))
@@ -194,8 +196,15 @@ class Session:
     def show_logs(self, ended: Event) -> None:
         for stream in "stdout", "stderr":
             with contextlib.suppress(FileNotFoundError), open(self._log(ended, stream), "rb") as log:
-                for text in codecs.iterdecode(iter(lambda: log.read(1 << 16), b""), "utf-8", "surrogateescape"):
-                    self.show(stream, text)
+                self.show_file(stream, log)
+
+    def show_file(self, stream: str, log: IO[bytes]) -> None:
+        for text in codecs.iterdecode(iter(lambda: log.read(1 << 16), b""), "utf-8", "surrogateescape"):
+            self.show(stream, text)
+
+    def extend_log(self, ended: Event, stream: str, more: IO[bytes]) -> None:
+        with open(self._log(ended, stream), "ab") as log:
+            shutil.copyfileobj(more, log)
 
     def show(self, stream: str, text: str) -> None:
         """Prints the output of a task, without the warnings that another worker has given."""
@@ -230,7 +239,7 @@ class Session:
 
     def discard(self, ended: Event) -> None:
         """Removes the files of a partition."""
-        for path in self._results(ended), self._log(ended, "stdout"), self._log(ended, "stderr"):
+        for path in self.scratch.path("results", result_of(ended)), self._log(ended, "stdout"), self._log(ended, "stderr"):
             with contextlib.suppress(FileNotFoundError):
                 os.remove(path)
 
@@ -268,6 +277,11 @@ class Session:
             self.stop()
         finally:
             self.scratch.remove()
+
+
+def result_of(ended: Event) -> str:
+    """Returns the name of the result of a partition."""
+    return _worker.result_name(ended["run"], ended["partition"], ended.get("attempt"))
 
 
 def encode_names(names: Iterable[bytes]) -> str:

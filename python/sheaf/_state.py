@@ -188,7 +188,7 @@ class Survey:
                     self.values[path, SETTINGS] = changes
                     _configured.add(path)
                 if path in _configured:
-                    found[path, SETTINGS] = ASSIGN, _worker.dumps(settings)
+                    found[path, SETTINGS] = ASSIGN, _dump_settings(settings)
             except Exception as error:  # another version may keep them elsewhere
                 warn(f"workers do not get the settings of {path}: {error!r}\nmake them in the function")
 
@@ -401,6 +401,14 @@ class Survey:
             for name, held in space.copy().items():
                 if type(held) is cls and _is_reference(held) and self._is_new(held):
                     self.owners[prefix + name] = held
+
+
+def _dump_settings(settings: object) -> bytes:
+    """Each call has them, and pickle is ten times as fast as cloudpickle. It cannot send the script's code."""
+    with contextlib.suppress(Exception):
+        if b"__main__" not in (data := pickle.dumps(settings, pickle.HIGHEST_PROTOCOL)):
+            return data
+    return _worker.dumps(settings)
 
 
 def _describe(generator: object, value: object) -> str:

@@ -25,8 +25,8 @@ import sys
 import types
 from typing import IO, Any, Callable, Container, Iterator, List, NamedTuple, Tuple
 
-HELPERS = "calls", "copies", "objects", "pace", "returns", "settings"  # the modules of which a worker has a copy
-calls, copies, objects, pace, returns, settings = (
+HELPERS = "calls", "copies", "listener", "objects", "pace", "returns", "settings"  # the modules of which a worker has a copy
+calls, copies, listener, objects, pace, returns, settings = (
     importlib.import_module(f"{__package__}._{name}" if __package__ else f"sheaf_{name}") for name in HELPERS)
 returns = sys.modules.setdefault(returns.NAME, returns)  # a worker that calls sheaf.map has one already
 
@@ -502,18 +502,26 @@ class Worker:
         return self.used[1]
 
     def handle(self, request: dict[str, Any]) -> int:
-        """Runs a batch, and returns its exit code."""
-        os.chdir(self.cwd)
+        """Runs a partition, and returns its exit code."""
         os.environ.update(request.get("env") or {})
-        name = result_name(*(os.environ["SHEAF_" + name] for name in ("JOB_ID", "PARTITION_INDEX", "ATTEMPT")))
-        items = request["items"]
+        run, partition, attempt = (os.environ["SHEAF_" + name] for name in ("JOB_ID", "PARTITION_INDEX", "ATTEMPT"))
+        if not self.task["has_channels"]:
+            return self.run_batch(request["items"], result_name(run, partition, attempt), request)
+        if attempt == "1":  # otherwise a call may be lost, which the caller sends again when the partition has ended
+            listener.listen(os.path.dirname(self.lib), request["items"][0], lambda file, name: self.run_batch([file], name, request))
+        return 0
+
+    def run_batch(self, items: list[Any], name: str, request: dict[str, Any]) -> int:
+        """Writes the records of a batch to the result of that name, and returns an exit code."""
+        os.chdir(self.cwd)
         if self.task["kind"] in ("values", "calls"):
             with open(items[0], "rb") as batch:
                 items = list(read_pickles(batch))
         # The timeout must not include the delays between attempts, so the agent then makes them.
         agent_retries = self.task["has_timeout"] and len(items) == 1
         retries = 0 if agent_retries else self.task["retries"]
-        os.makedirs(self.task["results"], exist_ok=True)
+        if not self.task["local"]:
+            os.makedirs(self.task["results"], exist_ok=True)
         with open(os.path.join(self.task["results"], name), "wb") as results:
             self.hold(len(items) > 1)  # the log of a single item survives a crash
             reported = b""

@@ -1,6 +1,7 @@
 """One suite for sheaf.Executor and the standard library's."""
 
 import concurrent.futures as futures
+import functools
 import json
 import operator
 import os
@@ -18,7 +19,8 @@ from conftest import run_script, wait_until, write
 from sheaf._scratch import Scratch
 
 
-@pytest.fixture(params=[futures.ProcessPoolExecutor, sheaf.Executor], ids=["standard", "sheaf"])
+@pytest.fixture(params=[futures.ProcessPoolExecutor, sheaf.Executor, functools.partial(sheaf.Executor, timeout=600)],
+                ids=["standard", "channels", "runs"])
 def pool(request):
     with request.param(2) as pool:
         yield pool

@@ -3,6 +3,7 @@
 import os
 
 import numpy
+import pytest
 
 import sheaf
 from conftest import run_script
@@ -122,11 +123,12 @@ def test_arrays_keep_their_dtype_and_belong_to_their_calls():
         """) == "('rational', 0) ('float64', [1.0, 200001.0])\nTrue True\nTrue\n"
 
 
-def test_workers_last_whatever_n_jobs_is():
-    assert run_script("""
+@pytest.mark.parametrize("timeout", [None, 600], ids=["channels", "runs"])
+def test_workers_last_whatever_n_jobs_is(timeout):
+    assert run_script(f"""
         import os, time, joblib, sheaf.joblib
         def pids(n_jobs):
-            return set(joblib.Parallel(n_jobs, batch_size=1)(joblib.delayed(lambda: time.sleep(0.1) or os.getpid())() for _ in range(6)))
-        with joblib.parallel_backend("sheaf"):
+            return set(joblib.Parallel(n_jobs, batch_size=1)(joblib.delayed(lambda: time.sleep(0.02) or os.getpid())() for _ in range(30)))
+        with joblib.parallel_backend("sheaf", timeout={timeout}):
             print(len(pids(2)) <= 2, len(pids(2) | pids(3) | pids(2) | pids(3)) <= 3)
         """) == "True True\n"

@@ -6,6 +6,7 @@ import types
 import pytest
 
 import sheaf
+from conftest import run_script, write
 from sheaf import _pace
 
 
@@ -46,3 +47,13 @@ def test_retry_waits_and_raises_the_last_exception(timeout):
     with open("attempts") as file:
         first, second = map(float, file)
     assert second - first >= 0.5
+
+
+def test_loading_is_no_part_of_the_distance():
+    write("slow.py", "import time; time.sleep(0.3)\ndef start(): return time.monotonic()")
+    assert run_script("""
+        import sheaf, slow
+        with sheaf.Executor(1, rate="4/s") as executor:
+            first, second = [future.result() for future in [executor.submit(slow.start) for _ in range(2)]]
+        print(second - first > 0.2)
+        """) == "True\n"

@@ -137,7 +137,7 @@ func (f *feed) run(ctx context.Context, m message, done *event) error {
 // plan divides all items of a request among partitions.
 func (f *feed) plan(list *items.List, m message) (*workload.Work, error) {
 	req := f.req
-	if m.Jobs != 0 && !req.On.Local { // the size of the local agent is that of the first run
+	if m.Jobs != 0 {
 		req = req.WithJobs(m.Jobs)
 	}
 	w, err := workload.New(req, f.software, workload.Selection{List: list})

@@ -39,6 +39,9 @@ func (r *run) Describe(_ context.Context, spec *flagjob.InPlace) (target.Setting
 	}
 	configure := func(job *sheaf.Job) {
 		job.Task.Resources = localagent.ShellResources(r.req.Tasks.Cores, r.req.Tasks.Memory)
+		if jobs := r.work.Request.Tasks.Jobs; jobs != r.req.Tasks.Jobs { // a request of a feed has its own -j
+			job.Parallelism = &sheaf.Parallelism{Constant: jobs}
+		}
 	}
 	return target.Settings{Driver: r.req.Image.Driver, Configure: configure}, r.work.DescribeCommand(spec, r.out.Staging)
 }
@@ -63,7 +66,9 @@ func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow targ
 		defer state.Close()
 		opts.DataDir = state.AgentDir()
 	}
-	return r.env.WithAgent(ctx, job, opts, func(a *localagent.Agent) error {
+	sizing := *job
+	sizing.Parallelism = nil // it would limit the agent, which the later runs of a feed share
+	return r.env.WithAgent(ctx, &sizing, opts, func(a *localagent.Agent) error {
 		if err := upload.Resolve(ctx, a.Client, job, nil); err != nil { // a large lock file
 			return err
 		}
