@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/minio/minio-go/v7"
@@ -180,8 +181,21 @@ func TestPruneAfterFailedUpload(t *testing.T) {
 	u := newUser(t)
 	const script = `agent run -resume -prune 'in/*' -o s3://lake/out -- 'cp {} {out}.a; cp {} {out}.b'`
 	u.run(0, "mkdir in; touch in/1 in/2; "+script)
+	// The first denial stops the run, so it waits until both tasks have ended.
+	var arrived atomic.Int32
+	both := make(chan struct{})
 	u.setInterceptor(func(w http.ResponseWriter, r *http.Request) bool {
-		return strings.HasSuffix(r.URL.Path, ".b") && deny(w)
+		if !strings.HasSuffix(r.URL.Path, ".b") {
+			return false
+		}
+		if arrived.Add(1) == 2 {
+			close(both)
+		}
+		select {
+		case <-both:
+		case <-r.Context().Done():
+		}
+		return deny(w)
 	})
 	u.run(3, "echo new | tee in/2 > in/3; "+script, "run only these again: agent run -only-failed 'in/*' -o")
 	u.setInterceptor(nil)

@@ -85,7 +85,8 @@ func TestFlippedBytesOfTheLog(t *testing.T) {
 	for _, i := range offsets {
 		corrupted := bytes.Clone(intact)
 		corrupted[i] ^= 1 << rng.IntN(8)
-		if err := os.WriteFile(log, corrupted, 0o600); err != nil {
+		// A new file, because bbolt keeps its lock on the old one if it has panicked while opening it.
+		if err := errors.Join(os.Remove(log), os.WriteFile(log, corrupted, 0o600)); err != nil {
 			t.Fatal(err)
 		}
 		got, err := reopen(t, dir)
