@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/ignored"
 )
 
 // streamFormats has the format flags of the commands that print a stream, which may be empty.
@@ -34,14 +35,14 @@ func (e *env) prepareFlags(c *cobra.Command, _ []string) error {
 			e.ui.Warnf("-%s is set %d times, and only the last value counts", f.Name, len(v.values))
 		}
 		if last == "" && f.DefValue == "" {
-			e.ui.WarnIgnored(c, "with an empty value", f.Name)
+			ignored.EmptyValue.Warn(e.ui, c, f.Name)
 		}
 	})
 	if formats, ok := streamFormats[c.CommandPath()]; ok {
 		e.ui.FormatUsed = true
 		for _, name := range []string{"json", "t", "q"} {
 			if !slices.Contains(formats, name) {
-				e.ui.WarnIgnored(c, "with `"+c.CommandPath()+"`", name)
+				ignored.InCommand.With(c.CommandPath()).Warn(e.ui, c, name)
 			}
 		}
 	}
@@ -54,18 +55,17 @@ func (e *env) warnUnusedFlags(c *cobra.Command, _ []string) {
 		return
 	}
 	if !e.ui.FormatUsed {
-		e.ui.WarnIgnored(c, "here: the command has no JSON form", "json", "t")
+		ignored.NoJSON.Warn(e.ui, c)
 	}
 	address := e.conn.Config().Address
 	switch {
 	case !e.conn.Used.Load():
-		const condition = "here: the command contacts no cluster"
-		e.ui.WarnIgnored(c, condition, connection.AgentFlags...)
+		ignored.NoCluster.Warn(e.ui, c, connection.AgentFlags...)
 		if !e.namespaceUsed {
-			e.ui.WarnIgnored(c, condition, "namespace")
+			ignored.NoCluster.Warn(e.ui, c, "namespace")
 		}
 	case strings.HasPrefix(address, "http://") && !strings.Contains(address, "https://"):
-		e.ui.WarnIgnored(c, "with an http:// address", connection.TLSFlags...)
+		ignored.PlainHTTP.Warn(e.ui, c, connection.TLSFlags...)
 	}
 }
 

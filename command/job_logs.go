@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/logs"
 )
 
@@ -38,7 +39,7 @@ func (e *env) jobLogs() *cobra.Command {
 	c.Example = "  agent job logs -f last\n  agent job logs last/17 -attempt 1"
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		if reduce {
-			e.ui.WarnIgnored(c, "with -reduce", "partition")
+			ignored.Reduce.Warn(e.ui, c)
 		}
 	}
 	f := c.Flags()

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
@@ -124,7 +125,7 @@ func (r *submitter) followPipeline(ctx context.Context, p *pipeline.Pipeline) er
 
 // planPipeline shows what the jobs of a file would run: on the cluster, or without one in `agent run FILE`.
 func planPipeline(e *env, b *flagjob.Builder, c *cobra.Command, file string, jobs []*sheaf.Job) error {
-	e.ui.WarnIgnored(c, "on a file with several jobs", "partitions", "diff")
+	ignored.Pipeline.Warn(e.ui, c)
 	local, err := plansLocally(c.Context(), e.ui, e.conn)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/plan"
@@ -36,10 +37,10 @@ func (e *env) jobPlan() *cobra.Command {
 			}
 			b.WarnJob(job)
 			if n < 1 {
-				e.ui.WarnIgnored(c, "with a value below 1", "partitions")
+				ignored.NoPartitions.Warn(e.ui, c)
 			}
 			if !plan.ListsPartitions(job) {
-				e.ui.WarnIgnored(c, "on this job: the plan lists no partitions", "partitions")
+				ignored.Unlisted.Warn(e.ui, c)
 			}
 			e.warnNamespaceFlag(c, job)
 			if job, err = b.Params.Apply(job); err != nil {
@@ -50,7 +51,7 @@ func (e *env) jobPlan() *cobra.Command {
 			}
 			return e.withPlanner(c.Context(), b, job, func(p *plan.Planner) error {
 				if diff {
-					e.ui.WarnIgnored(c, "with -diff", "partitions")
+					ignored.Diff.Warn(e.ui, c)
 					return p.Diff(c.Context(), job)
 				}
 				return p.Plan(c.Context(), job, n)

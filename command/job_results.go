@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/download"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/data/output/result"
@@ -71,10 +72,10 @@ func (e *env) jobResults() *cobra.Command {
 		})
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		if dir == "" {
-			e.ui.WarnIgnored(c, "without -o", "flat")
+			ignored.NoOutputDir.Warn(e.ui, c)
 		}
 		if provenance == "" {
-			e.ui.WarnIgnored(c, "without -provenance", "n")
+			ignored.NoProvenance.Warn(e.ui, c)
 		}
 	}
 	f := c.Flags()

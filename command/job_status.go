@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
@@ -49,7 +50,7 @@ func (e *env) jobStatus() *cobra.Command {
 	c.Flags().BoolVar(&brief, "brief", false, "print one word, for workflow engines: running, success or failed")
 	c.PreRun = func(c *cobra.Command, _ []string) {
 		if brief {
-			e.ui.WarnIgnored(c, "with -brief", "json", "t", "q")
+			ignored.Brief.Warn(e.ui, c)
 		}
 	}
 	return e.withLocalRuns(c, func(ctx context.Context, r *localrun.Record) error { return e.printLocalStatus(ctx, r, watch, brief) })

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
@@ -63,8 +64,7 @@ func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
 		return
 	}
 	if b.SetsNamespace() {
-		e.ui.Warnf("namespace = \"default\" in the jobspec has no effect: the job goes to the selected namespace %q\n"+
-			"remove it from the jobspec, or add -namespace default", ns)
+		ignored.SelectedNamespace.With(ns).WarnOf(e.ui, `namespace = "default" in the jobspec`)
 	}
 	job.Namespace = ns
 }
@@ -73,7 +73,7 @@ func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
 func (e *env) warnNamespaceFlag(c *cobra.Command, job *sheaf.Job) {
 	ns := e.conn.Flags.Namespace
 	if ns != "" && job.Namespace != sheaf.DefaultNamespace && job.Namespace != ns {
-		e.ui.WarnIgnored(c, fmt.Sprintf("on this job: its jobspec sets namespace = %q", job.Namespace), "namespace")
+		ignored.OwnNamespace.With(job.Namespace).Warn(e.ui, c)
 	}
 }
 

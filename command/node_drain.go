@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -34,7 +35,7 @@ func (e *env) nodeDrain() *cobra.Command {
 				return exit.Usagef("-cancel cannot be combined with -force or -deadline")
 			}
 			if req.Force {
-				e.ui.WarnIgnored(c, "with -force, which stops running partitions immediately", "deadline")
+				ignored.Force.Warn(e.ui, c)
 			}
 			if deadline > 0 {
 				req.Deadline = deadline.String()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
@@ -140,7 +141,7 @@ func poolRun(e *env) *cobra.Command {
 				if p.Launcher != nil && p.Launcher.Kind == sheaf.LauncherSSH {
 					e.hostsAgent.Store(true) // its nodes take time to leave
 				} else if len(binaries) > 0 {
-					e.ui.Warnf(`-agent-binary has no effect without the launcher "ssh"`)
+					ignored.NoSSHLauncher.WarnOf(e.ui, "-agent-binary")
 				}
 				launcher, err := newLauncher(p, node, ssh)
 				if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/seal"
@@ -37,7 +38,7 @@ func (e *env) secretPut() *cobra.Command {
 				return exit.Usagef(
 					"-grant changes only which jobs may use the secret: it needs -job and cannot be combined with -from-file")
 			case grant:
-				e.ui.WarnIgnored(c, "with -grant", "trim")
+				ignored.Grant.Warn(e.ui, c)
 			default:
 				value, err := readSecretValue(e.ui, file)
 				if err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/resultdir"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
@@ -20,45 +21,41 @@ func (r *submitter) checkFlags(c *cobra.Command) error {
 		return exit.Usagef("-timeout %s: must not be negative", r.timeout)
 	}
 	if r.printOnly {
-		r.ui.WarnIgnored(c, "with -print", "o", "flat", "timeout", "id", "detach", "hold", "rerun", "unordered", "now", "local", "json",
-			"t", "q")
-		r.ui.WarnIgnored(c, "with -print", connection.AgentFlags...)
+		ignored.Print.Warn(r.ui, c, connection.AgentFlags...)
 		if r.local {
-			r.ui.WarnIgnored(c, "with -local", "namespace")
+			ignored.Local.Warn(r.ui, c, "namespace")
 		}
+		return nil
+	}
+	if r.hold {
+		ignored.Hold.Warn(r.ui, c)
 		return nil
 	}
 	if r.detach {
-		condition := "with -detach"
-		if r.hold {
-			condition = "with -hold"
-			r.ui.WarnIgnored(c, condition, "detach")
-		}
-		r.ui.WarnIgnored(c, condition, "o", "flat", "timeout", "unordered", "stale")
+		ignored.Detach.Warn(r.ui, c)
 		return nil
 	}
 	if r.ui.Structured() {
-		r.ui.WarnIgnored(c, "with -json, -t or -q", "unordered")
+		ignored.Structured.Warn(r.ui, c)
 	}
 	if r.dir == "" {
-		r.ui.WarnIgnored(c, "without -o", "flat")
+		ignored.NoOutputDir.Warn(r.ui, c)
 	}
 	return resultdir.CheckWritable(r.dir)
 }
 
 // warnLocal warns about settings that need a cluster, and about outputs that end with the temporary agent.
 func (r *submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
-	r.ui.WarnIgnored(c, "with -local", "namespace", "rerun")
-	r.ui.WarnIgnored(c, "with -local", connection.AgentFlags...)
+	ignored.Local.Warn(r.ui, c, "namespace", "rerun")
+	ignored.Local.Warn(r.ui, c, connection.AgentFlags...)
 	if job.Reuse {
-		r.ui.Warn("reuse has no effect with -local, which keeps no earlier runs: all partitions run\n" +
-			"start `agent dev -data-dir DIR`, and run the job without -local")
+		ignored.LocalReuse.WarnOf(r.ui, "reuse")
 	}
 	var defaults sheaf.Job
 	jobspec.Defaults(&defaults)
 	warnIfSet := func(name string, set bool) {
 		if set {
-			r.ui.Warn(name + " in the jobspec has no effect with -local")
+			ignored.Local.WarnOf(r.ui, name+" in the jobspec")
 		}
 	}
 	warnIfSet("keep", job.Keep != 0)
@@ -67,7 +64,7 @@ func (r *submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
 	if r.dir != "" || job.Publish != nil {
 		return
 	}
-	r.ui.WarnIgnored(c, "with -local and without -o", "collect")
+	ignored.LocalNoOutputDir.Warn(r.ui, c)
 	collect, _ := c.Flags().GetBool("collect") // the builder defines the flag
 	var names []string
 	for _, o := range job.Results() {
@@ -79,7 +76,7 @@ func (r *submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
 		r.ui.Warnf("-local discards the job's outputs (%s) when the run ends\nadd -o DIR to keep them", strings.Join(names, ", "))
 	}
 	if job.Failure.KeepOutput {
-		r.ui.Warn("keep_output has no effect with -local and without -o")
+		ignored.LocalNoOutputDir.WarnOf(r.ui, "keep_output")
 	}
 }
 
@@ -90,12 +87,12 @@ func (r *submitter) warnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	}
 	switch {
 	case !job.Stands():
-		r.ui.WarnIgnored(c, "without a schedule or trigger: the run starts now anyway", "now")
+		ignored.NotStanding.Warn(r.ui, c)
 	case !r.now:
-		r.ui.WarnIgnored(c, "without -now: no run starts", "unordered", "stale")
+		ignored.NoRun.Warn(r.ui, c)
 	}
 	if !job.Reuse && job.Task.Worker == nil { // with workers, -rerun replaces those of earlier runs
-		r.ui.WarnIgnored(c, "without reuse = true in the jobspec: all partitions run anyway", "rerun")
+		ignored.NoReuse.Warn(r.ui, c)
 	}
 }
 

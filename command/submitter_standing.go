@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -52,7 +53,7 @@ func (r *submitter) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 		return r.startStanding(c.Context(), client, standing)
 	}
 	warnStoredLimit(c.Context(), r.ui, client, standing.Namespace)
-	r.ui.WarnIgnored(c, "for a standing job without -now", "detach", "o", "flat", "id", "timeout", "hold", "rerun", "unordered")
+	ignored.Standing.Warn(r.ui, c)
 	if ok, err := r.ui.Encode(standing, standing.Name); ok {
 		return err
 	}

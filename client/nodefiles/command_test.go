@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -119,23 +118,4 @@ func TestDigestIsStable(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", command, got, want)
 		}
 	}
-}
-
-func TestWords(t *testing.T) {
-	got := words(`cd "/a b" && awk -f/c\ d --x=/y 2>>'/l'`)
-	if want := []string{"cd", "/a", "b", "awk", "-f", "/c d", "--x", "/y", "2", ">", ">", "/l", "/a b"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// FuzzWords: no word is empty, and each is a part of the text, with or without its escapes.
-func FuzzWords(f *testing.F) {
-	f.Add(`cd "/a b" && ./tool --x=/y 2>>'/l'`)
-	f.Fuzz(func(t *testing.T, content string) {
-		for _, word := range words(content) {
-			if word == "" || !strings.Contains(content, word) && !strings.Contains(unescaper.Replace(content), word) {
-				t.Errorf("got the word %q, want a part of %q", word, content)
-			}
-		}
-	})
 }

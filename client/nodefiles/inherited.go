@@ -10,6 +10,9 @@ import (
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
+// nameEnds has the characters around the name of a function that counts as called. Stored digests depend on it.
+const nameEnds = " \t\r\n;|&()<>'\"`=:,!"
+
 // writeInherited writes the functions of bash that the task inherits and calls, and the inherited variables that its command line or those
 // functions spell out. Only the tasks of a local agent inherit any.
 func (t Task) writeInherited(w io.Writer) {
@@ -22,7 +25,7 @@ func (t Task) writeInherited(w io.Writer) {
 	written := map[string]bool{}
 	// The body of each function that is called joins the texts, because it may call others.
 	for ; len(texts) > 0; texts = texts[1:] {
-		named := words(texts[0])
+		named := strings.FieldsFunc(texts[0], func(r rune) bool { return strings.ContainsRune(nameEnds, r) })
 		for _, assignment := range assignments {
 			variable, body, _ := strings.Cut(assignment, "=")
 			name, isFunction := strings.CutPrefix(strings.TrimSuffix(variable, "%%"), "BASH_FUNC_")

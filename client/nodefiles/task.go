@@ -15,16 +15,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// wordCharacter matches a character that does not end a path in a shell or an option.
-const wordCharacter = "[^ \t\r\n;|&()<>'\"`=:,!]"
-
-var (
-	wordPattern = regexp.MustCompile(`>|(?:-[A-Za-z]+)?/(?:\\[ ()&]|` + wordCharacter + `)*|` + wordCharacter + `+`)
-	// attachedPath matches a short option with its value, as in -f/a.awk.
-	attachedPath = regexp.MustCompile(`^(-[A-Za-z]+)(/.+)$`)
-	quotedPath   = regexp.MustCompile(`"(/[^"\n]* [^"\n]*)"|'(/[^'\n]* [^'\n]*)'`)
-	unescaper    = strings.NewReplacer(`\ `, " ", `\(`, "(", `\)`, ")", `\&`, "&")
-)
+// attachedPath matches a short option with its value, as in -f/a.awk.
+var attachedPath = regexp.MustCompile(`^(-[A-Za-z]+)(/.+)$`)
 
 // Task is an exec task on this node.
 type Task struct {
@@ -93,10 +85,10 @@ func (t Task) namedPaths() (paths []string) {
 	args := t.args()
 	var targets []string
 	if call, ok := shellscript.FindShell(append([]string{t.command()}, args...)); ok {
-		targets = words(shellscript.Targets(args[call.Script-1]))
+		targets = allWords(shellscript.Targets(args[call.Script-1]))
 	}
 	for _, arg := range args {
-		for _, word := range append(words(arg), arg) { // it may be one path with spaces
+		for _, word := range append(allWords(arg), arg) { // it may be one path with spaces
 			if path.IsAbs(word) && !slices.Contains(targets, word) {
 				paths = append(paths, path.Clean(word))
 			}
@@ -106,19 +98,23 @@ func (t Task) namedPaths() (paths []string) {
 	return slices.Compact(paths)
 }
 
-// words splits a script at the characters that end a path in a shell or an option. ">" stays, as a word. Quoted absolute paths with
-// spaces follow the other words. An absolute path loses its shell escapes.
-func words(script string) (split []string) {
-	for _, word := range wordPattern.FindAllString(script, -1) {
-		word = unescaper.Replace(word)
+// words returns the words of a script without their quotes. An option is apart from its path.
+func words(script string, reading shellscript.Reading) (split []string) {
+	for _, word := range reading.Words(script) {
+		word = shellscript.Unquote(word)
 		if m := attachedPath.FindStringSubmatch(word); m != nil {
 			split = append(split, m[1])
 			word = m[2]
 		}
 		split = append(split, word)
 	}
-	for _, m := range quotedPath.FindAllStringSubmatch(script, -1) {
-		split = append(split, m[1]+m[2])
+	return split
+}
+
+// allWords returns the words of a script in all readings.
+func allWords(script string) (split []string) {
+	for _, reading := range shellscript.Readings {
+		split = append(split, words(script, reading)...)
 	}
 	return split
 }

@@ -3,8 +3,11 @@ package nodefiles
 import (
 	"crypto/sha256"
 	"fmt"
+	"io"
 	"path"
 	"regexp"
+
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // outputOption matches an option whose value is likely a file that the program writes.
@@ -13,15 +16,24 @@ var outputOption = regexp.MustCompile(`(?i)^(-o|-.*(log|out).*)$`)
 // WorkerVersion returns a value that changes with the sizes and times of the files that the command line names, unless it looks as if
 // the task writes to them. A worker serves a later run only while that value stays.
 func (t Task) WorkerVersion() [sha256.Size]byte {
+	sum := sha256.New()
+	for _, reading := range shellscript.Readings {
+		t.writeInputs(sum, reading)
+	}
+	return [sha256.Size]byte(sum.Sum(nil))
+}
+
+// writeInputs writes the state of those files to a hash.
+func (t Task) writeInputs(sum io.Writer, reading shellscript.Reading) {
 	names := []string{t.program(), t.command()}
 	for _, arg := range t.args() {
-		split := words(arg)
+		split := words(arg, reading)
 		if len(split) > 1 && path.IsAbs(arg) { // it may be one path
 			split = append(split, arg)
 		}
 		names = append(names, split...)
 	}
-	sum, previous := sha256.New(), ""
+	previous := ""
 	dir, _ := t.Config["work_dir"].(string)
 	for _, word := range names {
 		name := word
@@ -41,7 +53,6 @@ func (t Task) WorkerVersion() [sha256.Size]byte {
 			previous = word
 		}
 	}
-	return [sha256.Size]byte(sum.Sum(nil))
 }
 
 // precedesOutput reports whether the word after this one is likely a file that the task writes.

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
@@ -123,24 +124,24 @@ func (b *Builder) WarnFlags(c *cobra.Command, job *sheaf.Job) {
 	f := &b.flags
 	b.warnOverridden("env", f.envs, assignedName)
 	if b.FromFlags() {
-		b.UI.WarnIgnored(c, "without a jobspec", "var", "var-file")
+		ignored.NoJobspec.Warn(b.UI, c, "var", "var-file")
 	} else { // without a jobspec, duplicates are errors
 		b.warnOverridden("output", f.outputs, func(s string) string { return s[:max(0, strings.Index(s, ":"))] })
 		b.warnOverridden("input", f.inputs, func(s string) string { return path.Clean(s[strings.LastIndex(s, ":/")+1:]) })
 	}
 	if b.Local {
-		b.UI.WarnIgnored(c, "with -local", "upload")
+		ignored.Local.Warn(b.UI, c, "upload")
 	} else if !hasLocalFiles(job) {
-		b.UI.WarnIgnored(c, "on this job: it names no files of this machine", "upload")
+		ignored.NoLocalFiles.Warn(b.UI, c)
 	}
 	if f.batchSize == 0 {
-		b.UI.WarnIgnored(c, "with the value 0", "batch-size")
+		ignored.ZeroValue.Warn(b.UI, c, "batch-size")
 	}
 	if f.records.header == 0 {
-		b.UI.WarnIgnored(c, "with the value 0", "header")
+		ignored.ZeroValue.Warn(b.UI, c, "header")
 	}
 	if job.Split == nil || job.Split.MaxBytes == 0 {
-		b.UI.WarnIgnored(c, "with the value 0", "max-bytes")
+		ignored.ZeroValue.Warn(b.UI, c, "max-bytes")
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"charm.land/lipgloss/v2"
-	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -141,15 +140,13 @@ func (ui *UI) WarnLines(message string) {
 	ui.Warn(strings.Join(lines, "\n"))
 }
 
-// WarnIgnored warns that each of the flags, if it is set, has no effect under a condition such as "with -local". It reports a
-// flag only once.
-func (ui *UI) WarnIgnored(c *cobra.Command, condition string, flags ...string) {
-	for _, name := range flags {
-		if c.Flags().Changed(name) && !slices.Contains(ui.ignoredFlags, name) {
-			ui.ignoredFlags = append(ui.ignoredFlags, name)
-			ui.Warnf("-%s has no effect %s", name, condition)
-		}
+// MarkIgnored notes that a flag has no effect, and reports whether that is new.
+func (ui *UI) MarkIgnored(flag string) bool {
+	if slices.Contains(ui.ignoredFlags, flag) {
+		return false
 	}
+	ui.ignoredFlags = append(ui.ignoredFlags, flag)
+	return true
 }
 
 // Error prints an error and its hint to stderr, after a prefix.

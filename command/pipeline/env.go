@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/sheaf"
@@ -26,8 +27,7 @@ func AddEnv(ui *output.UI, job *sheaf.Job, env map[string]string) {
 		for _, name := range slices.Sorted(maps.Keys(merged)) {
 			own, set := task.Env[name]
 			if set && own != sheaf.EscapeTemplate(merged[name]) {
-				ui.Warnf("-env %s has no effect on task %q of job %q, which sets it\nuse a variable of the jobspec, and -var",
-					output.Escape(name), task.Name, job.Name)
+				ignored.TaskVariable.With(task.Name, job.Name).WarnOf(ui, "-env "+output.Escape(name))
 			}
 		}
 		AddTaskEnv(task, merged)

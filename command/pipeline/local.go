@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
@@ -61,7 +62,7 @@ func (l *Local) Load(ctx context.Context, b *flagjob.Builder, file string, only 
 		return err
 	}
 	if l.jobs[0].Region != "" {
-		l.UI.Warnf("region in the jobspec has no effect without -on cluster")
+		ignored.NoRegions.WarnOf(l.UI, "region in the jobspec")
 	}
 	for _, job := range l.jobs {
 		if job.Task.Setup != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/download"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/resultdir"
@@ -46,7 +47,7 @@ func CheckBucket(ui *output.UI, jobs []*sheaf.Job, dest *bucket.Prefix) error {
 func findWriters(ui *output.UI, jobs []*sheaf.Job) ([]*sheaf.Job, error) {
 	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
 	if len(writers) == 0 {
-		ui.Warn("-o has no effect: no job has an output")
+		ignored.NoOutputs.WarnOf(ui, "-o")
 	}
 	for _, writer := range writers {
 		if slices.Contains(outputNames(writer), "manifest.json") {
@@ -157,9 +158,7 @@ func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings,
 		job := p.Jobs[i]
 		s.LeftFiles = false // warnLeftFiles reports them for all jobs together
 		runArgs := ""
-		if p.Local {
-			s.Error = explainLink(job, s.Error)
-		} else {
+		if !p.Local {
 			runArgs = conn.RunArgs(s.ID)
 		}
 		needs := jobspec.Dependencies(job)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/run/feed"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
@@ -63,7 +64,7 @@ func run(ctx context.Context, env target.Env, req *request.Request, kind target.
 		}
 	}
 	if req.Jobspec.File != "" {
-		env.UI.WarnIgnored(env.Command, "with a jobspec, which always reuses finished partitions", "resume")
+		ignored.Jobspec.Warn(env.UI, env.Command)
 		return t.RunJobspec(ctx)
 	}
 	tools, err := software.Load(env.UI, req)

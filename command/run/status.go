@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
@@ -19,7 +20,7 @@ const maxCommandBytes = 1 << 10
 // command again in the background instead, where it gets here a second time.
 func withStatus(ctx context.Context, env target.Env, req *request.Request, run func(context.Context, target.Env) error) error {
 	if req.Output.DryRun && !req.Remote.Detach {
-		env.UI.WarnIgnored(env.Command, "with -dry-run", "detach")
+		ignored.DryRun.Warn(env.UI, env.Command)
 	}
 	if req.Feed || req.Output.DryRun || req.Remote.Detach {
 		return run(ctx, env)

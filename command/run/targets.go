@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/cluster"
 	"github.com/sheaf-run/agent/command/run/target/local"
@@ -69,7 +70,7 @@ func (f *targetFlags) forJobspecs() (names []string) {
 func (f *targetFlags) warnIgnored(env target.Env, selected target.Kind) {
 	for _, k := range f.kinds {
 		if k.Traits.Name != selected.Traits.Name {
-			env.UI.WarnIgnored(env.Command, "without -on "+k.Traits.Name, k.Flags...)
+			ignored.OtherTarget.With(k.Traits.Name).Warn(env.UI, env.Command, k.Flags...)
 		}
 	}
 }

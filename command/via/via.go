@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/via/host"
@@ -69,7 +70,7 @@ func (f *Flag) add(c *cobra.Command, usage string, action func(*command) error) 
 		c.Flags().StringArray(binaryFlag, nil, "with -via: the agent's `FILE` for a host of another architecture")
 		c.PostRun = func(c *cobra.Command, _ []string) {
 			if !c.Flags().Changed(flagName) {
-				f.ui.WarnIgnored(c, "without -via", binaryFlag)
+				ignored.NoVia.Warn(f.ui, c)
 			}
 		}
 	}

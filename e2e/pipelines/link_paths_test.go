@@ -26,7 +26,7 @@ func TestPathsThroughLinks(t *testing.T) {
 			mkdir -p "$XDG_STATE_HOME/sheaf"; echo s >"$XDG_STATE_HOME/sheaf/s.txt"
 			job . 'split { glob = "**/*.txt" }' 'cat ${item.path} >>o/all.txt'
 			r -o out; r -o out -q 2>&1 | grep -c 'not followed.*/out.*/state.*/up.*its results'; cat out/j/o/all.txt
-			ln -s out/j/o/all.txt g.txt; r -o out 2>&1 | grep -c '"g.txt" is a link to .*results'`, "1\na\n1\n"},
+			ln -s out/j/o/all.txt g.txt; r -o out 2>&1 | grep -c 'g.txt" is a link out of the source'`, "1\na\n1\n"},
 		{"within the input", `mkdir -p d/{runs/B,s/A}; echo A >d/s/A/f; echo B >d/runs/B/f; ln -s ../runs/B d/s/B
 			job d 'split { glob = "s/*/" }' 'cat ${item.path}/f'; r`, "A\nB\n"},
 		{"beside a linked script", `mkdir -p ../repo/ref s d; ln -s ../../repo/t.sh s; echo x >../repo/list; echo y >../repo/ref/a

@@ -14,6 +14,7 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/uptodate"
@@ -45,7 +46,7 @@ func Open(ui *output.UI, w *workload.Work, state resume.State) (*Store, error) {
 	s, req := &Store{ui: ui, work: w}, w.Request
 	if !state.CanResume() {
 		if req.Failure.Checkpoint && req.On.Local && !req.MayRetry() {
-			ui.Warnf("-checkpoint has no effect: this run cannot be resumed\nname items before --, or add -retries")
+			ignored.NoSecondAttempt.WarnOf(ui, "-checkpoint")
 		}
 		return s, nil
 	}

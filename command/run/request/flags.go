@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 )
@@ -50,7 +51,7 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 		return r, r.checkFlags(ui, c.Flags())
 	}
 
-	ui.WarnIgnored(c, "without a jobspec", jobspecFlags...)
+	ignored.NoJobspec.Warn(ui, c, jobspecFlags...)
 	if err := checkParallelSyntax(c.CommandPath(), args[max(dash, 0):]); err != nil {
 		return nil, err
 	}
@@ -63,7 +64,7 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 		return nil, err
 	}
 	if r.Resume.Mode != uptodate.Resume && !r.Feed {
-		ui.WarnIgnored(c, "without -resume or a jobspec", "rerun")
+		ignored.NoResume.Warn(ui, c)
 	}
 	if err := r.checkFeed(c.Flags()); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 )
 
@@ -12,29 +13,29 @@ import (
 func (r *Request) WarnIgnoredOnTarget(ui *output.UI, c *cobra.Command) {
 	switch {
 	case r.On.Local:
-		ui.WarnIgnored(c, "without -on: tasks run in your directory", "project", "shared-fs")
+		ignored.Here.Warn(ui, c)
 	case r.Remote.Detach:
-		ui.WarnIgnored(c, "with -detach", "project", "unordered", "tag", "with", "ignore")
+		ignored.DetachedRun.Warn(ui, c)
 	case r.On.SharedFS:
-		ui.WarnIgnored(c, "with -on "+r.On.Name+": tasks run in your directory", "project")
+		ignored.InPlace.With(r.On.Name).Warn(ui, c)
 	case r.Remote.SharedFS:
-		ui.WarnIgnored(c, "with -shared-fs", "project")
+		ignored.SharedFS.Warn(ui, c)
 	}
 }
 
 // WarnIgnoredForItems warns about the flags that have no effect on the items of a command. once means that there are none.
 func (r *Request) WarnIgnoredForItems(ui *output.UI, c *cobra.Command, once, fromStdin bool) {
 	if !r.Remote.Detach && !r.Background {
-		ui.WarnIgnored(c, "with `agent run`, which prints the output of its tasks", "json", "t")
+		ignored.TaskOutput.Warn(ui, c)
 	}
 	if once {
-		ui.WarnIgnored(c, "without items: the command runs once", "j", "tolerate", "stop-after", "unordered", "tag")
+		ignored.NoItems.Warn(ui, c)
 		if !r.Software.IsSet() && !r.OnCopies() { // -with may name the installer, or a file to send
-			ui.WarnIgnored(c, "without items: the command runs once", "with", "ignore")
+			ignored.NoItems.Warn(ui, c, "with", "ignore")
 		}
 	}
 	if !fromStdin && r.Items.Rows == "" {
-		ui.WarnIgnored(c, "unless the items come from stdin or -rows", "0")
+		ignored.NoLines.Warn(ui, c)
 	}
 	r.warnFilesTakenAsFlags(ui)
 }

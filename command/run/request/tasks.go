@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -95,7 +96,7 @@ func (f *Tasks) checkMemory(ui *output.UI) (err error) {
 			return err
 		}
 		if f.Memory == 0 {
-			ui.Warn("-memory has no effect with the value 0")
+			ignored.ZeroValue.WarnOf(ui, "-memory")
 		}
 	}
 	if f.MaxMemoryText == "" {
@@ -119,7 +120,7 @@ func (f *Tasks) checkEnv(ui *output.UI) error {
 		}
 		if !assigned {
 			if _, set := os.LookupEnv(name); !set {
-				ui.Warnf("-env %s has no effect: the variable is not set", output.Escape(name))
+				ignored.UnsetVariable.WarnOf(ui, "-env "+output.Escape(name))
 			}
 			continue
 		}

@@ -7,9 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/sheaf-run/agent/internal/deps"
@@ -79,13 +77,3 @@ func ReadHead(path string) []byte {
 	n, _ := io.ReadFull(f, head)
 	return head[:n]
 }
-
-// Unescape returns the path that a glob without wildcards matches.
-func Unescape(glob string) string {
-	if !strings.Contains(glob, `\`) {
-		return glob
-	}
-	return escapedCharacter.ReplaceAllString(glob, "$1")
-}
-
-var escapedCharacter = regexp.MustCompile(`\\(.)`)

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // Fallback compares the results of earlier runs that have no trace. Its methods return why one no longer counts, or "".
@@ -49,9 +50,9 @@ func (c *Fallback) RevalidateNamed(s *journal.Success, m *journal.Member, globs 
 		}
 		set := c.Named.Find(glob)
 		now := set.Read(old.Stamp)
-		isCompared := set.Entries <= runpath.MaxListed && !c.paths.IsIgnored(runpath.Unescape(glob))
+		isCompared := set.Entries <= runpath.MaxListed && !c.paths.IsIgnored(shellscript.Unescape(glob))
 		if isCompared && now.Content != old.Stamp.Content && !c.acceptsChange(s, m, old, &set) {
-			return fmt.Sprintf("%q changed", filepath.Clean(runpath.Unescape(glob)))
+			return fmt.Sprintf("%q changed", filepath.Clean(shellscript.Unescape(glob)))
 		}
 		old.Stamp, old.Count = now, set.Count
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // Nobody has seen the files of an orphan's task at its end. Without a trace, only their change times show that they are as it left them.
@@ -69,7 +70,7 @@ type LateChanges struct {
 // them, so the end of the run is the limit. For a file that is gone, it is the end of the task.
 func (o *LateChanges) HasLaterChange(paths, globs []string, ended int64) bool {
 	for k, glob := range globs {
-		path := filepath.Clean(runpath.Unescape(glob))
+		path := filepath.Clean(shellscript.Unescape(glob))
 		if slices.ContainsFunc(paths, func(p string) bool { return filepath.Clean(p) == path }) {
 			continue
 		}
@@ -77,7 +78,7 @@ func (o *LateChanges) HasLaterChange(paths, globs []string, ended int64) bool {
 		switch {
 		case pattern.HasMeta(glob, 0):
 			if o.isPath(k) {
-				literal := runpath.Unescape(glob[:strings.IndexAny(glob+"*", "*?[")])
+				literal := shellscript.Unescape(glob[:strings.IndexAny(glob+"*", "*?[")])
 				dir, _ := filepath.Split(literal)
 				changed = max(changed, dirChange(filepath.Clean(dir)))
 			}

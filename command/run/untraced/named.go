@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // maxReread is the number of entries up to which a directory or glob is read again after each task. Larger ones are read once in a run,
@@ -62,7 +63,7 @@ func (n *NamedFinder) Find(glob string) NamedSet {
 		}
 	}
 	if s.Entries > runpath.MaxListed {
-		n.TooLarge = append(n.TooLarge, runpath.Unescape(glob))
+		n.TooLarge = append(n.TooLarge, shellscript.Unescape(glob))
 	} else if len(files) > 0 {
 		s.Set = stamp.Stat(files, false)
 	}
@@ -91,7 +92,7 @@ func (s *NamedSet) Read(known stamp.Stamp) stamp.Stamp {
 // expand returns the paths that a glob may match. Its cost does not grow with the names that lack its prefix.
 func (n *NamedFinder) expand(glob string, s *NamedSet) (matches []string) {
 	if !pattern.HasMeta(glob, 0) {
-		return []string{runpath.Unescape(glob)}
+		return []string{shellscript.Unescape(glob)}
 	}
 	dirs, base := path.Split(strings.TrimRight(glob, "/"))
 	prefix := base[:strings.IndexAny(base+"*", `*?[\`)]

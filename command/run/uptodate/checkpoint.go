@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // derivedFile has a line of JSON for each derivedState. A later one replaces an earlier one with its key.
@@ -93,7 +94,7 @@ func (c *Checkpoints) Revise(units []int32, key, dir string) (bool, error) {
 		set := c.finder.Find(glob)
 		now.Paths = append(now.Paths, derivedPath{Stamp: set.Version()})
 		if kept && i < len(old) && c.hasUserChange(old[i], &set) {
-			c.removed.add(runpath.Unescape(glob))
+			c.removed.add(shellscript.Unescape(glob))
 			if err := statedir.RemoveAll(dir); err != nil {
 				return false, err
 			}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // addServerOutputs adds to the trace of a task in place what a server, such as sccache or Docker, has written for it. Those are the regular
@@ -20,7 +20,7 @@ func (s *traceStore) addServerOutputs(t *deps.Trace, item int, result *Result) {
 	start := max(s.run.started, result.Started.Add(-deps.FineTick).UnixNano())
 	end := result.Started.Add(result.Duration + deps.FineTick).UnixNano()
 	for _, glob := range s.run.plan.namedGlobs(item) {
-		path := runpath.Unescape(glob)
+		path := shellscript.Unescape(glob)
 		name := paths.Resolve(path)
 		i, isKnown := slices.BinarySearchFunc(t.Accesses, name,
 			func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,14 +14,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/shellscript"
-)
-
-var (
-	// wordPatterns match the words of a command, with and without regard to quotes. ">" is a word too.
-	wordPatterns = []*regexp.Regexp{
-		regexp.MustCompile(`>|"[^"]*"|'[^']*'|(?:\\.|[^\s;|&()<>'"=` + "`" + `])+`),
-		regexp.MustCompile(`>|[^\s;|&()<>'"=:,@` + "`" + `]+`),
-	}
 )
 
 // words finds what the words of a command name.
@@ -67,9 +58,9 @@ func findWords(c Command, workDir []string, p *runpath.Paths, isOwn func(string)
 
 // addScript adds the words of a shell's command line, except for the files that it writes to.
 func (w *words) addScript(script string) {
-	for _, pattern := range wordPatterns {
+	for _, reading := range shellscript.Readings {
 		previous := ""
-		for _, word := range pattern.FindAllString(script, -1) {
+		for _, word := range reading.Words(script) {
 			word := w.expand(word)
 			if previous == ">" || previous == "tee" {
 				w.addRoot(word)
@@ -105,7 +96,7 @@ func (w *words) expand(word string) string {
 	if rest, ok := strings.CutPrefix(word, "~/"); ok {
 		word = "$HOME/" + rest
 	}
-	return os.Expand(runpath.Unescape(strings.Trim(word, `"'`)), w.getenv)
+	return os.Expand(shellscript.Unquote(word), w.getenv)
 }
 
 // addWord adds the file, program and function that a word names, if there are any.

@@ -42,9 +42,6 @@ func (w *Work) CheckProgram(ui *output.UI) error {
 		return nil // it is a program of the image
 	case req.On.Local:
 	case !isInProject, runtime.GOOS == "windows": // only the nodes know whether it runs
-		if isSearched && req.On.Inherits && !isInPath(name) { // better known before a wait in a queue
-			ui.Warnf("%q is not in PATH here: the tasks fail unless the compute nodes have it", name)
-		}
 		return nil
 	}
 	failure := findProgram(name)
@@ -55,11 +52,6 @@ func (w *Work) CheckProgram(ui *output.UI) error {
 		failure.Code = exit.Usage
 	}
 	return failure
-}
-
-func isInPath(name string) bool {
-	_, err := exec.LookPath(name)
-	return err == nil || errors.Is(err, exec.ErrDot)
 }
 
 // findProgram returns the error that a shell would report for a program, or nil.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/run/orphan"
@@ -102,7 +103,7 @@ func (t *Target) selectHome(ctx context.Context, job *sheaf.Job) error {
 		return err
 	}
 	if job.Region != "" {
-		t.env.UI.Warnf("region in the jobspec has no effect without -on cluster")
+		ignored.NoRegions.WarnOf(t.env.UI, "region in the jobspec")
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/cluster"
@@ -28,8 +29,7 @@ func Kind(set *pflag.FlagSet) target.Kind {
 				return nil, err
 			}
 			if f.allocation != nil {
-				env.UI.WarnIgnored(env.Command, "inside a Slurm job, whose nodes run the tasks\nto submit new jobs, unset SLURM_JOB_ID",
-					"nodes", "walltime", "sbatch")
+				ignored.InSlurmJob.Warn(env.UI, env.Command)
 			}
 			s := &supplier{ui: env.UI, req: req, flags: f}
 			nodes := cluster.NewTemporary(env, req, temporary.Options{Supply: s.supply, ReportsWaiting: true})
