@@ -52,7 +52,7 @@ func (b *bench) fair(ctx context.Context) error {
 	}
 	slices.Sort(waits)
 	b.add(Figure{Name: "ten partitions behind a million, until the last has started", Value: waits[len(waits)-1], Unit: "ms",
-		Target: fairTarget, AtMost: true,
+		Target: b.timeTarget(fairTarget), AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms, of %v each on %d slots",
 			len(waits), quantile(waits, 0.5), fairTask, fairSlots)})
 	if _, err := server.api.Stop(ctx, string(running.ID)); err != nil {

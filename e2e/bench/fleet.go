@@ -69,7 +69,7 @@ func (b *bench) fleet(ctx context.Context) error {
 	}
 	b.add(Figure{
 		Key: "fleet", Name: fmt.Sprintf("mock partitions on %d simulated clients, %d servers", b.fleetSize(), fleetServers),
-		Value: float64(job.Count) / elapsed.Seconds(), Unit: "/s", Target: fleetTarget,
+		Value: float64(job.Count) / elapsed.Seconds(), Unit: "/s", Target: b.rateTarget(fleetTarget),
 		Detail: fmt.Sprintf("%s in %.1f s; tasks take %v, exponentially distributed, %.0f %% fail; %d slots a client",
 			formatAmount(float64(job.Count), "partitions"), elapsed.Seconds(), fleetMeanDuration, 100*fleetFailureRate, fleetSlots),
 	})

@@ -54,7 +54,7 @@ func (b *bench) latency(ctx context.Context) error {
 	slices.Sort(elapsed)
 	b.add(Figure{
 		Key: "latency", Name: "one no-op from submission to seen commit, median", Value: quantile(elapsed, 0.5), Unit: "ms",
-		Target: latencyTarget,
+		Target: b.timeTarget(latencyTarget),
 		AtMost: true,
 		Limit:  latencySyncs * limit, LimitName: fmt.Sprintf("%d syncs of 1 KiB, one after another", latencySyncs),
 		Detail: fmt.Sprintf("%d runs, from %s to %s",

@@ -91,7 +91,8 @@ type bench struct {
 	profileDir string // directory for the agents' CPU profiles; "" for none
 	plot       string // file for a plot by size; "" for none
 
-	figures []Figure
+	slowness float64 // see measureSlowness
+	figures  []Figure
 }
 
 func main() {
@@ -163,6 +164,9 @@ func (b *bench) run(ctx context.Context, only, dir, results string) (bool, error
 		return false, err
 	}
 	fmt.Fprintf(b.out, "%s\n", machine)
+	if b.slowness, err = b.measureSlowness(ctx); err != nil {
+		return false, err
+	}
 	var failed error
 	for _, p := range slices.Concat(parts, optionalParts) {
 		if !slices.Contains(chosen, p.name) {

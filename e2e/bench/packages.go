@@ -87,6 +87,9 @@ func packagePart(part string) func(*bench, context.Context) error {
 			}
 			f := Figure{Key: u.key, Name: u.name, Value: v * u.factor, Unit: u.unit, Target: u.target, AtMost: u.atMost,
 				LimitName: u.limitName}
+			if u.unit == "ms" {
+				f.Target = b.timeTarget(f.Target)
+			}
 			if u.limit != (metric{}) {
 				if f.Limit, err = readMetric(ctx, cache, u.limit, u.once); err != nil {
 					return err

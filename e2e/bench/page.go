@@ -71,12 +71,14 @@ func (b *bench) page(ctx context.Context) error {
 		l := slices.MaxFunc(slices.Concat(loads, open), func(a, b pageLoad) int { return cmp.Compare(costs(a), costs(b)) })
 		b.add(Figure{Key: key, Name: name, Value: costs(l), Unit: unit, Target: target, AtMost: true, Detail: "the worst view: " + l.Path})
 	}
-	worst("page.paint", "a view of the page until it shows its data", "ms", paintTarget, func(l pageLoad) float64 { return l.Paint })
+	worst("page.paint", "a view of the page until it shows its data", "ms", b.timeTarget(paintTarget),
+		func(l pageLoad) float64 { return l.Paint })
 	worst("", "the same for the first visitor", "ms", 0, func(l pageLoad) float64 { return l.First })
-	worst("page.grid", "the grid drawn after its data", "ms", gridTarget, func(l pageLoad) float64 { return l.Grid })
+	worst("page.grid", "the grid drawn after its data", "ms", b.timeTarget(gridTarget), func(l pageLoad) float64 { return l.Grid })
 	worst("page.memory", "the browser's process for a page", "MB", pageMemoryTarget, func(l pageLoad) float64 { return l.Memory })
 	b.add(Figure{
-		Key: "page.server", Name: "a server with ten open pages, of a core", Value: withPages, Unit: "%", Target: pagesCPUTarget,
+		Key: "page.server", Name: "a server with ten open pages, of a core", Value: withPages, Unit: "%",
+		Target: b.timeTarget(pagesCPUTarget),
 		AtMost: true,
 		Limit:  withoutPages, LimitName: "the same without pages",
 		Detail: fmt.Sprintf("%d runs, and one of %d partitions that changes every second", runs, partitions),

@@ -70,7 +70,8 @@ func (b *bench) pool(ctx context.Context) (err error) {
 		}
 	}
 	slices.Sort(times)
-	b.add(Figure{Key: "pool", Name: "one partition on a pool without nodes", Value: quantile(times, 0.5), Unit: "ms", Target: scaleUpTarget,
+	b.add(Figure{Key: "pool", Name: "one partition on a pool without nodes", Value: quantile(times, 0.5), Unit: "ms",
+		Target: b.timeTarget(scaleUpTarget),
 		AtMost: true})
 	return nil
 }

@@ -26,7 +26,8 @@ func (b *bench) prefixes(ctx context.Context) error {
 	}
 	pages := (n + maxKeys - 1) / maxKeys
 	b.add(Figure{
-		Key: "prefixes", Name: "a slow bucket listed and split", Value: elapsed.Seconds(), Unit: "s", Target: prefixesTarget, AtMost: true,
+		Key: "prefixes", Name: "a slow bucket listed and split", Value: elapsed.Seconds(), Unit: "s",
+		Target: b.timeTarget(prefixesTarget), AtMost: true,
 		Limit: (time.Duration(pages) * prefixesLatency).Seconds(), LimitName: "one page after another, alone",
 		Detail: fmt.Sprintf("%s, %d a directory, %s a request", formatAmount(float64(n), "objects"), objectsPerDir, prefixesLatency),
 	})

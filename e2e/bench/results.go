@@ -62,7 +62,7 @@ job "results" {
 	b.add(Figure{
 		Key: "results", Name: "-o for two large outputs of a local run", Value: (median(elapsed[1]) - median(elapsed[0])).Seconds(),
 		Unit:   "s",
-		Target: resultTarget, AtMost: true,
+		Target: b.timeTarget(resultTarget), AtMost: true,
 		Limit: renamed.Seconds(), LimitName: "a rename", Detail: fmt.Sprintf("two files of %s, %.1f s without -o; %d ms of CPU more",
 			formatAmount(float64(size)/1e6, "MB"), median(elapsed[0]).Seconds(), (median(cpu[1]) - median(cpu[0])).Milliseconds()),
 	})

@@ -47,7 +47,7 @@ func (b *bench) resume(ctx context.Context) error {
 	}
 	slices.Sort(seconds)
 	b.add(Figure{Key: "run.resume", Name: "agent run -resume of 100,000 traced items", Value: quantile(seconds, 0.5), Unit: "s",
-		Target: resumeTarget, AtMost: true})
+		Target: b.timeTarget(resumeTarget), AtMost: true})
 	journals, _ := filepath.Glob(filepath.Join(dir, ".state/sheaf/runs/*/journal")) // the pattern is valid
 	if len(journals) != 1 {
 		return fmt.Errorf("found %d journals instead of one", len(journals))

@@ -55,7 +55,7 @@ job "rows" {
 	slices.Sort(elapsed)
 	b.add(Figure{
 		Key: "rows", Name: fmt.Sprintf("%d rows of a table become partitions, median", n), Value: quantile(elapsed, 0.5), Unit: "ms",
-		Target: tableTarget, AtMost: true,
+		Target: b.timeTarget(tableTarget), AtMost: true,
 		Detail: fmt.Sprintf("%d rounds; from the submission to the partitions", tableRounds),
 	})
 	return nil

@@ -47,7 +47,7 @@ func (b *bench) runs(ctx context.Context) error {
 		return err
 	}
 	b.add(Figure{Name: fmt.Sprintf("%d waiting runs when a node joins", n), Value: float64(n) / time.Since(start).Seconds(), Unit: "/s",
-		Target: waitingTarget})
+		Target: b.rateTarget(waitingTarget)})
 
 	more := b.scaled(smallRuns)
 	start = time.Now()
@@ -59,7 +59,7 @@ func (b *bench) runs(ctx context.Context) error {
 		return err
 	}
 	b.add(Figure{Name: fmt.Sprintf("%d runs of one partition, submitted to ended", more),
-		Value: float64(more) / time.Since(start).Seconds(), Unit: "/s", Target: smallTarget,
+		Value: float64(more) / time.Since(start).Seconds(), Unit: "/s", Target: b.rateTarget(smallTarget),
 		Detail: fmt.Sprintf("acknowledged at %.0f/s, %d submitted concurrently", float64(more)/submitTime.Seconds(), submitConcurrency)})
 	return nil
 }

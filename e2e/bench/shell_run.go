@@ -190,7 +190,7 @@ func (s shellBench) startMillion(ctx context.Context) error {
 		return fmt.Errorf("a million items: %v after %d lines", cmd.ProcessState, lines)
 	}
 	s.add(Figure{Key: "run.million.start", Name: "agent run: a million items, until the first output", Value: first.Seconds(), Unit: "s",
-		Target: 8, AtMost: true})
+		Target: s.timeTarget(8), AtMost: true})
 	s.add(Figure{Key: "run.million.memory", Name: "agent run: a million items, peak memory", Value: float64(usage.Maxrss) * 1024 / 1e6,
 		Unit: "MB", Target: 400, AtMost: true})
 	return nil

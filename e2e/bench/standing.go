@@ -62,7 +62,8 @@ func (b *bench) standing(ctx context.Context) error {
 		return err
 	}
 	name := fmt.Sprintf("%d standing jobs wait, ", n)
-	b.add(Figure{Key: "standing", Name: name + "share of a core", Value: share, Unit: "%", Target: standingCoreTarget, AtMost: true})
+	b.add(Figure{Key: "standing", Name: name + "share of a core", Value: share, Unit: "%", Target: b.timeTarget(standingCoreTarget),
+		AtMost: true})
 	b.add(Figure{Key: "standing.memory", Name: name + "growth of the server's memory", Value: megabytes(after - before), Unit: "MB",
 		Target: standingMemoryTarget, AtMost: true})
 	if b.scale < 1 {
@@ -100,7 +101,7 @@ func (b *bench) simultaneousStarts(ctx context.Context, server *process, other s
 		Value: last.Sub(due).Seconds(), Unit: "s", AtMost: true})
 	b.add(Figure{
 		Key: "standing.others", Name: "another run meanwhile, until it has started", Value: waits[len(waits)-1], Unit: "ms",
-		Target: standingDelayTarget, AtMost: true,
+		Target: b.timeTarget(standingDelayTarget), AtMost: true,
 		Detail: fmt.Sprintf("the worst of %d, median %.0f ms", len(waits), quantile(waits, 0.5)),
 	})
 	return nil

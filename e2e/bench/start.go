@@ -47,7 +47,8 @@ func (b *bench) start(ctx context.Context) error {
 		slices.Sort(s)
 	}
 	b.add(Figure{
-		Key: "start", Name: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: startTarget, AtMost: true,
+		Key: "start", Name: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: b.timeTarget(startTarget),
+		AtMost: true,
 		Limit: quantile(bare, 0.5), LimitName: "agent version",
 	})
 	b.add(Figure{Key: "start.memory", Name: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
@@ -90,7 +91,7 @@ job "waits" {
 		}
 		share := 100 * float64(cpuTime(a.PID())-before) / float64(time.Since(start))
 		b.add(Figure{Key: "start.waiting", Name: "a million partitions wait, share of a core", Value: share, Unit: "%",
-			Target: waitingCoreTarget, AtMost: true})
+			Target: b.timeTarget(waitingCoreTarget), AtMost: true})
 		break
 	}
 	s, _, err := a.api.Summary(ctx, string(reply.Run.ID), api.Read{})

@@ -42,7 +42,7 @@ func (b *bench) submit(ctx context.Context) error {
 		return fmt.Errorf("submit: %w", err)
 	}
 	b.add(Figure{Key: "submit", Name: fmt.Sprintf("submit count = %d until acknowledged", n), Value: milliseconds(time.Since(start)),
-		Unit: "ms", Target: submitTarget, AtMost: true})
+		Unit: "ms", Target: b.timeTarget(submitTarget), AtMost: true})
 	after, err := anonymousPSS(server.PID())
 	if err != nil {
 		return err
@@ -60,7 +60,8 @@ func (b *bench) submit(ctx context.Context) error {
 		reads = append(reads, milliseconds(time.Since(start)))
 	}
 	slices.Sort(reads)
-	b.add(Figure{Key: "submit.status", Name: "its status, 99th percentile", Value: quantile(reads, 0.99), Unit: "ms", Target: statusTarget,
+	b.add(Figure{Key: "submit.status", Name: "its status, 99th percentile", Value: quantile(reads, 0.99), Unit: "ms",
+		Target: b.timeTarget(statusTarget),
 		AtMost: true,
 		Detail: fmt.Sprintf("%d reads, median %.2f ms", len(reads), quantile(reads, 0.5))})
 	b.add(Figure{Key: "submit.memory", Name: "the server's memory for it, growth", Value: megabytes(after - base), Unit: "MB",
