@@ -54,10 +54,10 @@ func (b *bench) python(ctx context.Context) error {
 	large, largePool := compare("pool", "large", results)
 	figures := []Figure{
 		{Key: "python.noop", Name: fmt.Sprintf("sheaf.map: %d calls that do nothing", noops), Value: noop.last, Unit: "s",
-		Target: b.timeTarget(1.5),
+			Target: b.timeTarget(1.5),
 			AtMost: true, Limit: executor.last, LimitName: "ProcessPoolExecutor.map"},
 		{Key: "python.first", Name: "sheaf.map: the first of their results", Value: noop.first, Unit: "s", Target: b.timeTarget(0.4),
-		AtMost: true},
+			AtMost: true},
 		{Key: "python.compute", Name: fmt.Sprintf("sheaf.map: %d calls of 10 ms, vs. multiprocessing.Pool", calls),
 			Value: computePool.last / compute.last, Unit: "×", Target: 0.95},
 		{Key: "python.large", Name: fmt.Sprintf("sheaf.map: %d results of 10 MB, vs. multiprocessing.Pool", results),

@@ -49,7 +49,7 @@ func (b *bench) start(ctx context.Context) error {
 	b.add(Figure{
 		Key: "start", Name: "agent dev until ready", Value: quantile(ready, 0.5), Unit: "ms", Target: b.timeTarget(startTarget),
 		AtMost: true,
-		Limit: quantile(bare, 0.5), LimitName: "agent version",
+		Limit:  quantile(bare, 0.5), LimitName: "agent version",
 	})
 	b.add(Figure{Key: "start.memory", Name: "agent dev idle, whole process tree (PSS)", Value: quantile(idle, 0.5), Unit: "MB",
 		Target: idleTarget, AtMost: true})
