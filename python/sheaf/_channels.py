@@ -6,27 +6,33 @@ the partition, so the worker prints into files.
 """
 
 import contextlib
+import functools
 import itertools
 import json
 import os
 import threading
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from concurrent.futures import BrokenExecutor
-from typing import Any
+from typing import IO, Any
 
 from . import _futures, _listener
 from ._futures import Call, Source
 from ._session import Event, Session
 
-# The options that concern only the worker. For any other, such as timeout, the agent may have to see each call.
-_OPTIONS = {"on", "jobs", "cores", "gpus", "env", "quiet", "rate", "python", "conda", "interpreter"}
+# The options that concern only the worker. For any other, such as timeout, the agent may have to see each call. With gpus, a call could
+# wait in a channel that gets no device.
+_OPTIONS = {"on", "jobs", "cores", "env", "quiet", "rate", "python", "conda", "interpreter"}
+# Each has an open file, of which a process may often have only 1,024.
+_MAX_CHANNELS = 512
 # A log that has been shown is emptied when it is longer.
 _MAX_LOG_BYTES = 1 << 20
 _MAX_LINE_BYTES = 1 << 16
 
 
 def supports(options: Mapping[str, Any]) -> bool:
-    return (options.get("on") or "local") == "local" and all(name in _OPTIONS for name, value in options.items() if value is not None)
+    given = {name for name, value in options.items() if value is not None}
+    jobs = options.get("jobs") or os.cpu_count()
+    return (options.get("on") or "local") == "local" and given <= _OPTIONS and isinstance(jobs, int) and jobs <= _MAX_CHANNELS
 
 
 def _open_fifo(path: str, flags: int = 0) -> int:
@@ -35,13 +41,30 @@ def _open_fifo(path: str, flags: int = 0) -> int:
     return os.open(path, os.O_RDWR | flags)
 
 
+class _Log:
+    """A file that a worker appends to."""
+
+    def __init__(self, path: str) -> None:
+        self._path, self._offset = path, 0
+        open(path, "wb").close()
+
+    def drain(self, read: Callable[[IO[bytes]], None]) -> None:
+        """Passes on what is new, if there is any."""
+        if os.stat(self._path).st_size == self._offset:
+            return
+        with open(self._path, "r+b") as file:
+            file.seek(self._offset)
+            read(file)
+            self._offset = file.tell() if file.tell() <= _MAX_LOG_BYTES else file.truncate(0)
+
+
 class _Channel:
     """The files of one slot. They outlast its partitions, because the children of a call may print at any time."""
 
     def __init__(self, scratch: str, number: int) -> None:
         self.number = number
         self.fifo = _open_fifo(_listener.path(scratch, number, "calls"), os.O_NONBLOCK)
-        self.logs = {stream: open(_listener.path(scratch, number, stream), "w+b", buffering=0) for stream in _listener.STREAMS}
+        self.logs = {stream: _Log(_listener.path(scratch, number, stream)) for stream in _listener.STREAMS}
         self.request = 0  # that has its partition, or 0
         self.is_ending = False
         self.has_replied = False  # in this partition
@@ -53,11 +76,6 @@ class _Channel:
         with contextlib.suppress(BlockingIOError):
             return bool(os.read(self.fifo, _MAX_LINE_BYTES))
         return False
-
-    def close(self) -> None:
-        os.close(self.fifo)
-        for log in self.logs.values():
-            log.close()
 
 
 class Channels:
@@ -148,7 +166,7 @@ class Channels:
         is_cause = "failure" in ended and not channel.is_ending and not has_died_idle
         channel.is_ending, channel.result = True, ""
         for stream, log in channel.logs.items():
-            self._session.extend_log(ended, stream, log)
+            log.drain(functools.partial(self._session.extend_log, ended, stream))
         self._session.show_logs(ended)
         if channel.call and is_cause:
             _futures.fail(self._session, channel.call, self._session.crash(ended, channel.call.name))
@@ -167,15 +185,14 @@ class Channels:
 
     def _show_logs(self, channel: _Channel) -> None:
         for stream, log in channel.logs.items():
-            self._session.show_file(stream, log)
-            if log.tell() > _MAX_LOG_BYTES:
-                log.truncate(log.seek(0))
+            log.drain(functools.partial(self._session.show_file, stream))
 
     def close(self) -> None:
-        """Follows the end of the session."""
+        """Follows the end of the workers."""
         os.write(self._replies, b"\n")
         self._reader.join()
         os.close(self._replies)
         for channel in self._channels:
+            os.close(channel.fifo)
+        for channel in self._channels:
             self._show_logs(channel)
-            channel.close()

@@ -2,6 +2,7 @@
 
 import atexit
 import concurrent.futures
+import contextlib
 import functools
 import itertools
 import os
@@ -233,11 +234,13 @@ class _Pool:
             with self._lock:
                 self._closed = True
                 queued, self._queue = self._queue, deque()
+            self._session.stop()
+            with contextlib.suppress(OSError, ValueError):  # the directory is gone, or stdout is closed
+                self._transport.close()
             self._session.close()
             running = [call for call in self._transport.running() if not call.future.done()]
             for call in running + [call for call in queued if call.future.set_running_or_notify_cancel()]:
                 call.future.set_exception(BrokenExecutor(f"{call.name}: {reason}"))
-            self._transport.close()
             atexit.unregister(self.shutdown)
 
     def _step(self) -> bool:

@@ -69,3 +69,8 @@ def test_worker_outlasts_a_pause_and_exits_in_order(monkeypatch):
 def test_worker_that_cannot_start():
     with sheaf.Executor(1, interpreter="false") as pool, pytest.raises(sheaf.SheafError, match="abs.*failed to start"):
         pool.submit(abs, -1).result()
+
+
+@pytest.mark.parametrize("options", [{"on": "slurm"}, {"timeout": 1}, {"retries": 1}, {"memory": "1G"}, {"gpus": 1}, {"jobs": 513}])
+def test_options_that_need_a_partition_for_each_call(options):
+    assert _channels.supports({"on": None, "jobs": 512, "timeout": None}) and not _channels.supports(options)
