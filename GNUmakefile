@@ -61,12 +61,15 @@ $(TOOLS)/nfpm: tools/packaging/go.mod
 demo: build ## run a real job on real files and check its result; needs no root
 	@$(GO) run ./e2e/demo -agent bin/agent
 
+# These start first, so that no core is idle while the last package runs.
+LONGEST := ./e2e ./e2e/python ./e2e/upgrade ./e2e/bench ./e2e/resume ./e2e/remote ./e2e/operations ./e2e/cluster ./e2e/ssh
+
 # Tests wait half of their time, so more packages run concurrently than there are cores. Tests of whole clusters get more of
 # the machine: their servers must elect leaders in time.
 test: build test-tools ## install what the tests need, then run all of them; uses sudo unless you are root
 	$(AS_ROOT) tools/private-tmp tools/run-tests "$$($(GO) list ./... | grep -v /e2e | tr '\n' ' ')" $(TEST_FLAGS) -p $$((2 * $$(nproc)))
 	@# These build the agent themselves, so Go's test cache does not see that it changed.
-	$(AS_ROOT) tools/private-tmp tools/run-tests ./e2e/... $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
+	$(AS_ROOT) tools/private-tmp tools/run-tests "$(LONGEST) ./e2e/..." $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
 
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \

@@ -52,6 +52,7 @@ func run(t *testing.T, dir, program string, args ...string) string {
 func fromSource(t *testing.T) (installation, string) {
 	dir := harness.TempDir(t)
 	run(t, "../..", "cp", "-r", "--parents", "python", "docs/python.md", "docs/recipes.md", dir)
+	run(t, dir, debianPython, "-m", "compileall", "-q", "python") // or each of a thousand processes would compile it
 	return installation{debianPython, filepath.Join(dir, "python/tests"),
 		[]string{"PYTHONPATH=" + filepath.Join(dir, "python"), "SHEAF_AGENT=" + harness.Binary}}, dir
 }
