@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// referenceTime is what the reference work takes on the machine where the targets were set, 2 CPUs of an AMD EPYC. It is the slowest
-// of ten medians, so that no target is easier there.
+// referenceTime is what the reference work takes on the machine where the targets were set, 2 CPUs of an AMD EPYC. It is rounded up
+// from 370 ms, so that noise makes no target easier there.
 const referenceTime = 400 * time.Millisecond
 
 const (
