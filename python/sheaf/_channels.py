@@ -2,14 +2,16 @@
 
 A channel is one partition, in which a worker reads the names of calls from a FIFO. The agent still starts the worker, and reports its
 crash. Only one short line is under way in a channel, so no write to a FIFO waits. The agent would deliver the log only at the end of
-the partition, so the worker prints into files.
+the partition, so the worker prints into two more FIFOs. Files would lose output to `echo > /dev/stderr`.
 """
 
 import contextlib
 import functools
 import itertools
 import json
+import mmap
 import os
+import selectors
 import threading
 from collections.abc import Callable, Mapping
 from concurrent.futures import BrokenExecutor
@@ -22,11 +24,10 @@ from ._session import Event, Session
 # The options that concern only the worker. For any other, such as timeout, the agent may have to see each call. With gpus, a call could
 # wait in a channel that gets no device.
 _OPTIONS = {"on", "jobs", "cores", "env", "quiet", "rate", "python", "conda", "interpreter"}
-# Each has an open file, of which a process may often have only 1,024.
-_MAX_CHANNELS = 512
-# A log that has been shown is emptied when it is longer.
-_MAX_LOG_BYTES = 1 << 20
-_MAX_LINE_BYTES = 1 << 16
+# Each has three open files, of which a process may often have only 1,024.
+_MAX_CHANNELS = 256
+# The capacity of a FIFO, so one read empties it.
+_FIFO_BYTES = 16 * mmap.PAGESIZE
 
 
 def supports(options: Mapping[str, Any]) -> bool:
@@ -35,27 +36,42 @@ def supports(options: Mapping[str, Any]) -> bool:
     return (options.get("on") or "local") == "local" and given <= _OPTIONS and isinstance(jobs, int) and jobs <= _MAX_CHANNELS
 
 
-def _open_fifo(path: str, flags: int = 0) -> int:
+def _open_fifo(path: str) -> int:
     """Creates a FIFO, and opens both ends, so that neither side waits for the other to open it."""
     os.mkfifo(path, 0o600)
-    return os.open(path, os.O_RDWR | flags)
+    return os.open(path, os.O_RDWR | os.O_NONBLOCK)
+
+
+def _read_fifo(fifo: int) -> bytes:
+    with contextlib.suppress(BlockingIOError):
+        return os.read(fifo, _FIFO_BYTES)
+    return b""
 
 
 class _Log:
-    """A file that a worker appends to."""
+    """What a worker prints to one stream. It waits in a file until its call has ended."""
 
     def __init__(self, path: str) -> None:
-        self._path, self._offset = path, 0
-        open(path, "wb").close()
+        self.fifo, self._spool = _open_fifo(path), path + ".spool"
+        self._lock = threading.RLock()
+        self._has_data = False
+
+    def spool(self) -> None:
+        with self._lock:
+            if data := _read_fifo(self.fifo):
+                with open(self._spool, "ab") as file:
+                    file.write(data)
+                self._has_data = True
 
     def drain(self, read: Callable[[IO[bytes]], None]) -> None:
         """Passes on what is new, if there is any."""
-        if os.stat(self._path).st_size == self._offset:
-            return
-        with open(self._path, "r+b") as file:
-            file.seek(self._offset)
-            read(file)
-            self._offset = file.tell() if file.tell() <= _MAX_LOG_BYTES else file.truncate(0)
+        with self._lock:
+            self.spool()
+            if self._has_data:
+                self._has_data = False
+                with open(self._spool, "rb") as file:
+                    os.remove(self._spool)
+                    read(file)
 
 
 class _Channel:
@@ -63,7 +79,7 @@ class _Channel:
 
     def __init__(self, scratch: str, number: int) -> None:
         self.number = number
-        self.fifo = _open_fifo(_listener.path(scratch, number, "calls"), os.O_NONBLOCK)
+        self.fifo = _open_fifo(_listener.path(scratch, number, "calls"))
         self.logs = {stream: _Log(_listener.path(scratch, number, stream)) for stream in _listener.STREAMS}
         self.request = 0  # that has its partition, or 0
         self.is_ending = False
@@ -73,9 +89,12 @@ class _Channel:
 
     def take_unread(self) -> bool:
         """Empties the FIFO, and reports whether it had a line."""
-        with contextlib.suppress(BlockingIOError):
-            return bool(os.read(self.fifo, _MAX_LINE_BYTES))
-        return False
+        return bool(_read_fifo(self.fifo))
+
+    def close(self) -> None:
+        os.close(self.fifo)
+        for log in self.logs.values():
+            os.close(log.fifo)
 
 
 class Channels:
@@ -84,16 +103,24 @@ class Channels:
         self._channels: list[_Channel] = []
         self._numbers = itertools.count()
         self._replies = _open_fifo(session.scratch.path(_listener.REPLIES))
-        self._reader = threading.Thread(target=self._read_replies, name="sheaf", daemon=True)
+        self._selector = selectors.DefaultSelector()  # it notices what another thread registers
+        self._selector.register(self._replies, selectors.EVENT_READ)
+        self._reader = threading.Thread(target=self._read, name="sheaf", daemon=True)
         self._reader.start()
 
-    def _read_replies(self) -> None:
-        """Returns at an empty line. It has no buffered file, whose lock a forked child would inherit."""
-        while True:
-            for line in os.read(self._replies, _MAX_LINE_BYTES).splitlines():
-                if not line:
-                    return
-                self._session.events.put({"type": "reply", "result": line.decode()})
+    def _read(self) -> None:
+        """Reads the replies and the logs, until an empty reply."""
+        try:
+            while True:
+                for key, _ in self._selector.select():
+                    if key.data:
+                        key.data.spool()
+                for line in _read_fifo(self._replies).splitlines():
+                    if not line:
+                        return
+                    self._session.events.put({"type": "reply", "result": line.decode()})
+        except OSError as error:
+            self._session.events.put({"type": "exit", "error": f"cannot keep what the workers print: {error}"})
 
     def running(self) -> list[Call]:
         return [call for channel in list(self._channels) if (call := channel.call)]
@@ -122,9 +149,15 @@ class Channels:
         """Prefers the channels that have workers, so that no more of those start than calls run at a time."""
         free = [channel for channel in self._channels if not channel.call]
         if not free:
-            free.append(_Channel(self._session.scratch.root, len(self._channels)))
-            self._channels += free
+            return self._add()
         return min(free, key=lambda channel: (not channel.request, channel.is_ending))
+
+    def _add(self) -> _Channel:
+        channel = _Channel(self._session.scratch.root, len(self._channels))
+        self._channels.append(channel)
+        for log in channel.logs.values():
+            self._selector.register(log.fifo, selectors.EVENT_READ, log)
+        return channel
 
     def _send(self, channel: _Channel) -> None:
         assert channel.call
@@ -191,8 +224,11 @@ class Channels:
         """Follows the end of the workers."""
         os.write(self._replies, b"\n")
         self._reader.join()
-        os.close(self._replies)
-        for channel in self._channels:
-            os.close(channel.fifo)
-        for channel in self._channels:
-            self._show_logs(channel)
+        self._selector.close()
+        try:
+            for channel in self._channels:
+                self._show_logs(channel)
+        finally:
+            os.close(self._replies)
+            for channel in self._channels:
+                channel.close()

@@ -13,7 +13,7 @@ STREAMS = {"stdout": 1, "stderr": 2}
 
 
 def path(scratch: str, channel: object, kind: str) -> str:
-    """Returns the FIFO with the "calls" of a channel, or its file for one of STREAMS."""
+    """Returns the FIFO of a channel for its "calls", or for one of STREAMS."""
     return os.path.join(scratch, f"channel-{channel}.{kind}")
 
 
@@ -33,7 +33,7 @@ def _redirect(scratch: str, channel: str) -> Iterator[None]:
     for stream, fd in STREAMS.items():
         with open(path(scratch, channel, stream), "ab") as log:
             os.dup2(log.fileno(), fd)
-    yield  # after an error the process exits, and the caller finds the traceback in the file
+    yield  # after an error the process exits, and the caller finds the traceback there
     for fd, original in originals.items():
         os.dup2(original, fd)
         os.close(original)

@@ -19,12 +19,17 @@ def test_calls_share_a_run():
         assert len({future.result() for future in [pool.submit(os.getenv, "SHEAF_JOB_ID") for _ in range(50)]}) == 1
 
 
-def test_output_precedes_the_result(capfd, monkeypatch):
-    monkeypatch.setattr(_channels, "_MAX_LOG_BYTES", 10)
+def test_output_precedes_the_result(capfd):
     with sheaf.Executor(1) as pool:
         for i in range(20):
             pool.submit(os.system, f"echo out {i}; echo err {i} >&2").result()
             assert capfd.readouterr() == (f"out {i}\n", f"err {i}\n")
+
+
+def test_long_output_and_a_stream_that_is_opened_again(capfd):
+    with sheaf.Executor(1) as pool:
+        pool.submit(os.system, "seq 100000; echo end > /dev/stdout").result()
+        assert capfd.readouterr().out.split() == [*map(str, range(1, 100_001)), "end"]
 
 
 def test_output_of_a_child_after_its_call(capfd):
@@ -71,6 +76,6 @@ def test_worker_that_cannot_start():
         pool.submit(abs, -1).result()
 
 
-@pytest.mark.parametrize("options", [{"on": "slurm"}, {"timeout": 1}, {"retries": 1}, {"memory": "1G"}, {"gpus": 1}, {"jobs": 513}])
+@pytest.mark.parametrize("options", [{"on": "slurm"}, {"timeout": 1}, {"retries": 1}, {"memory": "1G"}, {"gpus": 1}, {"jobs": 257}])
 def test_options_that_need_a_partition_for_each_call(options):
-    assert _channels.supports({"on": None, "jobs": 512, "timeout": None}) and not _channels.supports(options)
+    assert _channels.supports({"on": None, "jobs": 256, "timeout": None}) and not _channels.supports(options)
