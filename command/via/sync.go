@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// largeTransferBytes is the threshold above which a size is printed first: the transfer may be a mistake.
+	// largeTransferBytes is the threshold above which a size is printed first: the transfer may be unintended.
 	largeTransferBytes = 1 << 30
 	// meterInterval is the time between the lines that show the progress of a transfer.
 	meterInterval = 3 * time.Second

@@ -29,7 +29,7 @@ func TestSubmissions(t *testing.T) {
 	length := harness.Scale(20*time.Second, 5*time.Minute)
 	acked, count, stop := c.startSubmitters("storm", 64, submitRate())
 	if harness.Long {
-		time.Sleep(calmTime) // the baseline is what is acknowledged in that time
+		time.Sleep(calmTime) // it waits for no event: this is the period over which the rate without kills is measured
 	}
 	start, calmRuns := time.Now(), count()
 	kills := 0
