@@ -406,7 +406,8 @@ class Survey:
 def _dump_settings(settings: object) -> bytes:
     """Each call has them, and pickle is ten times as fast as cloudpickle. It cannot send the script's code."""
     with contextlib.suppress(Exception):
-        if b"__main__" not in (data := pickle.dumps(settings, pickle.HIGHEST_PROTOCOL)):
+        # Up to protocol 3, a reference to the script looks different from its name in a text, as in Python's own filter of warnings.
+        if pickle.GLOBAL + b"__main__\n" not in (data := pickle.dumps(settings, 3)):
             return data
     return _worker.dumps(settings)
 

@@ -179,6 +179,16 @@ def test_settings():
     assert process.communicate() == ("None FloatingPoi UserWarning 2\n", "<seen>\n")
 
 
+def test_setting_with_a_class_of_the_script():
+    process = start_script("""
+        import warnings, sheaf
+        class Odd(Warning): pass
+        warnings.simplefilter("error", Odd)
+        print(*(type(result.error) is Odd for result in sheaf.map(lambda x: warnings.warn(x, Odd), "w", errors="return")))
+        """)
+    assert process.communicate() == ("True\n", "")
+
+
 def test_script_that_succeeds_is_quiet(on):
     process = start_script(f"import sheaf\nfor _ in range(8): print(*sheaf.map(abs, [-1], on={on!r}))")
     stdout, stderr = process.communicate()
