@@ -36,9 +36,10 @@ _IDLE_SECONDS = 1
 
 
 class Executor(concurrent.futures.Executor):
-    """A `concurrent.futures.Executor`. `max_workers` is by default what the target offers. `options` are those of `sheaf.map`.
+    """A `concurrent.futures.Executor`. `max_workers` is by default what the target offers.
 
-    Unlike in a ProcessPoolExecutor, a crash fails only its own future.
+    `options` are those of `sheaf.map` for the target, resources and retries. Unlike in a ProcessPoolExecutor, a crash fails only its own
+    future.
     """
 
     # A subclass may set these.
@@ -46,6 +47,8 @@ class Executor(concurrent.futures.Executor):
     _limit: Callable[[], int] | None = None  # returns how many calls may run at a time
 
     def __init__(self, max_workers: int | None = None, **options: Any) -> None:
+        if options.get("resume"):
+            raise TypeError("unexpected keyword argument 'resume'\nonly sheaf.map resumes")
         if max_workers is not None:
             if max_workers <= 0:
                 raise ValueError("max_workers must be greater than 0")

@@ -77,6 +77,8 @@ def test_unknown_keyword():
         sheaf.map(abs, [1], n_jobs=2)
     with pytest.raises(TypeError, match="'memry'\nwrite memory="):
         sheaf.map(abs, [1], memry="1G")
+    with pytest.raises(TypeError, match="'resume'\nonly sheaf.map"):
+        sheaf.Executor(resume="v1")
     with pytest.raises(TypeError, match="'initializer'\nset up"):
         sheaf.Executor(2, initializer=print)
 
