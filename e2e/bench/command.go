@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime/debug"
 	"slices"
 	"syscall"
 	"time"
@@ -30,6 +31,9 @@ func (b *bench) runCommand(ctx context.Context, a *process, args ...string) (usa
 	}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
+	if err := resetPeakMemory(); err != nil {
+		return usage{}, err
+	}
 	start := time.Now()
 	if err := cmd.Run(); err != nil {
 		return usage{}, fmt.Errorf("%s: %w: %s", cmd, err, tail(stderr.String()))
@@ -42,6 +46,13 @@ func (b *bench) runCommand(ctx context.Context, a *process, args ...string) (usa
 		u.memory = r.Maxrss << 10
 	}
 	return u, nil
+}
+
+// resetPeakMemory lowers this process's peak resident size to what it needs now. Linux starts a child's peak at its parent's, which
+// would hide that of a smaller command.
+func resetPeakMemory() error {
+	debug.FreeOSMemory()
+	return os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)
 }
 
 // repeats is how often a short command runs. Its start alone varies by as much as a small size of its work costs.

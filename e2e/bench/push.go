@@ -70,9 +70,9 @@ func (b *bench) push(ctx context.Context) error {
 		return err
 	}
 	b.add(Figure{Key: "push.small", Name: "small outputs through a transient client, vs. a lasting one",
-		Value: direct.Seconds() / pushed.Seconds(), Unit: "×", Target: smallPushedTarget})
+		Value: direct.Seconds() / pushed.Seconds(), Unit: "x", Target: smallPushedTarget})
 	b.add(Figure{Key: "push.large", Name: "an output of 1 GiB pushed, vs. drained", Value: drained.Seconds() / pushedLarge.Seconds(),
-		Unit:   "×",
+		Unit:   "x",
 		Target: largePushedTarget})
 	return nil
 }

@@ -59,9 +59,9 @@ func (b *bench) python(ctx context.Context) error {
 		{Key: "python.first", Name: "sheaf.map: the first of their results", Value: noop.first, Unit: "s", Target: b.timeTarget(0.4),
 			AtMost: true},
 		{Key: "python.compute", Name: fmt.Sprintf("sheaf.map: %d calls of 10 ms, vs. multiprocessing.Pool", calls),
-			Value: computePool.last / compute.last, Unit: "×", Target: 0.95},
+			Value: computePool.last / compute.last, Unit: "x", Target: 0.95},
 		{Key: "python.large", Name: fmt.Sprintf("sheaf.map: %d results of 10 MB, vs. multiprocessing.Pool", results),
-			Value: largePool.last / large.last, Unit: "×", Target: 0.5},
+			Value: largePool.last / large.last, Unit: "x", Target: 0.5},
 		{Key: "python.large.memory", Name: "sheaf.map: the caller and its largest child meanwhile", Value: large.peakBytes / 1e6,
 			Unit:   "MB",
 			Target: 300, AtMost: true},
@@ -71,7 +71,7 @@ func (b *bench) python(ctx context.Context) error {
 	if calls >= 1000 { // Dask takes seconds to start
 		figures[0].Detail = fmt.Sprintf("Dask %.1f s", measure("dask", "nothing", noops, 1).last)
 		figures = append(figures, Figure{Key: "python.dask", Name: "sheaf.map: the calls of 10 ms, vs. Dask",
-			Value: measure("dask", "compute", calls, 1).last / compute.last, Unit: "×", Target: 1})
+			Value: measure("dask", "compute", calls, 1).last / compute.last, Unit: "x", Target: 1})
 	}
 	if err != nil {
 		return err
