@@ -15,7 +15,7 @@ func names(members []gossip.Member) (list []string) {
 }
 
 // TestClustersAreIsolated: if an agent joins another cluster by accident, and the agents of both have the same names,
-// neither cluster must error the other's agents for its own.
+// neither cluster must mistake the other's agents for its own.
 func TestClustersAreIsolated(t *testing.T) {
 	member := func(name, cluster string) gossip.Member {
 		m := gossip.Member{Name: name, Region: "eu", Cluster: cluster}
@@ -39,8 +39,9 @@ func TestClustersAreIsolated(t *testing.T) {
 		t.Errorf("B: got members %v, want s@B", got)
 	}
 
-	// A new agent has no cluster yet. It sees both clusters, but does not connect them.
-	fresh := start(t, gossip.Config{Self: member("new", ""), Join: both})
+	// A new agent has no cluster yet. It sees both clusters, but does not connect them. A rejects its first attempt, which
+	// brings only B's members. Without a second one, A would hear of it only when gossip happens to reach the client.
+	fresh := start(t, gossip.Config{Self: member("new", ""), Join: append(both, servers[0].Address())})
 	for _, s := range servers {
 		await(t, s, "the new agent is seen", func(m []gossip.Member) bool {
 			return slices.ContainsFunc(m, func(m gossip.Member) bool { return m.Name == "new" })
