@@ -3,7 +3,9 @@ package power
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -30,6 +32,8 @@ func newAgent(t testing.TB, d *disk) *agent {
 		Name: "a", DataDir: filepath.Join(d.dir, "data"),
 		Body: "insecure = true\n" + harness.ServerBlock("retention { runs = 1000000 }") + harness.ClientBlock(`drivers = ["exec"]`, roots),
 	})
+	// The harness then leaves its crashes to powerOff.
+	a.Prepare = func(cmd *exec.Cmd) { cmd.Env = append(cmd.Env, "GOTRACEBACK=none") }
 	t.Cleanup(a.powerOff)
 	return a
 }
@@ -40,10 +44,16 @@ func (a *agent) writable() string { return filepath.Join(a.disk.dir, "writable")
 // publishDir is the directory to which jobs publish. The agent creates it.
 func (a *agent) publishDir() string { return filepath.Join(a.writable(), "published", "here") }
 
-// powerOff kills all processes of the machine. The agent may have exited already, because its disk is gone.
+// powerOff kills all processes of the machine. The agent may have exited already, because its disk is gone. That may be by SIGBUS, since
+// bbolt maps its files into memory. Any other crash is an error.
 func (a *agent) powerOff() {
 	a.Machine.KillAll()
 	if p := a.Process(); p != nil {
 		<-p.Exited()
+		log := p.Log()
+		crashed := strings.Contains(log, "panic: ") || strings.Contains(log, "fatal error: ")
+		if crashed && !strings.Contains(log, "[signal SIGBUS") {
+			a.T.Errorf("the agent has crashed:\n%s", p.Tail())
+		}
 	}
 }
