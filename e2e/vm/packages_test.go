@@ -17,7 +17,8 @@ var testedPackages = []struct{ pkg, skip string }{
 	{"drivers/cgroup", ""},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
-	{"drivers/trace", "TestGaps/100,000"},           // an emulated processor takes milliseconds for each traced call
+	// An emulated processor takes milliseconds for each traced call, and the machine has no compiler.
+	{"drivers/trace", "TestGaps/100,000|TestLeakCheck"},
 	{"drivers/wasm", "TestPrepareRejectsLocations"}, // it names an address outside the machine
 }
 
