@@ -15,7 +15,7 @@ func names(members []gossip.Member) (list []string) {
 }
 
 // TestClustersAreIsolated: if an agent joins another cluster by accident, and the agents of both have the same names,
-// neither cluster must mistake the other's agents for its own.
+// neither cluster may accept the other's agents as members.
 func TestClustersAreIsolated(t *testing.T) {
 	member := func(name, cluster string) gossip.Member {
 		m := gossip.Member{Name: name, Region: "eu", Cluster: cluster}
