@@ -25,6 +25,9 @@ func (s *Server) Ready() <-chan struct{} { return s.ready }
 // Leader returns the RPC address of the leader, or "" if none is known, and whether this server leads.
 func (s *Server) Leader() (string, bool) { return s.node.Leader() }
 
+// Loading reports whether the server still reads its data directory, and so takes no part in raft yet.
+func (s *Server) Loading() bool { return s.node.Loading() }
+
 // LastContact returns the time since the last contact with the leader; 0 on the leader.
 func (s *Server) LastContact() time.Duration { return s.node.LastContact() }
 

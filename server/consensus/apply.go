@@ -141,6 +141,9 @@ func (n *Node) Leader() (address string, self bool) {
 	return string(a), string(id) == n.config.Identity.Server && a != ""
 }
 
+// Loading reports whether Run is still checking the log or restoring the snapshot.
+func (n *Node) Loading() bool { return n.raft.Load() == nil }
+
 // LastContact returns the time since the last contact with the leader; 0 on the leader.
 func (n *Node) LastContact() time.Duration {
 	r := n.raft.Load()

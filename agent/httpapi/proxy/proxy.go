@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httputil"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,9 +24,9 @@ import (
 const (
 	// HeaderForwardedBy lists the agents that forwarded a request, one value each.
 	HeaderForwardedBy = "X-Sheaf-Forwarded"
-	// maxHops is how often a request may be forwarded: from a client to a server, and from that server to the leader. It stops
-	// loops between two servers that each consider the other the leader.
-	maxHops = 2
+	// maxHops is how often a request may be forwarded: from a client to a server that is loading, to a follower, and to the leader.
+	// It stops loops between two servers that each consider the other the leader.
+	maxHops = 3
 	// lingerTimeout is how long the rest of a rejected body is read. The caller needs that time to notice the response.
 	lingerTimeout = 5 * time.Second
 )
@@ -36,6 +37,8 @@ type Leadership interface {
 	IsLeader() bool
 	// Leader returns the leader's RPC address, or "", and whether it is this server.
 	Leader() (address string, self bool)
+	// Loading reports whether this server still reads its data directory. Meanwhile it hears from no leader.
+	Loading() bool
 	// LeaderChanged returns a channel that is closed when one of them changes.
 	LeaderChanged() <-chan struct{}
 }
@@ -67,7 +70,7 @@ type Config struct {
 type Proxy struct {
 	conf      Config
 	transport *http.Transport        // to servers
-	preferred atomic.Pointer[string] // on a client: RPC address of the server to try first
+	preferred atomic.Pointer[string] // RPC address of the server to try first, if any server will do
 	homes     homeCache
 }
 
@@ -93,7 +96,12 @@ func (p *Proxy) ToLeader(next http.Handler) http.Handler {
 		local := p.servesLocally(r)
 		var err error
 		if !local && p.conf.Server != nil {
-			_, local, err = p.awaitLeader(r.Context(), time.After(leaderTimeout), "")
+			deadline := time.Now().Add(leaderTimeout)
+			if relay := p.awaitRelay(r, deadline); relay != nil {
+				p.Forward(w, r, relay)
+				return
+			}
+			_, local, err = p.awaitLeader(r.Context(), time.After(time.Until(deadline)), "")
 		}
 		switch {
 		case err != nil:
@@ -106,6 +114,29 @@ func (p *Proxy) ToLeader(next http.Handler) http.Handler {
 			p.Forward(w, r, p.ServerTransport())
 		}
 	})
+}
+
+// awaitRelay returns a transport to the other servers if this one is loading, which takes as long as its state is large. They
+// may have a leader meanwhile. It waits for gossip to find one of them, and returns nil if the request should stay here.
+func (p *Proxy) awaitRelay(r *http.Request, deadline time.Time) *upstream {
+	path := r.Header.Values(HeaderForwardedBy)
+	for {
+		leaderChanged, membersChanged := p.conf.Server.LeaderChanged(), p.conf.Gossip.Changed()
+		if !p.conf.Server.Loading() || len(path) >= maxHops-1 { // the last hop is for the leader
+			return nil
+		}
+		if u := (&upstream{Proxy: p, visited: append(slices.Clone(path), p.conf.Self().Name)}); len(u.candidates(nil)) > 0 {
+			return u
+		}
+		select {
+		case <-leaderChanged:
+		case <-membersChanged:
+		case <-r.Context().Done():
+			return nil
+		case <-time.After(time.Until(deadline)):
+			return nil
+		}
+	}
 }
 
 // Forward forwards a request through a transport, which chooses the destination, and streams the response back.

@@ -56,10 +56,20 @@ type upstream struct {
 	*Proxy
 	target    *gossip.Member // the only destination, if not nil
 	federated bool           // to any server that connects to other regions, also from a server
+	visited   []string       // if not nil: to any server without one of these names, also from a server
 }
 
 // needsLeader reports whether only the leader can respond.
-func (u *upstream) needsLeader() bool { return u.target == nil && !u.federated && u.conf.Server != nil }
+func (u *upstream) needsLeader() bool {
+	return u.target == nil && !u.federated && u.visited == nil && u.conf.Server != nil
+}
+
+// candidates returns the servers that a request for any server may still go to. tried holds RPC addresses.
+func (u *upstream) candidates(tried []string) []gossip.Member {
+	return slices.DeleteFunc(u.conf.Gossip.Servers(), func(m gossip.Member) bool {
+		return m.HTTP == "" || u.federated && !inFederation(m) || slices.Contains(u.visited, m.Name) || slices.Contains(tried, m.Address)
+	})
+}
 
 // RoundTrip implements http.RoundTripper. It uses only the path and the query of the request's URL.
 func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -76,8 +86,7 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 		}
 		tried = append(tried, m.Address)
 		idempotent := r.Method == http.MethodGet && !hasBody(r)
-		if sent && !idempotent || u.target != nil || r.Context().Err() != nil ||
-			!u.needsLeader() && len(tried) >= len(u.conf.Gossip.Servers()) {
+		if sent && !idempotent || u.target != nil || r.Context().Err() != nil || !u.needsLeader() && len(u.candidates(tried)) == 0 {
 			return nil, forwardError(m, sent, err)
 		}
 	}
@@ -109,10 +118,7 @@ func (u *upstream) next(ctx context.Context, timeout <-chan time.Time, tried []s
 	}
 	for {
 		membersChanged := u.conf.Gossip.Changed()
-		servers := slices.DeleteFunc(u.conf.Gossip.Servers(), func(m gossip.Member) bool {
-			return m.HTTP == "" || u.federated && !inFederation(m) || slices.Contains(tried, m.Address)
-		})
-		if len(servers) > 0 {
+		if servers := u.candidates(tried); len(servers) > 0 {
 			preferred := u.preferred.Load()
 			i := slices.IndexFunc(servers, func(m gossip.Member) bool { return preferred != nil && m.Address == *preferred })
 			return servers[max(i, 0)], nil
@@ -207,7 +213,7 @@ func (u *upstream) send(r *http.Request, m gossip.Member) (resp *http.Response, 
 		cancel(nil)
 		return nil, connected.Load(), err
 	}
-	if u.target == nil && !u.federated && u.conf.Server == nil {
+	if u.target == nil && !u.federated && !u.needsLeader() {
 		u.prefer(m, resp.StatusCode != http.StatusServiceUnavailable)
 	}
 	resp.Body = &cancelingBody{resp.Body, cancel}
