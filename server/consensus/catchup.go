@@ -13,7 +13,7 @@ import (
 
 const (
 	// catchUpTimeout limits the wait of a read for a server that has just started. The commit index follows the leader's first heartbeat
-	// within a round trip, and replaying the log takes less than a second; see snapshotThreshold.
+	// within a round trip, and replaying the log takes about a second; see snapshotThreshold.
 	catchUpTimeout = 5 * time.Second
 	// catchUpPoll is the interval between checks: raft does not report changes of the commit index.
 	catchUpPoll = 5 * time.Millisecond

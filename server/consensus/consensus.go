@@ -136,7 +136,7 @@ func (n *Node) Run(ctx context.Context) error {
 		trans = campaign
 		go campaign.forward(layer.done) // raft closes the transport at the end of its shutdown
 	}
-	machine := &fsmAdapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied}
+	machine := &fsmAdapter{machine: n.config.Machine, fatal: n.fatal, applied: &n.applied, onBatch: n.checkLogSize}
 	r, err := raft.NewRaft(n.raftConfig(alone), machine, &logCache{store: n.store}, n.store, n.snaps, trans)
 	if err != nil {
 		transport.Close()
@@ -229,7 +229,7 @@ func (n *Node) warnIfRemoved(c *raft.Configuration) {
 func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err error) {
 	if n.config.DataDir == "" {
 		memory := raft.NewInmemStore()
-		n.store = &checkedStore{base: memory, name: "memory", fatal: n.fatal, onAppend: n.checkLogSize}
+		n.store = &checkedStore{base: memory, name: "memory", fatal: n.fatal}
 		n.snaps = raft.NewInmemSnapshotStore()
 		return func() {}, nil, nil
 	}
@@ -258,8 +258,7 @@ func (n *Node) open() (closeAll func(), configuration *raft.Configuration, err e
 	if err != nil {
 		return nil, nil, err
 	}
-	n.store = &checkedStore{base: base, name: path, fatal: n.fatal, temporary: n.config.Temporary,
-		onAppend: n.checkLogSize, onConfiguration: n.writeServers}
+	n.store = &checkedStore{base: base, name: path, fatal: n.fatal, temporary: n.config.Temporary, onConfiguration: n.writeServers}
 	defer func() {
 		if err != nil {
 			n.store.Close()

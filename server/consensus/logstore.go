@@ -35,7 +35,6 @@ type checkedStore struct {
 	name            string // name of the file, for errors
 	fatal           func(error)
 	temporary       bool                     // a full disk is fatal too: no operator watches it, and a command waits for it
-	onAppend        func()                   // called after entries were appended
 	onConfiguration func(raft.Configuration) // if set, called with each configuration that is appended
 
 	mu        sync.Mutex
@@ -120,7 +119,6 @@ func (s *checkedStore) StoreLogs(logs []*raft.Log) error {
 		s.sizes.append(l.Index, entryBytes(l))
 	}
 	s.mu.Unlock()
-	s.onAppend()
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration && s.onConfiguration != nil {
 			s.onConfiguration(raft.DecodeConfiguration(l.Data))

@@ -25,7 +25,7 @@ func (d *fullDisk) StoreLogs(logs []*raft.Log) error {
 // as healthy.
 func TestFullDiskIsReported(t *testing.T) {
 	disk := &fullDisk{InmemStore: raft.NewInmemStore()}
-	s := &checkedStore{base: disk, onAppend: func() {}, fatal: func(err error) {
+	s := &checkedStore{base: disk, fatal: func(err error) {
 		t.Errorf("got fatal error %v, want none for a full disk", err)
 	}}
 	index := uint64(0)

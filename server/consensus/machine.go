@@ -34,6 +34,7 @@ type fsmAdapter struct {
 	machine Machine
 	fatal   func(error)
 	applied *atomic.Uint64 // receives the index of each applied command
+	onBatch func()         // if not nil, called after each batch
 	haltErr error
 }
 
@@ -61,6 +62,9 @@ func (a *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 			a.fatal(a.haltErr)
 		}
 		replies[i] = haltedReply{a.haltErr}
+	}
+	if a.onBatch != nil {
+		a.onBatch()
 	}
 	return replies
 }

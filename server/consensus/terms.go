@@ -22,7 +22,7 @@ const (
 	// maxAppendEntries doubles the throughput of many concurrent appliers (see the limits of raft on disk).
 	maxAppendEntries = 512
 	// snapshotThreshold is the size of the log entries after the latest snapshot that triggers the next one. If the latest
-	// snapshot is larger, its size is used instead. Replaying the entries takes well below a second.
+	// snapshot is larger, its size is used instead. Replaying 16 MiB takes about a second.
 	snapshotThreshold = 16 << 20
 	// shutdownSnapshotThreshold is the same limit for a server that shuts down.
 	shutdownSnapshotThreshold = 1 << 20
@@ -144,7 +144,6 @@ func (n *Node) leadOnce(ctx context.Context, r *raft.Raft) error {
 
 // runSnapshots takes a snapshot whenever the log has grown by enough bytes.
 func (n *Node) runSnapshots(ctx context.Context, r *raft.Raft) error {
-	n.checkLogSize()
 	level := slog.LevelWarn // raft rejects a snapshot until it has applied the latest change of members
 	for {
 		select {
@@ -181,9 +180,11 @@ func (n *Node) snapshot(r *raft.Raft) error {
 	return n.recordSnapshot()
 }
 
-// needsSnapshot reports whether the log after the latest snapshot has reached its limit.
+// needsSnapshot reports whether the log after the latest snapshot has reached its limit. Only applied entries count: a snapshot
+// cannot replace the others, and after a restart that is all of them.
 func (n *Node) needsSnapshot() bool {
-	return n.store.bytesSince(n.snapIndex.Load()) >= max(snapshotThreshold, n.snapBytes.Load())
+	unapplied := n.store.bytesSince(n.applied.Load())
+	return n.store.bytesSince(n.snapIndex.Load())-unapplied >= max(snapshotThreshold, n.snapBytes.Load())
 }
 
 // needsShutdownSnapshot reports whether to take a snapshot at shutdown. It takes a moment, but shortens the next start.
@@ -191,7 +192,7 @@ func (n *Node) needsShutdownSnapshot() bool {
 	return n.store.bytesSince(n.snapIndex.Load()) >= shutdownSnapshotThreshold && n.snapBytes.Load() < snapshotThreshold
 }
 
-// checkLogSize wakes runSnapshots when the log has reached its limit.
+// checkLogSize wakes runSnapshots when the applied log has reached its limit.
 func (n *Node) checkLogSize() {
 	if n.needsSnapshot() {
 		wait.Notify(n.snapshotDue)
