@@ -16,6 +16,7 @@ mmdebstrap --quiet --mode=root --variant=minbase \
   --aptopt='APT::Install-Recommends "false"' \
   --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
   --include=systemd-sysv,dbus,udev,kmod,iproute2,procps,containerd,runc,apparmor,busybox-static,ca-certificates,strace,curl,python3 \
+  --include=gcc,libc6-dev \
   --skip=essential/unlink --setup-hook='mkdir -p "$1/var/cache/apt/archives"' \
   --setup-hook="cp -n $debs/*.deb \"\$1/var/cache/apt/archives/\"" \
   --customize-hook="cp -n \"\$1\"/var/cache/apt/archives/*.deb $debs/" \

@@ -17,8 +17,7 @@ var testedPackages = []struct{ pkg, skip string }{
 	{"drivers/cgroup", ""},
 	{"client/fingerprint", ""},
 	{"drivers/exec", ""},
-	// An emulated processor takes milliseconds for each traced call, and the machine has no compiler.
-	{"drivers/trace", "TestGaps/100,000|TestLeakCheck"},
+	{"drivers/trace", "TestGaps/100,000"},           // an emulated processor takes milliseconds for each traced call
 	{"drivers/wasm", "TestPrepareRejectsLocations"}, // it names an address outside the machine
 }
 
