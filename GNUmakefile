@@ -12,6 +12,8 @@ TAGS   := hashicorpmetrics
 LDFLAGS := -s -w -X main.commit=$(COMMIT)
 OUT    ?= bin/agent
 export CGO_ENABLED ?= 0
+# On Debian, the PATH of an ordinary user lacks programs that the tests run as root.
+export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 # All commands build with the same flags, so that each package is compiled once.
 export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
 # `make lint` vets the tests.

@@ -19,8 +19,8 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      # Tests without root create user namespaces, which Ubuntu restricts. The runner's own containerd conflicts with Ubuntu's.
-      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0 && sudo apt-get remove -y containerd.io
+      # Tests without root create user namespaces, which Ubuntu restricts.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
   portable:
