@@ -68,12 +68,15 @@ type listing struct {
 
 	yieldRaw func(key, etag string, size int64) // if set, it replaces yield
 
-	page         []objectInfo    // objects not passed to yield yet
-	complete     bool            // no objects follow those of page
-	lastKey      string          // the last key in page
-	lastPath     string          // the last path listed
-	probed       map[string]bool // prefixes of last that may be directories: true if they are, and were listed
-	noStartAfter bool            // the service ignores start-after, so unwanted directories cannot be skipped
+	page       []objectInfo    // objects not passed to yield yet
+	complete   bool            // no objects follow those of page
+	lastKey    string          // the last key in page
+	lastPath   string          // the last path listed
+	probed     map[string]bool // prefixes of last that may be directories: true if they are, and were listed
+	startAfter startAfterSupport
+
+	passed     int    // how many objects were passed on, without those that the scope excludes
+	lastPassed string // the key of the last one, with those
 }
 
 func (l *listing) run() error {
@@ -82,10 +85,8 @@ func (l *listing) run() error {
 		err = l.listOrdered()
 	}
 	if errors.Is(err, errUnsorted) {
-		l.s.unsorted.Store(true)
-		if l.lastPath != "" { // yield already got some entries
-			return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(err).WithField("source").
-				WithHint("run the job again: this client now sorts the listings of that bucket")
+		if l.startAfter != startAfterByDirectory { // that is probed in each listing
+			l.s.unsorted.Store(true)
 		}
 		err = l.listUnsorted()
 	}
@@ -108,7 +109,7 @@ func (l *listing) listOrdered() error {
 		err = l.listConcurrently()
 	}
 	if errors.Is(err, errNoStartAfter) {
-		l.noStartAfter = true
+		l.startAfter = startAfterIgnored
 		_, err = l.listSequentially(l.lastKey, math.MaxInt)
 	}
 	if err != nil || l.ctx.Err() != nil {
@@ -128,21 +129,26 @@ func (l *listing) listSequentially(after string, pages int) (more bool, err erro
 				return false, l.wrapError(err)
 			}
 			for !started && len(p.objects) > 0 && p.objects[0].key <= after { // the service ignores start-after, and would do so each time
-				l.noStartAfter = true
+				l.startAfter = startAfterIgnored
 				p.objects = p.objects[1:]
 			}
 			if len(p.objects) == 0 {
 				continue
 			}
 			started = true
+			if p.truncated && l.startAfter == startAfterUnknown {
+				if err := l.probeStartAfter(p.objects); err != nil {
+					return false, err
+				}
+			}
 			if err := l.addObjects(p.objects); err != nil {
 				return false, err
 			}
 			pages--
-			if !p.truncated || pages <= 0 && !l.noStartAfter {
+			if !p.truncated || pages <= 0 && l.startAfter == startAfterBytewise {
 				return p.truncated, nil
 			}
-			if dir, excluded := l.excludedPrefix(l.lastKey); excluded && !l.noStartAfter {
+			if dir, excluded := l.excludedPrefix(l.lastKey); excluded && l.startAfter == startAfterBytewise {
 				after, restart = max(dir+lastRune, l.lastKey), true
 				break
 			}
@@ -199,6 +205,12 @@ func (l *listing) excludedPrefix(key string) (dir string, ok bool) {
 func (l *listing) emit(n int) error {
 	objects := l.page[:n]
 	l.page = l.page[n:]
+	for _, o := range objects {
+		l.lastPassed = o.key
+		if _, excluded := l.excludedParent(strings.TrimPrefix(o.key, l.s.prefix)); !excluded {
+			l.passed++
+		}
+	}
 	if l.yieldRaw != nil {
 		for _, o := range objects {
 			l.yieldRaw(o.key, o.etag, o.size)

@@ -18,11 +18,11 @@ const maxSortedObjects = 1_000_000
 // Amazon's directory buckets.
 var errUnsorted = errors.New("the service lists its objects unsorted")
 
-// listUnsorted lists a service that does not sort keys.
+// listUnsorted lists a service that does not sort keys. It continues after the objects that were passed on before that turned out.
 func (l *listing) listUnsorted() error {
 	var all []objectInfo
 	excluded := map[string]bool{} // one key is kept for each unwanted directory
-	first := ""
+	first, passed := "", 0
 	for o, err := range l.objects() {
 		switch {
 		case err != nil:
@@ -37,13 +37,22 @@ func (l *listing) listUnsorted() error {
 			first = o.key
 		}
 		if dir, skip := l.excludedParent(strings.TrimPrefix(o.key, l.s.prefix)); skip {
-			if !excluded[dir] {
+			if !excluded[dir] && l.s.prefix+dir+"/" > l.lastPassed {
 				excluded[dir] = true
 				all = append(all, objectInfo{key: l.s.prefix + dir + "/"})
 			}
 			continue
 		}
-		all = append(all, o)
+		if o.key <= l.lastPassed {
+			passed++
+		} else {
+			all = append(all, o)
+		}
+	}
+	if passed != l.passed { // the others would be out of order
+		l.s.unsorted.Store(true)
+		return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(errUnsorted).WithField("source").
+			WithHint("run the job again: this client now sorts the listings of that bucket")
 	}
 	byKey := func(a, b objectInfo) int { return strings.Compare(a.key, b.key) }
 	slices.SortFunc(all, byKey)

@@ -1,7 +1,12 @@
 package s3
 
 import (
+	"context"
+	"fmt"
+	"net/http"
 	"strings"
+
+	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/data/source"
 )
@@ -39,4 +44,14 @@ func ParseLocation(rawURL string) (Location, error) {
 func Root(s source.Source) (root Location, isObject bool) {
 	b := s.(*bucketSource)
 	return Location{Bucket: b.bucket, Key: b.prefix}, b.singleName != ""
+}
+
+// Exists reports whether the bucket of a source of this package has an object. Only the status 404 means that it has not.
+func Exists(ctx context.Context, s source.Source, key string) (bool, error) {
+	b := s.(*bucketSource)
+	_, err := b.statObject(ctx, key, "")
+	if err == nil || minio.ToErrorResponse(err).StatusCode == http.StatusNotFound {
+		return err == nil, nil
+	}
+	return false, b.wrapError(fmt.Sprintf("stat %q", key), readPermission, err)
 }
