@@ -226,7 +226,7 @@ func LoadConfig(paths []string) (Config, error) {
 			return Config{}, err
 		}
 		for _, f := range files {
-			parsed, diags := parser.ParseHCLFile(f)
+			parsed, diags := parseFile(parser, f)
 			if diags.HasErrors() {
 				return Config{}, configError(parser, diags)
 			}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -77,7 +76,7 @@ func (f *FederationConfig) keys() ([][]byte, error) {
 	invalid := func(msg string, err error) error {
 		return sheaf.Invalid.New(msg).WithCause(err).WithField("federation.key_file").WithHint("`agent gossip keygen` prints a key")
 	}
-	b, err := os.ReadFile(f.KeyFile)
+	b, err := readText(f.KeyFile)
 	if err != nil {
 		return nil, invalid("read the gossip keys of the federation", err)
 	}

@@ -4,7 +4,6 @@ package agent
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
@@ -18,7 +17,7 @@ func (c HTTPSConfig) host() (https.Host, error) {
 	field := fmt.Sprintf("client.https %q", c.Pattern)
 	h := https.Host{Pattern: c.Pattern, Private: c.Private, Namespaces: c.Namespaces}
 	if c.CAFile != "" {
-		data, err := os.ReadFile(c.CAFile)
+		data, err := readText(c.CAFile)
 		if err != nil {
 			return h, fmt.Errorf("%s: read the CA file: %w", field, err)
 		}
@@ -27,13 +26,13 @@ func (c HTTPSConfig) host() (https.Host, error) {
 	if c.HeaderFile == "" {
 		return h, nil
 	}
-	data, err := os.ReadFile(c.HeaderFile)
+	data, err := readText(c.HeaderFile)
 	if err != nil {
 		return h, fmt.Errorf("%s: read the headers: %w", field, err)
 	}
 	h.Headers = map[string]string{}
 	n := 0
-	for line := range strings.Lines(strings.TrimPrefix(string(data), "\ufeff")) { // Windows editors add a BOM
+	for line := range strings.Lines(string(data)) {
 		n++
 		line = strings.TrimSpace(line)
 		if line == "" {

@@ -3,7 +3,6 @@ package agent
 import (
 	"crypto/x509"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -114,14 +113,14 @@ func (o OIDCConfig) config() (signin.Config, error) {
 
 func (o OIDCConfig) readFiles(conf *signin.Config) error {
 	if o.ClientSecretFile != "" {
-		secret, err := os.ReadFile(o.ClientSecretFile)
+		secret, err := readText(o.ClientSecretFile)
 		if err != nil {
 			return o.invalid(".client_secret_file", err.Error(), "name a file that holds only the secret")
 		}
 		conf.ClientSecret = strings.TrimSpace(string(secret))
 	}
 	if o.CAFile != "" {
-		pem, err := os.ReadFile(o.CAFile)
+		pem, err := readText(o.CAFile)
 		if err != nil {
 			return o.invalid(".ca_file", err.Error(), "name a file with certificates in PEM")
 		}

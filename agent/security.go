@@ -76,7 +76,7 @@ func (g *GossipConfig) key() ([]byte, error) {
 			return nil, sheaf.Invalid.New("the gossip block has both key and key_file").WithField("gossip").WithHint("set only one of them")
 		}
 		field = "gossip.key_file"
-		b, err := os.ReadFile(g.KeyFile)
+		b, err := readText(g.KeyFile)
 		if err != nil {
 			return nil, sheaf.Invalid.New("read the gossip key").WithCause(err).WithField(field).
 				WithHint("`agent gossip keygen` prints one")

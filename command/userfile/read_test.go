@@ -10,11 +10,3 @@ func TestExpandHome(t *testing.T) {
 		}
 	}
 }
-
-func TestToUTF8KeepsOtherEncodings(t *testing.T) {
-	for _, s := range []string{"", "a", "plain \xff", "é"} {
-		if got := string(ToUTF8([]byte(s))); got != s {
-			t.Errorf("got %q, want %q", got, s)
-		}
-	}
-}

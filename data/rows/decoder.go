@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"bytes"
 	"io"
 	"unicode"
 	"unicode/utf16"
@@ -49,4 +50,12 @@ func (d decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err 
 		}
 	}
 	return written, read, nil
+}
+
+// ToUTF8 decodes a small text file as a list is decoded: PowerShell writes UTF-16, and Windows editors add a byte order mark.
+func ToUTF8(data []byte) []byte {
+	if encoding := dialect.DetectEncoding(data); encoding.Width > 1 {
+		data, _, _ = transform.Bytes(decoder{Encoding: encoding}, data) // invalid units become invalid bytes
+	}
+	return bytes.TrimPrefix(data, []byte(dialect.ByteOrderMark))
 }
