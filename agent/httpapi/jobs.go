@@ -371,6 +371,11 @@ func (a *API) retry(ctx context.Context, in *struct {
 	if kinds != 1 {
 		return nil, sheaf.Invalid.Errorf("%d of these are given", kinds).WithField("failed, lost, partitions").WithHint("set exactly one")
 	}
+	if kind != server.RetryLost { // the command itself requests that
+		if err := checkCollected(r.Job, r.Status); err != nil {
+			return nil, err
+		}
+	}
 	if in.Body.Memory != 0 {
 		if err := jobspec.CheckMemory(in.Body.Memory); err != nil {
 			return nil, err

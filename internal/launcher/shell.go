@@ -68,3 +68,6 @@ type FileRange struct {
 	// Release is called when the task has ended. An error fails the attempt.
 	Release func() error
 }
+
+// CommandMeta is the key in a job's meta that describes its `agent run` to the web page and the API, as JSON.
+const CommandMeta = "agent_run"

@@ -85,7 +85,7 @@ func applyRequest(job *sheaf.Job, w *workload.Work, o Options) {
 		workload.SetMeta(job, deps.RequestMeta, o.Trace.Encode())
 	}
 	if req.Output.Page || req.On.Standing && !req.Feed { // a cluster's page needs no -ui; a feed's command is not the user's
-		workload.SetMeta(job, pageMeta, describeForPage(w))
+		workload.SetMeta(job, launcher.CommandMeta, describeForPage(w))
 	}
 }
 

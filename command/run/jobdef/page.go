@@ -11,9 +11,7 @@ import (
 )
 
 const (
-	// pageMeta is the key in a job's meta that the web page reads.
-	pageMeta = "agent_run"
-	// maxPageMeta limits its value. Long fields are left out, but the page needs the booleans to offer results and retries.
+	// maxPageMeta limits the description. Long fields are left out, but the page needs the booleans to offer results and retries.
 	maxPageMeta = 4 << 10
 	// maxTitleBytes keeps the heading of a run on one line.
 	maxTitleBytes = 60

@@ -12,7 +12,7 @@ import { countPartitions, pluralize, isTerminal, parseRanges } from '../format.j
 /** Whether an `agent run` collects the outputs of a run. After -detach, the cluster finishes it alone. @param {RunStub} run */
 export function needsCommand({ typed }) { return typed !== undefined && !typed.detached; }
 
-/** Nothing runs tasks or collects their outputs after `agent run` has ended. The flag is that of its summary. @param {RunStub} run */
+/** `agent run` collects each partition once, so it would discard a retry. The flag is that of its summary. @param {RunStub} run */
 export function rerunHint({ partitions }) { return `To retry, run the command again with ${partitions.failed && !partitions.cancelled ? '-only-failed' : '-resume'}.`; }
 
 /** @param {RunStub} run */
@@ -38,7 +38,7 @@ export function retryButton(text, run, ranges, attributes) {
       command: () => command('job retry', [...partitions ? ['-partition', partitions] : ['-failed'], run.id]),
       run: () => send('POST', runPath(run, 'retry'), { body: partitions ? { partitions } : { failed: true } }),
     };
-  }, { ...attributes, ...needsCommand(run) && isTerminal(run.status) && { disabled: true, title: rerunHint(run) } });
+  }, { ...attributes, ...needsCommand(run) && { disabled: true, title: rerunHint(run) } });
 }
 
 /** Returns the failed and cancelled partitions among some. @param {RunStub} run @param {string} partitions */
