@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/scriptscan"
 )
 
 // resolvesLinks matches the ways in which a script finds its real file.
@@ -34,7 +36,7 @@ func (l *linkedScripts) add(jobDir, name, text string) {
 	}
 	script := linkedScript{dir: path.Dir(name), realDir: filepath.Dir(target)}
 	if beside || resolvesLinks.MatchString(text) {
-		script.named = namedPaths(script.dir, text)
+		script.named = scriptscan.NamedPaths(script.dir, text)
 	}
 	*l = append(*l, script)
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -18,17 +17,6 @@ import (
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
-)
-
-var (
-	// pathWord matches what may be a file's name in a script: a word, or a quoted string with spaces.
-	pathWord = regexp.MustCompile(`[^\s;|&()<>'"=:,{}\x60]+|"[^"\n]* [^"\n]*"|'[^'\n]* [^'\n]*'`)
-	// pathSuffix matches a path after an expansion, as in $(dirname "$0")/a.sh and $PWD/a.sh.
-	pathSuffix = regexp.MustCompile(`(?:[)}\x60]|\$\w+)"?/([^\s;|&()<>'"=:,{}\x60]+)`)
-	// shortOptions matches the letters that a path may be attached to, as in -fa.awk.
-	shortOptions = regexp.MustCompile(`^-[A-Za-z]{1,8}`)
-	// moduleOption matches the module that Python runs.
-	moduleOption = regexp.MustCompile(`(?:^|\s)-m\s+([\w.]+)`)
 )
 
 // attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
@@ -52,7 +40,7 @@ func taskReferences(t *sheaf.Task, dir string, extraEnv map[string]string) refer
 	for _, arg := range args {
 		refs.addScript(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"), true)
 	}
-	refs.names = namedPaths(".", fmt.Sprintln(args...))
+	refs.names = scriptscan.NamedPaths(".", fmt.Sprintln(args...))
 	for _, arg := range args {
 		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
 	}
@@ -166,37 +154,4 @@ func (s *scriptSearch) tryGlob(glob string, guess bool) {
 	if !attachGlob(s.task, s.dir.path, glob, skipped) && !guess {
 		s.skip = append(s.skip, glob)
 	}
-}
-
-var unquote = strings.NewReplacer(`"`, " ", "'", " ")
-
-// namedPaths returns the paths that a script in dir may refer to, as files or as Python modules.
-func namedPaths(dir, text string) []string {
-	var words []string
-	for _, match := range pathWord.FindAllString(text, -1) {
-		inner := strings.Trim(match, `"'`)
-		words = append(append(words, inner), pathWord.FindAllString(inner, -1)...)
-		words = append(words, strings.Fields(unquote.Replace(inner))...) // quotes within quotes may pair up in another way
-		for i := 2; i <= len(shortOptions.FindString(inner)); i++ {
-			words = append(words, inner[i:])
-		}
-	}
-	for _, m := range pathSuffix.FindAllStringSubmatch(text, -1) {
-		words = append(words, m[1])
-	}
-	imports := scriptscan.MentionedImports(text)
-	for _, m := range moduleOption.FindAllStringSubmatch(text, -1) {
-		imports = append(imports, scriptscan.Import{Module: m[1]})
-	}
-	for _, i := range imports {
-		words = append(words, i.Files(".", ".")...)
-	}
-	var paths []string
-	for _, word := range words {
-		if !path.IsAbs(word) {
-			paths = append(paths, path.Clean(word), path.Join(dir, word))
-		}
-	}
-	slices.Sort(paths)
-	return slices.Compact(paths)
 }

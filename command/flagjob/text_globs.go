@@ -142,7 +142,7 @@ func (r *references) creates(name string, guess bool) bool {
 
 // addScript searches a script in dir.
 func (r *references) addScript(dir, text string, shell bool) {
-	r.names = append(r.names, namedPaths(dir, text)...)
+	r.names = append(r.names, scriptscan.NamedPaths(dir, text)...)
 	for _, p := range commentPaths(r.root, text) {
 		r.globs, r.commented = append(r.globs, globEscaper.Replace(p)), append(r.commented, p)
 	}
@@ -157,7 +157,7 @@ func (r *references) addScript(dir, text string, shell bool) {
 
 // addText searches any other file in dir, such as settings.
 func (r *references) addText(dir, text string) {
-	for _, name := range namedPaths(dir, text) {
+	for _, name := range scriptscan.NamedPaths(dir, text) {
 		if info, err := os.Stat(filepath.Join(r.root, name)); err == nil && info.Mode().IsRegular() {
 			r.guesses = append(r.guesses, globEscaper.Replace(name))
 		}
