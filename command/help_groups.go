@@ -23,7 +23,7 @@ func (g helpGroup) has(name string) bool { return slices.Contains(strings.Fields
 // commandGroups groups the commands of the root. The last group takes all that the others do not name.
 var commandGroups = []helpGroup{
 	{"Main commands:", "run job"},
-	{"Everyday commands:", "partition input fmt top usage login version"},
+	{"Everyday commands:", "partition input state fmt top usage login version"},
 	{"Cluster commands:", "dev start node pool server region standing secret namespace quota events monitor eval"},
 	{"Administration commands:", ""},
 }
@@ -45,7 +45,7 @@ var flagTopics = []helpGroup{
 	{"Items", "input glob base-path each n batch-size max-bytes group-by uneven pipe records header count sweep rows 0 null no-header " +
 		"separator quotes"},
 	{"Resources", "local j rate cores gpus memory max-memory"},
-	{"Other machines", "on project shared-fs host-cache agent-binary nodes walltime sbatch advertise"},
+	{"Other machines", "on edits project shared-fs host-cache agent-binary nodes walltime sbatch advertise"},
 	{"Failures and timeouts", "retries tolerate stop-after task-timeout timeout checkpoint"},
 	{"Output", "o output collect flat unordered tag json q t no-color ui"},
 	{"Running", "resume only-failed prune ignore no-trace accept rerun dry-run print detach hold now id"},

@@ -107,6 +107,7 @@ func (e *env) root() *cobra.Command {
 			e.secretPut(), e.secretList(), e.secretDelete(), e.secretKeygen(), e.secretReseal()),
 		newGroup("namespace", "Manage namespaces", e.namespaceList(), e.namespaceApply(), e.namespaceDelete()),
 		quotaCommands(e),
+		newGroup("state", "Manage the records of finished work on this machine", e.stateList(), e.stateRemove()),
 		newGroup("acl", "Manage tokens and policies", e.aclBootstrap(), e.aclAuthority(),
 			newGroup("policy", "Manage the permissions of tokens", e.policyApply(), e.policyList(), e.policyShow(), e.policyDelete()),
 			newGroup("token", "Manage tokens", e.tokenCreate(), e.tokenList(), e.tokenShow(), e.tokenDelete(), e.tokenSelf())),

@@ -84,11 +84,11 @@ func (v visibleFiles) Stamp(name string, known deps.Stamp) deps.Stamp {
 	return v.Disk.Stamp(name, known)
 }
 
-func (v visibleFiles) Names(dir string) []string {
+func (v visibleFiles) Listing(dir string) []deps.Access {
 	if v.isHidden(dir, "") {
 		return nil
 	}
-	return v.Disk.Names(dir)
+	return v.Disk.Listing(dir)
 }
 
 func (v visibleFiles) isHidden(dir, base string) bool {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -158,7 +159,8 @@ func checkFormat(b *bbolt.Bucket) error {
 	n, err := strconv.Atoi(version)
 	if version != "" && (err != nil || n > format) {
 		return sheaf.Conflict.Errorf("the client's data directory was written by a newer version (format %s, this one reads %d)",
-			version, format).WithField("data_dir").WithHint("start that version, or give this one a data directory of its own")
+			version, format).WithCause(level.ErrNewer).WithField("data_dir").
+			WithHint("start that version, or give this one a data directory of its own")
 	}
 	return nil
 }

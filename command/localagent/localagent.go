@@ -137,6 +137,9 @@ func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) err
 	if agentErr != nil && (err == nil || stoppedEarly) {
 		return agentErr
 	}
+	if err == nil && clientDir != "" { // it has another copy of inputs and intermediate outputs, and this state may stay for years
+		_ = statedir.RemoveAll(filepath.Join(clientDir, "cache"))
+	}
 	return err
 }
 

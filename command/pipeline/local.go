@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -107,7 +108,7 @@ func (l *Local) Plan(ctx context.Context) error {
 	return l.open(ctx, func(p *Pipeline, _ *statedir.Dir, _ *localagent.Agent) error { return p.Plan(ctx) })
 }
 
-// open locks the state of the file, and runs its agent while use runs. A state that keeps the agent from starting is discarded.
+// open locks the state of the file, and runs its agent while use runs. A corrupt state is discarded.
 func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
 	file, err := hostpath.Abs(l.file)
 	if err != nil {
@@ -118,6 +119,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		return err
 	}
 	defer state.Close()
+	state.Describe(l.UI, statedir.Description{Command: l.file, Out: l.Dir, IsLasting: true})
 	for _, job := range l.jobs {
 		job.Namespace = sheaf.DefaultNamespace // a local agent has no other
 	}
@@ -140,6 +142,9 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 	err = l.stopUnfinished(ctx, state)
 	if err == nil {
 		err = l.Start(ctx, l.jobs[0], opts, run)
+	}
+	if errors.Is(err, level.ErrNewer) {
+		return statedir.NewerError(state.Path)
 	}
 	failedToStart := err != nil && !started.Load() && ctx.Err() == nil
 	if !failedToStart || !hadState || !l.startsWithoutState(ctx, opts) {

@@ -58,7 +58,7 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	w.NoteSingleRun(ui)
 	req.WarnIgnoredForItems(ui, env.Command, w.Once(), w.FromStdin)
 	if req.Output.DryRun {
-		return printPlan(ui, w, earlier)
+		return printPlan(ctx, ui, w, earlier)
 	}
 	defer w.WarnUnreadStdin(ui)
 	if err := w.CheckProgram(ui); err != nil {
@@ -79,7 +79,7 @@ func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *res
 		return err
 	}
 	defer place.CloseDir(ui, w, dir)
-	state, err := earlier.Plan(w, dir)
+	state, err := earlier.Plan(ctx, w, dir)
 	if err != nil {
 		return err
 	}
@@ -110,8 +110,8 @@ func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *res
 }
 
 // printPlan is execute for -dry-run.
-func printPlan(ui *output.UI, w *workload.Work, earlier *resume.Earlier) error {
-	state, err := earlier.Plan(w, nil)
+func printPlan(ctx context.Context, ui *output.UI, w *workload.Work, earlier *resume.Earlier) error {
+	state, err := earlier.Plan(ctx, w, nil)
 	if err != nil {
 		return err
 	}

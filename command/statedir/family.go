@@ -4,13 +4,14 @@ import (
 	"iter"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // familyPrefix begins the name of an empty file in the directory of a command. The hash of its family follows.
 const familyPrefix = "family-"
 
 // Join makes the command one of a family in its working directory, which the strings of key identify. It returns the directories of the
-// other members that are not running. Each is locked while the caller has it.
+// other members that are not running, the last used first. Each is locked while the caller has it.
 func (d *Dir) Join(key ...string) iter.Seq[string] {
 	hash, err := hashKey(key)
 	if err != nil {
@@ -22,9 +23,8 @@ func (d *Dir) Join(key ...string) iter.Seq[string] {
 	}
 	return func(yield func(string) bool) {
 		runs := filepath.Dir(d.Path)
-		entries, _ := os.ReadDir(runs)
-		for _, e := range entries {
-			path := filepath.Join(runs, e.Name())
+		for _, used := range listLocks(runs) {
+			path := filepath.Join(runs, strings.TrimSuffix(used.Name(), lockSuffix))
 			if _, err := os.Lstat(filepath.Join(path, marker)); err != nil || path == d.Path {
 				continue
 			}

@@ -54,7 +54,7 @@ func (d *Dir) SaveLast(run sheaf.RunStub, address string) {
 	}
 	if previous != nil && previous.Dir != name && isTemporary(previous.Dir) {
 		// This mostly waits for the disk, so it happens while the tasks run.
-		d.removals.Go(func() { remove(filepath.Join(runs, previous.Dir)) })
+		d.removals.Go(func() { _ = remove(filepath.Join(runs, previous.Dir)) })
 	}
 }
 

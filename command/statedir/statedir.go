@@ -1,5 +1,5 @@
 // Package statedir manages the directories in which local runs keep their state, below $XDG_STATE_HOME/sheaf. There is one per
-// working directory and command. It is private to the user, locked while in use, and removed when it is old or space is needed.
+// working directory and command. It is private to the user, locked while in use, and removed by the rules of prune.
 package statedir
 
 import (
@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -25,6 +26,8 @@ const (
 	runsDir         = "runs"
 	lockSuffix      = ".lock"
 	temporaryPrefix = "tmp-"
+	// fallbackPrefix begins the name of the root in the temporary directory.
+	fallbackPrefix = "sheaf-state-"
 	// lockTimeout covers a process that is exiting, or that prunes.
 	lockTimeout = 250 * time.Millisecond
 	lockPoll    = 10 * time.Millisecond
@@ -37,6 +40,7 @@ var ErrLocked = errors.New("its state is locked")
 type Dir struct {
 	Path     string
 	lock     *os.File
+	ui       *output.UI     // nil unless it was described to a user
 	removals sync.WaitGroup // of a temporary directory that had the last run before this one
 }
 
@@ -109,7 +113,7 @@ func Roots() []string {
 		dirs = append(dirs, filepath.Join(home, ".local", "state", "sheaf"))
 	}
 	if tmp, err := filepath.Abs(os.TempDir()); err == nil {
-		dirs = append(dirs, filepath.Join(tmp, "sheaf-state-"+strconv.Itoa(os.Geteuid())))
+		dirs = append(dirs, filepath.Join(tmp, fallbackPrefix+strconv.Itoa(os.Geteuid())))
 	}
 	return dirs
 }
@@ -205,8 +209,9 @@ func (d *Dir) Close() {
 	_ = os.Chtimes(d.lock.Name(), now, now) // otherwise its age counts from the start of the run
 	d.removals.Wait()
 	d.prune(now, defaultLimits)
+	d.remindOfSize(now)
 	_ = d.lock.Close() // its content is only for messages
 	if isObsolete(d.Path) {
-		remove(d.Path)
+		_ = remove(d.Path) // otherwise it is pruned
 	}
 }

@@ -1,6 +1,11 @@
 package source
 
-import "github.com/sheaf-run/agent/sheaf"
+import (
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf"
+)
 
 // dirEntry is a name in a directory.
 type dirEntry struct {
@@ -17,6 +22,13 @@ type dirListing struct {
 func (l *dirListing) name(i int) string {
 	it := &l.items[i]
 	return l.names[it.off : it.off+it.len]
+}
+
+// dropAside leaves out the directories in which `agent run` keeps earlier versions of files. A glob would match those twice.
+func (l *dirListing) dropAside() {
+	l.items = slices.DeleteFunc(l.items, func(e dirEntry) bool {
+		return e.kind == sheaf.EntryDir && workdir.IsAside(l.names[e.off:e.off+e.len])
+	})
 }
 
 // fileStat has the file attributes that listings need. Kind 0 is a link.

@@ -125,6 +125,7 @@ func (w *walker) load(n *dirNode, scratch []byte) {
 		n.dirListing = &dirListing{}
 		return
 	}
+	n.dropAside()
 	for i := range n.items {
 		if n.items[i].kind != sheaf.EntryDir {
 			continue

@@ -12,14 +12,17 @@ type context struct {
 	run          *run
 	scope        *deps.Scope
 	kind         Kind
-	searchPath   string   // see Settings.Path
+	searchDirs   []string // of Settings.Path
 	aroundCopies []string // on copies, the directories of Settings.Own, which have those
 	openFiles    func() map[string]bool
 }
 
 func newContext(r *run, s Settings) (context, error) {
 	d, err := openDisk(s)
-	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, searchPath: s.Path}
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind}
+	for _, dir := range filepath.SplitList(s.Path) {
+		c.searchDirs = append(c.searchDirs, filepath.Clean(dir))
+	}
 	if s.Kind == OnCopies {
 		c.aroundCopies, c.scope.Own = c.scope.Own, nil
 	}

@@ -51,6 +51,8 @@ func (r *recorder) collectFacts() map[string]deps.Access {
 			accesses[path] = a
 		}
 	}
+	r.markEnvironments(accesses)
+	r.dropTemporaryListings()
 	return accesses
 }
 
@@ -64,7 +66,7 @@ func (r *recorder) describe(path string, e *entry) (a deps.Access, counts bool) 
 		return a, false
 	case a.IsTemporary(): // what is there now belongs to another task
 		a.Before, a.Stamp = e.first, deps.Stamp{}
-		return a, !r.isUnique(path)
+		return r.describeContent(path, e, a), !r.isUnique(path)
 	}
 	now := r.attributes(path)
 	hasAppeared := e.use&deps.Created != 0 && e.first.Kind == deps.Absent && now.Kind != deps.Absent // even if another task was faster
@@ -79,7 +81,7 @@ func (r *recorder) describe(path string, e *entry) (a deps.Access, counts bool) 
 	if !isLog && (r.kind != OnCopies || r.isPrivate(path)) {
 		a.Stamp = deps.Disk{Settled: true}.Take(r.hostPath(path), deps.AsOutput, e.first)
 	}
-	return a, true
+	return r.describeContent(path, e, a), true
 }
 
 // isUnique reports whether a temporary file has a name that no other task could create meanwhile, or is in a directory with one. A lock is

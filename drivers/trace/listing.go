@@ -50,13 +50,21 @@ func (r *recorder) list(dir string, isPython func() bool) {
 	r.listings[dir] = &listing{names: s.names, python: isSearched && isPython()}
 }
 
-// countsListing reports whether a listing is noted. That of a directory which the task has created is not.
+// countsListing reports whether a listing is noted.
 func (r *recorder) countsListing(dir string) bool {
 	e := r.find(name{path: dir}, 0)
 	if r.isScratch(dir) { // at its top, tasks list their own files
 		return r.entries[dir] == nil && dir != r.dir
 	}
-	return r.entries[dir] != nil && e.first.Kind == deps.Dir && r.scope.CountsListing(dir)
+	return r.entries[dir] != nil && (e.first.Kind == deps.Dir || e.mayWrite()) && r.scope.CountsListing(dir)
+}
+
+// dropTemporaryListings forgets the listings of the directories that the task has created, and that have not outlived it.
+func (r *recorder) dropTemporaryListings() {
+	maps.DeleteFunc(r.listings, func(dir string, _ *listing) bool {
+		e := r.entries[dir]
+		return e != nil && e.first.Kind != deps.Dir && (e.use&deps.Removed != 0 || r.kindAt(dir) != deps.Dir)
+	})
 }
 
 // snapshot returns the names in a directory, without those that tasks of the run have created.

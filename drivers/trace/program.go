@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -32,7 +33,7 @@ type program struct {
 // execute notes a program and its interpreters. dir is the working directory of the process.
 func (r *recorder) execute(n name, dir string, inPath bool) {
 	use := deps.Opened | deps.Executed
-	if inPath && (r.kind != Job || r.isFirstInPath(n)) {
+	if (inPath || r.probedPrograms[filepath.Clean(n.path)]) && (r.kind != Job || r.isFirstInPath(n)) {
 		use |= deps.InPath
 	}
 	for range maxInterpreters {
@@ -45,6 +46,7 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 		if strings.HasPrefix(n.path, "/proc/") {
 			return // /proc/self/exe would be the tracer
 		}
+		r.noteEnvironment(n.path)
 		resolved := r.resolve(n, true, use)
 		if resolved != r.resolve(n, false, use) { // the link is what PATH has found
 			use &^= deps.InPath
@@ -65,9 +67,16 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 	}
 }
 
+// noteProgramProbe notes a probe that may be a search of PATH, as by `command -v`. The program is then executed by its full path.
+func (r *recorder) noteProgramProbe(path string) {
+	if slices.Contains(r.searchDirs, filepath.Dir(path)) {
+		store(r.probedPrograms, filepath.Clean(path), true)
+	}
+}
+
 // isFirstInPath reports whether a later comparison would find a program. The task may have another PATH.
 func (r *recorder) isFirstInPath(program name) bool {
-	for _, dir := range filepath.SplitList(r.searchPath) {
+	for _, dir := range r.searchDirs {
 		if path := filepath.Join(dir, filepath.Base(program.path)); filepath.IsAbs(path) && deps.IsProgram(path) {
 			return path == filepath.Clean(program.path)
 		}

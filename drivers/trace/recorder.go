@@ -26,9 +26,12 @@ type recorder struct {
 
 	scratchEntries int // see isScratch
 
-	gap, abortCause string
-	minorGap        bool // see deps.Trace
-	mounts          mountState
+	probedPrograms      map[string]bool // the paths in directories of PATH that were probed, also those that do not count
+	environments        []string        // see noteEnvironment
+	checkedEnvironments map[string]bool
+	gap, abortCause     string
+	minorGap            bool // see deps.Trace
+	mounts              mountState
 }
 
 // entry has the facts about a path so far.
@@ -39,17 +42,17 @@ type entry struct {
 	beforeWrite deps.Stamp
 	// isFirstWrite says that this call was the first use, so that first has only attributes too.
 	isFirstWrite bool
-
-	exclusive bool // the task has created it by a call that fails if it exists
-	atStart   bool // a worker has used it before its first call
-	watched   bool // a worker may have kept it open since its first request
-	untouched bool // it is watched, and the present request has not named it
+	content      contentUse
+	exclusive    bool // the task has created it by a call that fails if it exists
+	atStart      bool // a worker has used it before its first call
+	watched      bool // a worker may have kept it open since its first request
+	untouched    bool // it is watched, and the present request has not named it
 }
 
 func (e *entry) mayWrite() bool { return e.use&deps.MayWrite != 0 }
 
 func newRecorder(c context) *recorder {
-	r := &recorder{context: c, listings: map[string]*listing{}}
+	r := &recorder{context: c, listings: map[string]*listing{}, probedPrograms: map[string]bool{}, checkedEnvironments: map[string]bool{}}
 	r.reset(map[string]*entry{})
 	return r
 }
@@ -94,6 +97,7 @@ func (r *recorder) find(n name, use deps.Use) *entry {
 		}
 	}
 	e.use, e.untouched = e.use|use, false
+	r.noteContentUse(n.path, e, use)
 	return e
 }
 
@@ -123,6 +127,7 @@ func (r *recorder) add(n name, use deps.Use) *entry {
 		r.run.noteFound(n.path)
 	}
 	r.entries[n.path] = e
+	r.noteContentUse(n.path, e, use)
 	return e
 }
 

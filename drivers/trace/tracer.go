@@ -36,7 +36,7 @@ type Settings struct {
 	Home string
 	Temp string // $TMPDIR
 	User uint32 // the task's user and group; 0 is the driver's
-	Path string // the PATH that a later comparison searches; only for a Job
+	Path string // for a Job, the PATH that a later comparison searches; otherwise the task's
 	Kind Kind
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
 	Private, HostPrivate string

@@ -8,7 +8,11 @@ import (
 
 // These methods turn the arguments of system calls into the uses of paths.
 
+// discards has the uses after which a path no longer has its content.
+const discards = deps.Truncated | deps.Replaced | deps.Removed
+
 func (r *recorder) probe(n name, follow bool) {
+	r.noteProgramProbe(n.path)
 	if !r.handleMark(n.path) {
 		r.find(r.resolve(n, follow, 0), 0)
 	}
@@ -47,7 +51,6 @@ func (r *recorder) open(n name, flags uint64) {
 
 // write notes a call that may create or change a resolved path.
 func (r *recorder) write(n name, use deps.Use) *entry {
-	const discards = deps.Truncated | deps.Replaced | deps.Removed
 	if old := r.entries[n.path]; old != nil {
 		switch {
 		case use&deps.Appended != 0 && (old.exclusive || old.use&discards != 0): // all of the content is the task's own
@@ -95,8 +98,8 @@ func (r *recorder) rename(from, to name, flags uint64) {
 	from, to = r.resolve(from, false, 0), r.resolve(to, false, 0)
 	switch {
 	case flags&unix.RENAME_EXCHANGE != 0:
-		r.write(from, replaces)
-		r.write(to, replaces)
+		r.noteMove(from.path, to.path, func() { r.write(from, replaces) })
+		r.noteMove(to.path, from.path, func() { r.write(to, replaces) })
 	case r.kindAt(from.path) == deps.Absent, flags&unix.RENAME_NOREPLACE != 0 && r.kindAt(to.path) != deps.Absent: // it will fail
 		r.find(from, 0)
 		r.find(to, 0)
@@ -105,7 +108,7 @@ func (r *recorder) rename(from, to name, flags uint64) {
 		r.write(to, replaces)
 	default:
 		r.walk(from.path, func(path string) bool {
-			r.removeResolved(name{path, from.relative})
+			r.noteMove(path, to.path, func() { r.removeResolved(name{path, from.relative}) })
 			if to.path != "" {
 				r.write(name{to.path + path[len(from.path):], to.relative}, replaces)
 			}

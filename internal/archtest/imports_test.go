@@ -24,7 +24,7 @@ var mayImport = map[string][]string{
 		"internal/hostpath"},
 	"jobspec/bacalhau": {"sheaf", "jobspec"},
 	"data/source": {"sheaf", "internal/schemes", "internal/wait", "data/source", "data/symlink", "data/decompress",
-		"internal/hostpath", "internal/fsuser"},
+		"internal/hostpath", "internal/fsuser", "internal/workdir"},
 	"data/shard":        {"sheaf"},
 	"data/rows":         {"sheaf", "data/shard", "data/dialect", "data/decompress"},
 	"data/dialect":      {"sheaf"},

@@ -59,6 +59,8 @@ type Task struct {
 	Pinned bool
 	// Held says that it was due to run again, so that its outputs may be half rewritten.
 	Held bool
+	// Returned says that runs without its items have followed it.
+	Returned bool
 	// Repeats reports whether it runs again for a reason outside its trace. It is called only if another task has read its outputs.
 	Repeats func() bool
 }
@@ -88,7 +90,7 @@ type Verdict struct {
 // Check compares the record of a run with the present files.
 func Check(run Run, files Files) Verdict {
 	c := checker{Run: run, files: files, stamps: map[stampKey]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
-		listings: map[listingKey]*listingChanges{}, names: map[string][]string{}, readers: map[int][]reader{},
+		listings: map[listingKey]*listingChanges{}, names: map[string][]Access{}, readers: map[int][]reader{},
 		openedItems: map[listingKey][]string{}}
 	differences, shared := map[int]Difference{}, map[string][]int{}
 	var repeated []int
@@ -124,7 +126,7 @@ type checker struct {
 	programs map[string]string
 	sets     map[SetID]*setState
 	listings map[listingKey]*listingChanges
-	names    map[string][]string
+	names    map[string][]Access
 	readers  map[int][]reader // by the task that has written what they read
 
 	openedItems map[listingKey][]string // by a directory and a set of inputs
@@ -195,7 +197,10 @@ func (c *checker) compareSet(id SetID) *setState {
 func (c *checker) compareAccesses(task Task, list []Access) Difference {
 	for _, a := range list {
 		w := c.Writers.find(a.Path)
-		role, isOwn := FindRole(a, w.change, c.Scope), a.change() != Unchanged
+		role, isOwn := c.findRole(task, a, w), a.change() != Unchanged
+		if role == InputRole {
+			a, isOwn = a.asInput(), false
+		}
 		wasCommitted := !isOwn && w.change == ChangedByOne && int(w.task) == task.Number // since the task saw it
 		if role != InputRole && role != OutputRole || wasCommitted {
 			continue
@@ -216,8 +221,20 @@ func (c *checker) compareAccesses(task Task, list []Access) Difference {
 	return Difference{}
 }
 
+// findRole is [FindRole] with the exceptions that depend on a task, or on how the other tasks have written a path.
+func (c *checker) findRole(task Task, a Access, w writer) Role {
+	role := FindRole(a, w.change, c.Scope)
+	switch {
+	case role == TemporaryRole && (task.Held || task.Returned) && a.IsWritten() && a.Stamp.Kind != Absent:
+		return FindRole(a, Unchanged, c.Scope) // a later attempt has removed its output
+	case role == SharedRole && !c.Scope.IsHidden(a.Path) && w.isInputOf(a):
+		return InputRole
+	}
+	return role
+}
+
 func (c *checker) compareAccess(a Access) Difference {
-	d := Difference{Path: a.Path, Unread: a.Use == 0 && (a.Stamp.Kind == Absent || a.Stamp.Kind.IsFile())}
+	d := Difference{Path: a.Path, Unread: a.Use&^InEnvironment == 0 && (a.Stamp.Kind == Absent || a.Stamp.Kind.IsFile())}
 	switch now := c.stamp(a); {
 	case now.Equal(a.Stamp), c.Scope.SkipsSystemPrograms && !c.Scope.Counts(a.Path, a.Use&^Executed):
 		if a.Use&InPath == 0 || c.lookPath(path.Base(a.Path)) == a.Path {

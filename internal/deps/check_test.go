@@ -36,6 +36,13 @@ func (m memory) Names(dir string) (names []string) {
 	return names
 }
 
+func (m memory) Listing(dir string) (names []Access) {
+	for _, name := range m.Names(dir) {
+		names = append(names, Name(name, m.Stamp(path.Join(dir, name), Stamp{}).Kind))
+	}
+	return names
+}
+
 func (m memory) LookPath(name string) string {
 	for _, dir := range []string{"/opt/bin/", "/usr/bin/"} {
 		if _, found := m[dir+name]; found {

@@ -21,6 +21,7 @@ const (
 	flagAborted = 1 << iota
 	flagHost
 	flagMinor
+	flagUsed // the accesses have the fact Used
 )
 
 // The parts of the first byte of a stamp.
@@ -43,6 +44,9 @@ func (t *Trace) encode(verdicts bool) []byte {
 		t = &Trace{Gap: t.Gap, Aborted: t.Aborted, Sets: t.Sets, Calls: t.Calls}
 	}
 	b := []byte{traceVersion, boolByte(t.Aborted)*flagAborted | boolByte(t.Host != "")*flagHost | boolByte(t.Minor)*flagMinor}
+	if !verdicts {
+		b[1] |= flagUsed
+	}
 	if t.Host != "" {
 		b = appendString(b, t.Host)
 	}
@@ -151,6 +155,9 @@ func (d *decoder) trace() *Trace {
 		t.Host = d.string()
 	}
 	t.Gap, t.Accesses = d.string(), d.set()
+	if flags&flagUsed == 0 {
+		assumeUsed(t.Accesses)
+	}
 	for range d.length() {
 		t.Shared = append(t.Shared, SetID(d.hash()))
 	}
@@ -169,6 +176,17 @@ func (d *decoder) trace() *Trace {
 		t.Sets[id] = d.set()
 	}
 	return t
+}
+
+// assumeUsed marks the files that a task may have used, in a trace of 0.5.0 or before. That has no order of reads and writes, and does
+// not tell a rename from a removal.
+func assumeUsed(list []Access) {
+	for i, a := range list {
+		mayHaveExisted := a.Before.Kind.IsFile() || a.Before.Kind == Unknown && !a.IsTemporary()
+		if mayHaveExisted && a.Use&Intact == 0 && (a.Use&Opened != 0 || a.Stamp.Kind == Absent) {
+			list[i].Use |= Used
+		}
+	}
 }
 
 // DecodeSet reverses [AppendSet].

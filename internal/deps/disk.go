@@ -36,6 +36,7 @@ const (
 	AsInput
 	AsProbed
 	AttributesOnly // such a stamp always has a Version, so that it shows whether a task changes the file
+	AsContent      // its Content shows whether the bytes have stayed, whatever the times
 )
 
 // InputMethod returns the method for a path that a task has used, but not changed.
@@ -55,6 +56,8 @@ func (m Method) kind(size int64) Kind {
 		return File
 	case m == AsInput:
 		return SampledFile
+	case m == AsContent:
+		return sampledContent
 	}
 	return LargeFile
 }
@@ -67,6 +70,8 @@ func (d Disk) Stamp(path string, known Stamp) Stamp {
 		method = AsInput
 	case UnreadFile:
 		method = AttributesOnly
+	case sampledContent:
+		method = AsContent
 	}
 	return d.stamp(path, method, known)
 }
@@ -106,7 +111,7 @@ func (d Disk) stamp(path string, method Method, known Stamp) Stamp {
 
 func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) Stamp {
 	inode, changed := InodeState(info)
-	visible := Mix(uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+	visible := SizeAndTime(info)
 	s := Stamp{Kind: kind, Content: visible, Version: Mix(visible, inode, uint64(changed))}
 	var err error
 	switch {
@@ -117,6 +122,9 @@ func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) S
 	case kind == SampledFile:
 		s.Content, err = SampleFile(path, info.Size())
 		s.Content = Mix(visible, s.Content)
+	case kind == sampledContent:
+		s.Content, err = SampleFile(path, info.Size())
+		s.Content = Mix(uint64(info.Size()), s.Content)
 	default:
 		return s
 	}
@@ -128,6 +136,11 @@ func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) S
 		s.Version = 0
 	}
 	return s
+}
+
+// SizeAndTime hashes the size and the modification time of a file. That is the Content of an UnreadFile.
+func SizeAndTime(info fs.FileInfo) uint64 {
+	return Mix(uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 }
 
 // findMode returns the Mode of a file or directory. It saves the system calls for what everybody may do.
@@ -168,7 +181,7 @@ func KindOf(mode fs.FileMode) Kind {
 	return Special
 }
 
-// Names implements [Files].
+// Names returns the sorted names in a directory.
 func (d Disk) Names(dir string) []string {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -184,8 +197,8 @@ func (d Disk) Names(dir string) []string {
 func (d Disk) Listing(dir string) (names []Access) {
 	entries, _ := os.ReadDir(dir) // a task gets no more either
 	for _, e := range entries {
-		if KindOf(e.Type()) != Special {
-			names = append(names, Access{Path: e.Name()})
+		if kind := KindOf(e.Type()); kind != Special {
+			names = append(names, Name(e.Name(), kind))
 		}
 	}
 	return names

@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// Name returns an entry of a listing. Its kind is stored in the Mode, where it takes no space. Before 0.6.0, that was always 0.
+func Name(name string, kind Kind) Access { return Access{Path: name, Stamp: Stamp{Mode: Mode(kind)}} }
+
 type listingKey struct {
 	dir   string
 	names SetID
@@ -18,7 +21,7 @@ type listingChanges struct {
 // nameChanges keeps the first change of each class that the rules distinguish.
 type nameChanges struct {
 	first Difference
-	gone  Difference            // not a module
+	gone  Difference            // or of another kind; not a module
 	added map[string]Difference // by extension
 }
 
@@ -28,7 +31,7 @@ func (n *nameChanges) add(d Difference) {
 	}
 	switch ext := path.Ext(d.Path); {
 	case IsModule(d.Path):
-	case d.Cause == Gone && n.gone.Cause == 0:
+	case d.Cause != Appeared && n.gone.Cause == 0:
 		n.gone = d
 	case d.Cause == Appeared && n.added[ext].Cause == 0:
 		n.added[ext] = d
@@ -56,13 +59,20 @@ func (c *checker) compareListing(task Task, l Listing) Difference {
 		return Difference{}
 	}
 	changes := c.listingChanges(l)
-	if d := changes.others.find(l); d.Cause != 0 {
+	if d := changes.others.find(l); d.Cause != 0 && !c.isProgramState(task, l.Dir) {
 		return d
 	}
 	if d := changes.items.find(l); d.Cause != 0 && c.openedOtherItem(task, l.Dir) {
 		return Difference{Path: d.Path, Cause: d.Cause} // the task is likely to open this one too
 	}
 	return Difference{}
+}
+
+// isProgramState reports whether a directory is hidden, and a task has created a file in it, as programs do with their logs.
+func (c *checker) isProgramState(task Task, dir string) bool {
+	return c.Scope.IsHidden(dir) && slices.ContainsFunc(task.Trace.Accesses, func(a Access) bool {
+		return a.IsWritten() && a.Before.Kind == Absent && a.Stamp.Kind != Absent && path.Dir(a.Path) == dir
+	})
 }
 
 func (c *checker) listingChanges(l Listing) *listingChanges {
@@ -77,18 +87,21 @@ func (c *checker) listingChanges(l Listing) *listingChanges {
 	}
 	now, known := c.names[l.Dir]
 	if !known {
-		now = c.files.Names(l.Dir)
+		now = c.files.Listing(l.Dir)
 		c.names[l.Dir] = now
 	}
 	for before := c.Sets[l.Names]; len(before)+len(now) > 0; {
 		switch {
-		case len(now) == 0 || len(before) > 0 && before[0].Path < now[0]:
+		case len(now) == 0 || len(before) > 0 && before[0].Path < now[0].Path:
 			c.addChange(changes, Difference{path.Join(l.Dir, before[0].Path), Gone, true})
 			before = before[1:]
-		case len(before) == 0 || now[0] < before[0].Path:
-			c.addChange(changes, Difference{path.Join(l.Dir, now[0]), Appeared, true})
+		case len(before) == 0 || now[0].Path < before[0].Path:
+			c.addChange(changes, Difference{path.Join(l.Dir, now[0].Path), Appeared, true})
 			now = now[1:]
 		default:
+			if !before[0].Stamp.Equal(now[0].Stamp) {
+				c.addChange(changes, Difference{path.Join(l.Dir, now[0].Path), Modified, true})
+			}
 			before, now = before[1:], now[1:]
 		}
 	}

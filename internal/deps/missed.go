@@ -65,7 +65,7 @@ func (m *MissFinder) addAccesses(list []Access) {
 
 func (m *MissFinder) addListing(l Listing, seen []Access, failed bool) {
 	for _, name := range m.Names(l.Dir) {
-		_, wasSeen := slices.BinarySearchFunc(seen, name, func(a Access, name string) int { return strings.Compare(a.Path, name) })
+		_, wasSeen := SearchAccesses(seen, name)
 		if !wasSeen && name[0] != '.' && !isUnlisted(name) {
 			m.Unlisted(path.Join(l.Dir, name), l, failed)
 		}

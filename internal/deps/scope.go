@@ -14,7 +14,7 @@ import (
 )
 
 // ignored is the table of ignored paths. A * in a name stands for any characters.
-var ignored = struct{ machine, system, except, home, anywhere, caches, temporary, listed []string }{
+var ignored = struct{ machine, system, except, home, anywhere, caches, temporary, noise, listed []string }{
 	machine: []string{"/proc", "/sys", "/dev", "/run"},
 	// These do not count, except for the programs that tasks execute.
 	system: []string{"/usr", "/bin", "/sbin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/var/cache"},
@@ -28,9 +28,13 @@ var ignored = struct{ machine, system, except, home, anywhere, caches, temporary
 	caches: []string{".*cache"},
 	// Names in a temporary directory.
 	temporary: []string{"hsperfdata_*", "pytest-of-*", "node-compile-cache"},
-	// Names that only listings omit, as patterns of path.Match: those of editors, of the Finder and of NFS.
-	listed: []string{".*.sw[a-px]", "*~", "#*#", ".#*", ".~lock.*#", "~$*", ".*.kate-swp", ".ipynb_checkpoints", ".DS_Store", ".nfs*"},
+	// Names that only listings omit, as patterns of path.Match. Editors and the Finder write the first when you merely open something.
+	noise:  []string{".*.sw[a-px]", "#*#", ".#*", ".~lock.*#", "~$*", ".*.kate-swp", ".DS_Store"},
+	listed: []string{"*~", ".ipynb_checkpoints", ".nfs*"},
 }
+
+// EnvironmentMarkers are the entries that make a directory a virtualenv or a conda environment.
+var EnvironmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
 
 const sharedMemory = "/dev/shm"
 
@@ -62,6 +66,9 @@ func (s *Scope) Counts(name string, use Use) bool {
 	name, root := s.locate(name)
 	if LongestAbove(name, s.Own) > 0 {
 		return false
+	}
+	if use&InEnvironment != 0 {
+		return true
 	}
 	root = max(root, LongestAbove(name, ignored.except))
 	if LongestAbove(name, ignored.machine) > root {
@@ -131,8 +138,13 @@ func (s *Scope) isSharedMemory(name string) bool {
 }
 
 // isUnlisted reports whether listings omit a name.
-func isUnlisted(name string) bool {
-	return slices.ContainsFunc(ignored.listed, func(pattern string) bool {
+func isUnlisted(name string) bool { return IsNoise(name) || matchesGlob(name, ignored.listed) }
+
+// IsNoise reports whether a name is that of an editor's swap or lock file, or of the Finder's settings.
+func IsNoise(name string) bool { return matchesGlob(name, ignored.noise) }
+
+func matchesGlob(name string, patterns []string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
 		matches, _ := path.Match(pattern, name) // the patterns are valid
 		return matches
 	})

@@ -16,11 +16,13 @@ const (
 	Unknown     // it has changed before it could be stamped, so it equals nothing
 	SampledFile // an input of more than MaxHashedBytes
 	UnreadFile  // one of which only the attributes were taken
+
+	sampledContent // a file of more than MaxHashedBytes, without its times. Traces do not store this kind
 )
 
 // IsFile reports whether the kind is that of a regular file.
 func (k Kind) IsFile() bool {
-	return k == File || k == LargeFile || k == SampledFile || k == UnreadFile
+	return k == File || k == LargeFile || k == SampledFile || k == UnreadFile || k == sampledContent
 }
 
 const (
@@ -65,8 +67,8 @@ func (s Stamp) Equal(other Stamp) bool {
 type Files interface {
 	// Stamp returns the state of a path, by the method that has made known. It need not read a file that still has that Version.
 	Stamp(path string, known Stamp) Stamp
-	// Names returns the sorted names in a directory.
-	Names(dir string) []string
+	// Listing returns the sorted names in a directory, as [Name] makes them.
+	Listing(dir string) []Access
 	// LookPath returns the program that a search of PATH finds, in the form of [Access.Path], or "".
 	LookPath(name string) string
 }

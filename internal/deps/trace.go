@@ -28,6 +28,11 @@ const (
 	Resident // a worker has written it before its first call, or keeps it open
 	Shared   // other tasks are known to have changed it too
 
+	// Used says that the task has read or moved the earlier content of a file that it has changed. Removing, overwriting and
+	// appending are no use.
+	Used
+	Intact        // it has changed, but has the same bytes
+	InEnvironment // it is in an environment from which the task has executed a program, so it counts even in a cache
 	// MayWrite has the uses after which a path is stamped again at the end of the task.
 	MayWrite = Updated | Appended | Truncated | Created | Removed | Replaced
 )
@@ -39,7 +44,8 @@ type Access struct {
 	Use  Use
 	// Stamp is the state at the first use, or at the end of the task if the path has changed.
 	Stamp Stamp
-	// Before is the state at the first use of a path that has changed. Mostly it has only attributes.
+	// Before is the state at the first use of a path that has changed. Mostly it has only attributes, and always if it was Used.
+	// A LargeFile that is Intact has the Content of [AsContent] here instead.
 	Before Stamp
 }
 
@@ -51,6 +57,27 @@ func (a Access) IsTemporary() bool {
 	return a.Use&(Created|Removed) == Created|Removed || a.Use&Resident != 0
 }
 
+// IsConsumed reports whether the task has used a file, and has left it gone or empty.
+func (a Access) IsConsumed() bool {
+	return a.Use&(Used|Intact) == Used && (!a.Stamp.Kind.IsFile() || a.Stamp.isEmpty())
+}
+
+// IsEdited reports whether the task has used a file, and has left other bytes in it.
+func (a Access) IsEdited() bool { return a.Use&(Used|Intact) == Used && !a.IsConsumed() }
+
+// IsFromNothing reports whether the task has written all of a file, without its earlier content.
+func (a Access) IsFromNothing() bool {
+	return a.Use&(Truncated|Replaced) != 0 && a.Use&(Used|Appended) == 0
+}
+
+// asInput returns an access whose stamp does not depend on the times that the task has given to an Intact file.
+func (a Access) asInput() Access {
+	if a.Use&Intact != 0 && a.Stamp.Kind == LargeFile {
+		a.Stamp = Stamp{Kind: sampledContent, Content: a.Before.Content}
+	}
+	return a
+}
+
 // Written returns an access for a path that is known to be an output, although no tracer has seen it written.
 func Written(path string, now Stamp) Access {
 	return Access{Path: path, Use: Changed, Stamp: now, Before: Stamp{Kind: Unknown}}
@@ -59,7 +86,7 @@ func Written(path string, now Stamp) Access {
 // SetID is a digest of a set.
 type SetID uint64
 
-// Sets has the inputs that many tasks share, and the names in directories, each sorted by path. An Access of a name has only a Path.
+// Sets has the inputs that many tasks share, and the names in directories, each sorted by path. [Name] makes the Access of a name.
 type Sets map[SetID][]Access
 
 // Listing is a directory that a task has listed.
@@ -144,6 +171,11 @@ func (t *Trace) SetIDs() []SetID {
 // SortAccesses sorts a list by path.
 func SortAccesses(list []Access) {
 	slices.SortFunc(list, func(a, b Access) int { return strings.Compare(a.Path, b.Path) })
+}
+
+// SearchAccesses returns the position that a path has, or would have, in a sorted list.
+func SearchAccesses(list []Access, path string) (i int, found bool) {
+	return slices.BinarySearchFunc(list, path, func(a Access, path string) int { return strings.Compare(a.Path, path) })
 }
 
 // IsModule reports whether Python can import a file with this name.

@@ -15,8 +15,26 @@ type writer struct {
 	change Change
 	former bool
 	due    bool // the former writer has had to run again, and no record of it is held
+
+	altered bool // a writer has changed its bytes
+	updated bool // a writer has not written it from nothing
 }
 
+func newWriter(task int, a Access) writer {
+	return writer{task: int32(task), change: a.change(), altered: a.Use&Intact == 0, updated: !a.IsFromNothing()}
+}
+
+// isInputOf reports whether a shared file counts for a task that has read it: no task has changed its bytes, or it is a product of
+// others, such as an index.
+func (w writer) isInputOf(a Access) bool {
+	switch {
+	case a.Use&Opened == 0 || !a.Stamp.Kind.IsFile() || w.change != ChangedByMany:
+		return false
+	case a.IsWritten():
+		return !w.altered && a.Use&Intact != 0
+	}
+	return !w.updated || !w.altered && a.Stamp.Kind == File // the stamp of a larger file has its time
+}
 func (w *Writers) find(name string) writer { return w.paths[xxh3.HashString(name)] }
 
 func (w *Writers) set(name string, value writer) {
@@ -29,7 +47,7 @@ func (w *Writers) set(name string, value writer) {
 // Add adds the paths that a task has written, and the outputs that Sheaf has committed for it. trace may be nil.
 func (w *Writers) Add(task int, trace *Trace, committed []string) {
 	for _, name := range committed {
-		w.set(name, writer{task: int32(task), change: ChangedByOne})
+		w.set(name, writer{task: int32(task), change: ChangedByOne, altered: true})
 		for dir := path.Dir(name); dir != path.Dir(dir) && !w.Has(dir); dir = path.Dir(dir) {
 			w.set(dir, writer{})
 		}
@@ -41,7 +59,7 @@ func (w *Writers) Add(task int, trace *Trace, committed []string) {
 		if !a.IsWritten() {
 			continue
 		}
-		old, now := w.find(a.Path), writer{task: int32(task), change: a.change()}
+		old, now := w.find(a.Path), newWriter(task, a)
 		byOthers := old.change > ChangedByOne || old.change == ChangedByOne && old.task != now.task
 		switch {
 		case !byOthers:
@@ -52,6 +70,7 @@ func (w *Writers) Add(task int, trace *Trace, committed []string) {
 		default:
 			now.change = max(old.change, now.change, ChangedByMany)
 		}
+		now.altered, now.updated = now.altered || old.altered, now.updated || old.updated
 		w.set(a.Path, now)
 	}
 }
@@ -65,7 +84,7 @@ func (w *Writers) AddHeld(task int, trace *Trace, committed []string) {
 	}
 	for i := 0; trace != nil && i < len(trace.Accesses); i++ {
 		if a := trace.Accesses[i]; a.IsWritten() && !w.IsClaimed(a.Path) {
-			w.set(a.Path, writer{task: int32(task), change: a.change()})
+			w.set(a.Path, newWriter(task, a))
 		}
 	}
 }
@@ -79,9 +98,13 @@ func (w *Writers) AddFormer(name string, due bool) {
 }
 
 // MarkShared marks the files of a trace that are shared, so that they stay so without the other writers. It reports whether any is new.
-func (w *Writers) MarkShared(trace *Trace) (marked bool) {
+// wasAside says that the task was held or unlisted in the last run: an output that other tasks have removed since is still its own.
+func (w *Writers) MarkShared(trace *Trace, wasAside bool) (marked bool) {
 	for i, a := range trace.Accesses {
-		if a.change() == ChangedByOne && w.find(a.Path).change > ChangedByOne {
+		if a.change() != ChangedByOne {
+			continue
+		}
+		if all := w.find(a.Path).change; all == ChangedByMany || all == Transient && !wasAside {
 			trace.Accesses[i].Use, marked = a.Use|Shared, true
 		}
 	}

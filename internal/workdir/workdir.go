@@ -1,6 +1,8 @@
 // Package workdir has the names by which clients, drivers and `agent run` know the workspace of a task.
 package workdir
 
+import "strings"
+
 const (
 	// Reference is the run-time reference to the absolute path of the working directory. Only tasks with a workspace have it.
 	Reference = "execution.dir"
@@ -16,3 +18,14 @@ const (
 
 // OutName stands for -o in the working directory of a task on copies. The hidden directories in -o begin with the same name.
 const OutName = ReservedPrefix + "out"
+
+// These begin the names of the directories in which Sheaf keeps files that may be only copies.
+const (
+	ReplacedPrefix = ReservedPrefix + "replaced-" // files that it would have replaced or removed
+	KeptPrefix     = ReservedPrefix + "kept-"     // the {out} of unfinished tasks
+)
+
+// IsAside reports whether a name is that of such a directory.
+func IsAside(name string) bool {
+	return strings.HasPrefix(name, ReplacedPrefix) || strings.HasPrefix(name, KeptPrefix)
+}

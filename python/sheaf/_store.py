@@ -6,14 +6,12 @@ import os
 import sqlite3
 import sys
 import tempfile
-import time
 from collections.abc import Iterable
 
 from ._errors import SheafError
 from ._worker import RETURNED, Record
 
-# Like the state of `agent run`.
-_MAX_UNUSED_SECONDS = 30 * 24 * 3600
+_FORMAT = 0  # the user_version of a store
 LOCK_SECONDS = 60
 
 _TABLES = (
@@ -26,16 +24,12 @@ UNSET = b"none"  # the digest of what workers have used, if it has no value
 
 
 def directory() -> str:
-    """Returns the directory of all stores, without those that have expired."""
+    """Returns the directory of all stores. The binary removes each together with its journal."""
     state = os.path.join(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"), "sheaf-python")
     os.makedirs(state, 0o700, exist_ok=True)
     if sys.platform != "win32" and ((info := os.stat(state)).st_uid != os.getuid() or info.st_mode & 0o022):
         raise SheafError(f"cannot resume: others can write to {state}, and its results would be unpickled\nremove it")
     _require_locks(state)
-    for entry in os.scandir(state):
-        with contextlib.suppress(OSError):
-            if time.time() - entry.stat().st_mtime > _MAX_UNUSED_SECONDS:
-                os.remove(entry)
     return state
 
 
@@ -47,11 +41,14 @@ class Store:
 
     def __init__(self, path: str) -> None:
         self._db = db = sqlite3.connect(path, timeout=LOCK_SECONDS, check_same_thread=False)
+        if db.execute("PRAGMA user_version").fetchone()[0] > _FORMAT:
+            db.close()
+            raise SheafError(f"cannot resume: a newer release has written {path}\nuse that release, or remove the file to run all calls")
         with db:
             db.execute("PRAGMA synchronous = NORMAL")
             for table in _TABLES:
                 db.execute("CREATE TABLE IF NOT EXISTS " + table)
-        os.utime(path)
+        os.utime(path)  # 0.5.0 removes stores by their age
         # By the name of each call of an earlier run: its row, and the digest of its item.
         self.rows: dict[bytes, tuple[int, bytes]] = {name: (row, digest) for name, row, digest in db.execute(
             "SELECT name, rowid, digest FROM results")}

@@ -16,6 +16,8 @@ var ErrCorrupt = errors.New("corrupt")
 // directory is left unchanged.
 var ErrForeign = errors.New("not this server's data directory")
 
+var errNewer = fmt.Errorf("%w: %w", ErrForeign, level.ErrNewer)
+
 var errChecksum = errors.New("it does not match its checksum")
 
 // corruptionError returns an error with the corrupt part, its file and a remedy.
@@ -40,11 +42,11 @@ func agentDataDir(file string) string {
 // newerFormatError returns the error for a data directory whose log is at a level that this version does not support.
 func newerFormatError(dir string, format int) error {
 	return sheaf.Invalid.Errorf("data directory %s was written by a newer version: its format is %d, and this version reads up to %d",
-		dir, format, dirFormat(level.Newest)).WithCause(ErrForeign).WithField("data_dir").
+		dir, format, dirFormat(level.Newest)).WithCause(errNewer).WithField("data_dir").
 		WithHint("start the newer version; nothing in the directory was changed")
 }
 
-func foreignDirError(dir, reason string) error {
+func foreignDirError(dir, reason string) *sheaf.Error {
 	return sheaf.Invalid.Errorf("data directory %s cannot be used: %s", dir, reason).WithCause(ErrForeign).WithField("data_dir").
 		WithHint("use another data directory; nothing in this one was changed")
 }

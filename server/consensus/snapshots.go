@@ -171,7 +171,7 @@ func openHeader(path string) (meta *raft.SnapshotMeta, f *os.File, offset int64,
 	}
 	if magic := head[:len(snapshotMagic)]; string(magic) != snapshotMagic {
 		if bytes.HasPrefix(magic, []byte(snapshotMagicPrefix)) && magic[len(magic)-2] > '1' && magic[len(magic)-2] <= '9' {
-			return fail(foreignDirError(filepath.Dir(path), fmt.Sprintf("%s was written by a newer version", path)))
+			return fail(foreignDirError(filepath.Dir(path), fmt.Sprintf("%s was written by a newer version", path)).WithCause(errNewer))
 		}
 		return fail(corruptionError(path, "the snapshot's header", errChecksum))
 	}

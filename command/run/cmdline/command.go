@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -36,7 +37,7 @@ type Command struct {
 	outs     []outUse
 	columns  []part // of the job's rows
 	budget   items.Budget
-	makesOut bool // the script creates the directory {out} itself
+	madeOuts []modifier.Modifier // the endings with which the script creates the directory {out} itself
 	warnings []string
 	hint     string   // see FailureHint
 	unset    []string // see UnsetVariables
@@ -236,4 +237,11 @@ func (c *Command) uses(s source) bool { return slices.Concat(c.words(c.args)...)
 func (c *Command) UsesNumber() bool {
 	numberedOut := (c.list.Kind == items.Lines || c.list.Kind == items.Rows) && !c.several()
 	return c.uses(fromNumber) || numberedOut && c.UsesOut()
+}
+
+// IgnoresRowNumber reports whether the items are single rows or lines, and the command has their numbers neither in {#} nor in {out}.
+func (c *Command) IgnoresRowNumber() bool {
+	hasNumber := func(p part) bool { return p.source == fromNumber || p.source == fromOut && p.modifier != modifier.Dir }
+	isRows := (c.list.Kind == items.Lines || c.list.Kind == items.Rows) && !c.several()
+	return isRows && !slices.ContainsFunc(slices.Concat(c.words(c.args)...), hasNumber)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// mkdirOut matches a command that would fail if {out} existed.
-var mkdirOut = regexp.MustCompile(`\bmkdir\s+["']?\{out\}/?["']?([\s;&|)]|$)`)
+// mkdirOut matches a command that would fail if {out} existed, and captures its ending.
+var mkdirOut = regexp.MustCompile(`\bmkdir\s+["']?\{out(\.?)\}/?["']?([\s;&|)]|$)`)
 
 // outUse is a path that begins with {out}.
 type outUse struct {
@@ -92,7 +92,7 @@ func (c *Command) outDirs(out string) []string {
 	for _, use := range c.outs {
 		suffix := use.suffix.String()
 		isDir := strings.HasPrefix(suffix, "/") || (suffix == "" && c.list.Batched())
-		isMadeByTask := c.makesOut && use.modifier == modifier.None
+		isMadeByTask := slices.ContainsFunc(c.madeOuts, func(m modifier.Modifier) bool { return m.Apply(out) == use.modifier.Apply(out) })
 		if !isDir || isMadeByTask {
 			continue
 		}
@@ -157,7 +157,13 @@ func (c *Command) stagedOut(m modifier.Modifier) string {
 func (c *Command) checkOut() error {
 	l := c.list
 	c.usesOut = c.uses(fromOut)
-	c.makesOut = mkdirOut.MatchString(strings.Join(c.Typed(), " "))
+	for _, match := range mkdirOut.FindAllStringSubmatch(strings.Join(c.Typed(), " "), -1) {
+		ending := modifier.Modifier(match[1])
+		if !l.OutHasExtension() {
+			ending = modifier.None
+		}
+		c.madeOuts = append(c.madeOuts, ending)
+	}
 	switch {
 	case l.OutDir() != "" && slices.Contains(l.Columns, "out"):
 		return sheaf.Invalid.New(`a column named "out" cannot be combined with -o, which defines {out}`).WithHint("rename the column")

@@ -9,7 +9,6 @@ import (
 	"mvdan.cc/sh/v3/pattern"
 
 	"github.com/sheaf-run/agent/command/run/items"
-	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -134,7 +133,7 @@ func (c *Command) Functions() map[string]string {
 func (c *Command) StagedOutDirTemplates() []string {
 	dirs := []string{c.outDir}
 	for _, use := range c.outs {
-		if strings.HasPrefix(use.suffix.String(), "/") && (!c.makesOut || use.modifier != modifier.None) {
+		if strings.HasPrefix(use.suffix.String(), "/") && !slices.Contains(c.madeOuts, use.modifier) {
 			dirs = append(dirs, c.stagedOut(use.modifier))
 		}
 	}

@@ -29,11 +29,12 @@ type Collector struct {
 	status  *localrun.Writer
 
 	// After Ctrl-C, Finish may run while Follow is blocked on stdout. So mu is never held during a call that prints.
-	mu       sync.Mutex
-	finished bool
-	tally    *report.Tally
-	caveats  caveats
-	received int // partitions that have ended
+	mu          sync.Mutex
+	finished    bool
+	tally       *report.Tally
+	caveats     caveats
+	received    int  // partitions that have ended
+	anyUntraced bool // one of them has no complete trace
 }
 
 // New returns the collector of a run.
@@ -118,6 +119,7 @@ func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Write
 			state.Recorder.NoteTrace(trace) // before any file is moved
 		}
 	}
+	c.noteRemovals(e, trace)
 	continued := e.State == sheaf.PartitionSucceeded && c.in.Checkpoints.MayHaveContinued(e, s.AnyCheckpoint)
 	c.caveats.add(e, trace, continued, c.printer.HasBegunStdout(e.Partition))
 	if w.Pieces != nil {
@@ -140,6 +142,9 @@ func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Write
 
 	receipt, err := s.Files.Receive(e)
 	if err != nil {
+		if state.CanResume() {
+			state.Recorder.RecordFailure(w.Plan.Items(e.Partition), trace)
+		}
 		c.tally.AddUncommitted(e, err)
 		if _, isKept := errors.AsType[*returned.KeptError](err); isKept { // that concerns only this partition
 			return nil

@@ -26,6 +26,9 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.finished = true
+	if state.Trace != nil && !c.anyUntraced {
+		w.Request.Removals.Complete()
+	}
 	c.in.Out.WarnAboutResults(state.Progress)
 
 	tally := c.tally

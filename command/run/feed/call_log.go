@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxCopies bounds the programs that use one key at the same time.
@@ -55,6 +56,10 @@ func (c *CallLog) open(key string) (number int, err error) {
 			break
 		}
 	}
+	if err == nil {
+		c.state.Describe(c.ui, statedir.Description{Command: "(calls of a Python function)", IsLasting: true,
+			PythonStore: key + "." + strconv.Itoa(number)})
+	}
 	return number, err
 }
 
@@ -81,7 +86,7 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	command.Changed = splitNames(req.Changed[allCalls])
 	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command,
 		Accept: c.req.Resume.Accept, Rerun: c.req.Resume.Rerun, Warn: c.ui.WarnLines,
-		Notify: func(message string) { done.Note = output.Escape(message) }})
+		Notify: func(message string) { done.Note = strings.TrimPrefix(done.Note+"; "+output.Escape(message), "; ") }})
 	if err != nil {
 		return err
 	}
@@ -100,6 +105,9 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 		case progress.State(i) == uptodate.Done:
 		case (callState(state) == hasValidResult && !c.req.Resume.Rerun) || callState(state) == hasValidEdit:
 			recorder.Record(uptodate.Result{Units: []int32{int32(i)}, Edited: callState(state) == hasValidEdit})
+		case progress.State(i) == uptodate.Withheld: // a map cannot skip a call
+			return sheaf.Conflict.Errorf("cannot repeat the call on %q: the files that it has edited cannot be saved first", c.names[i]).
+				WithHint("to repeat it without a copy, touch them")
 		default:
 			done.Data[i] = 1
 		}

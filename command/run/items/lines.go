@@ -6,9 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -67,11 +70,21 @@ func (l *List) addLine(value string, line int) error {
 			WithHint("add -0 if NUL bytes end the items, as with find -print0")
 	case len(value) > sheaf.MaxRowKey:
 		return l.longLineError(line)
+	case isSetAside(value):
+		return nil
 	case len(l.values) == sheaf.MaxPartitions:
 		return tooManyError()
 	}
 	l.values = append(l.values, l.arena.join(value, ""))
 	return nil
+}
+
+// isSetAside reports whether a line is a path that Sheaf has set aside, as find prints it.
+func isSetAside(line string) bool {
+	if !strings.Contains(line, workdir.ReservedPrefix) {
+		return false
+	}
+	return slices.ContainsFunc(strings.Split(filepath.ToSlash(line), "/"), workdir.IsAside) && exists(line)
 }
 
 // trimCarriageReturns drops what precedes the newline in the line ends of Windows, unless it is part of a file's name.

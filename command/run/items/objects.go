@@ -1,6 +1,7 @@
 package items
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
@@ -180,4 +182,35 @@ func (l *List) ObjectsInOut() iter.Seq[string] {
 		return maps.Keys(map[string]int(nil))
 	}
 	return maps.Keys(l.inOut)
+}
+
+// NewGoneCheck returns a function that returns an error unless the service confirms that the object of an item does not exist. It may be
+// called concurrently. After the service has failed once, it sends no further request.
+func NewGoneCheck(ctx context.Context) func(url string) error {
+	var mu sync.Mutex
+	var failure error
+	buckets := map[string]source.Source{}
+	open := func(bucket string) (source.Source, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if buckets[bucket] == nil && failure == nil {
+			buckets[bucket], failure = s3.Opener([]s3.Bucket{s3.UserBuckets()})(s3.Location{Bucket: bucket}.String())
+		}
+		return buckets[bucket], failure
+	}
+	return func(url string) error {
+		bucket, key, _ := strings.Cut(strings.TrimPrefix(url, s3.Scheme), "/")
+		src, err := open(bucket)
+		if err != nil {
+			return err
+		}
+		exists, err := s3.Exists(ctx, src, key)
+		if exists {
+			return sheaf.Conflict.Errorf("%q still exists", url).WithHint("if it is no item any more, remove its outputs yourself")
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		failure = cmp.Or(failure, err)
+		return err
+	}
 }

@@ -63,6 +63,20 @@ func (l *List) readArgs(ctx context.Context) error {
 	return l.inspectFiles(ctx, out)
 }
 
+// Expand returns the files that some paths and globs name, as far as they are valid. outDir is -o, or "".
+func Expand(ctx context.Context, args []string, outDir string) []string {
+	l := &List{options: Options{OutDir: outDir}}
+	out, _ := l.resolveOutDir() // then nothing is below it
+	for _, arg := range args {
+		if exists(arg) {
+			l.values = append(l.values, arg)
+		} else if isGlob(arg) {
+			_ = l.expand(ctx, arg, out) // the run reports that
+		}
+	}
+	return l.values
+}
+
 // mayRepeatPaths reports whether the arguments can match a path twice. A single glob does so only through braces or a second **.
 func mayRepeatPaths(args []string) bool {
 	return len(args) > 1 || strings.Contains(args[0], "{") || strings.Count(args[0], "**") > 1

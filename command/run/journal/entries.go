@@ -14,6 +14,8 @@ type Header struct {
 	PieceBytes int64    // see uptodate.Plan
 	Since      int64    // the start of the last run that started over
 	Traced     bool     // the last run had its tasks traced
+	// KnowsOriginals says that successes have OnlyCopies, and members Pinned. A run of 0.5.0 or before drops all three.
+	KnowsOriginals bool
 }
 
 // Period is a time span in nanoseconds since 1970.
@@ -48,6 +50,10 @@ type Success struct {
 	Accepted int64
 	// FormerParts is the set of the command's parts that have changed since a held success, by their keys and former content, or 0.
 	FormerParts deps.SetID
+	// OnlyCopies says that its outputs may be the only copies of originals that the task has consumed.
+	OnlyCopies bool
+	// Digests has a hash of the content that the task gave each output, or 0 for one that was not read. It may be empty.
+	Digests []uint64
 }
 
 // StoredSet is a set that traces refer to.
@@ -68,6 +74,7 @@ type Member struct {
 	Repeat   int64  // how many earlier items of the list have the same name
 	Modified bool   // the task changed or deleted it
 	Emptied  bool   // it is a file that the task has written and left empty
+	Pinned   bool   // its trace shows that the task has changed its originals, and has no source left
 	Modes    uint64 // see stamp.Set
 	Stamp    stamp.Stamp
 	Named    []NamedFile // those of Plan.Named that exist

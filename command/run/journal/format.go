@@ -10,9 +10,12 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"strconv"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/level"
 )
 
 // A journal is magic and a sequence of entries. An entry is its length, a checksum of the length, a checksum of the rest, its
@@ -182,7 +185,7 @@ func (h *Header) fields(c *codec) {
 	if c.atEnd() {
 		return
 	}
-	c.bool(&h.Traced)
+	c.bools(&h.Traced, &h.KnowsOriginals)
 	for i := range h.Runs {
 		c.bool(&h.Runs[i].OnCopies)
 	}
@@ -203,7 +206,7 @@ func (f *Part) fields(c *codec) {
 func (s *Success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due)
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due, &s.OnlyCopies)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -212,7 +215,7 @@ func (s *Success) fields(c *codec) {
 	list(c, &s.Members, func(m *Member) {
 		c.string(&m.Name)
 		c.int(&m.Repeat)
-		c.bools(&m.Modified, &m.Emptied)
+		c.bools(&m.Modified, &m.Emptied, &m.Pinned)
 		c.hash(&m.Modes)
 		c.stamp(&m.Stamp)
 		list(c, &m.Named, func(f *NamedFile) {
@@ -232,6 +235,9 @@ func (s *Success) fields(c *codec) {
 	}
 	if s.Held {
 		c.hash((*uint64)(&s.FormerParts))
+	}
+	if !c.atEnd() {
+		list(c, &s.Digests, c.hash)
 	}
 }
 
@@ -258,6 +264,9 @@ func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, 
 	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, size), bufferBytes)
 	body := make([]byte, len(magic))
 	if _, err := io.ReadFull(r, body); err != nil || string(body) != magic && string(body) != earlierMagic {
+		if isNewer(string(body)) {
+			return 0, level.ErrNewer
+		}
 		return 0, errCorrupt
 	}
 	var frame [frameBytes]byte
@@ -283,6 +292,15 @@ func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, 
 		visit(e)
 	}
 	return valid, nil
+}
+
+// isNewer reports whether the first bytes of a journal have a higher number than magic.
+func isNewer(head string) bool {
+	number := func(s string) int {
+		n, _ := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(s, "sheaf journal "), "\n")) // otherwise 0
+		return n
+	}
+	return number(head) > number(magic)
 }
 
 // decodeEntry returns nil if the bytes are invalid.

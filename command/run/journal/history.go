@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -95,6 +96,29 @@ func (h *History) countSuccess(s *Success) {
 	case len(h.Runs) > 0 && s.Run == h.LastRun().Start:
 		h.Unwatched = true
 	}
+}
+
+// AnySuccess reports whether f is true for a success of the journal in a directory. It reads little beyond the first such one.
+func AnySuccess(dir string, f func(*Success) bool) (found bool, err error) {
+	file, err := os.Open(filepath.Join(dir, FileName))
+	if err != nil {
+		return false, err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return false, err
+	}
+	_, err = readEntries(file, info.Size(), func(e Entry) {
+		if s, ok := e.(*Success); ok && !found && f(s) {
+			found = true
+			_ = file.Close() // that ends the reading
+		}
+	})
+	if found || errors.Is(err, errCorrupt) {
+		return found, nil
+	}
+	return false, err
 }
 
 // Exists reports whether there is a journal.

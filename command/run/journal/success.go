@@ -36,15 +36,30 @@ func (s *Success) AnyMember(f func(*Member) bool) bool {
 
 // ModifiedItems reports whether a task has changed or deleted an item.
 func (s *Success) ModifiedItems() bool {
-	return s.AnyMember(func(m *Member) bool { return m.Modified })
+	return s.AnyMember(func(m *Member) bool { return m.Modified || m.Pinned })
 }
 
 // ConsumedItems reports whether a task has moved, deleted or emptied an item. What it has made from that may be the only copy.
 func (s *Success) ConsumedItems() bool { return s.AnyMember((*Member).IsConsumed) }
 
-// EditedInPlace reports whether a task's only result is its changed item. In a directory, tasks more likely add their outputs.
-func (s *Success) EditedInPlace() bool {
-	return len(s.Outputs) == 0 && s.AnyMember(func(m *Member) bool { return m.IsEdited() && !runpath.IsDir(m.Name) })
+// HasOnlyCopies reports whether the outputs of a task may be all that is left of its items, or of other originals.
+func (s *Success) HasOnlyCopies() bool { return s.OnlyCopies || s.ConsumedItems() }
+
+// Pins reports whether a member runs again only if it changes, because its task would work on what it has left. That is so if its trace
+// shows it, or if the task's only result is a changed file. In a directory, tasks more likely add their outputs.
+func (s *Success) Pins(m *Member) bool {
+	return m.Pinned || len(s.Outputs) == 0 && m.IsEdited() && !runpath.IsDir(m.Name)
+}
+
+// IsPinned reports whether a task pins any of its members.
+func (s *Success) IsPinned() bool { return s.AnyMember(s.Pins) }
+
+// Digest returns the digest of the output with an index, or 0.
+func (s *Success) Digest(i int) uint64 {
+	if len(s.Digests) != len(s.Outputs) {
+		return 0
+	}
+	return s.Digests[i]
 }
 
 // IsDeleted reports whether the task has moved or deleted its item.

@@ -37,7 +37,8 @@ func Adopt(ctx context.Context, env target.Env, req *request.Request, earlier *r
 	if tracker == nil || tracker.record.InPlace == nil {
 		return nil
 	}
-	a := adoption{ui: env.UI, conn: env.Conn, journal: earlier.Journal, outDir: req.Output.Dir, orphan: *tracker.record.InPlace}
+	a := adoption{ui: env.UI, conn: env.Conn, journal: earlier.Journal, outDir: req.Output.Dir, orphan: *tracker.record.InPlace,
+		guard: earlier.Guard}
 	switch {
 	case a.orphan.Run == "":
 		earlier.Journal.WarnLateChanges(lingerTime)
@@ -62,6 +63,7 @@ type adoption struct {
 	journal *uptodate.Earlier
 	outDir  string
 	orphan  inPlaceRun
+	guard   outdir.Guard
 }
 
 func (a *adoption) run(ctx context.Context) error {
@@ -126,7 +128,8 @@ func (a *adoption) collect(ctx context.Context, client *api.Client, end time.Tim
 			return fmt.Errorf("open its outputs: %w", err)
 		}
 		defer out.Release()
-		out.KeepReplaced = o.KeepReplaced
+		out.KeepReplaced, out.Guard = o.KeepReplaced, a.guard
+		out.Guard.IsEdited = earlier.IsEditedOutput
 		earlier.Visit(out.Protect, func(name string) { out.Reserve(name, outdir.Earlier) })
 	}
 	c := collector{run: o.Run, client: client, earlier: earlier}
@@ -135,6 +138,7 @@ func (a *adoption) collect(ctx context.Context, client *api.Client, end time.Tim
 	}
 	err = c.recordAll(ctx)
 	place.NoteRestored(a.ui, out.Restored())
+	a.ui.Warn(out.ReportEdited()...)
 	return err
 }
 
@@ -174,6 +178,9 @@ func (c collector) record(ctx context.Context, e api.Ended) error {
 	task, missing := c.earlier.Unrecorded(e.Partition)
 	if !missing || e.State != sheaf.PartitionSucceeded {
 		return nil
+	}
+	if c.out != nil {
+		c.out.NoteTrace(e.Partition, outdir.Consumption{Originals: c.earlier.Consumed(trace)})
 	}
 	result := resume.NewResult(e, task.Units, trace, resume.WholeStdout(ctx, e, c.openLog))
 	return c.earlier.Record(result, func() ([]string, error) { return c.commitOutputs(e, task.Out) })

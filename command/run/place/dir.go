@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
@@ -94,7 +95,8 @@ func CloseDir(ui *output.UI, w *workload.Work, dir *outdir.Dir) {
 		return
 	}
 	if w.Command.UsesOut() {
-		warnReplaced(ui, w.Request.Output.Dir)
+		ui.Warn(dir.ReportEdited()...)
+		ui.Warn(aside.Reminders(w.Request.Output.Dir)...)
 	}
 	switch err := dir.Close(); {
 	case w.Request.Remote.SharedFS && errors.Is(err, fs.ErrPermission):

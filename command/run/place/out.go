@@ -3,7 +3,6 @@ package place
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"os"
 	"path"
 	"path/filepath"
@@ -51,23 +50,10 @@ func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir, bucket *outbucket.
 	if w.List.Kind == items.Objects { // tasks have only copies of them
 		partitions = 0
 	}
-	if err := dir.RecordItems(partitions, o.values); err != nil { // a task may move its item to {out}
+	if err := dir.RecordItems(partitions, newItemFiles(ui, w).find); err != nil { // a task may move its item to {out}
 		return nil, fmt.Errorf("write to -o %q: %w", w.Request.Output.Dir, err)
 	}
 	return o, nil
-}
-
-// values returns the values of all members of a partition.
-func (o *Out) values(partition int) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for member := range o.work.Plan.Members(partition) {
-			for _, value := range o.work.List.Values(member) {
-				if !yield(value) {
-					return
-				}
-			}
-		}
-	}
 }
 
 // Staging returns the directory of a partition's {out}, as its command gets it.

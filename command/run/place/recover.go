@@ -3,6 +3,7 @@ package place
 import (
 	"strings"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
@@ -47,8 +48,10 @@ func WarnKept(ui *output.UI, req *request.Request) {
 		warnUnsent(ui, req)
 	}
 	for _, kept := range outdir.Kept(dir) {
-		ui.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %q\n"+
-			"it may have the only copy: take what you need, and remove the directory", kept)
+		if label, hasFiles := aside.Describe(kept); hasFiles {
+			ui.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %s\n"+
+				"it may have the only copy: take what you need, and remove the directory", label)
+		}
 	}
 	for _, kept := range outdir.KeptAbove(dir) {
 		ui.Warnf("files that tasks wrote outside {out} could not be put in place, so they are kept in %q, such as %q\n"+

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
 )
 
@@ -33,14 +32,6 @@ func testsOutFirst(command string) bool {
 func protectsTargets(words []string) bool {
 	command := strings.Join(words, " ")
 	return noClobber.MatchString(command) || testsOutFirst(command)
-}
-
-// warnReplaced reports the files that any run has moved aside for such a command.
-func warnReplaced(ui *output.UI, outDir string) {
-	for _, dir := range outdir.Replaced(outDir) {
-		ui.Warnf("outputs have replaced other files of the same name, which are kept in %q\n"+
-			"they may be the only copies: move them to where you want them", dir)
-	}
 }
 
 // WarnAppended warns about files that >> {out} seems to extend, but replaces.

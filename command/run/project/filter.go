@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // Filter applies the rules of a project to single paths, for callers that choose files themselves. Paths are slash-separated and relative
@@ -36,10 +38,7 @@ func (f *Filter) IsSecret(p string) bool {
 	return err == nil && (isSecret(name, info) || isSecret(target, info))
 }
 
-// environmentMarkers are the entries that make a directory a virtualenv or a conda environment.
-var environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
-
 // IsEnvironment reports whether a directory is a virtualenv or a conda environment.
 func IsEnvironment(dir string) bool {
-	return slices.ContainsFunc(environmentMarkers, func(marker string) bool { return hasMarker(dir, marker) })
+	return slices.ContainsFunc(deps.EnvironmentMarkers, func(marker string) bool { return hasMarker(dir, marker) })
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -99,7 +100,7 @@ func (w *walker) searchIgnored() {
 		budget -= len(list)
 		for _, e := range list {
 			p := path.Join(dir, e.Name())
-			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) {
+			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsAside(e.Name()) {
 				continue
 			}
 			if info, err := e.Info(); err == nil {

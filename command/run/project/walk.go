@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -109,7 +110,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 
 func (w *walker) addChild(p string, e fs.DirEntry) error {
 	known, isKnown := w.tree.entries[p]
-	if strings.HasPrefix(e.Name(), move.TempPrefix) {
+	if strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsAside(e.Name()) {
 		return nil
 	}
 	isItem := isKnown && known.Layer == Own

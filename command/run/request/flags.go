@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 )
 
@@ -42,6 +43,7 @@ func Bind(flags *pflag.FlagSet) *Flags {
 // Parse checks the parsed flags of c and its arguments. targetFlags are the flags of all targets, which a jobspec allows too.
 func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits, targetFlags []string) (*Request, error) {
 	r := f.values.WithTarget(on)
+	r.Removals = removals.Take()
 	dash := c.ArgsLenAtDash()
 	if dash < 0 && len(args) == 1 && isJobspec(args[0]) {
 		r.Jobspec.File = args[0]

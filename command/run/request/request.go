@@ -1,6 +1,8 @@
 // Package request turns the flags and arguments of `agent run` into a checked [Request].
 package request
 
+import "github.com/sheaf-run/agent/command/removals"
+
 // Request is a checked invocation of `agent run`. No step changes it.
 type Request struct {
 	Args    []string // the items before "--"
@@ -22,6 +24,8 @@ type Request struct {
 	Background bool // the command continues in a session of its own
 
 	On Traits
+	// Removals is nil unless the command runs on the host of -via.
+	Removals *removals.Log
 }
 
 // Traits are what the steps of a run know about its target.

@@ -13,9 +13,13 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/onlycopy"
 	"github.com/sheaf-run/agent/command/run/place/outbucket"
+	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
@@ -26,14 +30,25 @@ type Earlier struct {
 	// Dir and Journal are nil if the run cannot be resumed.
 	Dir     *statedir.Dir
 	Journal *uptodate.Earlier
-
+	// Guard protects the files in -o, also in a run that cannot be resumed. It lacks IsEdited.
+	Guard    outdir.Guard
 	ui       *output.UI
 	req      *request.Request
 	recorder *uptodate.Recorder // for Close, once Plan has started it
 }
 
 // None stands for the earlier runs of a command that cannot be resumed.
-func None(ui *output.UI, req *request.Request) *Earlier { return &Earlier{ui: ui, req: req} }
+func None(ui *output.UI, req *request.Request) *Earlier {
+	e := &Earlier{ui: ui, req: req}
+	e.Guard.Removals = req.Removals
+	switch out := req.Output; {
+	case out.Bucket != nil:
+		e.Guard.OnlyCopies = onlycopy.Open(out.Bucket.URL(""), ui.WarnLines)
+	case out.Dir != "":
+		e.Guard.OnlyCopies = onlycopy.Open(runpath.New(nil, "", "/").Absolute(out.Dir), ui.WarnLines)
+	}
+	return e
+}
 
 // Open locks the state of a command and reads its journal. A run of everything continues without one if it has to. bucket is
 // nil unless -o is one.
@@ -53,6 +68,8 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket
 		return e, nil
 	}
 	e.Dir = dir
+	dir.Describe(ui, statedir.Description{Command: cmdline.Retype(slices.Concat(globs(req), []string{"--"}, req.Command)),
+		Out: req.Output.Name(), IsLasting: req.Resume.SkipsItems() && !req.Output.DryRun})
 	opts := uptodate.Options{
 		Mode:    req.Resume.Mode,
 		Command: describeCommand(req, env),
@@ -65,6 +82,10 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket
 		Notify:  func(message string) { ui.Notef("%s", output.Escape(message)) },
 		Warn:    ui.WarnLines,
 		Order:   func(paths []string) func(a, b string) int { return items.ShellOrder(context.Background(), paths) },
+
+		OnlyCopies: e.Guard.OnlyCopies,
+		Removals:   req.Removals,
+		OnCopied:   ui.Counter("copied %s edited files aside"),
 	}
 	if bucket != nil {
 		opts.Bucket = bucket

@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -17,7 +18,10 @@ import (
 )
 
 // Plan divides the items that have to run among partitions. It reserves the outputs of finished items in out, which may be nil.
-func (e *Earlier) Plan(w *workload.Work, out *outdir.Dir) (s State, err error) {
+func (e *Earlier) Plan(ctx context.Context, w *workload.Work, out *outdir.Dir) (s State, err error) {
+	if out != nil {
+		out.Guard = e.Guard
+	}
 	if e.req.Remote.Detach { // nobody would record its results
 		e.Close()
 	}
@@ -28,7 +32,7 @@ func (e *Earlier) Plan(w *workload.Work, out *outdir.Dir) (s State, err error) {
 			return s, rejectStaged(e.req.Args)
 		}
 	} else {
-		if s, err = e.start(w, traced, out); err != nil {
+		if s, err = e.start(ctx, w, traced, out); err != nil {
 			return s, err
 		}
 		s.Plan = planPending(w, s.Progress)
@@ -76,7 +80,7 @@ func NewTraceRequest(req *request.Request, progress *uptodate.Progress) *deps.Re
 }
 
 // start compares the items with the journal, if there is one.
-func (e *Earlier) start(w *workload.Work, traced bool, out *outdir.Dir) (State, error) {
+func (e *Earlier) start(ctx context.Context, w *workload.Work, traced bool, out *outdir.Dir) (State, error) {
 	if e.Journal == nil {
 		return State{}, nil
 	}
@@ -85,7 +89,7 @@ func (e *Earlier) start(w *workload.Work, traced bool, out *outdir.Dir) (State, 
 		w.Command.NumberBatches()
 		plan = describeList(w, readsIndex)
 	}
-	plan.Traced = traced
+	plan.Traced, plan.CheckGone = traced, items.NewGoneCheck(ctx)
 	plan.KeepOutput = func(name string) {
 		if out != nil {
 			out.Reserve(name, outdir.Earlier)
@@ -100,6 +104,9 @@ func (e *Earlier) start(w *workload.Work, traced bool, out *outdir.Dir) (State, 
 		return State{}, nil
 	}
 	e.recorder = recorder
+	if out != nil {
+		out.Guard.IsEdited = recorder.IsEditedOutput
+	}
 	s := State{Dir: e.Dir, Progress: progress, Recorder: recorder}
 	s.noteChangedVariables(e.ui, e.req)
 	return s, nil
@@ -153,6 +160,7 @@ func describeList(w *workload.Work, readsIndex bool) uptodate.Plan {
 	case items.Rows, items.Sweep:
 		p.Columns = l.Columns
 	}
+	p.IgnoresKey = !readsIndex && w.Command.IgnoresRowNumber()
 	if p.Units > 0 {
 		_, p.Items = l.Members(p.Units - 1)
 	}

@@ -43,6 +43,7 @@ type File struct {
 	modified int64
 	Inode    uint64
 	Changed  int64
+	Digest   uint64 // of its content, if Read has read it
 }
 
 // Versioned returns the set of something that is no file, and has a hash of its version. 0 means that it does not exist.
@@ -83,7 +84,7 @@ func StatExcept(paths []string, trees bool, skip func(path string) bool) Set {
 func (s *Set) add(path string, info fs.FileInfo) {
 	number, changed := deps.InodeState(info)
 	inode := deps.Mix(number, uint64(changed))
-	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed}), max(s.Changed, changed)
+	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed, 0}), max(s.Changed, changed)
 	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
 }
@@ -106,9 +107,10 @@ func (s *Set) AddFile(path, target string, info fs.FileInfo) {
 
 // Read returns the complete stamp of items or outputs. It reads large files only with whole, and none that are provably as in known.
 func (s *Set) Read(known Stamp, whole bool) Stamp {
-	return s.read(known, func(f File) (uint64, error) {
+	return s.read(known, func(f *File) (_ uint64, err error) {
 		if whole || f.size <= maxHashedBytes {
-			return deps.HashFile(f.Path, f.size)
+			f.Digest, err = deps.HashFile(f.Path, f.size)
+			return f.Digest, err
 		}
 		return f.Inode, nil
 	})
@@ -117,7 +119,7 @@ func (s *Set) Read(known Stamp, whole bool) Stamp {
 // ReadInput is Read for what the whole command names, by the rules for the inputs of a trace. Files that are only in a directory that it
 // names count as probed.
 func (s *Set) ReadInput(known Stamp, probed bool) Stamp {
-	return s.read(known, func(f File) (uint64, error) {
+	return s.read(known, func(f *File) (uint64, error) {
 		visible := deps.Mix(uint64(f.size), uint64(f.modified))
 		switch {
 		case probed && f.size > deps.MaxProbedBytes:
@@ -130,14 +132,14 @@ func (s *Set) ReadInput(known Stamp, probed bool) Stamp {
 	})
 }
 
-func (s *Set) read(known Stamp, hash func(File) (uint64, error)) Stamp {
+func (s *Set) read(known Stamp, hash func(*File) (uint64, error)) Stamp {
 	result := s.Stamp
 	if result.Inode != 0 && result.Inode == known.Inode && result.Visible == known.Visible {
 		return known
 	}
 	result.Content = s.names
-	for _, f := range s.Files {
-		sum, err := hash(f)
+	for i, f := range s.Files {
+		sum, err := hash(&s.Files[i])
 		if err != nil {
 			sum = f.Inode
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // StatTarget is like os.Stat. If the last element of the path is a link, it also returns the path without links.
@@ -72,12 +73,14 @@ func (s *Set) addTree(root string) {
 // cacheDirs are written by programs that only read the files beside them. Another name here would change the stamps of finished items.
 var cacheDirs = []string{"__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache"}
 
+func isSkippedDir(name string) bool { return slices.Contains(cacheDirs, name) || workdir.IsAside(name) }
+
 // addSubdir adds the name of a directory, which may be empty, or returns fs.SkipDir for a cache.
 func (s *Set) addSubdir(path string, isRoot bool) error {
 	if isRoot {
 		return nil
 	}
-	if slices.Contains(cacheDirs, filepath.Base(path)) {
+	if isSkippedDir(filepath.Base(path)) {
 		return fs.SkipDir
 	}
 	s.addName(path)
@@ -136,7 +139,7 @@ func (w *linkWalk) follow(link string, from []string) {
 		}
 		switch {
 		case err != nil: // tasks cannot read it either
-		case e.IsDir() && slices.Contains(cacheDirs, e.Name()):
+		case e.IsDir() && isSkippedDir(e.Name()):
 			return fs.SkipDir
 		case e.Type() == fs.ModeSymlink && runpath.IsDir(name):
 			w.follow(name, from)

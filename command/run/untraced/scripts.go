@@ -10,10 +10,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
 )
-
-// environmentMarkers are in the directories of virtualenvs and conda environments.
-var environmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
 
 // Change is the latest change of some files below the working directory.
 type Change struct {
@@ -72,7 +70,7 @@ func WalkProject(p *runpath.Paths, others []string) iter.Seq2[string, fs.FileInf
 	return func(yield func(string, fs.FileInfo) bool) {
 		for dirs := append([]string{"."}, others...); len(dirs) > 0; dirs = dirs[1:] {
 			entries, _ := os.ReadDir(dirs[0]) // tasks cannot read it either
-			isMarker := func(e fs.DirEntry) bool { return slices.Contains(environmentMarkers, e.Name()) }
+			isMarker := func(e fs.DirEntry) bool { return slices.Contains(deps.EnvironmentMarkers, e.Name()) }
 			if dirs[0] != "." && slices.ContainsFunc(entries, isMarker) {
 				continue
 			}

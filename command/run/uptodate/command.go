@@ -65,9 +65,6 @@ type commandState struct {
 // compareCommand stamps the parts of the command, and compares them with those of the earlier run.
 func compareCommand(r *run, e *Earlier) *commandState {
 	c := &commandState{run: r, earlier: e, change: commandChange{all: r.opts.Command.Outdated}}
-	if r.opts.Rerun {
-		c.change.all = "-rerun is set"
-	}
 	for _, path := range r.opts.Command.Changed {
 		if !r.paths.IsIgnored(path) {
 			c.change.add(path, journal.RoleListed, "%q changed", r.paths.Clean(path))

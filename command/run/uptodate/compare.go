@@ -16,8 +16,7 @@ import (
 // comparer compares the successes of earlier runs with the present files. Its methods return why one no longer counts, or "". Those
 // named revalidate also update the stamps of a success that still counts, for the new journal.
 //
-// A task that has edited its item in place (member.Modified) does not run again for a change to anything but that item's content, because
-// it would apply its edit twice.
+// A task that is pinned does not run again for a change to anything but its item, because it would work on what it has left.
 type comparer struct {
 	run      *run
 	earlier  *Earlier
@@ -56,6 +55,8 @@ func (c *comparer) compareParts(s *journal.Success) (reason string) {
 func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason string) {
 	h := &c.earlier.history
 	switch reason := c.compareParts(s); {
+	case c.run.opts.Rerun:
+		return "-rerun is set"
 	case c.run.opts.Accept:
 		return ""
 	case reason != "":
@@ -119,13 +120,14 @@ func (c *comparer) revalidateMember(s *journal.Success, t *deps.Trace, m *journa
 	now, changed := m.Stamp, true
 	if files.Stamp.Visible == m.Stamp.Visible {
 		now = files.Read(m.Stamp, m.Modified)
-		changed = now.Content != m.Stamp.Content
+		isPinnedRow := m.Pinned && !m.Modified // its large files count by their inodes, which chmod changes
+		changed = now.Content != m.Stamp.Content && !isPinnedRow
 	}
-	if changed || (m.OtherModes && !m.Modified) {
+	if changed || (m.OtherModes && !m.Modified && !m.Pinned) {
 		return fmt.Sprintf("%q changed", plan.label(m.Name))
 	}
 	m.Stamp = now
-	if m.IsConsumed() || !s.NeedsFallback(t) {
+	if m.IsConsumed() || m.Pinned || !s.NeedsFallback(t) {
 		return ""
 	}
 	return cmp.Or(c.compareReported(t, item), c.fallback.RevalidateNamed(s, m, plan.namedGlobs(item)), c.fallback.CompareProducts(m))

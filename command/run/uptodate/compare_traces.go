@@ -80,11 +80,12 @@ func (c *comparer) describeTask(number int, s *journal.Success) deps.Task {
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return isEditedRow }}
 	}
 	task := deps.Task{
-		Number:  number,
-		Held:    s.Held,
-		Pinned:  s.ConsumedItems() || s.EditedInPlace(),
-		Repeats: func() bool { return c.wouldRepeat(s) },
-		Trace:   s.DecodeTrace(),
+		Number:   number,
+		Held:     s.Held,
+		Pinned:   s.ConsumedItems() || s.IsPinned(),
+		Returned: s.Unlisted,
+		Repeats:  func() bool { return c.wouldRepeat(s) },
+		Trace:    s.DecodeTrace(),
 	}
 	if task.Trace != nil && len(task.Trace.Listings) > 0 {
 		for _, m := range s.Members {
@@ -100,9 +101,8 @@ func (c *comparer) wouldRepeat(s *journal.Success) bool {
 	switch {
 	case s.ConsumedItems(), c.run.opts.Mode == OnlyFailed:
 		return false
-	case c.compareCommand(s, t) != "" && !s.EditedInPlace():
-		return true
-	case c.revalidateOutputs(s) != "":
+	case s.IsPinned():
+	case c.compareCommand(s, t) != "", c.revalidateOutputs(s) != "":
 		return true
 	}
 	return s.AnyMember(func(m *journal.Member) bool {

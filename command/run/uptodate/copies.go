@@ -5,7 +5,6 @@ import (
 	"os"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -55,8 +54,11 @@ func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
 	}
 	isOutput := a.IsWritten() && a.Stamp.Kind != deps.Absent // deletions do not come back either
 	onNode := a.Stamp
-	if a.Use &^= deps.Truncated; !isOutput { // each task has truncated its own copy
-		a.Use, a.Before = a.Use&deps.Opened, deps.Stamp{}
+	if a.Use&deps.Truncated != 0 { // each task has truncated its own copy, which then replaces the user's file
+		a.Use = a.Use&^deps.Truncated | deps.Replaced
+	}
+	if !isOutput {
+		a.Use, a.Before = a.Use&(deps.Opened|deps.InEnvironment), deps.Stamp{}
 	}
 	if path.IsAbs(a.Path) && !isOutput {
 		onNode = deps.Stamp{} // that the node has a file says nothing about this machine
@@ -110,13 +112,16 @@ func (c *copies) submittedNames(dir string, seen []deps.Access) []deps.Access {
 	if path.IsAbs(dir) {
 		seen = nil
 	}
-	names := slices.Clone(seen)
+	var names []deps.Access
+	for _, a := range seen {
+		names = append(names, deps.Access{Path: a.Path}) // a link may have arrived as a copy
+	}
 	for _, a := range (deps.Disk{}).Listing(dir) {
-		name := a.Path
-		_, found := slices.BinarySearchFunc(seen, name, func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })
-		entry := path.Join(dir, name)
-		if !found && (runpath.IsDir(entry) || !c.changedSinceStart(entry)) {
-			names = append(names, deps.Access{Path: name})
+		entry := path.Join(dir, a.Path)
+		if i, found := deps.SearchAccesses(seen, a.Path); found {
+			names[i] = a
+		} else if runpath.IsDir(entry) || !c.changedSinceStart(entry) {
+			names = append(names, a)
 		}
 	}
 	deps.SortAccesses(names)

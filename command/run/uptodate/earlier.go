@@ -13,10 +13,14 @@ import (
 	"iter"
 	"path/filepath"
 
+	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/onlycopy"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/untraced"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,6 +46,11 @@ type Options struct {
 	// same items, with the same directory of outputs. It may be nil.
 	Prune   bool
 	Related iter.Seq[string]
+	// OnlyCopies has the marks of the outputs, and Removals gets those that are pruned. Both may be nil.
+	OnlyCopies *onlycopy.Marks
+	Removals   *removals.Log
+	// OnCopied gets the number of edited files that have been copied aside so far. It may be nil.
+	OnCopied func(count int)
 	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
@@ -86,6 +95,8 @@ func Open(dir string, opts Options) (*Earlier, error) {
 	path := filepath.Join(dir, journal.FileName)
 	switch err := e.history.Load(dir); {
 	case err == nil, errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, level.ErrNewer):
+		return nil, statedir.NewerError(dir)
 	case e.history.Exists():
 		opts.Warn(fmt.Sprintf("discarded the end of %s, which is corrupt; the items in that part count as unfinished", path))
 	default:

@@ -16,6 +16,8 @@ type outputSet struct {
 	foreign  map[string]string  // by the name of an output: the item that it belongs to, which this run leaves out
 	replaced examples           // those outputs that this run has written
 	unlisted []*journal.Success // the void successes of items that the list lacks; only for DryRun, which writes no journal
+	// hasRepeats says that other void successes have outputs; likewise.
+	hasRepeats bool
 }
 
 func (o *outputSet) add(names ...string) {
@@ -89,7 +91,7 @@ func (o *outputSet) hasMovedUp(s *journal.Success, name string) bool {
 
 // isStillNeeded reports whether an output of a void success stays without a warning.
 func (o *outputSet) isStillNeeded(s *journal.Success, name string) bool {
-	return o.hasMovedUp(s, name) || o.run.isIgnoredOutput(name) || o.run.out.isItem(name)
+	return o.hasMovedUp(s, name) || o.run.isIgnoredOutput(name) || o.run.out.isItem(name) || o.run.opts.OnlyCopies.Has(name)
 }
 
 // handleLeftovers implements [Recorder.HandleLeftovers].
@@ -111,11 +113,11 @@ func (o *outputSet) handleLeftovers() {
 		}
 	})
 
-	out, pruner := o.run.out, &pruner{run: o.run}
+	out, pruner := o.run.out, newPruner(o.run)
 	var leftovers, ofFailed examples
 	hasFailed := func(m *journal.Member) bool { return failed[xxh3.HashString(m.Name)] > 0 }
 	o.visitLeftovers(&h, func(s *journal.Success, i int) bool { // first, because several successes may have versions of one output
-		return !s.AnyMember(hasFailed) && !o.isStillNeeded(s, s.Outputs[i]) && pruner.add(s.Outputs[i], s.Versions[i], h.Runs)
+		return !s.AnyMember(hasFailed) && !o.isStillNeeded(s, s.Outputs[i]) && pruner.add(s, i, s.Versions[i], h.Runs)
 	})
 	o.visitLeftovers(&h, func(s *journal.Success, i int) bool {
 		if name := s.Outputs[i]; s.AnyMember(hasFailed) {

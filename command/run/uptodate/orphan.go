@@ -61,6 +61,7 @@ func (e *Earlier) OpenOrphan(end time.Time) (*Orphan, error) {
 		return nil, err
 	}
 	h.Visit(nil, func(s *journal.Success) {
+		o.recorder.recorded.add(s)
 		if s.Run == r.started && len(s.Members) > 0 {
 			o.recorded[savedName{s.Members[0].Name, s.Members[0].Repeat}] = true
 		}
@@ -97,6 +98,12 @@ func (o *Orphan) Unrecorded(partition int) (Task, bool) {
 
 // NoteTrace is like [Recorder.NoteTrace].
 func (o *Orphan) NoteTrace(t *deps.Trace) { o.recorder.NoteTrace(t) }
+
+// Consumed is like [Recorder.Consumed].
+func (o *Orphan) Consumed(t *deps.Trace) []string { return o.recorder.Consumed(t) }
+
+// IsEditedOutput is like [Recorder.IsEditedOutput].
+func (o *Orphan) IsEditedOutput(name string) bool { return o.recorder.IsEditedOutput(name) }
 
 // Record records a task that has succeeded, after commit has moved its outputs into place. Items that have changed later get no stamp, so
 // that they count as changed. If other files of a task without a trace are in doubt, it is left to run again, unless it may have edited

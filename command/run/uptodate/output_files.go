@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
@@ -13,7 +14,10 @@ import (
 )
 
 // outputFiles is the outputStore of a directory.
-type outputFiles struct{ paths *runpath.Paths }
+type outputFiles struct {
+	paths    *runpath.Paths
+	removals *removals.Log
+}
 
 func (p outputFiles) label(name string) string { return p.paths.OutputPath(name) }
 
@@ -39,7 +43,7 @@ func (p outputFiles) version(name string) uint64 {
 	if err != nil {
 		return 0
 	}
-	return deps.Mix(uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+	return deps.SizeAndTime(info)
 }
 
 // isFromRuns reports whether a file last changed during one of some runs. A size and a modification time are not enough: another command
@@ -63,10 +67,12 @@ func (p outputFiles) remove(names []string) (kept []string, _ error) {
 			kept = append(kept, name)
 			continue
 		}
+		p.removals.Add(removals.Pruned, p.paths.OutputPath(name))
 		for dir := filepath.Dir(name); dir != "."; dir = filepath.Dir(dir) {
 			if os.Remove(p.paths.OutputPath(dir)) != nil {
 				break
 			}
+			p.removals.Add(removals.Pruned, p.paths.OutputPath(dir))
 		}
 	}
 	return kept, nil

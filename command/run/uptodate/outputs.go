@@ -26,6 +26,32 @@ func stampOutputs(out outputStore, names []string, known stamp.Stamp) stamp.Stam
 	return set.Read(known, false)
 }
 
+// describeOutputs notes the state of the outputs of a new success.
+func describeOutputs(out outputStore, s *journal.Success) {
+	set := out.stat(s.Outputs)
+	s.Written = set.Read(stamp.Stamp{}, false)
+	if len(s.Outputs) > 1 {
+		s.Versions = outputVersions(out, s)
+	}
+	if len(set.Files) == 0 {
+		return
+	}
+	digests := map[string]uint64{}
+	for _, f := range set.Files {
+		digests[f.Path] = f.Digest
+	}
+	for _, name := range s.Outputs {
+		s.Digests = append(s.Digests, digests[out.label(name)])
+	}
+}
+
+// digestOutput returns what describeOutputs would note as the digest of an output.
+func digestOutput(out outputStore, name string) uint64 {
+	s := journal.Success{Outputs: []string{name}}
+	describeOutputs(out, &s)
+	return s.Digest(0)
+}
+
 // outputVersions returns the versions that the outputs of a success had after its task, or zeros if they are not known.
 func outputVersions(out outputStore, s *journal.Success) []uint64 {
 	if len(s.Versions) == len(s.Outputs) {

@@ -26,6 +26,8 @@ type Plan struct {
 	Version func(item int) uint64
 	// IsOmitted reports whether an object that the list lacks may still exist. It may be nil.
 	IsOmitted func(name string) bool
+	// CheckGone returns an error unless the service confirms that an object does not exist. It may be called concurrently.
+	CheckGone func(name string) error
 	// Named returns the paths that the command derives from an item, as globs. It may be nil.
 	Named func(item int) []string
 	// IsFile reports whether an item is a file although Files is not set. It may be nil.
@@ -60,7 +62,10 @@ type Plan struct {
 	Sweep    bool // the items are combinations, and {out} is named after their values
 	Commands bool // the items are scripts
 	Numbered bool // the command line has the number of the unit
-	Batches  bool // the units are single items, and a task gets any number of them
+	// IgnoresKey says that the units are single rows whose command lines do not depend on Key after all. Signatures still have it, so
+	// that they are the same in all releases.
+	IgnoresKey bool
+	Batches    bool // the units are single items, and a task gets any number of them
 
 	// Cut divides items among batches, if Batches is set. together says that they were one batch, which should stay whole.
 	Cut func(items []int32, together bool) [][]int32
@@ -118,7 +123,7 @@ func (p *Plan) signature(unit int) uint64 {
 
 // hasOtherLine reports whether the command line of an item differs from that of a success.
 func (p *Plan) hasOtherLine(item int, s *journal.Success) bool {
-	return p.signature(p.unit(item)) != s.Signature
+	return !p.IgnoresKey && p.signature(p.unit(item)) != s.Signature
 }
 
 // isSameUnit reports whether the items of a success, which are all in the list, are a unit with the same command line as before.

@@ -16,9 +16,10 @@ type State uint8
 
 // The states.
 const (
-	Pending State = iota
-	Done          // an earlier run has finished it
-	Skipped       // it is new, and the mode is OnlyFailed
+	Pending  State = iota
+	Done           // an earlier run has finished it
+	Skipped        // it is new, and the mode is OnlyFailed
+	Withheld       // it would have to run, but the files that its task has edited cannot be saved first
 )
 
 // Progress is what earlier runs have finished when this one starts.

@@ -1,36 +1,100 @@
 package uptodate
 
 import (
+	"cmp"
+	"maps"
+	"os"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/zeebo/xxh3"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 )
 
+// maxExistenceChecks is how many objects are checked concurrently.
+const maxExistenceChecks = 32
+
 // pruner removes the outputs that a run from nothing would not write. With DryRun it names them instead.
 type pruner struct {
-	run   *run
-	names []string // of the outputs to remove
+	run      *run
+	names    []string            // of the outputs to remove
+	unlisted map[string][]string // those names by their items, if these are objects that the listing lacks
+	mayExist func(item string) bool
 }
 
-// add selects an output if -prune asks for that and it is as its task left it, in one of some runs. It reports whether it did.
-func (p *pruner) add(name string, version uint64, runs []journal.Period) bool {
-	opts, out := p.run.opts, p.run.out
-	switch {
-	case !opts.Prune || version == 0 || out.version(name) != version || !out.isFromRuns(name, runs):
+func newPruner(r *run) *pruner {
+	check := sync.OnceValue(r.plan.newExistenceCheck) // most runs prune nothing
+	return &pruner{run: r, unlisted: map[string][]string{}, mayExist: func(item string) bool { return check()(item) }}
+}
+
+// add selects the output of a success with an index, if -prune asks for that and it is as its task left it, in one of some runs. It
+// reports whether it did.
+func (p *pruner) add(s *journal.Success, i int, version uint64, runs []journal.Period) bool {
+	out, name := p.run.out, s.Outputs[i]
+	if !p.run.opts.Prune || version == 0 || out.version(name) != version || !out.isFromRuns(name, runs) {
 		return false
-	case opts.DryRun:
-		opts.Notify("-prune would remove " + out.label(name))
-	default:
-		p.names = append(p.names, name)
+	}
+	if digest := s.Digest(i); digest != 0 && !isLink(out.label(name)) && digestOutput(out, name) != digest {
+		return false
+	}
+	p.names = append(p.names, name)
+	for _, m := range s.Members {
+		if p.run.plan.Objects && !p.mayExist(m.Name) {
+			p.unlisted[m.Name] = append(p.unlisted[m.Name], name)
+		}
 	}
 	return true
 }
 
-// remove removes the selected outputs, and returns those that stay.
+func isLink(path string) bool {
+	_, err := os.Readlink(path)
+	return err == nil
+}
+
+// keepUnconfirmed deselects the outputs of the unlisted objects, unless the service confirms that those are gone.
+func (p *pruner) keepUnconfirmed() {
+	items := slices.Sorted(maps.Keys(p.unlisted))
+	errs := make([]error, len(items))
+	var checks errgroup.Group
+	checks.SetLimit(maxExistenceChecks)
+	for i, item := range items {
+		checks.Go(func() error {
+			errs[i] = p.run.plan.CheckGone(item)
+			return errs[i]
+		})
+	}
+	if checks.Wait() == nil {
+		return
+	}
+	var unconfirmed examples
+	kept := map[string]bool{}
+	for i, item := range items {
+		if errs[i] == nil {
+			continue
+		}
+		unconfirmed.add(item)
+		for _, name := range p.unlisted[item] {
+			kept[name] = true
+		}
+	}
+	p.names = slices.DeleteFunc(p.names, func(name string) bool { return kept[name] })
+	reason := strings.ReplaceAll(output.WithHint(cmp.Or(errs...)), "%", "%%")
+	p.run.opts.warnAll(unconfirmed.appendTo(nil, "-prune keeps the outputs of %s that the listing lacks\n"+reason, "object"))
+}
+
+// remove removes the selected outputs, and returns those that it could not.
 func (p *pruner) remove() (kept []string) {
+	p.keepUnconfirmed()
+	if p.run.opts.DryRun {
+		for _, name := range p.names {
+			p.run.opts.Notify("-prune would remove " + p.run.out.label(name))
+		}
+		return nil
+	}
 	kept, err := p.run.out.remove(p.names)
 	if err != nil {
 		p.run.opts.Warn("-prune: " + output.WithHint(err))
@@ -67,11 +131,11 @@ func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
 	own.VisitAll(nil, noteConsumed)
 	visitRelated(func(h *journal.History) { h.VisitAll(nil, noteConsumed) })
 
-	existenceCheck := sync.OnceValue(o.run.plan.newExistenceCheck) // most commands have no related one
-	stays := func(m *journal.Member) bool { return consumed[xxh3.HashString(m.Name)] || existenceCheck()(m.Name) }
+	stays := func(m *journal.Member) bool { return consumed[xxh3.HashString(m.Name)] || p.mayExist(m.Name) }
 	visitRelated(func(h *journal.History) {
 		h.VisitAll(nil, func(_ int, s *journal.Success) {
-			if len(s.Outputs) > 0 && !s.AnyMember(stays) {
+			o.run.migrateOnlyCopies(h, s)
+			if len(s.Outputs) > 0 && !s.OnlyCopies && !s.AnyMember(stays) {
 				o.pruneOutputs(s, h.Runs, p)
 			}
 		})
@@ -86,18 +150,22 @@ func (o *outputSet) previewPrune() {
 	var h journal.History
 	_ = h.Load(o.run.dir) // Open has reported what is corrupt
 	defer h.Close()
-	p := &pruner{run: o.run}
+	p := newPruner(o.run)
 	for _, s := range o.unlisted {
 		if !s.AnyMember(func(m *journal.Member) bool { return o.run.plan.isOmitted(m.Name) }) {
 			o.pruneOutputs(s, h.Runs, p)
 		}
 	}
 	o.pruneRelated(&h, p)
+	p.remove()
+	if o.hasRepeats {
+		o.run.opts.Notify("-prune may remove more: the outputs that repeated tasks no longer write")
+	}
 }
 
 func (o *outputSet) pruneOutputs(s *journal.Success, runs []journal.Period, p *pruner) {
 	for i, version := range outputVersions(o.run.out, s) {
-		if name := s.Outputs[i]; o.isLeftover(name) && !o.isStillNeeded(s, name) && p.add(name, version, runs) {
+		if name := s.Outputs[i]; o.isLeftover(name) && !o.isStillNeeded(s, name) && p.add(s, i, version, runs) {
 			o.add(name) // so that it is handled once
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -16,30 +17,34 @@ import (
 
 // Recorder appends the successes of a run to its journal. If that cannot be written, the run continues with a warning.
 type Recorder struct {
-	run      *run
-	log      *journal.Appender
-	stdout   *journal.StdoutStore
-	traces   *traceStore
-	copies   *copies
-	outputs  *outputSet
-	products *untraced.ProductSearch
-	named    *untraced.NamedFinder
-	watched  []*journal.Part // see commandState
+	run       *run
+	log       *journal.Appender
+	stdout    *journal.StdoutStore
+	traces    *traceStore
+	copies    *copies
+	outputs   *outputSet
+	recorded  *recordedOutputs
+	originals *originals
+	products  *untraced.ProductSearch
+	named     *untraced.NamedFinder
+	watched   []*journal.Part // see commandState
 }
 
 // newRecorder returns a recorder whose journal and stdout are not open yet.
 func newRecorder(r *run, watched []*journal.Part, stdoutLimit int64) *Recorder {
 	log, onCopies := &journal.Appender{Warn: r.opts.Warn}, &copies{run: r, returned: map[uint64]bool{}}
 	return &Recorder{
-		run:      r,
-		log:      log,
-		stdout:   &journal.StdoutStore{Limit: stdoutLimit},
-		traces:   newTraceStore(r, log, onCopies),
-		copies:   onCopies,
-		outputs:  &outputSet{run: r, foreign: map[string]string{}},
-		products: &untraced.ProductSearch{Paths: r.paths, Started: r.started},
-		named:    untraced.NewNamedFinder(r.paths),
-		watched:  watched,
+		run:       r,
+		log:       log,
+		stdout:    &journal.StdoutStore{Limit: stdoutLimit},
+		traces:    newTraceStore(r, log, onCopies),
+		copies:    onCopies,
+		outputs:   &outputSet{run: r, foreign: map[string]string{}},
+		recorded:  newRecordedOutputs(r),
+		originals: newOriginals(r),
+		products:  &untraced.ProductSearch{Paths: r.paths, Started: r.started},
+		named:     untraced.NewNamedFinder(r.paths),
+		watched:   watched,
 	}
 }
 
@@ -48,6 +53,9 @@ func (r *Recorder) Close() {
 	now := time.Now()
 	if plan := r.run.plan; r.log.IsOpen() && plan.Files {
 		r.log.Append(r.products.Find(plan.Items, plan.Name, maps.Keys(r.run.words.seen))...)
+	}
+	if r.log.IsOpen() {
+		r.originals.compact()
 	}
 	r.outputs.warnReplaced()
 	r.traces.warnOverwritten()
@@ -62,6 +70,20 @@ func (r *Recorder) NoteTrace(t *deps.Trace) {
 		r.traces.add(t)
 	}
 }
+
+// Consumed returns the absolute paths of the originals that a task in place has consumed. Call it before the task is recorded.
+func (r *Recorder) Consumed(t *deps.Trace) []string {
+	paths := r.originals.findConsumed(t)
+	for i, path := range paths {
+		if !filepath.IsAbs(path) {
+			paths[i] = filepath.Join(r.run.paths.Scope.Dir, path)
+		}
+	}
+	return paths
+}
+
+// IsEditedOutput reports whether a file below -o has changed since a task wrote it.
+func (r *Recorder) IsEditedOutput(name string) bool { return r.recorded.isEdited(name) }
 
 // NoteReturn notes that a file of a task on copies has been moved into place, or deleted for it.
 func (r *Recorder) NoteReturn(name string) { r.copies.noteReturn(name) }
@@ -104,11 +126,22 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	plan, out := r.run.plan, r.run.out
 	trace := r.traces.localTrace(result.Trace, result.Outputs)
 	s := &journal.Success{Signature: plan.signature(int(result.Units[0])), Outputs: result.Outputs, Continued: result.Continued,
-		Run: r.run.started}
+		Run: r.run.started, OnlyCopies: len(r.originals.findConsumed(trace)) > 0}
+	if marks := r.run.opts.OnlyCopies; s.OnlyCopies {
+		marks.Add(s.Outputs...) // on copies, the commit could not know it
+	} else if len(s.Outputs) > 0 {
+		s.OnlyCopies = marks.Has(s.Outputs[0])
+	}
+	defer r.originals.flush()
+	pinned := r.noteOriginals(result.Units, trace) // before the items are cut from the trace
 	for item := range plan.items(result.Units) {
 		m, overtaken := r.newMember(item, &result, trace)
 		if overtaken {
 			return func() {}
+		}
+		m.Pinned = pinned[item] && !m.IsConsumed()
+		if m.IsEdited() && (m.Pinned || !result.isTraced()) {
+			r.originals.noteEditedFile(item)
 		}
 		s.Members = append(s.Members, m)
 	}
@@ -122,14 +155,27 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 		s.Stdout = r.stdout.Add(result.Stdout)
 	}
 	return func() {
-		s.Written = stampOutputs(out, s.Outputs, stamp.Stamp{})
-		if len(s.Outputs) > 1 {
-			s.Versions = outputVersions(out, s)
-		}
+		describeOutputs(out, s)
 		r.outputs.addSuccess(s)
 		r.watchFiles(false)
 		r.log.Append(s)
 	}
+}
+
+// noteOriginals notes what a task has done to originals, and returns the items that it pins. t is its local trace, or nil.
+func (r *Recorder) noteOriginals(units []int32, t *deps.Trace) (pinned map[int]bool) {
+	if t == nil || !slices.ContainsFunc(t.Accesses, deps.Access.IsWritten) {
+		return nil
+	}
+	changed := r.originals.findChanged(t)
+	pinned = map[int]bool{}
+	for item := range r.run.plan.items(units) {
+		mayPin := !r.run.plan.OnCopies && (len(changed) > 0 || r.run.plan.isFile(item))
+		pinned[item] = mayPin && r.originals.pins(item, t, changed, r.traces.inputs)
+		r.originals.noteEdits(item, changed)
+	}
+	r.originals.noteGenerated(t)
+	return pinned
 }
 
 // RecordIncomplete notes the outputs of a task that are in place although others are not, so that Prune knows them. Its items run again.
@@ -159,7 +205,10 @@ func (r *Recorder) RecordFailure(units []int32, t *deps.Trace) {
 	if len(written) == 0 {
 		return
 	}
-	s := journal.Success{Failed: true, Run: r.run.started, Trace: (&deps.Trace{Accesses: written}).Encode()}
+	local := &deps.Trace{Accesses: written}
+	r.noteOriginals(units, local)
+	r.originals.flush()
+	s := journal.Success{Failed: true, Run: r.run.started, Trace: local.Encode()}
 	for item := range r.run.plan.items(units) {
 		s.Members = append(s.Members, journal.Member{Name: r.run.plan.Name(item), Repeat: r.run.repeats[int32(item)]})
 	}

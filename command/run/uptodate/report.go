@@ -66,6 +66,15 @@ func (f *findings) noteRepeated(m *journal.Member) {
 	}
 }
 
+// notePinned notes an item that would run again if its task had not changed it. It names a file, because touching a directory does nothing.
+func (f *findings) notePinned(m *journal.Member, item int) {
+	if files := f.run.plan.statItem(item).Files; len(files) > 0 {
+		f.held.add(files[0].Path)
+	} else {
+		f.cannotRunAgain.add(m.Name)
+	}
+}
+
 // report prints how many items are done, and what the user should know about the others.
 func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 	opts := f.run.opts
@@ -86,7 +95,7 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 		"to get their part back, run without -resume; if it does not matter, add -ignore PATH", "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
 	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\n"+
-		"to repeat them anyway, touch them or run without -resume", "item")
+		"to repeat them anyway, touch these files or run without -resume", "item")
 	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
 	w = f.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
@@ -103,11 +112,11 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 }
 
 func (f *findings) countLine(states []State, c *comparer) string {
-	var counts [Skipped + 1]int
+	var counts [Withheld + 1]int
 	for _, state := range states {
 		counts[state]++
 	}
-	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(counts[Done]+counts[Pending], "item"),
+	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(len(states)-counts[Skipped], "item"),
 		output.Comma(counts[Pending]))
 	switch {
 	case !c.earlier.history.Exists():

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -31,7 +33,7 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 			lost: map[uint64]int32{}}
 	}
 	if r.run.opts.Accept {
-		r.restamper = deps.NewRestamper(r.run.disk(), h.Sets)
+		r.restamper = deps.NewRestamper(r.run.disk(), h.Sets, r.findNamed)
 	}
 	hasVoid := false
 	r.earlier.visitTasks(r.next.keepName, func(number int, s *journal.Success) {
@@ -42,12 +44,15 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 		case s.Failed:
 			r.next.void(&journal.Success{Trace: s.Trace, Due: true})
 		default:
+			r.run.migrateOnlyCopies(h, s)
 			r.revise(s, verdict.Differences[number])
 		}
 	})
 	if hasVoid { // their outputs are leftovers unless a success that counts has them, so they come last
 		h.Visit(nil, r.next.keepVoid)
 	}
+	r.found.warnings = append(r.found.warnings, r.next.recorder.originals.saveEdits(p.states)...)
+	r.noteAccepted()
 	slices.SortFunc(p.replays, func(a, b replay) int { return int(a.item - b.item) })
 	if r.batcher == nil {
 		return
@@ -71,10 +76,14 @@ type candidate struct {
 // revise handles a success that counted in the earlier run, or was held. difference is that of its trace.
 func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 	t := s.DecodeTrace()
+	if t != nil && r.earlier.writers.MarkShared(t, s.Held || s.Unlisted) {
+		s.Trace = t.Encode()
+	}
 	s.Outdated = s.Outdated || r.compare.change.untraced != "" && s.NeedsFallback(t)
 	s.Resized = s.Resized || r.resized
 	hasOtherParts := r.compare.compareParts(s) != ""
 	c := &candidate{Success: s, decoded: t, items: r.findMembers(s)}
+	r.migrateEdits(c)
 	switch {
 	case len(c.items) == 0 || slices.Max(c.items) < 0:
 		if s.Held {
@@ -92,7 +101,7 @@ func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 		r.next.void(s)
 		return
 	case r.run.opts.Mode == All:
-		r.next.voidReplaced(s)
+		r.next.voidOutputs(s)
 		return
 	}
 
@@ -101,7 +110,7 @@ func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 	done := r.doneMembers(c)
 	repeats := !slices.Contains(done, true)
 	if !repeats || !s.Held { // otherwise its items are as unfinished as the earlier run has left them
-		r.noteMembers(c, done, hasOtherParts)
+		r.noteMembers(c, done, hasOtherParts || r.run.opts.Rerun)
 	}
 	if repeats {
 		s.Due = !r.hold(c)
@@ -130,6 +139,14 @@ func (r *revision) noteMembers(c *candidate, done []bool, hasOtherParts bool) {
 	}
 }
 
+// mayHaveEdited reports whether a task has changed its items, unless its trace shows that it can run again on those directories.
+func (c *candidate) mayHaveEdited() bool {
+	isTraced := c.decoded != nil && c.decoded.Gap == ""
+	return c.AnyMember(func(m *journal.Member) bool {
+		return m.Pinned || m.IsConsumed() || m.Modified && !(isTraced && c.HasResults() && runpath.IsDir(m.Name))
+	})
+}
+
 // isCutAgain reports whether the members of a batch that runs again form new batches.
 func (c *candidate) isCutAgain(hasOtherParts bool) bool {
 	return c.Resized && (c.Outdated || hasOtherParts || c.HasResults())
@@ -154,15 +171,6 @@ func (r *revision) hold(c *candidate) (held bool) {
 	c.Held, c.FormerParts = true, r.compare.former.update(c.FormerParts)
 	r.next.carry(c.Success, t)
 	return true
-}
-
-// accept makes a success up to date with the present files.
-func (r *revision) accept(c *candidate) {
-	c.Outdated, c.Accepted = false, r.run.started
-	if c.decoded != nil {
-		r.restamper.Restamp(c.decoded)
-		c.Trace = c.decoded.Encode()
-	}
 }
 
 // findMembers returns the positions of the members of a success in the list. It has -1 for those that the list lacks, and for those for
@@ -195,8 +203,8 @@ func (r *revision) keep(c *candidate, done []bool) {
 		p.states[c.items[i]] = Done
 		first = min(first, c.items[i])
 		wouldRepeat := c.stale != "" || m.OtherModes
-		if wouldRepeat && m.IsEdited() && mode == Resume {
-			r.found.held.add(m.Name)
+		if wouldRepeat && (m.IsEdited() || m.Pinned) && mode == Resume {
+			r.found.notePinned(&m, c.items[i])
 		}
 	}
 	if len(dropped) > 0 {
@@ -219,6 +227,9 @@ func (r *revision) keep(c *candidate, done []bool) {
 	if c.decoded == nil || c.decoded.Warning() != "" {
 		r.found.noteUntraced(max(c.Run, c.Accepted))
 	}
+	if r.mustYieldOutputs(c, done) {
+		r.yieldOutputs(c)
+	}
 	r.next.outputs.add(c.Outputs...)
 	for _, name := range c.Outputs {
 		r.run.plan.KeepOutput(name)
@@ -226,6 +237,29 @@ func (r *revision) keep(c *candidate, done []bool) {
 	r.next.void(&journal.Success{Members: dropped})
 	c.Members, c.Unlisted = kept, c.Unlisted && mode == OnlyFailed
 	r.next.carry(c.Success, c.decoded)
+}
+
+// mustYieldOutputs reports whether other tasks may need the names of the outputs of a success that stays, because it cannot run again:
+// the rest of its batch runs, or another row has its number now.
+func (r *revision) mustYieldOutputs(c *candidate, done []bool) bool {
+	plan := r.run.plan
+	if len(c.Outputs) == 0 || !c.ModifiedItems() {
+		return false
+	}
+	for i, item := range c.items {
+		if item >= 0 && (!done[i] || c.Members[i].Pinned && !plan.Batches && plan.hasOtherLine(item, c.Success)) {
+			return true
+		}
+	}
+	return false
+}
+
+// yieldOutputs lets other tasks replace the outputs of a success. Nothing can make them again, so they move aside then.
+func (r *revision) yieldOutputs(c *candidate) {
+	if !r.run.opts.DryRun {
+		r.run.opts.OnlyCopies.Add(c.Outputs...)
+	}
+	c.Outputs, c.Versions, c.Digests, c.Written = nil, nil, nil, stamp.Stamp{}
 }
 
 // doneMembers returns which members of a success need not run again. If there are any, it adopts the stdout.
@@ -245,25 +279,38 @@ func (r *revision) doneMembers(c *candidate) []bool {
 	if counts {
 		reason = "its stdout was not kept (the limit is 1 GiB)"
 	}
+	done := slices.Clone(consumed)
 	for i, m := range c.Members {
-		if consumed[i] {
+		switch {
+		case consumed[i]:
 			r.found.cannotRunAgain.add(m.Name)
-		} else if unchanged[i] {
+		case !unchanged[i]:
+		case counts && r.isPinned(c, &m):
+			done[i], c.stale = true, cmp.Or(c.stale, reason)
+		default:
 			r.found.noteReason(c.items[i], reason)
 		}
 	}
-	return consumed
+	return done
+}
+
+// isPinned reports whether a member runs again only if it changes. A group runs as a whole, so one member pins all.
+func (r *revision) isPinned(c *candidate, m *journal.Member) bool {
+	return c.Pins(m) || r.run.plan.Groups && c.IsPinned()
 }
 
 // compareMembers returns which members of a success have no reason of their own to run again, and which cannot because their task has
 // consumed them.
 func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
 	onlyFailed := r.run.opts.Mode == OnlyFailed
-	held := c.stale != "" && c.EditedInPlace() // nothing is a reason to edit a file twice, because its original is gone
-	common := r.commonReason(c, held)
+	common := r.commonReason(c)
+	held := common != "" && c.IsPinned() // nothing is a reason to edit a file twice, because its original is gone
+	if held {
+		c.stale, common = common, ""
+	}
 	if onlyFailed && common != "" { // it only reports changes
 		r.found.noteKept(common)
-		common, held = "", false
+		common = ""
 	}
 	keepsChanged := onlyFailed && !r.run.plan.hasPieces() // pieces of two versions of a file must not be mixed
 
@@ -275,7 +322,7 @@ func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
 		m, reason := &c.Members[i], common
 		switch {
 		case reason != "":
-		case held && !m.Modified:
+		case held && !m.IsConsumed() && !r.isPinned(c, m):
 			reason = c.stale
 		default:
 			reason = r.compare.revalidateMember(c.Success, c.decoded, m, item)
@@ -292,16 +339,16 @@ func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
 	return unchanged, consumed
 }
 
-// commonReason returns why all members of a success run again, or "". With held, its being stale is no such reason.
-func (r *revision) commonReason(c *candidate, held bool) string {
-	if c.stale != "" && !held {
+// commonReason returns why all members of a success run again, or "".
+func (r *revision) commonReason(c *candidate) string {
+	if c.stale != "" {
 		return c.stale
 	}
 	if reason := r.compare.revalidateOutputs(c.Success); reason != "" {
 		return reason
 	}
 	plan := r.run.plan
-	if r.run.opts.Mode != Resume || plan.Batches || c.ModifiedItems() {
+	if r.run.opts.Mode != Resume || plan.Batches || c.mayHaveEdited() {
 		return ""
 	}
 	usesPosition := plan.Key(plan.unit(slices.Max(c.items))) != ""
@@ -318,7 +365,7 @@ func (r *revision) stillCounts(c *candidate, unchanged []bool) bool {
 	switch {
 	case plan.Groups:
 		return all && plan.isSameUnit(c.Success, c.items)
-	case r.run.opts.Mode == OnlyFailed, c.ModifiedItems():
+	case r.run.opts.Mode == OnlyFailed, c.mayHaveEdited():
 		return true
 	case !plan.Batches:
 		return all && plan.isSameUnit(c.Success, c.items)

@@ -112,9 +112,6 @@ func (w *rewrite) carryTrace(s *journal.Success, t *deps.Trace) {
 			w.put(&journal.StoredSet{ID: id, Files: files})
 		}
 	}
-	if w.earlier.writers.MarkShared(t) {
-		s.Trace = t.Encode()
-	}
 	if !s.Unlisted && !s.Held {
 		traces.truncations.Add(t, time.Unix(0, s.Run), 0)
 		traces.truncations.Forget() // its own run has reported them
@@ -132,18 +129,23 @@ func (w *rewrite) keepName(name string) {
 // another task may have replaced their outputs.
 func (w *rewrite) keepUnlisted(s *journal.Success, t *deps.Trace) {
 	stdout, all := w.recorder.stdout, w.run.opts.Mode == All
-	mustNotRepeat := s.AnyMember(func(m *journal.Member) bool { return m.IsEdited() || m.Emptied })
+	mustNotRepeat := s.AnyMember(func(m *journal.Member) bool { return m.IsEdited() || m.Emptied || m.Pinned })
 	omitted := !all && !s.AnyMember(func(m *journal.Member) bool { return !w.run.plan.isOmitted(m.Name) })
 	leavesSpace := stdout.Limit-s.Stdout.Size > journal.MaxStdoutBytes/2 // for the stdout of listed items
 	fits := s.Stdout.Size == 0 || (omitted && leavesSpace)
+	hasLeftovers := len(s.Outputs) > 0 && !omitted
 	switch {
 	case all && !mustNotRepeat && len(s.Outputs) == 0:
-	case len(s.Outputs) > 0 && !omitted, !fits && !mustNotRepeat:
+	case hasLeftovers && !s.IsPinned(), !fits && !mustNotRepeat:
 		w.void(s)
 	case w.unlisted < maxUnlisted:
 		w.unlisted++
 		s.Stdout, s.Unlisted = stdout.Adopt(s.Stdout), true
+		w.recorder.recorded.add(s)
 		w.carry(s, t)
+		if hasLeftovers {
+			w.voidOutputs(s)
+		}
 	}
 }
 
@@ -152,35 +154,38 @@ func (w *rewrite) keepVoid(s *journal.Success) {
 	if !s.Void {
 		return
 	}
+	w.run.migrateOnlyCopies(&w.earlier.history, s)
 	if w.run.opts.Mode == All {
 		s.Members = w.neededMembers(s)
 	}
 	w.void(s)
 }
 
-// voidReplaced voids a success whose items a run of everything repeats.
-func (w *rewrite) voidReplaced(s *journal.Success) {
-	if s.ConsumedItems() {
-		s.Outputs = nil // see void
-	}
-	w.void(&journal.Success{Outputs: s.Outputs, Written: s.Written, Versions: s.Versions, Members: w.neededMembers(s)})
+// voidOutputs keeps nothing of a success but its outputs, as when a run of everything repeats its items.
+func (w *rewrite) voidOutputs(s *journal.Success) {
+	w.void(&journal.Success{Outputs: s.Outputs, Written: s.Written, Versions: s.Versions, Digests: s.Digests,
+		OnlyCopies: s.HasOnlyCopies(), Members: w.neededMembers(s)})
 }
 
 // neededMembers returns the members that a run of everything must know. Whatever the tasks of the others wrote is an item now.
 func (w *rewrite) neededMembers(s *journal.Success) (needed []journal.Member) {
 	for _, m := range s.Members {
-		if w.list.has(m.Name) || (len(s.Outputs) > 0 && w.run.plan.isOmitted(m.Name)) {
+		if w.list.has(m.Name) || (len(s.Outputs) > 0 && w.mayExist(m.Name)) {
 			needed = append(needed, m)
 		}
 	}
 	return needed
 }
 
+// mayExist reports whether an item that the list lacks may still need its outputs. A listing may have missed an object.
+func (w *rewrite) mayExist(name string) bool { return w.run.plan.Objects || w.run.plan.isOmitted(name) }
+
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
-// that their tasks wrote. Outputs of consumed items are forgotten, so that they never count as leftovers.
+// that their tasks wrote. Only copies are forgotten, so that they never count as leftovers.
 func (w *rewrite) void(s *journal.Success) {
 	v := journal.Success{Void: true, Due: s.Due, Trace: w.remainingOutputs(s)}
-	if !s.ConsumedItems() {
+	w.recorder.recorded.add(s)
+	if !s.HasOnlyCopies() {
 		versions := outputVersions(w.run.out, s)
 		for i, name := range s.Outputs {
 			hash := xxh3.HashString(name)
@@ -191,12 +196,13 @@ func (w *rewrite) void(s *journal.Success) {
 			}
 			w.voided[hash] = versions[i]
 			v.Outputs, v.Versions = append(v.Outputs, name), append(v.Versions, versions[i])
+			v.Digests = append(v.Digests, s.Digest(i))
 		}
 	}
 	hasUnlisted := false
 	for _, m := range s.Members {
 		listed := w.list.has(m.Name)
-		ownsOutputs := len(v.Outputs) > 0 && (listed || w.run.plan.isOmitted(m.Name))
+		ownsOutputs := len(v.Outputs) > 0 && (listed || w.mayExist(m.Name))
 		explainsFiles := !listed && w.run.plan.Files
 		if ownsOutputs || explainsFiles {
 			v.Members = append(v.Members, journal.Member{Name: m.Name})
@@ -212,7 +218,11 @@ func (w *rewrite) void(s *journal.Success) {
 	if len(v.Members)+len(v.Outputs)+len(v.Trace) > 0 {
 		w.put(&v)
 	}
-	if opts := w.run.opts; opts.DryRun && opts.Prune && !v.AnyMember(func(m *journal.Member) bool { return w.list.has(m.Name) }) {
+	switch opts := w.run.opts; {
+	case !opts.DryRun || !opts.Prune || len(v.Outputs) == 0:
+	case v.AnyMember(func(m *journal.Member) bool { return w.list.has(m.Name) }):
+		w.outputs.hasRepeats = true
+	default:
 		w.outputs.unlisted = append(w.outputs.unlisted, &v)
 	}
 }

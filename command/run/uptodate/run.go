@@ -36,7 +36,7 @@ func (e *Earlier) newRun(plan Plan) *run {
 		}
 		e.words = findWords(e.opts.Command, plan.WorkDir, e.paths, e.isOwnOutput)
 	}
-	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths}, words: e.words, plan: &plan}
+	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals}, words: e.words, plan: &plan}
 	if e.opts.Bucket != nil {
 		r.out = outputObjects{e.opts.Bucket}
 	}

@@ -3,7 +3,6 @@ package uptodate
 import (
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -22,8 +21,7 @@ func (s *traceStore) addServerOutputs(t *deps.Trace, item int, result *Result) {
 	for _, glob := range s.run.plan.namedGlobs(item) {
 		path := shellscript.Unescape(glob)
 		name := paths.Resolve(path)
-		i, isKnown := slices.BinarySearchFunc(t.Accesses, name,
-			func(a deps.Access, name string) int { return strings.Compare(a.Path, name) })
+		i, isKnown := deps.SearchAccesses(t.Accesses, name)
 		if isKnown && isOpened(t.Accesses[i]) || s.opened[xxh3.HashString(name)] {
 			continue
 		}

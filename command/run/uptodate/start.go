@@ -27,7 +27,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 
 	command := compareCommand(r, e)
 	c := newComparer(r, e, list, command)
-	p.startsOver = e.opts.Mode == All || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
+	p.startsOver = e.opts.Mode == All || e.opts.Rerun || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
 	verdict := c.checkTraces()
 
 	r.started = time.Now().UnixNano()
@@ -68,5 +68,7 @@ func nextHeader(h *journal.History, p *Progress, change commandChange) journal.H
 		PieceBytes: plan.PieceBytes,
 		Since:      p.since,
 		Traced:     plan.Traced,
+
+		KnowsOriginals: true,
 	}
 }

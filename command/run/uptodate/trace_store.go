@@ -19,6 +19,7 @@ type traceStore struct {
 	copies *copies
 
 	stored      map[deps.SetID]bool
+	inputs      deps.Sets         // the shared inputs of this run, by their stored IDs
 	opened      map[uint64]bool   // hashes of the paths that the stored sets have opened
 	programs    map[string]string // the results of LookPath
 	onNetwork   map[string]bool   // by directory
@@ -28,7 +29,7 @@ type traceStore struct {
 
 func newTraceStore(r *run, log *journal.Appender, c *copies) *traceStore {
 	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{},
-		onNetwork: map[string]bool{}, opened: map[uint64]bool{}}
+		onNetwork: map[string]bool{}, opened: map[uint64]bool{}, inputs: deps.Sets{}}
 }
 
 // add stores the sets that have come with a trace.
@@ -48,7 +49,9 @@ func (s *traceStore) storeSets(t *deps.Trace, sets deps.Sets) {
 	for _, id := range t.Shared {
 		files, carried := sets[id]
 		if carried && s.markStored(s.storedID(id)) {
-			s.log.Append(&journal.StoredSet{ID: s.storedID(id), Files: s.localAccesses(files)})
+			local := s.localAccesses(files)
+			s.inputs[s.storedID(id)] = local
+			s.log.Append(&journal.StoredSet{ID: s.storedID(id), Files: local})
 			for _, a := range files {
 				if isOpened(a) {
 					s.opened[xxh3.HashString(a.Path)] = true

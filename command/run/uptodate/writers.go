@@ -68,7 +68,7 @@ func (e *Earlier) addWriter(number int, s *journal.Success) {
 	var shared []deps.Access
 	for _, a := range t.Accesses {
 		switch {
-		case !s.Void && (a.Use&(deps.Opened|deps.Appended|deps.Shared) != 0 || a.IsTemporary()):
+		case !s.Void && (a.Use&(deps.Appended|deps.Shared) != 0 || a.Use&deps.Opened != 0 && !a.IsFromNothing() || a.IsTemporary()):
 			shared = append(shared, a)
 		case !a.IsWritten():
 		case !s.Void, isAsLeft(a), e.history.IsOnlyListed(a.Path):

@@ -25,7 +25,7 @@ func Rename(from, to string) error {
 	case errors.Is(err, fs.ErrPermission):
 		return renameReadOnly(from, to)
 	case errors.Is(err, syscall.EXDEV) && isRegular(from):
-		if err := copyAcross(from, to); err != nil {
+		if err := copyFile(from, to, false); err != nil {
 			return err
 		}
 		return os.Remove(from)
@@ -47,8 +47,11 @@ func renameReadOnly(from, to string) error {
 	return os.Rename(from, to)
 }
 
-// copyAcross replaces a file by one of another file system. The copy appears only once it is complete.
-func copyAcross(from, to string) error {
+// CopyDurably copies a file with its permissions and its time, and returns when the disk has the content.
+func CopyDurably(from, to string) error { return copyFile(from, to, true) }
+
+// copyFile replaces a file by a copy of another, which appears only once it is complete.
+func copyFile(from, to string, sync bool) error {
 	in, err := os.Open(from)
 	if err != nil {
 		return err
@@ -63,7 +66,9 @@ func copyAcross(from, to string) error {
 		return err
 	}
 	defer func() { _ = os.Remove(out.Name()) }() // it is gone after the rename
-	_, err = io.Copy(out, in)
+	if _, err = io.Copy(out, in); err == nil && sync {
+		err = out.Sync()
+	}
 	if err := errors.Join(err, out.Close()); err != nil {
 		return err
 	}
@@ -116,4 +121,15 @@ func Digest(path string) string {
 		return ""
 	}
 	return hex.EncodeToString(hash.Sum(nil))
+}
+
+// SameContent reports whether two paths are regular files that are known to have the same content.
+func SameContent(a, b string) bool {
+	infoA, errA := os.Lstat(a)
+	infoB, errB := os.Lstat(b)
+	if errA != nil || errB != nil || !infoA.Mode().IsRegular() || !infoB.Mode().IsRegular() || infoA.Size() != infoB.Size() {
+		return false
+	}
+	sum := Digest(a)
+	return sum != "" && sum == Digest(b)
 }

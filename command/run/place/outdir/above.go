@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/userfile"
 )
@@ -191,7 +192,7 @@ func (m *mirror) place(dir string) {
 		case dir == m.tasks && taskName.FindString(e.Name()) == e.Name(): // it was written after its commit
 		case err == nil && e.IsDir():
 			m.place(from)
-		case err == nil && sameContent(from, to) && sameContent(to, from):
+		case err == nil && move.SameContent(from, to):
 			_ = os.Remove(from) // otherwise it is kept
 		case errors.Is(err, fs.ErrNotExist) && (allowed || m.within == ""):
 			err = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
@@ -251,4 +252,4 @@ func FirstFile(root string) (first string) {
 func (d *Dir) Above() (placed, unchanged []string) { return d.rescuer.placed, d.rescuer.taken }
 
 // KeptAbove returns the directories in which any run has kept files that tasks wrote above the output directory.
-func KeptAbove(dir string) []string { return withPrefix(dir, abovePrefix) }
+func KeptAbove(dir string) []string { return aside.List(dir, abovePrefix) }

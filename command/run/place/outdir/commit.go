@@ -43,7 +43,7 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 		return nil, err
 	}
 	defer c.unlock()()
-	if err := c.keepReplaced(); err != nil {
+	if err := c.protect(); err != nil {
 		return nil, err
 	}
 	for _, file := range c.files {
@@ -57,7 +57,8 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	for _, file := range c.replaced {
 		_ = os.Remove(join(c.root, file)) // a rename does nothing if both names are links to one file, as after ln {} {out}
 	}
-	return c.files, nil
+	d.forgetTrace(partition)
+	return c.files, d.CheckInPlace() // a purge may have taken files and left their directories
 }
 
 // scan plans the moves below a staged directory. exists means that the output directory has it too, so its entries move one by one.

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/userfile"
 )
@@ -40,8 +41,8 @@ type Dir struct {
 	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
 	LinkAll bool
 	// ForBucket means that the directory only stands for a bucket: files leave it by [Dir.Seal], and runs remove it when it is empty.
-	ForBucket bool
-
+	ForBucket  bool
+	Guard      Guard
 	path       string // as the user typed it
 	staging    string
 	tasks      string // has the staging directories of partitions
@@ -51,11 +52,14 @@ type Dir struct {
 	dirMode    atomic.Uint32 // of a new staging directory
 	rescuer    rescuer
 	owners
+
+	replacedOnlyCopies, replacedEdits *aside.Dir
 }
 
 // New returns the output directory at a path. It changes nothing on disk.
 func New(path string) *Dir {
-	return &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares)}
+	return &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares),
+		replacedOnlyCopies: aside.New(path, aside.OnlyCopies), replacedEdits: aside.New(path, aside.Edited)}
 }
 
 // Open creates the directory and this run's staging directory. It removes those of runs that have died.

@@ -1,64 +1,63 @@
 package outdir
 
 import (
-	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/sheaf-run/agent/command/aside"
+	"github.com/sheaf-run/agent/command/removals"
+	"github.com/sheaf-run/agent/command/run/onlycopy"
 	"github.com/sheaf-run/agent/command/run/place/move"
 )
 
-// replacedPrefix begins the name of a directory with the files that a run has replaced, and that may be the only copies.
-const replacedPrefix = ".sheaf-replaced-"
+// Guard has what a commit needs to know about the files that it replaces. Each field may be nil.
+type Guard struct {
+	OnlyCopies *onlycopy.Marks
+	// IsEdited reports whether a file has changed since a task wrote it. It may add marks that it finds in old records.
+	IsEdited func(name string) bool
+	Removals *removals.Log
+}
 
-// keepReplaced moves the files aside that the commit would replace with other content, if the task has consumed an item. Earlier tasks have
-// then most likely consumed theirs.
-func (c *commit) keepReplaced() error {
-	if len(c.replaced) == 0 {
-		return nil
-	}
+// protect moves the files aside that the commit must not destroy, and marks the new ones if they are only copies. Both precede the
+// commit, so a kill leaves no only copy without its mark.
+func (c *commit) protect() error {
 	d := c.dir
-	if !d.KeepReplaced {
-		d.rescuer.mu.Lock()
-		gone, err := d.rescuer.goneItems(c.partition)
-		d.rescuer.mu.Unlock()
-		if len(gone) == 0 {
-			return err
-		}
+	consumed, err := d.hasConsumed(c.partition, c.root, c.files)
+	if err != nil {
+		return err
 	}
-	dir := d.Path(replacedPrefix + strings.TrimPrefix(filepath.Base(d.staging), StagingPrefix))
-	for _, name := range c.replaced {
-		if sameContent(d.Path(name), join(c.root, name)) {
+	slices.Sort(c.replaced)
+	for _, name := range c.files {
+		_, exists := slices.BinarySearch(c.replaced, name)
+		isEdited := exists && d.Guard.IsEdited != nil && d.Guard.IsEdited(name)
+		isOnlyCopy := d.Guard.OnlyCopies.Has(name)
+		var destination *aside.Dir
+		switch {
+		case !exists:
+		case isOnlyCopy, consumed, d.KeepReplaced: // if this task has consumed a file, so has most likely an earlier one without a mark
+			destination = d.replacedOnlyCopies
+		case isEdited:
+			destination = d.replacedEdits
+		}
+		if destination != nil && move.SameContent(d.Path(name), join(c.root, name)) {
 			continue
 		}
-		err := os.MkdirAll(join(dir, filepath.Dir(name)), 0o777)
-		if err == nil {
-			err = os.Rename(d.Path(name), join(dir, name))
+		if destination != nil || isOnlyCopy {
+			d.Guard.Removals.Add(removals.Displaced, d.Path(name))
 		}
-		if err != nil {
-			return fmt.Errorf("keep the earlier %q: %w", d.Path(name), err)
+		if destination != nil {
+			if err := destination.Move(d.Path(name), name); err != nil {
+				return err
+			}
 		}
+		if isOnlyCopy && !consumed {
+			d.Guard.OnlyCopies.Remove(name)
+		}
+	}
+	if consumed {
+		d.Guard.OnlyCopies.Add(c.files...)
 	}
 	return nil
 }
 
-// sameContent reports whether two paths are regular files that are known to have the same content.
-func sameContent(a, b string) bool {
-	infoA, errA := os.Lstat(a)
-	infoB, errB := os.Lstat(b)
-	if errA != nil || errB != nil {
-		return false
-	}
-	if !infoB.Mode().IsRegular() || infoA.Size() != infoB.Size() {
-		return false
-	}
-	sum := move.Digest(a)
-	return sum != "" && sum == move.Digest(b)
-}
-
-// Replaced returns the directories in which any run has kept files that it replaced.
-func Replaced(dir string) []string {
-	return slices.DeleteFunc(withPrefix(dir, replacedPrefix), func(path string) bool { return os.Remove(path) == nil }) // if it is empty
-}
+// ReportEdited returns the warning about the edited files that this run has moved aside, if any.
+func (d *Dir) ReportEdited() []string { return d.replacedEdits.Report() }

@@ -1,12 +1,10 @@
 package outdir
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,59 +13,17 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // A task may move its item to {out}, or delete or empty it once {out} has its content. The staging directory then has the only copy.
 
-const (
-	// KeptPrefix begins the name of a directory with the outputs of unfinished tasks that must not be removed.
-	KeptPrefix = ".sheaf-kept-"
-	// itemsName is the file in a staging directory with a line for each partition, which has its items in itemFormat. It is on disk
-	// because the next run cleans up after kill -9.
-	itemsName  = "items"
-	itemFormat = "%q %d %d %d "
-)
-
 // attemptName matches the directories that tasks write to, and captures their partition. Release 0.2.0 has no suffix.
 var attemptName = regexp.MustCompile(`^(?:attempt-)?(\d+)(?:-\d+)?(` + TaskSuffix + `)?$`)
-
-// identity is what a file keeps when it is renamed, and loses when it is written.
-type identity struct {
-	inode          uint64
-	size, modified int64
-}
-
-func identify(info fs.FileInfo) identity {
-	return identity{userfile.Inode(info), info.Size(), info.ModTime().UnixNano()}
-}
-
-// RecordItems notes which of the paths of each partition exist, before any task starts.
-func (d *Dir) RecordItems(partitions int, paths func(partition int) iter.Seq[string]) error {
-	wd, err := os.Getwd()
-	if err != nil {
-		return err
-	}
-	return d.writeHidden(itemsName, func(f *os.File) error {
-		w := bufio.NewWriter(f)
-		for partition := range partitions {
-			for path := range paths(partition) {
-				path = strings.TrimRight(path, "/")
-				if info, err := os.Lstat(path); err == nil {
-					if !filepath.IsAbs(path) {
-						path = join(wd, path)
-					}
-					id := identify(info)
-					_, _ = fmt.Fprintf(w, itemFormat, path, id.inode, id.size, id.modified) // Flush returns the error
-				}
-			}
-			_ = w.WriteByte('\n') // likewise
-		}
-		return w.Flush()
-	})
-}
 
 // rescuer removes what the unfinished tasks of one run have written, unless the user's files would be lost with it.
 type rescuer struct {
@@ -75,64 +31,11 @@ type rescuer struct {
 	mirror
 
 	mu       sync.Mutex
-	ends     []int64 // of the lines of itemsName; read on first use
+	ends     []int64             // of the lines of itemsName; read on first use
+	born     int64               // when the staging directory was created, once that is known
+	traces   map[int]Consumption // by partition
 	kept     map[int]string
 	restored []string
-}
-
-// goneItems returns the items of a partition that no longer exist, or that were written and are empty.
-func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
-	f, err := os.Open(join(r.staging, itemsName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	if r.ends == nil {
-		if r.ends, err = lineOffsets(f); err != nil {
-			return nil, err
-		}
-	}
-	gone := map[string]identity{}
-	if partition+1 >= len(r.ends) {
-		return gone, nil
-	}
-	line := bufio.NewReader(io.NewSectionReader(f, r.ends[partition], r.ends[partition+1]-r.ends[partition]))
-	for {
-		var path string
-		var id identity
-		if n, _ := fmt.Fscanf(line, itemFormat, &path, &id.inode, &id.size, &id.modified); n < 4 { // the end of the line
-			return gone, nil
-		}
-		if isConsumed(path, id) {
-			gone[path] = id
-		}
-	}
-}
-
-// lineOffsets returns 0, and the offset after each line.
-func lineOffsets(r io.Reader) ([]int64, error) {
-	offsets, lines := []int64{0}, bufio.NewReader(r)
-	for {
-		line, err := lines.ReadBytes('\n')
-		offsets = append(offsets, offsets[len(offsets)-1]+int64(len(line)))
-		if errors.Is(err, io.EOF) {
-			return offsets, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-}
-
-func isConsumed(path string, before identity) bool {
-	info, err := os.Lstat(path)
-	if err != nil {
-		return true
-	}
-	return info.Mode().IsRegular() && info.Size() == 0 && identify(info) != before
 }
 
 // rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone, or a file is
@@ -151,16 +54,14 @@ func (r *rescuer) rescue(root string, partition int) error {
 	for path, id := range gone {
 		items[id] = path
 	}
-	began, _ := Birth(r.staging)
-	hasFiles, hasOlder := false, false
+	hasFiles, hasOlder, restoredBefore := false, false, len(r.restored)
 	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			hasFiles = true // nobody knows
 			return nil      //nolint:nilerr // the other entries still count
 		}
 		if info, err := e.Info(); err == nil && userfile.Inode(info) != 0 {
-			if item, ok := items[identify(info)]; ok && move.Rename(path, item) == nil {
-				delete(gone, item)
+			if item, ok := items[identify(info)]; ok && moveBack(path, item) {
 				delete(items, identify(info))
 				r.restored = append(r.restored, item)
 				if e.IsDir() {
@@ -170,21 +71,18 @@ func (r *rescuer) rescue(root string, partition int) error {
 			}
 		}
 		if !e.IsDir() {
-			born, linked := Birth(path)
-			hasFiles = true
-			if born != 0 && born < began && !linked {
-				hasOlder = true
-			}
+			hasFiles, hasOlder = true, hasOlder || r.isOlder(path)
 		}
 		return nil
 	})
+	dropRestored(gone, r.restored[restoredBefore:])
 	mayHaveItem := hasFiles && len(gone) > 0
 	if !hasOlder && !mayHaveItem {
 		return nil
 	}
 	parent, base := filepath.Split(r.staging)
-	dir := parent + KeptPrefix + strings.TrimPrefix(base, StagingPrefix)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	dir := parent + workdir.KeptPrefix + strings.TrimPrefix(base, StagingPrefix)
+	if err := aside.Create(dir, 0o700); err != nil {
 		return err
 	}
 	if r.kept == nil {
@@ -192,6 +90,28 @@ func (r *rescuer) rescue(root string, partition int) error {
 	}
 	r.kept[partition] = join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix))
 	return move.Rename(root, r.kept[partition])
+}
+
+// dropRestored removes the paths that have moved back, alone or with their directory. Others may have new content by now.
+func dropRestored(gone map[string]identity, restored []string) {
+	isBack := map[string]bool{}
+	for _, path := range restored {
+		isBack[userfile.RealPath(path)] = true
+		delete(gone, path)
+	}
+	maps.DeleteFunc(gone, func(path string, id identity) bool {
+		for dir := userfile.RealPath(path); dir != "" && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			if isBack[dir] {
+				return !isConsumed(path, id)
+			}
+		}
+		return false
+	})
+}
+
+// moveBack moves a file to where a task has taken it from, unless something with content is there now.
+func moveBack(from, to string) bool {
+	return isConsumed(to, identity{}) && move.Rename(from, to) == nil
 }
 
 // discard removes the staging directory of a partition.
@@ -262,7 +182,7 @@ func removeStaging(staging string, lock *os.File) error {
 // Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
 // to the next run.
 func Recover(dir string) (restored []string) {
-	for _, path := range withPrefix(dir, StagingPrefix) {
+	for _, path := range aside.List(dir, StagingPrefix) {
 		f, err := lock(join(path, lockName))
 		if err != nil { // its run is alive
 			continue
@@ -285,20 +205,4 @@ func (d *Dir) Restored() []string {
 }
 
 // Kept returns the directories in which any run has kept the outputs of unfinished tasks.
-func Kept(dir string) []string { return withPrefix(dir, KeptPrefix) }
-
-func withPrefix(dir, prefix string) (paths []string) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return nil
-	}
-	defer f.Close()
-	entries, _ := f.ReadDir(-1) // the next run finds the others
-	for _, e := range entries {
-		if e.IsDir() && strings.HasPrefix(e.Name(), prefix) {
-			paths = append(paths, join(dir, e.Name()))
-		}
-	}
-	slices.Sort(paths)
-	return paths
-}
+func Kept(dir string) []string { return aside.List(dir, workdir.KeptPrefix) }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/statedir"
 )
 
@@ -48,12 +49,15 @@ func (d *Dir) Seal(partition int) (s Sealed, err error) {
 	for _, f := range s.Files {
 		d.Reserve(f.Name, partition)
 	}
-	d.rescuer.mu.Lock()
-	gone, err := d.rescuer.goneItems(partition)
-	d.rescuer.mu.Unlock()
-	if len(gone) == 0 || len(s.Files) == 0 {
+	consumed, err := d.hasConsumed(partition, s.Root, s.Names())
+	if err != nil {
 		return s, err
 	}
+	if !consumed {
+		d.forgetTrace(partition)
+		return s, nil
+	}
+	d.Guard.OnlyCopies.Add(s.Names()...)
 	staged := s.Root
 	s.Root = join(d.unsentDir(), strconv.Itoa(partition))
 	if err := os.MkdirAll(d.unsentDir(), 0o700); err != nil {
@@ -104,7 +108,7 @@ func (s Sealed) Remove() {
 
 // UnsentDirs returns the directories with the files that runs which have ended did not upload. It must follow [Recover].
 func UnsentDirs(dir string) (dirs []string) {
-	for _, path := range withPrefix(dir, unsentPrefix) {
+	for _, path := range aside.List(dir, unsentPrefix) {
 		staging := join(dir, StagingPrefix+strings.TrimPrefix(filepath.Base(path), unsentPrefix))
 		if _, err := os.Lstat(staging); err != nil && os.Remove(path) != nil { // unless it is empty
 			dirs = append(dirs, path)
@@ -115,7 +119,7 @@ func UnsentDirs(dir string) (dirs []string) {
 
 // Unsent returns the files of each task in a directory of UnsentDirs.
 func Unsent(dir string) (tasks []Sealed, err error) {
-	for _, root := range withPrefix(dir, "") {
+	for _, root := range aside.List(dir, "") {
 		s, err := readSealed(filepath.Clean(root))
 		if err != nil {
 			return nil, err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/command/openfiles"
 	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/userfile"
@@ -31,7 +32,7 @@ type Receiver struct {
 	origins      map[xxh3.Uint128]origin // by the hash of the path
 	behind       map[string]bool         // whether a directory stayed behind as a whole, because of its kind
 	sharedBySize map[int64][]string      // the writable files that tasks get read-only; nil before the first use
-	writers      writers
+	writers      openfiles.Writers
 }
 
 // origin is the partition that has returned a path, and a hash of the content.

@@ -1,11 +1,8 @@
 package returned
 
 import (
-	"cmp"
 	"fmt"
 	"os"
-
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // A returned file is renamed into place. A process that has the old one open would go on writing to a file without a name.
@@ -25,16 +22,11 @@ func (r *Receiver) whyOpen(p string) string {
 	if err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	open, certain := r.writers.has(t.Local(p))
-	if open || t.IsStream(info) {
-		return openReason
-	}
-	if certain {
-		return ""
-	}
-	index := cmp.Or(sheaf.JournalOf(p), p) + "-shm"
-	if _, err := os.Lstat(t.Local(index)); err == nil {
+	switch open, index := r.writers.Check(t.Local(p)); {
+	case index != "":
 		return fmt.Sprintf("%q shows that the database may be open; close it, or remove that file if no process has it open", index)
+	case open, t.IsStream(info):
+		return openReason
 	}
 	return ""
 }

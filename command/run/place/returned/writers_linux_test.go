@@ -28,9 +28,6 @@ func TestOpenFileIsKept(t *testing.T) {
 			f, err := os.OpenFile(c.open, c.flags, 0)
 			must(t, err)
 			defer func() { _ = f.Close() }()
-			if got, want := new(writers).hasDescriptor(r.tree.Local(c.open)), c.kept; got != want {
-				t.Errorf("got a descriptor for writing: %v, want %v", got, want)
-			}
 			if c.mapped {
 				data, err := unix.Mmap(int(f.Fd()), 0, 1, unix.PROT_WRITE, unix.MAP_SHARED)
 				must(t, errors.Join(err, f.Close()))

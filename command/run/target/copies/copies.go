@@ -154,6 +154,7 @@ func openHistory() *project.History {
 		return nil
 	}
 	defer state.Close()
+	state.Describe(nil, statedir.Description{Command: "(the files that tasks on copies have returned)", IsLasting: true})
 	if index, err := statedir.OpenShared("directories"); err == nil {
 		project.FollowRename(state.Path, index.Path)
 		index.Close()

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,7 +26,9 @@ func (c *Cluster) KeepResults(jobspec, kind string) {
 	c.isKept = err == nil
 	if !c.isKept {
 		c.env.UI.Warnf("this run reuses and keeps no results: %s", output.WithHint(err))
+		return
 	}
+	c.state.Describe(c.env.UI, statedir.Description{Command: jobspec + " -on " + kind, IsLasting: true})
 }
 
 // StateDir returns the directory of KeepResults, or "" if there is none.
@@ -71,6 +74,9 @@ func (c *Cluster) withKeptDir(use func(dir string) error) error {
 	err := use(dir)
 	if err == nil || c.agent != nil {
 		return err
+	}
+	if errors.Is(err, level.ErrNewer) {
+		return statedir.NewerError(c.state.Path)
 	}
 	aside := dir + ".unusable"
 	if errors.Join(statedir.RemoveAll(aside), os.Rename(dir, aside)) != nil {

@@ -1,4 +1,4 @@
-package returned
+package openfiles
 
 import (
 	"os"
@@ -14,15 +14,15 @@ import (
 // scanLifetime is how long one scan of /proc serves, since a task may replace thousands of files.
 const scanLifetime = time.Second
 
-// writers finds out whether files are open for writing.
-type writers struct {
+// Writers finds out whether files are open for writing.
+type Writers struct {
 	descriptors map[string][]string // the links in /proc, by the name of their file
 	scanned     time.Time
 }
 
 // has reports whether a file is open or mapped for writing. Without a lease, the descriptors of the user's processes can show a writer,
 // but not that there is none.
-func (w *writers) has(name string) (open, certain bool) {
+func (w *Writers) has(name string) (open, certain bool) {
 	if fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
 		open, certain = lease.HasWriter(fd)
 		_ = unix.Close(fd) // only read
@@ -33,7 +33,7 @@ func (w *writers) has(name string) (open, certain bool) {
 	return w.hasDescriptor(name), false
 }
 
-func (w *writers) hasDescriptor(name string) bool {
+func (w *Writers) hasDescriptor(name string) bool {
 	if time.Since(w.scanned) > scanLifetime {
 		w.descriptors = map[string][]string{}
 		links, _ := filepath.Glob("/proc/[0-9]*/fd/*") // the pattern is valid

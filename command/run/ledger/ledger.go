@@ -1,0 +1,124 @@
+// Package ledger keeps a number for each of up to millions of paths, in a file that is only appended to.
+//
+// A record is the hash of a path and its number, little-endian. A later record replaces an earlier one, and 0 removes it. The size of a
+// record divides that of a disk's block, so a full disk or a kill leaves none half written.
+package ledger
+
+import (
+	"encoding/binary"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/zeebo/xxh3"
+)
+
+const recordBytes = 16
+
+// Ledger is the content of one file. It is read at its first use.
+type Ledger struct {
+	path    string
+	values  map[uint64]uint64
+	size    int64 // of what was read
+	pending []byte
+	readErr error
+}
+
+// New returns the ledger in a file, which need not exist.
+func New(path string) *Ledger { return &Ledger{path: path} }
+
+// Refresh reads what has been appended since the last call.
+func (l *Ledger) Refresh() error {
+	if l.values == nil {
+		l.values = map[uint64]uint64{}
+	}
+	var data []byte
+	for data, l.readErr = readFrom(l.path, l.size); len(data) >= recordBytes; data = data[recordBytes:] {
+		l.put(binary.LittleEndian.Uint64(data), binary.LittleEndian.Uint64(data[8:]))
+		l.size += recordBytes
+	}
+	return l.readErr
+}
+
+func readFrom(path string, offset int64) ([]byte, error) {
+	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() <= offset {
+		return nil, nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if _, err := f.Seek(offset, io.SeekStart); err != nil {
+		return nil, err
+	}
+	return io.ReadAll(f)
+}
+
+func (l *Ledger) load() {
+	if l.values == nil {
+		_ = l.Refresh() // Flush returns the error
+	}
+}
+
+func (l *Ledger) put(key, value uint64) {
+	if value == 0 {
+		delete(l.values, key)
+	} else {
+		l.values[key] = value
+	}
+}
+
+// IsEmpty reports whether no path has a number.
+func (l *Ledger) IsEmpty() bool {
+	l.load()
+	return len(l.values) == 0
+}
+
+// Get returns the number of a path, or 0.
+func (l *Ledger) Get(path string) uint64 {
+	l.load()
+	return l.values[xxh3.HashString(path)]
+}
+
+// Set gives a path a number. Only Flush stores it.
+func (l *Ledger) Set(path string, value uint64) {
+	if key := xxh3.HashString(path); l.Get(path) != value {
+		l.put(key, value)
+		l.pending = appendRecord(l.pending, key, value)
+	}
+}
+
+func appendRecord(b []byte, key, value uint64) []byte {
+	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, key), value)
+}
+
+// Flush appends the changes to the file. Other processes may append to it too.
+func (l *Ledger) Flush() error {
+	if len(l.pending) == 0 {
+		return l.readErr
+	}
+	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return err
+	}
+	n, err := f.Write(l.pending)
+	l.pending = l.pending[n:]
+	return errors.Join(l.readErr, err, f.Close())
+}
+
+// Compact rewrites a file that had mostly obsolete records when it was read. No other process may use it. It ignores errors, after which
+// the file stays as it is.
+func (l *Ledger) Compact() {
+	if l.readErr != nil || l.size <= 2*recordBytes*int64(len(l.values)) {
+		return
+	}
+	var data []byte
+	for key, value := range l.values {
+		data = appendRecord(data, key, value)
+	}
+	if os.WriteFile(l.path+".new", data, 0o600) == nil && os.Rename(l.path+".new", l.path) == nil {
+		l.size, l.pending = int64(len(data)), nil
+	}
+}

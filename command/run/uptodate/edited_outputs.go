@@ -1,0 +1,73 @@
+package uptodate
+
+import (
+	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// recordedOutputs knows how tasks have left the outputs that this run may replace.
+type recordedOutputs struct {
+	run    *run
+	names  map[uint64]bool // by their hashes
+	states map[uint64]bool // each such hash, mixed with a digest, or with a version where the record has no digest
+
+	related    map[string]bool // the journals of other commands that were added
+	hasReadAll bool
+}
+
+func newRecordedOutputs(r *run) *recordedOutputs {
+	return &recordedOutputs{run: r, names: map[uint64]bool{}, states: map[uint64]bool{}, related: map[string]bool{}}
+}
+
+func (o *recordedOutputs) add(s *journal.Success) {
+	if o.run.opts.Bucket != nil {
+		return
+	}
+	var versions []uint64
+	for i, name := range s.Outputs {
+		state := s.Digest(i)
+		if state == 0 {
+			if versions == nil {
+				versions = outputVersions(o.run.out, s)
+			}
+			state = versions[i]
+		}
+		hash := xxh3.HashString(name)
+		o.names[hash], o.states[deps.Mix(hash, state)] = true, true
+	}
+}
+
+// isEdited reports whether a task has written a file, and none has left it as it is now. An edited command line is another command, so
+// the related ones count too. Their journals are read only until one explains the file.
+func (o *recordedOutputs) isEdited(name string) bool {
+	hash, out := xxh3.HashString(name), o.run.out
+	version, digest := out.version(name), digestOutput(out, name)
+	isAsLeft := func() bool {
+		return o.states[deps.Mix(hash, version)] || digest != 0 && o.states[deps.Mix(hash, digest)]
+	}
+	if !isAsLeft() && !o.hasReadAll && o.run.opts.Related != nil {
+		for dir := range o.run.opts.Related {
+			if o.addRelated(dir); isAsLeft() {
+				return false
+			}
+		}
+		o.hasReadAll = true
+	}
+	return o.names[hash] && !isAsLeft()
+}
+
+func (o *recordedOutputs) addRelated(dir string) {
+	if o.related[dir] {
+		return
+	}
+	o.related[dir] = true
+	var h journal.History
+	_ = h.Load(dir) // that command reports what is corrupt
+	defer h.Close()
+	h.VisitAll(nil, func(_ int, s *journal.Success) {
+		o.run.migrateOnlyCopies(&h, s)
+		o.add(s)
+	})
+}

@@ -1,0 +1,34 @@
+package command
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/statedir"
+)
+
+func (e *env) stateList() *cobra.Command {
+	return newCommand("list", "List the records of finished work",
+		"Lists the state that commands, pipelines and Python keep on this machine, the last used first.",
+		func(*cobra.Command, []string) error {
+			list := e.ui.NewList("ID", "SIZE", "USED", "DIRECTORY", "OUTPUT", "COMMAND")
+			for _, s := range statedir.List() {
+				err := list.Add(s, s.ID, s.ID, output.Bytes(s.Bytes), s.Used.Format(time.DateOnly), cmp.Or(s.Dir, "-"), cmp.Or(s.Out, "-"),
+					cmp.Or(s.Command, "-"))
+				if err != nil {
+					return err
+				}
+			}
+			return list.End("no command has kept state")
+		})
+}
+
+func (e *env) stateRemove() *cobra.Command {
+	return newCommand("remove ID", "Forget the finished work of a command",
+		"Removes a state of `agent state list`. Files in -o stay, but the next -resume runs all items again, "+
+			"also those that their tasks have already edited.",
+		func(_ *cobra.Command, args []string) error { return statedir.Remove(args[0]) })
+}
