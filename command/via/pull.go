@@ -1,6 +1,7 @@
 package via
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
@@ -29,9 +31,10 @@ func (s *syncer) pull(state comparison, plan []mirror.Action) error {
 	p := newPuller(s.command, state)
 	p.meter = s.meter
 	err := p.execute(plan)
-	if p.removed > 0 {
-		s.ui.Notef("deleted %s here that a run has removed", output.Count(p.removed, "file"))
+	if p.pruned > 0 {
+		s.ui.Notef("deleted %s here that -prune has removed", output.Count(p.pruned, "file"))
 	}
+	s.ui.Warn(p.keeper.report()...)
 	for _, a := range p.conflicts {
 		s.reported[a.Path] = true
 	}
@@ -49,7 +52,7 @@ func (s *syncer) pull(state comparison, plan []mirror.Action) error {
 	return err
 }
 
-// pullAsTheyAppear fetches the files of a directory until ctx is done. It leaves removals, conflicts and errors to the end of the run.
+// pullAsTheyAppear fetches the files of a directory until ctx is done. It leaves to the end of the run what has to be reported.
 func (s *syncer) pullAsTheyAppear(ctx context.Context, dir string) {
 	var previous mirror.Listing
 	for pause := minOutPoll; wait.Sleep(ctx, pause) == nil; {
@@ -95,7 +98,9 @@ func (s *syncer) pullStable(dir string, previous mirror.Listing) (_ mirror.Listi
 	}
 	state := newComparison(own, there)
 	state.own.Partials = nil // those of an interrupted transfer wait for the end of the run
-	plan := filter(state.Pull(), func(a mirror.Action) bool { return a.Op != mirror.Conflict && isStable(a.Path) })
+	plan := filter(state.Pull(), func(a mirror.Action) bool {
+		return a.Op != mirror.Conflict && isStable(a.Path) && !mustKeep(a, there.Removals)
+	})
 	return there.Listing, took, newPuller(s.command, state).execute(plan)
 }
 
@@ -110,19 +115,22 @@ type puller struct {
 	savedIn string       // the directory of this plan's conflicts, once it has one
 	saved   *mirror.Tree // of that
 
-	removed   int
+	keeper    *keeper
+	pruned    int
 	conflicts []mirror.Action
 	failures  []mirror.PathError
 }
 
 func newPuller(c *command, state comparison) *puller {
-	return &puller{client: c.client, dir: c.dir, tree: mirror.NewTree(c.dir, state.Here), partials: state.own.Partials}
+	return &puller{client: c.client, dir: c.dir, tree: mirror.NewTree(c.dir, state.Here), partials: state.own.Partials,
+		keeper: &keeper{removals: state.host.Removals, dirs: map[string]*aside.Dir{}}}
 }
 
 func (p *puller) execute(plan []mirror.Action) error {
 	if err := p.acceptEqual(plan); err != nil {
 		return err
 	}
+	plan = p.keeper.keptLast(plan)
 	var parts []mirror.Part
 	var bytes int64
 	for _, a := range plan {
@@ -201,10 +209,21 @@ func (p *puller) executeAndRecord(a mirror.Action, files, records *mirror.Stream
 
 // executeAction returns the record of a path after an action.
 func (p *puller) executeAction(a mirror.Action, files *mirror.Stream) (r mirror.Record, err error) {
+	isKept := mustKeep(a, p.keeper.removals)
+	var keepErr error
+	if isKept && p.tree.Has(a.Path, a.Here) { // otherwise the action leaves it alone
+		keepErr = p.keeper.keep(a)
+	}
+	if keepErr != nil {
+		if hasContent(a) {
+			err = files.Skip()
+		}
+		return r, cmp.Or(err, keepErr)
+	}
 	switch a.Op {
 	case mirror.RemoveHere:
-		if r.Here, err = p.tree.Remove(a.Path, a.Here); r.Here.Kind == mirror.Absent && a.Here.Kind != mirror.Dir {
-			p.removed++
+		if r.Here, err = p.tree.Remove(a.Path, a.Here); r.Here.Kind == mirror.Absent && a.Here.Kind != mirror.Dir && !isKept {
+			p.pruned++
 		}
 		return r, err
 	case mirror.Fetch:

@@ -28,6 +28,8 @@ type request struct {
 	out         string            // as in [host.Command]
 	with        []string
 	absolute    []string // the items that exist on this machine
+	relative    []string // the other items and globs, if they are in the mirror
+	edits       string   // the value of editsFlag
 	detach      bool
 }
 
@@ -38,7 +40,10 @@ func newRequest(ui *output.UI, c *cobra.Command, l line) (r request, err error) 
 		}
 	}
 	r.detach, _ = c.Flags().GetBool("detach") // the flag exists
-	l = l.without("detach", binaryFlag)
+	if r.edits = l.last(editsFlag); c.Flags().Changed(editsFlag) && r.edits != sendEdits && r.edits != skipEdits {
+		return r, exit.Usagef("invalid -edits %q\nwrite send or skip", r.edits)
+	}
+	l = l.without("detach", binaryFlag, editsFlag)
 	for i, a := range l.args {
 		if !a.isPath || resultdir.IsURL(a.value) {
 			continue
@@ -49,6 +54,8 @@ func newRequest(ui *output.UI, c *cobra.Command, l line) (r request, err error) 
 		}
 		if a.isItem && filepath.IsAbs(a.value) && exists(a.value) {
 			r.absolute = append(r.absolute, l.args[i].value)
+		} else if _, ok := inMirror(a.value); ok && a.isItem {
+			r.relative = append(r.relative, l.args[i].value)
 		}
 	}
 	if dir, ok := inMirror(l.last("o")); ok {

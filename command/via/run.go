@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/via/host"
@@ -33,7 +32,7 @@ func (c *command) run() error {
 			return err
 		}
 		if f.run.Status != nil && c.interrupted.Err() == nil {
-			return c.detach(s, f.run, run.End != nil)
+			return c.detach(s, f.run)
 		}
 	}
 	return f.finish()
@@ -47,9 +46,10 @@ func (c *command) begin(s *syncer, r request) (run host.Run, err error) {
 	}
 	defer unlock()
 	s.startListing()
+	p := &preparation{command: c, syncer: s, request: r}
 	var existing *host.Run
 	err = c.do(c.interrupted, func() (err error) {
-		existing, err = c.prepare(s, r)
+		existing, err = p.execute()
 		return err
 	})
 	if err != nil {
@@ -58,59 +58,10 @@ func (c *command) begin(s *syncer, r request) (run host.Run, err error) {
 	if existing != nil {
 		return *existing, nil
 	}
-	start := host.Command{ID: newID(), Key: r.key, Values: r.values, Args: r.args, Out: r.out, Rules: s.own.Rules,
+	start := host.Command{ID: newID(), Key: r.key, Values: r.values, Args: r.args, Out: r.out, Rules: s.own.Rules, Absent: p.absent,
 		Program: c.ui.Program, OnTerminal: output.IsTerminal(c.ui.Stderr)}
 	// After Ctrl-C it would be unknown whether the command has started.
 	return host.Run{ID: start.ID, Out: r.out}, c.do(context.Background(), func() error { return c.client.Start(start, r.env, r.stdin) })
-}
-
-// prepare fetches what ended runs have left. Then it returns the run that this command repeats, or else sends the user's edits.
-func (c *command) prepare(s *syncer, r request) (*host.Run, error) {
-	request := host.ListRequest{Require: r.absolute}
-	state, err := s.compare(request)
-	if err != nil {
-		return nil, err
-	}
-	runs := state.host.Runs
-	underWay, unsettled := filter(runs, isUnderWay), filter(runs, isUnsettled)
-	if plan := state.Pull(); len(plan) > 0 && (len(underWay) == 0 || len(unsettled) > 0) {
-		if err := s.pull(state, plan); err != nil {
-			return nil, err
-		}
-		if state, err = s.compare(request); err != nil {
-			return nil, err
-		}
-	}
-	edits, upkeep := state.Push()
-	isSame := func(run host.Run) bool { return run.Key == r.key }
-	if i := slices.IndexFunc(underWay, isSame); i >= 0 {
-		c.ui.Hintf("this command is already running on %s: following it", c.hostName())
-		if len(edits) > 0 {
-			c.ui.Warnf("the run does not have your edits of %s\nrepeat the command when it has ended, or after Ctrl-C", names(edits))
-		}
-		if underWay[i].Values != r.values {
-			c.ui.Warn("the run has the earlier values of your variables\nrepeat the command when it has ended, or after Ctrl-C")
-		}
-		return &underWay[i], nil
-	}
-	if i := slices.IndexFunc(unsettled, isSame); i >= 0 && len(edits) == 0 && unsettled[i].Values == r.values &&
-		unsettled[i].End.IsComplete {
-		c.ui.Hintf("this command has ended on %s in the meantime: showing that run", c.hostName())
-		return &unsettled[i], nil
-	}
-	if err := s.settle(unsettled); err != nil {
-		return nil, err
-	}
-	if len(underWay) == 0 {
-		return nil, s.push(state, append(upkeep, edits...))
-	}
-	if replaced := filter(edits, mirror.Action.Replaces); len(replaced) > 0 {
-		return nil, exit.Usagef("another command is running on %s, and this one would replace or remove %s there\n"+
-			"wait for it: %s\nor stop it: %s", c.hostName(), names(replaced), c.jobCommand("attach", underWay[0]), c.jobCommand("stop",
-			underWay[0]))
-	}
-	notes := filter(upkeep, func(a mirror.Action) bool { return a.Op == mirror.Note })
-	return nil, s.push(state, append(notes, edits...))
 }
 
 func isUnderWay(run host.Run) bool { return run.End == nil }
@@ -128,13 +79,8 @@ func names(actions []mirror.Action) (list output.Examples) {
 	return list
 }
 
-// detach prints the ID of a run. One that had ended before this command was fetched by it.
-func (c *command) detach(s *syncer, run host.Run, isFetched bool) error {
-	if isFetched {
-		if err := c.do(c.interrupted, func() error { return s.settle([]host.Run{run}) }); err != nil {
-			return err
-		}
-	}
+// detach prints the ID of a run.
+func (c *command) detach(s *syncer, run host.Run) error {
 	ok, err := c.ui.Encode(run.Status, string(run.Status.ID))
 	if !ok {
 		c.ui.Println(output.Escape(string(run.Status.ID)))

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"path"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/openfiles"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/via/host"
@@ -77,8 +79,13 @@ type comparison struct {
 }
 
 func newComparison(own *mirror.Scan, there *host.Snapshot) comparison {
+	var writers openfiles.Writers
+	isOpen := func(p string) bool {
+		open, _ := writers.Check(filepath.Join(own.Root(), p))
+		return open
+	}
 	return comparison{mirror.State{Manifest: there.Manifest, Here: own.Listing, There: there.Listing, Removed: there.Removed,
-		Class: own.Class}, own, there}
+		Class: own.Class, IsOpen: isOpen}, own, there}
 }
 
 // startListing begins the next listing of this side, so that it takes no time after a login.

@@ -20,6 +20,11 @@ import (
 const (
 	flagName   = "via"
 	binaryFlag = "agent-binary"
+
+	// editsFlag says what happens to edits while another command runs in the mirror.
+	editsFlag = "edits"
+	sendEdits = "send"
+	skipEdits = "skip"
 )
 
 // Flag adds -via to commands.
@@ -49,8 +54,12 @@ func (f *Flag) Run(c *cobra.Command) *cobra.Command {
 		if err := f.checkSystem(c, runtime.GOOS); err != nil {
 			return err
 		}
+		if c.Flags().Changed(editsFlag) {
+			ignored.NoVia.WarnOf(f.ui, "-"+editsFlag)
+		}
 		return here(c, args)
 	}
+	c.Flags().String(editsFlag, "", "with -via, while another command runs there: the `ACTION` for your edits, send or skip")
 	return f.add(c, "run the command on this `HOST`, in a mirror of your directory; also [USER@]HOST[:PORT][:/DIR]", (*command).run)
 }
 
@@ -126,13 +135,22 @@ func (f *Flag) checkSystem(c *cobra.Command, system string) error {
 }
 
 // redirects returns the files that this process prints to.
-func redirects(ui *output.UI) (files []os.FileInfo) {
+func redirects(ui *output.UI) []os.FileInfo {
+	return filter(statStreams(ui), func(info os.FileInfo) bool { return info.Mode().IsRegular() })
+}
+
+func statStreams(ui *output.UI) (files []os.FileInfo) {
 	for _, stream := range []any{ui.Stdout, ui.Stderr} {
 		if f, ok := stream.(*os.File); ok {
-			if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			if info, err := f.Stat(); err == nil {
 				files = append(files, info)
 			}
 		}
 	}
 	return files
+}
+
+// printsToPipe reports whether stdout or stderr is a pipe.
+func printsToPipe(ui *output.UI) bool {
+	return slices.ContainsFunc(statStreams(ui), func(info os.FileInfo) bool { return info.Mode()&os.ModeNamedPipe != 0 })
 }

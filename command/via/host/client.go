@@ -117,6 +117,9 @@ func (c *Client) Digests(paths []string) (map[string]string, error) {
 	return ask[map[string]string](c, opDigest, paths)
 }
 
+// Absent returns those of some paths that lead to nothing in the mirror.
+func (c *Client) Absent(paths []string) ([]string, error) { return ask[[]string](c, opAbsent, paths) }
+
 // Get requests files. The caller receives each from the stream, in order, and then calls done.
 func (c *Client) Get(parts []mirror.Part) (s *mirror.Stream, done func(), err error) {
 	call, err := c.begin(opGet, parts)

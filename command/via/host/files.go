@@ -8,10 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 func (s server) log() *mirror.Log { return &mirror.Log{Path: filepath.Join(s.state, "manifest")} }
@@ -65,43 +67,47 @@ func (s server) snapshot(ctx context.Context, request ListRequest) (_ *Snapshot,
 	}
 	scan.HideKeys(func(p string) mirror.Stat { return result.Manifest[p].There })
 	result.Listing, result.Partials = scan.Listing, scan.Partials
-	if request.Within == "" {
-		result.Removed = s.removedByRuns(result)
-	}
+	result.Removals = s.findRemovals(result, request.Within == "")
 	if request.OnlyChanged {
-		for p, r := range result.Manifest {
-			if r.There == result.Listing[p] || !mirror.IsWithin(p, request.Within) && !mirror.IsWithin(request.Within, p) {
-				delete(result.Listing, p)
-				delete(result.Manifest, p)
-			}
-		}
+		result.dropUnchanged(request.Within)
 	}
 	return result, nil
 }
 
-// removedByRuns returns the recorded paths that are absent, and were so at the end of a run that is not settled. If that has left no
-// listing, this one stands in.
-func (s server) removedByRuns(now *Snapshot) map[string]bool {
-	var absent []string
-	for p, r := range now.Manifest {
-		if r.There.Kind != mirror.Absent && now.Listing[p].Kind == mirror.Absent {
-			absent = append(absent, p)
+// dropUnchanged leaves only the paths in a directory that differ from the manifest, with the other files of their databases.
+func (s *Snapshot) dropUnchanged(within string) {
+	needed := map[string]bool{}
+	note := func(p string) {
+		if s.Manifest[p].There == s.Listing[p] || !mirror.IsWithin(p, within) && !mirror.IsWithin(within, p) {
+			return
 		}
-	}
-	removed := map[string]bool{}
-	for _, run := range now.Runs {
-		if run.End == nil || run.IsSettled || len(absent) == 0 {
-			continue
-		}
-		var atEnd mirror.Listing
-		_ = s.find(run.ID).read(listingFile, &atEnd) // then all are absent from it
-		for _, p := range absent {
-			if atEnd[p].Kind == mirror.Absent && !atEnd.Hides(p) {
-				removed[p] = true
+		for _, member := range mirror.Family(p) {
+			if _, isRecorded := s.Manifest[member]; isRecorded {
+				needed[member] = true
 			}
 		}
 	}
-	return removed
+	for p := range s.Manifest {
+		note(p)
+	}
+	for p := range s.Listing {
+		if sheaf.JournalOf(p) != "" {
+			note(p)
+		}
+	}
+	for p := range s.Manifest {
+		if !needed[p] {
+			delete(s.Listing, p)
+			delete(s.Manifest, p)
+		}
+	}
+}
+
+func (s server) absent(paths []string) ([]string, error) {
+	return slices.DeleteFunc(paths, func(p string) bool {
+		_, err := os.Stat(filepath.Join(s.dir, p))
+		return err == nil
+	}), nil
 }
 
 func (s server) get(stream *mirror.Stream, parts []mirror.Part) error {

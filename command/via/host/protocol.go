@@ -15,7 +15,7 @@ import (
 )
 
 // protocol changes with any type in this file.
-const protocol = "1"
+const protocol = "2"
 
 // windowBytes is how much a stream may have in flight. It exceeds the window of ssh, which then sets the limit.
 const windowBytes = 16 << 20
@@ -34,6 +34,7 @@ const (
 	opList   = "list"
 	opGet    = "get"
 	opDigest = "digest"
+	opAbsent = "absent"
 	opApply  = "apply"
 	opStart  = "start"
 	opFollow = "follow"
@@ -66,8 +67,16 @@ type Snapshot struct {
 	Listing  mirror.Listing
 	Manifest mirror.Manifest
 	Partials mirror.Partials
-	Removed  map[string]bool
-	Missing  string
+	Removals
+	Missing string
+}
+
+// Removals is what the runs that are not settled have done to recorded paths.
+type Removals struct {
+	Removed map[string]bool
+	Pruned  map[string]bool // those of Removed that may be deleted without a copy
+	// Displaced has the outputs that have taken the path of a file which must be kept, with the Out of their runs.
+	Displaced map[string]string
 }
 
 // Command is what the host is to run.
@@ -81,6 +90,8 @@ type Command struct {
 	// Out is a relative -o, with a slash at the end: "/" for the directory itself, and "" for none.
 	Out   string
 	Rules mirror.Rules
+	// Absent has the recorded paths that the mirror lacks at the start, so that the command cannot have removed them.
+	Absent []string
 	// IsQuery is set for a command of `agent job`, which leaves no files.
 	IsQuery    bool
 	OnTerminal bool

@@ -20,13 +20,14 @@ import (
 // The files of a record, beside those of package localrun, through which the supervisor shows that it lives. The first three are in the
 // encoding of gob.
 const (
-	commandFile = "command"
-	listingFile = "listing" // of the mirror, when the command had ended
-	endFile     = "end"
-	stdinFile   = "stdin"
-	loginFile   = "login" // what the login shell has printed
-	statusLink  = "job"   // to the record of `agent job`
-	settledFile = "settled"
+	commandFile  = "command"
+	listingFile  = "listing" // of the mirror, when the command had ended
+	endFile      = "end"
+	removalsFile = "removals" // see package removals
+	stdinFile    = "stdin"
+	loginFile    = "login" // what the login shell has printed
+	statusLink   = "job"   // to the record of `agent job`
+	settledFile  = "settled"
 )
 
 const (
@@ -187,7 +188,7 @@ func (s server) settle(ids []string) (err error) {
 			continue
 		}
 		err = errors.Join(err, os.WriteFile(r.path(settledFile), nil, 0o600), os.RemoveAll(r.path(listingFile)),
-			os.RemoveAll(r.path(stdinFile)))
+			os.RemoveAll(r.path(stdinFile)), os.RemoveAll(r.path(removalsFile)))
 	}
 	return err
 }

@@ -75,6 +75,8 @@ func (s server) dispatch(ctx context.Context, stream *mirror.Stream) error {
 		return handle(stream, func(parts []mirror.Part) error { return s.get(stream, parts) })
 	case opDigest:
 		return answer(stream, s.digests)
+	case opAbsent:
+		return answer(stream, s.absent)
 	case opApply:
 		return answer(stream, func(bool) (Applied, error) { return s.apply(stream) })
 	case opStart:

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/detach"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/sheaf"
@@ -26,7 +27,8 @@ import (
 // maxLoginMessage is how much of the output of a failed login shell is shown.
 const maxLoginMessage = 2000
 
-// supervise runs the command of a record through a login shell. Afterwards it lists the mirror, and writes the outcome.
+// supervise runs the command of a record through a login shell. Afterwards it writes the outcome, and a listing of the mirror unless the
+// command has logged all its removals.
 func supervise(ctx context.Context) error {
 	r := record(os.Getenv(recordVariable))
 	var c storedCommand
@@ -45,7 +47,7 @@ func supervise(ctx context.Context) error {
 	} else if status.Status == sheaf.RunCancelled {
 		end.IsComplete = false
 	}
-	if !c.IsQuery {
+	if !c.IsQuery && !removals.Read(r.path(removalsFile)).IsComplete {
 		if scan, err := mirror.List(c.Dir, c.Rules, ""); err == nil { // otherwise the next listing reports it
 			_ = r.write(listingFile, scan.Listing)
 		}
@@ -103,6 +105,7 @@ func become() error {
 		if env[detach.RecordVariable], err = localrun.Create(); err != nil {
 			return err
 		}
+		env[removals.Variable] = r.path(removalsFile)
 		err = os.Symlink(env[detach.RecordVariable], r.path(statusLink))
 	}
 	for entry := range strings.SplitSeq(string(values), "\x00") {

@@ -47,6 +47,9 @@ func newScan(root string, rules Rules, within string) *Scan {
 	return &Scan{Listing: Listing{}, Partials: Partials{}, Rules: rules, classifier: newClassifier(root, rules), within: within}
 }
 
+// Root returns the directory that was listed.
+func (s *Scan) Root() string { return s.root }
+
 // Class returns the class of a path, which need not exist on this side.
 func (s *Scan) Class(p string, isDir bool) Class { return s.class(p, isDir) }
 

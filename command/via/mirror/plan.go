@@ -3,6 +3,8 @@ package mirror
 import (
 	"maps"
 	"slices"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Op is what an action does.
@@ -15,6 +17,7 @@ const (
 	Fetch
 	// Conflict keeps the user's version, and saves that of the host elsewhere unless their contents are equal.
 	Conflict
+	// RemoveHere moves a file aside, unless -prune has removed it.
 	RemoveHere
 	Send
 	RemoveThere
@@ -41,10 +44,12 @@ func (a Action) Resolved() Record { return Record{Here: Stat{Kind: Stale}, There
 type State struct {
 	Manifest    Manifest
 	Here, There Listing
-	// Removed has the paths that were absent on the host when a run ended. Others that are absent there were purged.
+	// Removed has the paths that runs have removed on the host. Others that are absent there were purged.
 	Removed map[string]bool
 	// Class applies the rules of the user's machine.
 	Class func(p string, isDir bool) Class
+	// IsOpen reports whether a file here is open for writing. It may be nil.
+	IsOpen func(p string) bool
 }
 
 // class returns how a path travels. The host cannot make an ignored one travel.
@@ -117,7 +122,9 @@ func (s *pull) addRemoved(p string) {
 	switch {
 	case here.Kind == Absent:
 		s.add(Note, p, Record{})
-	case r.Fetched && here == r.Here && s.children[p] == 0 && s.class(p) == Travels:
+	case sheaf.JournalOf(p) != "" && s.isInUse(p): // it is sent again with the user's database
+		s.add(Note, p, Record{})
+	case (r.Fetched || s.isObsoleteJournal(p)) && here == r.Here && s.children[p] == 0 && s.class(p) == Travels && !s.isInUse(p):
 		s.add(RemoveHere, p, Record{Here: here})
 		s.children[parent(p)]--
 	default:
@@ -133,7 +140,7 @@ func (s *pull) addChanged(p string) {
 	case here == there && here.Kind != File:
 		s.add(Note, p, seen)
 	case s.class(p) == OnlySent && (here == r.Here || here.Kind == Absent):
-	case s.isObstructed(p):
+	case s.isObstructed(p), s.isInUse(p):
 		s.add(Conflict, p, seen)
 	case here.Kind == Absent:
 		s.add(Fetch, p, seen)
@@ -174,7 +181,7 @@ func (s State) Push() (edits, upkeep []Action) {
 		case s.Here[p].Kind != Absent:
 		case there.Kind == Absent:
 			upkeep = append(upkeep, Action{Note, p, Record{}})
-		case there == r.There && !r.WasIgnored: // otherwise its edit wins
+		case there == r.There && !r.WasIgnored && !s.isIgnored(p, r): // otherwise its edit wins
 			edits = append(edits, Action{RemoveThere, p, Record{There: there}})
 		}
 	}
@@ -184,7 +191,7 @@ func (s State) Push() (edits, upkeep []Action) {
 			r.There = Stat{}
 		}
 		switch {
-		case here.Kind == Absent:
+		case here.Kind == Absent, s.class(p) == OnlyFetched:
 		case here == r.Here:
 			upkeep = append(upkeep, Action{Send, p, r})
 		default:
@@ -199,10 +206,26 @@ func (s State) noteIgnored() (notes []Action) {
 	isListed := func(stat Stat) bool { return stat.Kind != Absent && stat.Kind != Ignored }
 	for p, r := range s.Manifest {
 		isInBoth := isListed(s.Here[p]) && isListed(s.There[p])
-		if r.WasIgnored && isInBoth || !r.WasIgnored && !isInBoth && s.class(p) == Stays {
+		if r.WasIgnored && isInBoth || !r.WasIgnored && !isInBoth && s.isIgnored(p, r) {
 			r.WasIgnored = !r.WasIgnored
 			notes = append(notes, Action{Note, p, r})
 		}
 	}
 	return notes
 }
+
+// isIgnored reports whether the user leaves a path on the host. Naming a result with -with does not change that.
+func (s State) isIgnored(p string, r Record) bool {
+	class := s.class(p)
+	return class == Stays || class == OnlySent && r.Fetched && s.There[p].Kind != Absent
+}
+
+// IsWithheld reports whether a file of the user is not sent, because a run has removed it on the host and it has not changed since.
+func (s State) IsWithheld(p string) bool {
+	r := s.Manifest[p]
+	isRemoved := r.There.Kind == Absent && s.There[p].Kind == Absent
+	return isRemoved && (r.Here.Kind == File || r.Here.Kind == Link) && s.Here[p] == r.Here && s.class(p) != OnlyFetched
+}
+
+// Withheld returns all such files, sorted.
+func (s State) Withheld() []string { return s.differing(nil, s.IsWithheld) }

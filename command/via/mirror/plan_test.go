@@ -62,7 +62,7 @@ type world struct {
 	writes      int64
 	// mine and hosts have the contents that were written on each side, until somebody has replaced or deleted them knowingly.
 	mine, hosts map[int64]bool
-	saved       map[int64]bool // in conflicts
+	saved       map[int64]bool // in conflicts, or moved aside
 	budget      int            // of actions, until the command is killed
 }
 
@@ -75,8 +75,8 @@ func onHost(s Stat) Stat {
 }
 
 func (w *world) state() State {
-	return State{maps.Clone(w.manifest), Listing(maps.Clone(w.here)), Listing(maps.Clone(w.there)), w.removed,
-		func(string, bool) Class { return Travels }}
+	return State{Manifest: maps.Clone(w.manifest), Here: Listing(maps.Clone(w.here)), There: Listing(maps.Clone(w.there)),
+		Removed: w.removed, Class: func(string, bool) Class { return Travels }}
 }
 
 // change edits or deletes a path of a side, and returns the contents that are gone.
@@ -121,8 +121,7 @@ func (w *world) run(*rapid.T) {
 	}
 	for p, r := range w.manifest {
 		if w.there[p].Kind == Absent {
-			w.removed[p] = true
-			delete(w.hosts, r.There.Size) // a purge during a run counts as its deletion
+			w.removed[p] = true // without a trace, so is what was purged
 		} else if w.there[p] != r.There { // also if it has removed the file first
 			delete(w.hosts, r.Here.Size)
 			if w.there[p].Kind == File {
@@ -154,7 +153,7 @@ func (w *world) execute(plan []Action) bool {
 				r, w.saved[a.There.Size] = a.Resolved(), true
 			}
 		case RemoveHere:
-			r = Record{Here: w.here.remove(a.Path, a.Here)}
+			r, w.saved[a.Here.Size] = Record{Here: w.here.remove(a.Path, a.Here)}, true
 		case Send:
 			r.There = onHost(a.Here)
 			ok = w.there.put(a.Path, r.There, a.There)

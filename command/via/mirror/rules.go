@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -18,6 +19,8 @@ const (
 	// OnlySent are ignored paths that -with names, and ignore files: the host must not choose what it gets.
 	OnlySent
 	Stays
+	// OnlyFetched are the files that runs have set aside, because the mirror is no backup.
+	OnlyFetched
 )
 
 // Rules are those of the user's machine. Both sides apply them.
@@ -66,13 +69,19 @@ func (c *classifier) classify(p string, isDir bool) Class {
 	name := strings.ToLower(path.Base(p)) // the file system may ignore case
 	_, leadsToWith := c.with[p]
 	switch {
-	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix):
+	case above == Travels && isDir && workdir.IsAside(name):
+		return OnlyFetched
+	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix), !isDir && !leadsToWith && deps.IsNoise(path.Base(p)):
 		return Stays
 	case project.HasToolName(name), project.HasSecretName(name), isDir && project.IsToolDir(filepath.Join(c.root, p)):
 		if !leadsToWith {
 			return Stays
 		}
 		return OnlySent
+	case above == OnlyFetched && name != project.OwnIgnoreFile && !c.ignores.Matches(p, isDir):
+		return OnlyFetched
+	case above == OnlyFetched:
+		return Stays
 	case above == OnlySent, c.ignores.Matches(p, isDir):
 		if !leadsToWith && !c.isBelowWith(p) {
 			return Stays

@@ -197,6 +197,15 @@ func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
 	return func() (_, _ Stat, _ error) { return h.Source, written, err }, nil
 }
 
+// Skip reads a file from a stream, and drops it.
+func (s *Stream) Skip() error {
+	var h header
+	if err := s.Decode(&h); err != nil || h.Source.Kind != File {
+		return err
+	}
+	return unlessVanished(s.copyContent(io.Discard, h))
+}
+
 func unlessVanished(err error) error {
 	if errors.Is(err, ErrVanished) {
 		return nil

@@ -103,6 +103,12 @@ func (t *Tree) clear(p string, expected Stat, kind Kind) error {
 	return nil
 }
 
+// Has reports whether a path is a version.
+func (t *Tree) Has(p string, version Stat) bool {
+	stat, err := lstat(t.name(p))
+	return err == nil && stat == version
+}
+
 // Remove removes a path that a listing of this side has, unless it has changed or is a directory with entries. It returns what is left.
 func (t *Tree) Remove(p string, expected Stat) (left Stat, err error) {
 	err = t.clear(p, expected, Absent)

@@ -1,0 +1,171 @@
+package via
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/sheaf-run/agent/command/aside"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/via/host"
+	"github.com/sheaf-run/agent/command/via/mirror"
+)
+
+// preparation brings the mirror up to date for a command. It is executed again after a new login.
+type preparation struct {
+	*command
+	syncer  *syncer
+	request request
+
+	first  mirror.Listing // of this side, from before the command has printed anything
+	absent []string       // as in [host.Command]
+}
+
+// execute fetches what ended runs have left. Then it returns the run that the command repeats, or else sends the user's edits.
+func (p *preparation) execute() (*host.Run, error) {
+	state, runs, err := p.fetchEnded()
+	if err != nil {
+		return nil, err
+	}
+	underWay, unsettled := filter(runs, isUnderWay), filter(runs, isUnsettled)
+	edits, upkeep := state.Push()
+	isSame := func(run host.Run) bool { return run.Key == p.request.key }
+	if i := slices.IndexFunc(underWay, isSame); i >= 0 {
+		return &underWay[i], p.join(underWay[i], state, edits)
+	}
+	if i := slices.IndexFunc(unsettled, isSame); i >= 0 && p.replays(unsettled[i], edits) {
+		return &unsettled[i], nil
+	}
+	if err := p.syncer.settle(unsettled); err != nil {
+		return nil, err
+	}
+	if len(underWay) > 0 {
+		if edits, err = p.selectEdits(edits, underWay[0]); err != nil {
+			return nil, err
+		}
+		upkeep = p.postponeVanished(upkeep)
+	}
+	if err := p.syncer.push(state, append(upkeep, edits...)); err != nil {
+		return nil, err
+	}
+	p.ui.Warn(aside.Reminders(".")...)
+	return nil, p.checkItems(state)
+}
+
+// fetchEnded returns the state of both sides after a pull, and the runs as they were before that.
+func (p *preparation) fetchEnded() (comparison, []host.Run, error) {
+	request := host.ListRequest{Require: p.request.absolute}
+	state, err := p.syncer.compare(request)
+	if err != nil {
+		return state, nil, err
+	}
+	if p.first == nil {
+		p.first = state.Here
+	}
+	runs, plan := state.host.Runs, state.Pull()
+	if len(plan) == 0 || slices.ContainsFunc(runs, isUnderWay) && !slices.ContainsFunc(runs, isUnsettled) {
+		return state, runs, nil
+	}
+	if err := p.syncer.pull(state, plan); err != nil {
+		return state, nil, err
+	}
+	state, err = p.syncer.compare(request)
+	return state, runs, err
+}
+
+// join precedes the following of a run of this command that is under way.
+func (p *preparation) join(run host.Run, state comparison, edits []mirror.Action) error {
+	p.ui.Hintf("this command is already running on %s: following it", p.hostName())
+	if run.Values != p.request.values {
+		p.ui.Warn("the run has the earlier values of your variables\nrepeat the command when it has ended, or after Ctrl-C")
+	}
+	if p.request.edits == sendEdits {
+		return p.syncer.push(state, p.postponeDeletions(edits))
+	}
+	if edits = slices.DeleteFunc(edits, p.mayBeLog); len(edits) > 0 {
+		p.ui.Warnf("the run does not have your edits of %s\nrepeat the command when it has ended, or after Ctrl-C", names(edits))
+	}
+	return nil
+}
+
+// mayBeLog reports whether an edit may be the file to which a program such as tee writes the output of this command.
+func (p *preparation) mayBeLog(a mirror.Action) bool {
+	before := p.first[a.Path]
+	isEmpty := before.Kind == mirror.File && before.Size == 0 || a.Here.Size == 0
+	return a.Op == mirror.Send && a.Here.Kind == mirror.File && isEmpty && printsToPipe(p.ui)
+}
+
+// replays reports whether an ended run of this command is shown instead of starting another, and prints why.
+func (p *preparation) replays(run host.Run, edits []mirror.Action) bool {
+	logs, others := filter(edits, p.mayBeLog), slices.DeleteFunc(slices.Clone(edits), p.mayBeLog)
+	reason := ""
+	switch {
+	case len(others) > 0:
+		reason = fmt.Sprintf(", because you have changed %s", names(others))
+	case run.Values != p.request.values:
+		reason = ", because your variables have changed"
+	case run.End.IsComplete && !p.request.detach:
+		p.ui.Hintf("this command has ended on %s in the meantime: showing that run", p.hostName())
+		if len(logs) > 0 {
+			p.ui.Notef("empty files do not count as edits while the output goes to a pipe: %s", names(logs))
+		}
+		return true
+	}
+	p.ui.Notef("the earlier run of this command on %s %s, and its files were fetched; starting another%s", p.hostName(),
+		describeEnd(run), reason)
+	return false
+}
+
+func describeEnd(run host.Run) string {
+	outcome := fmt.Sprintf("exited with code %d", run.End.ExitCode)
+	if run.End.IsLost {
+		outcome = "has vanished"
+	}
+	if run.Status != nil && run.Status.Partitions.Total > 0 {
+		outcome += " (" + output.PartitionCounts(run.Status.Partitions) + ")"
+	}
+	return outcome
+}
+
+// selectEdits returns the edits to send while another run is under way. Nobody knows what that will read, so the user decides.
+func (p *preparation) selectEdits(edits []mirror.Action, other host.Run) ([]mirror.Action, error) {
+	replaced := filter(edits, mirror.Action.Replaces)
+	switch {
+	case len(replaced) == 0:
+		return edits, nil
+	case p.request.edits == sendEdits:
+		return p.postponeDeletions(edits), nil
+	case p.request.edits == skipEdits:
+		p.ui.Notef("running with the versions that %s has of %s", p.hostName(), names(replaced))
+		return filter(edits, func(a mirror.Action) bool { return a.Op == mirror.Send && !a.Replaces() }), nil
+	}
+	return nil, exit.Usagef("another command is running on %s, and this one would replace or remove %s there\n"+
+		"wait for it: %s\nor stop it: %s\nor add -edits send to replace the files under it, or -edits skip to use the host's versions",
+		p.hostName(), names(replaced), p.jobCommand("attach", other), p.jobCommand("stop", other))
+}
+
+// postponeDeletions returns the edits that -edits send applies, and names the files.
+func (p *preparation) postponeDeletions(edits []mirror.Action) []mirror.Action {
+	isSend := func(a mirror.Action) bool { return a.Op == mirror.Send }
+	replaced := filter(edits, mirror.Action.Replaces)
+	if sent := filter(replaced, isSend); len(sent) > 0 {
+		p.ui.Notef("replacing %s on %s, where a command is running", names(sent), p.hostName())
+	}
+	if deleted := slices.DeleteFunc(replaced, isSend); len(deleted) > 0 {
+		p.ui.Notef("not deleting %s on %s while a command is running there", names(deleted), p.hostName())
+	}
+	return filter(edits, isSend)
+}
+
+// postponeVanished returns upkeep without the files that have vanished on the host: a run that is under way may have removed them.
+func (p *preparation) postponeVanished(upkeep []mirror.Action) (notes []mirror.Action) {
+	p.absent = nil
+	for _, a := range upkeep {
+		if a.Op == mirror.Note {
+			notes = append(notes, a)
+		} else {
+			p.absent = append(p.absent, a.Path)
+		}
+	}
+	return notes
+}
