@@ -5,6 +5,9 @@
 // order that operators use.
 //
 // It also tests that this version continues from the local state of 0.3.0 and later: the journals of `agent run`, the outputs of
-// pipelines, and the results that Python has kept. The short form runs one scenario for each kind of item on each target, and the
+// pipelines, and the results that Python has kept. The short form runs at most one scenario for each kind of item and target, and the
 // long form all. Run that after a change to any of these formats: `go test ./e2e/upgrade -long -run 'Resumable|Pipelines'`.
+//
+// Since 0.5.0, that state includes commands on buckets and the mirrors of -via, whose test needs root. These releases must also continue
+// from the journals of this version.
 package upgrade

@@ -10,7 +10,7 @@ import (
 // TestFailoverWhileMixed kills leaders while the servers run different versions. Servers of 0.2.0 request pre-votes as soon
 // as the leader's port is closed, and later versions wait for the heartbeat timeout: they must still agree on a leader.
 func TestFailoverWhileMixed(t *testing.T) {
-	eachRelease(t, func(t *testing.T, from *release) {
+	eachRollingRelease(t, func(t *testing.T, from *release) {
 		c := startCluster(t, from, 3, 0)
 		for upgraded, server := range c.Servers[:2] {
 			c.restart(server, harness.Binary)

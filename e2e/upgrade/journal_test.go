@@ -161,7 +161,7 @@ func TestJournalsStayResumable(t *testing.T) {
 	eachLocalRelease(t, func(t *testing.T, from *release) {
 		for i, kind := range itemKinds {
 			for j, target := range targets {
-				for _, scenario := range selectScenarios(journalScenarios, i*len(targets)+j) {
+				for _, scenario := range selectScenarios(journalScenarios, from, i, j) {
 					t.Run(kind.name+"/"+target.name+"/"+scenario.name, func(t *testing.T) {
 						t.Parallel()
 						scenario.run(newJournalTest(t, from, kind, target.on))

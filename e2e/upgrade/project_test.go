@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/sshtest"
 	"github.com/sheaf-run/agent/internal/level"
 )
 
@@ -29,12 +30,16 @@ func eachLocalRelease(t *testing.T, test func(*testing.T, *release)) {
 	}
 }
 
-// selectScenarios returns the scenarios for the nth command of a test: all with -long, and otherwise one, in rotation.
-func selectScenarios[T any](all []T, n int) []T {
+// selectScenarios returns the scenarios for a command on a target, both given by index: all with -long, and otherwise one, in rotation.
+// 0.3.0 and 0.4.0 have the same format of journals, so without -long they take turns with the targets.
+func selectScenarios[T any](all []T, from *release, command, target int) []T {
 	if harness.Long {
 		return all
 	}
-	return []T{all[n%len(all)]}
+	if from.level < level.Listings && (command+from.level)%len(targets) != target {
+		return nil
+	}
+	return []T{all[(command*len(targets)+target)%len(all)]}
 }
 
 // project is a user's working directory, with a home and an installation of its own. Tests of local state observe only which tasks
@@ -46,6 +51,9 @@ type project struct {
 	t                  *testing.T
 	dir, home, control string
 	seenCalls          int // the log is never truncated, because Sheaf may notice that
+
+	extraEnv []string
+	network  *sshtest.Network // if set, run uses the user's machine and account there
 }
 
 // newProject creates a project, and installs a release.
@@ -75,7 +83,7 @@ func (p *project) upgrade() {
 }
 
 func (p *project) env() []string {
-	return []string{
+	return append([]string{
 		"PATH=" + filepath.Join(p.home, "bin") + ":/usr/bin:/bin",
 		"HOME=" + p.home,
 		"TMPDIR=" + filepath.Join(p.home, "tmp"),
@@ -83,12 +91,16 @@ func (p *project) env() []string {
 		"XDG_CACHE_HOME=" + filepath.Join(p.home, "cache"),
 		"XDG_CONFIG_HOME=" + filepath.Join(p.home, "config"),
 		"CONTROL=" + p.control,
-	}
+	}, p.extraEnv...)
 }
 
 // run runs a line of bash in the project.
 func (p *project) run(line string) harness.Result {
-	return harness.Command{Binary: "env", Env: p.env()}.Run("-C", p.dir, "bash", "-ec", line)
+	cmd := exec.Command("env", "-C", p.dir, "bash", "-ec", line)
+	if p.network != nil {
+		p.network.Enter(cmd)
+	}
+	return harness.Command{Binary: cmd.Path, Env: p.env()}.Run(cmd.Args[1:]...)
 }
 
 // shell runs a line of bash that must succeed.
@@ -107,7 +119,7 @@ type outcome struct {
 }
 
 // check runs a line of bash, and stops the test unless it has the outcome.
-func (p *project) check(line string, want outcome) {
+func (p *project) check(line string, want outcome) (stderr string) {
 	p.t.Helper()
 	r := p.run(line)
 	if r.Code != want.code {
@@ -120,6 +132,7 @@ func (p *project) check(line string, want outcome) {
 	if p.t.Failed() {
 		p.t.Fatalf("stderr of %s:\n%s", line, r.Stderr)
 	}
+	return r.Stderr
 }
 
 // readCalls returns the names of all tasks that have started.

@@ -106,7 +106,7 @@ func TestPythonResultsStayResumable(t *testing.T) {
 		}
 		for i, function := range []string{"values", "files", "edits"} {
 			for j, target := range targets {
-				for _, scenario := range selectScenarios(pythonScenarios, i*len(targets)+j) {
+				for _, scenario := range selectScenarios(pythonScenarios, from, i, j) {
 					t.Run(function+"/"+target.name+"/"+scenario.name, func(t *testing.T) {
 						t.Parallel()
 						scenario.run(newPythonTest(t, from, source, function, target.on))

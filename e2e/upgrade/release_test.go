@@ -9,9 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/level"
 )
 
@@ -27,6 +29,7 @@ var releases = []*release{
 	{version: "0.2.0", commit: "97760dd8427e5598bf232025a64e44323c728013", level: level.Starts},
 	{version: "0.3.0", commit: "4b6ace1fda2b0135068904b9071900b038715a74", level: level.Teams},
 	{version: "0.4.0", commit: "ed84eb7f693a5df9dc6e2f88841e015ce4790ef3", level: level.Traces},
+	{version: "0.5.0", commit: "4ed86042d8b685617559f260dfb09e628d4fc3e5", level: level.Listings},
 }
 
 // hasOlderLevel reports whether an upgrade from the release raises the level. If not, its servers can always go back.
@@ -34,12 +37,33 @@ func (r *release) hasOlderLevel() bool { return r.level < level.Newest }
 
 // eachRelease runs a subtest for each release, concurrently with each other and with those of other tests.
 func eachRelease(t *testing.T, test func(*testing.T, *release)) {
+	runReleases(t, releases, test)
+}
+
+func runReleases(t *testing.T, list []*release, test func(*testing.T, *release)) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range list {
 		t.Run(r.version, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
 		})
+	}
+}
+
+// eachRollingRelease is eachRelease for the slowest tests, which restart three servers in turn. Only -long runs them for 0.3.0: the
+// releases before and after it take the same steps.
+func eachRollingRelease(t *testing.T, test func(*testing.T, *release)) {
+	isOmitted := func(r *release) bool { return r.level == level.Teams && !harness.Long }
+	runReleases(t, slices.DeleteFunc(slices.Clone(releases), isOmitted), test)
+}
+
+// eachReleaseSince runs a subtest for each release that supports a level, concurrently with other tests.
+func eachReleaseSince(t *testing.T, minLevel int, test func(*testing.T, *release)) {
+	t.Parallel()
+	for _, r := range releases {
+		if r.level >= minLevel {
+			t.Run(r.version, func(t *testing.T) { test(t, r) })
+		}
 	}
 }
 

@@ -15,22 +15,16 @@ const tracedCommand = `agent run -resume -env CONTROL -j 1 'in/*' -with with -- 
 const tracedFiles = `mkdir in listed with dir dir/.ruff_cache; mkfifo dir/pipe; touch in/a in/b; echo 1 >conf
 	truncate -s 2M medium medium2 probed listed/x with/x; truncate -s 17M large large2 with/y`
 
-// eachTracingRelease runs a subtest for each release that traces tasks.
-func eachTracingRelease(t *testing.T, test func(*testing.T, *release)) {
-	t.Parallel()
-	eachLocalRelease(t, func(t *testing.T, from *release) {
-		if from.level >= level.Traces {
-			test(t, from)
-		}
-	})
-}
-
 // TestTracesStayValid: each stamp of a release is compared by the method that has made it.
 func TestTracesStayValid(t *testing.T) {
 	both := outcome{calls: []string{"a", "b"}}
-	eachTracingRelease(t, func(t *testing.T, from *release) {
+	eachReleaseSince(t, level.Traces, func(t *testing.T, from *release) {
+		harmless := "touch medium medium2 conf; echo >log; echo >last; echo >tmp"
+		if from.level == level.Traces { // later releases compare a probed file of this size by its time
+			harmless += "; touch probed"
+		}
 		for edit, want := range map[string]outcome{
-			"touch medium medium2 probed conf; echo >log; echo >last; echo >tmp": {},
+			harmless:             {},
 			"echo 2 >conf":       both,
 			"printf x 1<>probed": both,
 			"printf x 1<>large2": both,
@@ -55,7 +49,7 @@ func TestTracesStayValid(t *testing.T) {
 
 // TestEarlierCommandGetsTraces: the command line of a release resumes exactly on a cluster of this version.
 func TestEarlierCommandGetsTraces(t *testing.T) {
-	eachTracingRelease(t, func(t *testing.T, from *release) {
+	eachReleaseSince(t, level.Traces, func(t *testing.T, from *release) {
 		c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, TLS: true, ACL: true,
 			ClientSettings: `drivers = ["exec"]`})
 		p := newProject(t, from, map[string]string{"in/a": "", "conf": "1"})

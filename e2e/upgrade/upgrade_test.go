@@ -34,7 +34,7 @@ func TestUpgrade(t *testing.T) {
 	if !harness.Long {
 		orders = orders[1:2]
 	}
-	eachRelease(t, func(t *testing.T, from *release) {
+	eachRollingRelease(t, func(t *testing.T, from *release) {
 		for _, o := range orders {
 			t.Run(o.name, func(t *testing.T) { upgradeAll(t, from, o) })
 		}

@@ -22,7 +22,7 @@ var updatePublicAPI = flag.Bool("update-public-api", false, "regenerate testdata
 var publicPackages = []string{"api", "sheaf", "jobspec", "drivers"}
 
 // releaseCommits maps each released version to its commit. After adding one, run the test with -update-public-api.
-var releaseCommits = map[string]string{"0.1.0": "b77c366", "0.2.0": "97760dd", "0.3.0": "4b6ace1", "0.4.0": "ed84eb7"}
+var releaseCommits = map[string]string{"0.1.0": "b77c366", "0.2.0": "97760dd", "0.3.0": "4b6ace1", "0.4.0": "ed84eb7", "0.5.0": "4ed8604"}
 
 // removedInRelease lists the names of 0.1.0 that 0.2.0 was released without. The schemas are in drivers/schema. Do not add to it.
 var removedInRelease = []string{
