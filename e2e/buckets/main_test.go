@@ -39,8 +39,13 @@ type user struct {
 
 func newUser(t *testing.T) *user {
 	t.Helper()
+	return newServiceUser(t, s3test.Start(t, "lake"))
+}
+
+func newServiceUser(t *testing.T, service *s3test.Service) *user {
+	t.Helper()
 	home := harness.TempDir(t)
-	u := &user{Service: s3test.Start(t, "lake"), t: t, home: home, dir: filepath.Join(home, "work")}
+	u := &user{Service: service, t: t, home: home, dir: filepath.Join(home, "work")}
 	u.endpoint = u.Proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
 		intercept := u.intercept.Load()
 		return intercept != nil && (*intercept)(w, r)
