@@ -33,7 +33,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help version build demo test test-quick test-tools check lint generate time-zones pictures system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
+.PHONY: safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -76,7 +76,7 @@ test: build test-tools ## install what the tests need, then run all of them; use
 # The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
 NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
               drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/python e2e/regions \
-              e2e/buckets e2e/isolation e2e/remote e2e/ssh e2e/upload
+              e2e/buckets e2e/isolation e2e/remote e2e/safety e2e/ssh e2e/upload
 NEED_TOOLS := data/publish e2e/parallel
 SLOW       := drivers/wasm server server/simtest server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/resume e2e/pipelines
 test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
@@ -147,10 +147,10 @@ race-test: system-packages ## run the concurrent packages, and a cluster under f
 e2e-single: system-packages ## compare the drivers, with one partition per file, and fetch 70,000 files; takes minutes
 	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs' ./e2e -long
 
-e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them, and resume 100 histories of a bucket; takes minutes
+e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them, resume 100 histories of a bucket, and list a real SeaweedFS; needs micromamba
 	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 60m -run 'TestOracle' ./e2e/buckets -long
-
+	$(AS_ROOT) e2e/pools/with-conda weed seaweedfs=4.18 $(LONG_TEST) -tags $(TAGS),seaweedfs -timeout 30m ./e2e/buckets -run SeaweedFS
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
 	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e -long
 
@@ -170,6 +170,10 @@ region-test: system-packages ## test three regions 80 ms apart under partitions,
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
+safety-test: system-packages ## check in 1,000 random histories that agent run destroys no only copy; takes minutes
+	@tools/install-missing pdflatex=texlive-latex-base make python:h5py=python3-h5py
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/safety -long
+
 pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full length; needs micromamba
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/pools ./e2e/ssh -long
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestResultsOutliveTransientClients -long
@@ -188,8 +192,8 @@ power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 a
 upload-test: system-packages ## upload 10 GiB and 200,000 files while the command and the leader are killed; takes minutes and 35 GB of disk
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upload -long -run TestKills
 
-upgrade-test: system-packages ## upgrade clusters of each release in every order, and resume their local runs; takes about half an hour
-	$(LONG_TEST) -timeout 1h ./e2e/upgrade -long
+upgrade-test: system-packages $(TOOLS)/versitygw ## upgrade clusters of each release in every order, and resume their local runs; takes about half an hour
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upgrade -long
 
 CONTAINERDS := $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd
 
