@@ -108,3 +108,37 @@ func TestOnlyTheLastRunIsKept(t *testing.T) {
 			last, exists(dirs[0].Path), exists(dirs[1].Path), exists(dirs[2].Path))
 	}
 }
+
+// TestLastingState: state expired after 30 days, and a monthly -resume then edited its items twice.
+func TestLastingState(t *testing.T) {
+	isolate(t)
+	project, elsewhere := t.TempDir(), t.TempDir()
+	t.Chdir(project)
+	lasting, err := Open("lasting")
+	check(t, err)
+	lasting.Describe(nil, Description{IsLasting: true})
+	description := Description{PythonStore: "key.0"} // a plain run does not end its lasting
+	lasting.Describe(nil, description)
+	store := description.pythonStore(lasting.Path)
+	check(t, errors.Join(os.MkdirAll(filepath.Dir(store), 0o700), os.WriteFile(store, nil, 0o600), lasting.lock.Close()))
+	oldPipeline, err := Open("pipeline")
+	check(t, errors.Join(err, os.Mkdir(oldPipeline.AgentDir(), 0o700), oldPipeline.lock.Close()))
+	t.Chdir(elsewhere)
+	d, err := Open("this")
+	check(t, err)
+	defer d.Close()
+
+	pruneAfter := func(days int, want bool) {
+		t.Helper()
+		d.prune(time.Now().AddDate(0, 0, days), limits{})
+		if exists(lasting.Path) != want || exists(store) != want || !exists(oldPipeline.Path) {
+			t.Fatalf("after %d days: got the state %v, its store %v and the pipeline %v; want %v, %[5]v and true", days,
+				exists(lasting.Path), exists(store), exists(oldPipeline.Path), want)
+		}
+	}
+	pruneAfter(400, true)
+	check(t, os.Remove(project))
+	pruneAfter(400, true) // it is missing only since now
+	pruneAfter(89, true)
+	pruneAfter(91, false)
+}

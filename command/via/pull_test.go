@@ -50,7 +50,7 @@ func TestHostileHost(t *testing.T) {
 	delete(own.Listing, "alias") // as if the file system had another spelling for it
 	forged := &host.Snapshot{Listing: mirror.Listing{"theirs": {Kind: mirror.Link, Target: outside}},
 		Manifest: mirror.Manifest{"../outside/kept": {There: mirror.Stat{Kind: mirror.File}, Fetched: true}},
-		Removed:  map[string]bool{"../outside/kept": true}}
+		Removals: host.Removals{Removed: map[string]bool{"../outside/kept": true}}}
 	for _, name := range names {
 		forged.Listing[name] = mirror.Stat{Kind: mirror.File}
 	}

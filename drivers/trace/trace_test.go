@@ -163,7 +163,7 @@ func TestAccesses(t *testing.T) {
 		"mv d e":                            "write-absent:d write-absent:d/x write:e write:e/x",
 		"mkdir -p d new; ln a b; ln -s a c": "probe:d read:a write:b write:c write:new",
 		"rm l; ln -s bin l; cat l/cat2 >/dev/null":       "read:bin/cat2 write:l",
-		"echo d/*; mkdir own; ls own":                    "list:d probe:d write:own",
+		"echo d/*; mkdir own; ls own":                    "list:d list:own probe:d write:own",
 		"python3 -Sc 'import json; open(\"t.csv\")'":     "import:..csv read:t.csv",
 		"python3 -ISc 'import os; os.listdir(\"d\")'":    "list:d probe:d",
 		"(sleep 0.05; cat a) & wait; echo | xargs cat s": "read:a read:s",

@@ -284,3 +284,29 @@ func TestOnCluster(t *testing.T) {
 	u.run(0, "cat > p.hcl <<'END'\n"+pipeline+"END\nagent run -on cluster p.hcl -o s3://lake/out")
 	u.wantObjects("lake/out/copy/each/", map[string]string{"b": "B"})
 }
+
+// TestPruneNeeds404: -prune deleted the output of an object that a listing had missed.
+func TestPruneNeeds404(t *testing.T) {
+	t.Parallel()
+	u := newUser(t)
+	u.Put(t, "lake/in/a", "a")
+	u.Put(t, "lake/in/b", "b")
+	const command = "agent run -resume -prune 's3://lake/in/*' -o s3://lake/out -- cp {} {out}"
+	u.run(0, command)
+	u.Delete(t, "lake/in/b")
+	for status, reason := range map[int]string{http.StatusOK: "still exists", http.StatusForbidden: "s3:GetObject"} {
+		u.setInterceptor(func(w http.ResponseWriter, r *http.Request) bool {
+			if r.URL.Path != "/lake/in/b" {
+				return false
+			}
+			w.Header().Set("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+			w.WriteHeader(status)
+			return true
+		})
+		u.run(0, command, "-prune keeps the outputs of 1 object", reason)
+		u.wantObjects("lake/out/", map[string]string{"a": "a", "b": "b"})
+	}
+	u.setInterceptor(func(http.ResponseWriter, *http.Request) bool { return false })
+	u.run(0, command)
+	u.wantObjects("lake/out/", map[string]string{"a": "a"})
+}

@@ -26,6 +26,8 @@ const (
 	days, logsPerDay = 120, 96
 	// trainingImages is more than a page, so that a listing skips the rest of their directory.
 	trainingImages = 1100
+	// flatFiles fill the pages that are listed sequentially, so that a listing meets its first directory only afterwards.
+	flatFiles = 9000
 	// putConcurrency hides the latency of the service.
 	putConcurrency = 8
 )
@@ -148,12 +150,22 @@ func TestSeaweedFS(t *testing.T) {
 	u.wantRan(u.run(0, copyItems))
 	checkKeys(t, "outputs after -prune", maps.Keys(u.Objects(t, "lake/out/")), items)
 
+	var mixed []string
+	for i := range flatFiles {
+		mixed = append(mixed, fmt.Sprintf("mixed/a%04d", i))
+	}
+	for _, key := range slices.Concat(tables, images, otherLogs[:3000]) {
+		mixed = append(mixed, "mixed/"+key)
+	}
+	putKeys(t, service, mixed)
+
 	for _, c := range []struct {
 		name, prefix, glob string
 		want               []string
 	}{
 		{"all logs", "logs", "day=*/*.log", slices.Concat(firstLogs, otherLogs)},
 		{"first logs", "logs", "**/00.log", firstLogs},
+		{"files before directories", "mixed", "**", mixed},
 		{"tables", "data", "*.csv", tables},
 		{"tables and images", "data", "**", slices.Concat(tables, images)},
 	} {

@@ -12,7 +12,7 @@ func TestEarlierFilesInOut(t *testing.T) {
 		return `mkdir o; echo mine >o/a; agent run c/a -o o -- '` + test + ` || cp {} {out}'; `
 	}
 	runScripts(t, map[string]script{
-		"edited output": {line: copying + "echo mine >o/b; " + copying + "cat o/*", stdout: "1\n2\n", quiet: true},
+		"edited output": {line: copying + "echo mine >o/b; " + copying + "cat o/*", stdout: "1\n2\n", want: "kept in"},
 		"other command": {line: copying + `agent run 'c/*' -o o -- tar rf {out} {}; tar tf o/a`, stdout: "c/a\n", quiet: true},
 		"other files": {line: `mkdir -p o/d; touch o/{a.ckpt,b_001,z,d/z}; ` + copying + "echo o/* o/d/*",
 			stdout: "o/a o/a.ckpt o/b o/b_001 o/d o/z o/d/z\n", quiet: true},

@@ -123,12 +123,14 @@ func (p *project) mustRun(line string, env ...string) outcome {
 	return o
 }
 
-// tree returns the content of all files by name.
+// tree returns the content of all files by name, without the edited outputs that have moved aside.
 func (p *project) tree() map[string]string {
 	files := map[string]string{}
 	p.check(fs.WalkDir(os.DirFS(p.dir), ".", func(name string, e fs.DirEntry, err error) error {
 		if err == nil && e.IsDir() && strings.HasPrefix(e.Name(), ".sheaf") {
-			files[name] = "staging"
+			if !strings.HasPrefix(e.Name(), ".sheaf-replaced-edited-") {
+				files[name] = "staging"
+			}
 			return fs.SkipDir
 		} else if err == nil && !e.IsDir() && e.Type() != fs.ModeNamedPipe {
 			files[name] = harness.ReadFile(p.t, p.path(name))

@@ -81,6 +81,22 @@ var viaScenarios = []scenario{
 		ls -A | xargs; wc -l < .sheafignore; there 'ls out | xargs'
 		rm .sheafignore; via -- true; ls out | xargs; rm out/1.in; via -- ls out`,
 		"1\n.sheafignore 1.in 2.in 3.in train\n2\n1.in 2.in 3.in\n1.in 2.in 3.in\n2.in\n3.in\n"},
+	{"only evidence removes files", []string{""}, `via '*.in' -o out -- cp {} {out}
+		via -resume -env S 1.in -- "rm out/1.in; $gate; : {}" & started; there 'rm out/2.in train'; touch $S/go; wait $!
+		cat .sheaf-replaced-*/out/*; via -- 'ls train out/*; rm 3.in out/3.in' | xargs; cat .sheaf-replaced-*/out/3.in
+		via -- 'ls -A | xargs'; said 'not sending "3.in"'
+		echo out | iconv -t UTF-16 > .sheafignore; rm out/2.in; via -with out -- cat out/2.in`,
+		"1\nout/2.in out/3.in train\n3\n1.in 2.in out train\n1\n2\n"},
+	{"only copies, links and databases", []string{""}, `for n in 4 55; do echo $n > scan; via scan -o out -- mv {} {out}; done
+		cat out/.sheaf-replaced-*/scan; rm -r out/.sheaf-replaced-*; via -- ls -A out
+		mkdir ../far; touch ../far/x.dat; ln -s ../far link; via '*/*.dat' -- echo; echo $?; said 'targets: "link"'
+		echo mine | tee db > db-wal; via -- 'echo host > db; rm db-wal' 3>> db-wal; echo $?; via -- cat db db-wal
+		via -- 'echo host > db; rm db-wal'; cat db*`, "4\nscan\n2\n1\n1\nmine\nmine\nhost\n"},
+	{"edits during a run, and noise", []string{""}, `task=(-env S -- "echo >> \$S/ran; $gate"); via -detach "${task[@]}" > /dev/null
+		started; echo new > 1.in; rm 2.in; via -edits skip -- cat 1.in; via -edits send -- cat 1.in 2.in; said 'not deleting "2.in"'
+		touch $S/go; via "${task[@]}"; via -- true; : > $S/ran; for i in 1 2; do via -detach "${task[@]}" > /dev/null; ended; done
+		said 'exited with code 0'; echo x | tee .DS_Store > .1.in.swp; touch log; via "${task[@]}" | cat; wc -l < $S/ran`,
+		"1\nnew\n2\n1\n1\n2\n"},
 	{"read-only files", []string{""}, `chmod 444 1.in; via -- 'echo oops > 1.in; touch made; chmod 500 made'; cat 1.in; stat -c %a made`,
 		"1\n500\n"},
 	{"another value of a variable", []string{""}, `task=(-env S -env V -- "echo \$V >> \$S/ran; $gate")

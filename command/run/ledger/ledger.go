@@ -1,7 +1,6 @@
 // Package ledger keeps a number for each of up to millions of paths, in a file that is only appended to.
 //
-// A record is the hash of a path and its number, little-endian. A later record replaces an earlier one, and 0 removes it. The size of a
-// record divides that of a disk's block, so a full disk or a kill leaves none half written.
+// A record is the hash of a path and its number, little-endian. A later record replaces an earlier one, and 0 removes it.
 package ledger
 
 import (
@@ -103,8 +102,16 @@ func (l *Ledger) Flush() error {
 	if err != nil {
 		return err
 	}
-	n, err := f.Write(l.pending)
-	l.pending = l.pending[n:]
+	size, err := f.Seek(0, io.SeekEnd)
+	if torn := size % recordBytes; torn != 0 { // it would shift all later records
+		err = os.Truncate(l.path, size-torn)
+	}
+	if err == nil {
+		_, err = f.Write(l.pending)
+	}
+	if err == nil {
+		l.pending = l.pending[:0]
+	}
 	return errors.Join(l.readErr, err, f.Close())
 }
 

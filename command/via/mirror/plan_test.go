@@ -250,9 +250,8 @@ func TestPull(t *testing.T) {
 		"only sent":                   {false, old, file(6, 2), OnlySent, "[]"},
 		"ignored":                     {false, none, file(6, 2), Stays, "[]"},
 	} {
-		state := State{Manifest{"f": {Here: old, There: old, Fetched: c.fetched}}, Listing{"f": c.here}, Listing{"f": c.there},
-			map[string]bool{"f": true},
-			func(string, bool) Class { return c.class }}
+		state := State{Manifest: Manifest{"f": {Here: old, There: old, Fetched: c.fetched}}, Here: Listing{"f": c.here},
+			There: Listing{"f": c.there}, Removed: map[string]bool{"f": true}, Class: func(string, bool) Class { return c.class }}
 		var ops []Op
 		for _, a := range state.Pull() {
 			ops = append(ops, a.Op)

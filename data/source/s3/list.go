@@ -144,7 +144,9 @@ func (l *listing) listSequentially(after string, pages int) (more bool, err erro
 			if err := l.addObjects(p.objects); err != nil {
 				return false, err
 			}
-			pages--
+			if pages--; pages == 0 && p.truncated && l.startAfter == startAfterUnknown {
+				l.probeWithRoot()
+			}
 			if !p.truncated || pages <= 0 && l.startAfter == startAfterBytewise {
 				return p.truncated, nil
 			}

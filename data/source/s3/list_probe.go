@@ -27,7 +27,7 @@ func (l *listing) probeStartAfter(objects []objectInfo) error {
 		return nil
 	}
 	after := dir + "." + lastRune
-	next, err := l.firstKey(after)
+	next, err := l.firstKey(l.root, after)
 	switch {
 	case err != nil:
 		return err
@@ -45,6 +45,18 @@ func (l *listing) probeStartAfter(objects []objectInfo) error {
 	return nil
 }
 
+// probeWithRoot is the same test for a long listing without directories, with the root as D. Only a success counts: a policy may deny a
+// prefix without the slash.
+func (l *listing) probeWithRoot() {
+	dir, hasRoot := strings.CutSuffix(l.root, "/")
+	if !hasRoot {
+		return
+	}
+	if next, err := l.firstKey(dir, dir+"."+lastRune); err == nil && strings.HasPrefix(next, l.root) {
+		l.startAfter = startAfterBytewise
+	}
+}
+
 // lastDir returns the last directory right below the root that has one of some objects, without its slash, or "".
 func (l *listing) lastDir(objects []objectInfo) string {
 	for _, o := range slices.Backward(objects) {
@@ -55,9 +67,9 @@ func (l *listing) lastDir(objects []objectInfo) string {
 	return ""
 }
 
-// firstKey returns the key that the service lists first after a value, or "".
-func (l *listing) firstKey(after string) (string, error) {
-	options := minio.ListObjectsOptions{Prefix: l.root, Recursive: true, StartAfter: after, MaxKeys: 1}
+// firstKey returns the key with a prefix that the service lists first after a value, or "".
+func (l *listing) firstKey(prefix, after string) (string, error) {
+	options := minio.ListObjectsOptions{Prefix: prefix, Recursive: true, StartAfter: after, MaxKeys: 1}
 	for o := range l.s.client.ListObjectsIter(l.ctx, l.s.bucket, options) {
 		if o.Err != nil {
 			return "", l.wrapError(o.Err)

@@ -28,6 +28,7 @@ import (
 type quirkyService struct {
 	*service
 	order    func(a, b string) int // of keys
+	skips    func(a, b string) int // compares a key with start-after
 	ignores  string                // the parameter of listings that it ignores
 	requests atomic.Int32
 }
@@ -35,7 +36,7 @@ type quirkyService struct {
 // newQuirkyService returns a lister in front of a new service.
 func newQuirkyService(t *testing.T) *quirkyService {
 	t.Helper()
-	l := &quirkyService{service: startService(t), order: strings.Compare}
+	l := &quirkyService{service: startService(t), order: strings.Compare, skips: strings.Compare}
 	respond := func(w http.ResponseWriter, r *http.Request) bool {
 		if !r.URL.Query().Has("list-type") {
 			return false
@@ -59,7 +60,7 @@ func (l *quirkyService) list(w io.Writer, q url.Values) error {
 	all := found.Contents
 	slices.SortFunc(all, func(a, b *gofakes3.Content) int { return l.order(a.Key, b.Key) })
 	q.Del(l.ignores)
-	all = slices.DeleteFunc(all, func(c *gofakes3.Content) bool { return c.Key <= q.Get("start-after") })
+	all = slices.DeleteFunc(all, func(c *gofakes3.Content) bool { return l.skips(c.Key, q.Get("start-after")) <= 0 })
 	from, _ := strconv.Atoi(cmp.Or(q.Get("continuation-token"), "0"))
 	limit, err := strconv.Atoi(q.Get("max-keys"))
 	if err != nil {
@@ -103,30 +104,43 @@ func TestUnsorted(t *testing.T) {
 	}})
 }
 
-// TestLateUnsorted checks that if the order breaks after entries were passed on, the next listing is sorted.
+// TestLateUnsorted: if the order breaks after entries were passed on, the listing continues, unless the late key belongs among those. The
+// next listing is sorted in any case.
 func TestLateUnsorted(t *testing.T) {
+	for late, continues := range map[string]bool{"1200": true, "0200": false} {
+		l := newQuirkyService(t)
+		for i := range 2500 {
+			l.put(t, fmt.Sprintf("%04d", i), "")
+		}
+		l.order = func(a, b string) int {
+			return cmp.Or(cmp.Compare(strings.Count(a, late), strings.Count(b, late)), strings.Compare(a, b))
+		}
+		src := mustOpen(t, l.service, "s3://data/")
+		if !continues {
+			err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil })
+			if err == nil || sheaf.ClassOf(err) != sheaf.Unavailable {
+				t.Errorf("%s comes last: got %v, want Unavailable", late, err)
+			}
+		}
+		if all := sourcetest.Paths(sourcetest.List(t, src, source.Scope{})); len(all) != 2500 || !slices.IsSorted(all) {
+			t.Errorf("%s comes last: got %d objects, sorted %t, want 2500 in order", late, len(all), slices.IsSorted(all))
+		}
+	}
+}
+
+// TestOrderByDirectory: on SeaweedFS, skipping the directory train/ also skipped train.csv.
+func TestOrderByDirectory(t *testing.T) {
 	l := newQuirkyService(t)
-	for i := range 2500 {
-		l.put(t, fmt.Sprintf("%04d", i), "")
+	l.order = func(a, b string) int { return slices.Compare(strings.Split(a, "/"), strings.Split(b, "/")) }
+	l.skips = l.order
+	for i := range 1100 {
+		l.put(t, fmt.Sprintf("train/%d", i), "")
 	}
-	l.order = func(a, b string) int { // 1200 comes last
-		return cmp.Or(cmp.Compare(strings.Count(a, "1200"), strings.Count(b, "1200")), strings.Compare(a, b))
-	}
-	open := Opener([]Bucket{{Pattern: "*", Endpoint: l.URL, Region: "us-east-1", PathStyle: true, Anonymous: true}})
-	src, err := open("s3://data/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := src.List(t.Context(), source.Scope{}, func([]sheaf.Entry) error { return nil }); sheaf.ClassOf(err) != sheaf.Unavailable ||
-		!strings.Contains(err.Error(), `"1200" follows "2499"`) {
-		t.Errorf("got %v, want Unavailable with the unsorted keys", err)
-	}
-	if src, err = open("s3://data/"); err != nil {
-		t.Fatal(err)
-	}
-	all := sourcetest.Paths(sourcetest.List(t, src, source.Scope{}))
-	if len(all) != 2500 || !slices.IsSorted(all) {
-		t.Errorf("got %d objects, sorted %t, want 2500 in order", len(all), slices.IsSorted(all))
+	l.put(t, "train.csv", "")
+	l.put(t, "val.csv", "")
+	entries := sourcetest.List(t, mustOpen(t, l.service, "s3://data/"), source.Scope{Descend: func(string) bool { return false }})
+	if got := sourcetest.Paths(entries); len(got) != 3 || got[1] != "train.csv" {
+		t.Errorf("got %q, want train, train.csv and val.csv", got)
 	}
 }
 

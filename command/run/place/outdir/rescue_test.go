@@ -1,9 +1,9 @@
 package outdir
 
 import (
-	"iter"
+	"io/fs"
 	"maps"
-	"slices"
+	"os"
 	"testing"
 )
 
@@ -13,7 +13,16 @@ func TestRescueFromSharedAttempts(t *testing.T) {
 	shell(t, ".", `mkdir in; echo 1 >"in/a $(printf '\377')"; echo 2 >in/b; echo 3 >in/c; echo 4 >in/d`)
 	d := open(t, "out")
 	items := [][]string{{"in/d"}, {"no file", "in/a \xff", "in/b"}, {"in/c"}}
-	if err := d.RecordItems(len(items), func(partition int) iter.Seq[string] { return slices.Values(items[partition]) }); err != nil {
+	find := func(partition int) (_, _ Files) {
+		infos := map[string]fs.FileInfo{}
+		for _, path := range items[partition] {
+			if info, err := os.Lstat(path); err == nil {
+				infos[path] = info
+			}
+		}
+		return maps.All(infos), maps.All(map[string]fs.FileInfo{})
+	}
+	if err := d.RecordItems(len(items), find); err != nil {
 		t.Fatal(err)
 	}
 	shell(t, ".", "a="+d.AttemptPrefix()+" z="+TaskSuffix+`; mkdir ${a}0-1$z ${a}1-1$z ${a}2-3$z; cp in/d ${a}0-1$z
@@ -24,7 +33,7 @@ func TestRescueFromSharedAttempts(t *testing.T) {
 	if restored := d.Restored(); len(restored) != 2 {
 		t.Errorf("got %q restored, want a and b", restored)
 	}
-	if kept := Kept("out"); len(kept) != 1 || !maps.Equal(tree(t, kept[0]), map[string]string{"attempt-2-3/c": "3"}) {
+	if kept := Kept("out"); len(kept) != 1 || !maps.Equal(tree(t, kept[0]), map[string]string{".gitignore": "*", "attempt-2-3/c": "3"}) {
 		t.Errorf("got %q kept, want one directory with only c", kept)
 	}
 }

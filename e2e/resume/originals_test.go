@@ -1,0 +1,60 @@
+package resume
+
+import "testing"
+
+// TestOriginals: tasks on directories and rows edited files twice, and their only copies were replaced or pruned. e2e/safety has the
+// random histories of that.
+func TestOriginals(t *testing.T) {
+	const (
+		rows    = `printf 'f\nc/a\nc/b\n' >t.csv; `
+		editDir = `r() { agent run c/ -resume "$@" -- 'sed -i s/^/x/ {}/?'; }; r; `
+		editRow = rows + `r() { agent run -rows t.csv -resume -o o "$@" -- 'sed -i s/^/x/ {f}; echo {f} >{out}'; }; r; `
+		copying = `r() { agent run 'c/*' -resume -o o "$@" -- "cat {} >{out}$more"; }; r; `
+		large   = `truncate -s 1025M c/big; r() { agent run c/ -resume "$@" -- 'echo $$ 1<>{}/big; echo ran'; }; r; `
+	)
+	runScripts(t, map[string]script{
+		"pinned, with a file to touch": {line: editDir + "r -rerun; cat c/a", stdout: "x1\n", want: `changed: "c/a"`},
+		"copied once":                  {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-replaced-*/c/a", stdout: "xxx1\nx1\n"},
+		"no copy in a dry run":         {line: editDir + "echo >c/d; r -dry-run >/dev/null; ls -A", stdout: "c\n", want: "would first copy"},
+		"copy fails":                   {line: editDir + "echo >c/d; chmod a-w .; r; r; cat c/a; chmod u+w .", stdout: "x1\n", want: "permission denied"},
+		"too large to copy":            {line: large + "r -rerun; r; touch c/big; r; ls -A", stdout: "ran\nran\nc\n", want: "the limit is 1 GiB"},
+		"lost stdout": {line: `r() { agent run c/a -resume -- 'sed -i s/^/x/ {}; echo did'; }; r; ` +
+			"rm ~/.local/state/sheaf/runs/*/stdout-*; r; cat c/a", stdout: "did\nx1\n", want: "not repeating"},
+		"row returns": {line: editRow + "sed -i /b/d t.csv; r -prune; echo c/b >>t.csv; r; cat c/b", stdout: "x2\n"},
+		"row gets another number": {line: editRow + "echo 0 >c/0; sed -i '1a c/0' t.csv; r; cat c/? o/1 o/.sheaf-replaced-*/1",
+			stdout: "x0\nx1\nx2\nc/0\nc/a\n"},
+		"member of a batch returns": {line: `r() { agent run 'c/*' -n 2 -resume -o o -- mv {} {out}; }; r; echo 3 >c/a; r; ` +
+			"cat o/a o/.sheaf-replaced-*/a", stdout: "3\n1\n"},
+		"killed after packing": {line: `agent run c/ -o o -- 'cat {}/* >{out}; rm {}/*; kill -9 $PPID'; ` +
+			"agent run c/ -o o -- 'true >{out}'; cat o/.sheaf-kept-*/{0/c,.gitignore}", stdout: "1\n2\n*\n"},
+		"another command with a deeper -o": {line: `agent run c/ -o o -- 'mv {}/* {out}/'; echo 3 >a; ` +
+			"agent run a -o o/c -- cp {} {out}; cat o/c/.sheaf-replaced-*/a", stdout: "1\n"},
+		"edited with the same size and time": {line: copying + "cp -p o/a t; echo 9 >o/a; touch -r t o/a; r; cat o/a o/.sheaf-replaced-*/a",
+			stdout: "1\n9\n"},
+		"edited, and another command":  {line: copying + "echo 9 >o/a; more=';'; r; cat o/.sheaf-replaced-*/a", stdout: "9\n"},
+		"touched is not edited":        {line: copying + "touch o/a; echo 3 >c/a; r; ls -A o", stdout: "a\nb\n"},
+		"commands take turns":          {line: copying + "more='; echo >>{out}' r; r; ls -A o", stdout: "a\nb\n"},
+		"the same edit is saved once":  {line: copying + "for i in 1 2; do echo 9 >o/a; r; done; cat o/.sheaf-replaced-*/a", stdout: "9\n"},
+		"lists skip what is set aside": {line: copying + "echo 9 >o/a; r; find o -name a | agent run -- cat {}", stdout: "1\n"},
+		"pipelines skip it": {line: copying + `echo 9 >o/a; r; printf 'job "j" {\n input "in" { source = "o" }\n` +
+			`split { glob = "**/a" }\n shell = "cat ${item.path}"\n}\n' >p.hcl; agent run p.hcl`, stdout: "1\n"},
+	})
+}
+
+func TestState(t *testing.T) {
+	const (
+		counted  = `r() { agent run c/a -resume -- 'echo ran >>../log; : {}'; }; r; `
+		pipeline = `printf 'job "j" {\n shell = "true"\n}\n' >p.hcl; agent run p.hcl; `
+	)
+	runScripts(t, map[string]script{
+		"list and remove": {line: counted + "r; agent state list | grep -c 'work.*echo ran'; agent state remove $(agent state list -q); " +
+			"r; cat ../log", stdout: "1\nran\nran\n"},
+		"newer journal": {line: counted + "j=$(echo ~/.local/state/sheaf/runs/*/journal); echo 'sheaf journal 9' >$j; ! r && cat $j ../log",
+			stdout: "sheaf journal 9\nran\n", want: "newer release"},
+		"newer pipeline": {line: pipeline + `f=$(grep -rlIi '"format"' ~/.local/state/sheaf/runs/*/agent/server); ` +
+			`sed -Ei 's/("format": *)[0-9]+/\1999/I' $f; ! agent run p.hcl && grep -c 'ormat": *999' $f`, stdout: "1\n", want: "newer release"},
+		"large": {line: counted + "truncate -s 11G $(echo ~/.local/state/sheaf/runs/*/journal).big; { r; r; } 2>&1 | grep -c 'state list'",
+			stdout: "1\n"},
+		"temporary": {line: "export XDG_STATE_HOME=/dev/null; " + counted, want: "a restart may empty"},
+	})
+}
