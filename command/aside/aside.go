@@ -107,10 +107,18 @@ func (d *Dir) prepare(name string) (string, error) {
 		}
 		d.path = path
 	}
-	for to := d.path + "/" + name; ; to += "~" {
-		if _, err := os.Lstat(to); err != nil {
-			return to, os.MkdirAll(to[:strings.LastIndexByte(to, '/')], 0o777)
+	to := FreePath(d.path + "/" + name)
+	return to, os.MkdirAll(to[:strings.LastIndexByte(to, '/')], 0o777)
+}
+
+// FreePath returns a path, with a number after it if it is taken.
+func FreePath(path string) string {
+	free := path
+	for n := 2; ; n++ {
+		if _, err := os.Lstat(free); err != nil {
+			return free
 		}
+		free = path + "." + strconv.Itoa(n)
 	}
 }
 

@@ -17,7 +17,8 @@ const maxQuietBytes = 1 << 30
 var reportFormats = map[Reason]string{
 	Edited:    "outputs have replaced files that had changed since their tasks: %s\nthose are kept in %s: remove what you do not need",
 	Originals: "tasks run again on files that they have already edited: %s\ncopies are kept in %s: remove what you do not need",
-	Removed:   "results are gone from the host, so they have moved aside here: %s\nthey are kept in %s: remove what you do not need",
+	Removed: "files were removed or replaced on the host, so your versions have moved aside: %s\n" +
+		"they are kept in %s: remove what you do not need",
 }
 
 // Report returns the warning about the files that this run has set aside, if any. [Reminders] has that about OnlyCopies.

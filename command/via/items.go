@@ -27,6 +27,7 @@ func (p *preparation) checkItems(state comparison) error {
 	if err != nil {
 		return err
 	}
+	p.lacksItems = len(absent) > 0 || withheld.String() != ""
 	for _, item := range absent {
 		missing.Add(item)
 		if link := findLink(state.Here, item); link != "" {
@@ -51,7 +52,8 @@ func (p *preparation) findAbsentItems(state comparison) ([]string, error) {
 		item = path.Clean(filepath.ToSlash(item))
 		kind := state.Here[item].Kind
 		_, hasVanished := slices.BinarySearch(p.absent, item)
-		if (kind == mirror.File || kind == mirror.Dir) && !hasVanished || state.IsWithheld(item) {
+		isSent := kind == mirror.Dir || kind == mirror.File && state.Class(item, false) != mirror.OnlyFetched
+		if isSent && !hasVanished || state.IsWithheld(item) {
 			continue
 		}
 		if info, err := os.Stat(item); err == nil && !p.isRedirect(info) {

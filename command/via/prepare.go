@@ -17,8 +17,9 @@ type preparation struct {
 	syncer  *syncer
 	request request
 
-	first  mirror.Listing // of this side, from before the command has printed anything
-	absent []string       // as in [host.Command]
+	first      mirror.Listing // of this side, from before the command has printed anything
+	absent     []string       // as in [host.Command]
+	lacksItems bool           // likewise
 }
 
 // execute fetches what ended runs have left. Then it returns the run that the command repeats, or else sends the user's edits.

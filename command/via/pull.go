@@ -171,11 +171,13 @@ func hasContent(a mirror.Action) bool {
 	return (a.Op == mirror.Fetch || a.Op == mirror.Conflict) && a.There.Kind == mirror.File
 }
 
-// acceptEqual turns the conflicts between equal files into notes. They follow a lost record, or the same edit on both sides.
+// acceptEqual turns the conflicts between equal files into notes. They follow a lost record, or the same edit on both sides. Nor is a
+// file displaced by one with its content.
 func (p *puller) acceptEqual(plan []mirror.Action) error {
 	var paths []string
 	for _, a := range plan {
-		if a.Op == mirror.Conflict && hasContent(a) && a.Here.Kind == mirror.File && a.Here.Size == a.There.Size {
+		_, isDisplaced := p.keeper.removals.Displaced[a.Path]
+		if (a.Op == mirror.Conflict || isDisplaced) && hasContent(a) && a.Here.Kind == mirror.File && a.Here.Size == a.There.Size {
 			paths = append(paths, a.Path)
 		}
 	}
@@ -185,7 +187,7 @@ func (p *puller) acceptEqual(plan []mirror.Action) error {
 	digests, err := p.client.Digests(paths)
 	for i, a := range plan {
 		digest := digests[a.Path]
-		if digest != "" && a.Op == mirror.Conflict && a.Here.Kind == mirror.File && digest == p.tree.Digest(a.Path) {
+		if digest != "" && hasContent(a) && a.Here.Kind == mirror.File && digest == p.tree.Digest(a.Path) {
 			plan[i].Op = mirror.Note
 		}
 	}

@@ -6,7 +6,8 @@ import "github.com/sheaf-run/agent/internal/deps"
 // itself written has used nothing.
 type contentUse struct {
 	taken     bool       // it has opened the file read-only, or has renamed it
-	updated   bool       // it has opened the file to read and write, and has not truncated it
+	updated   bool       // it has opened the file to read and write
+	truncated bool       // that has discarded the content
 	discarded bool       // the path no longer has that content
 	digest    deps.Stamp // from before the first write, if the content may outlast that
 }
@@ -15,7 +16,7 @@ type contentUse struct {
 func (r *recorder) noteContentUse(path string, e *entry, use deps.Use) {
 	const readsAndWrites = deps.Opened | deps.Updated
 	c := &e.content
-	if c.discarded || !e.first.Kind.IsFile() {
+	if c.discarded || !e.first.Kind.IsFile() && e.first.Kind != deps.Link {
 		return
 	}
 	if use&deps.MayWrite == 0 {
@@ -25,8 +26,8 @@ func (r *recorder) noteContentUse(path string, e *entry, use deps.Use) {
 	if c.taken || use&deps.Updated != 0 {
 		r.digestContent(path, e)
 	}
-	c.updated = (c.updated || use&readsAndWrites == readsAndWrites) && use&deps.Truncated == 0
-	c.discarded = use&discards != 0
+	c.updated = c.updated || use&readsAndWrites == readsAndWrites
+	c.discarded, c.truncated = use&discards != 0, use&deps.Truncated != 0
 }
 
 func (r *recorder) digestContent(path string, e *entry) {
@@ -52,7 +53,14 @@ func (r *recorder) noteMove(from, to string, note func()) {
 // describeContent adds Used and Intact to the access of a path that has changed.
 func (r *recorder) describeContent(path string, e *entry, a deps.Access) deps.Access {
 	c := e.content
-	if c.taken || c.updated {
+	if !c.taken && !c.updated && c.digest.Kind == deps.Absent {
+		return a
+	}
+	isLeft := a.Stamp.Kind.IsFile() && !r.isEmpty(path)
+	if e.first.Kind == deps.Link && !isLeft { // a link has content only if an edited file takes its place, as with sed -i
+		return a
+	}
+	if c.taken || c.updated && !(c.truncated && isLeft) { // HDF5 opens a file in that way just before it overwrites it
 		a.Use, a.Before = a.Use|deps.Used, e.beforeWrite
 	}
 	switch {

@@ -21,7 +21,7 @@ func (r *recorder) noteEnvironment(program string) {
 		r.checkedEnvironments[dir] = true
 		if !r.scope.Counts(dir+"/lib", 0) && r.isEnvironment(dir) {
 			r.environments = append(r.environments, dir)
-			r.scope.Roots = append(r.scope.Roots, dir)
+			r.scope.Roots = append(slices.Clip(r.scope.Roots), dir)
 		}
 	}
 }

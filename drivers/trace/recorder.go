@@ -16,7 +16,7 @@ const maxScratchEntries = 1000
 // recorder collects what one task does to files. It sees each call before the kernel does.
 type recorder struct {
 	context
-
+	scope    *deps.Scope         // that of the context, with the environments of this task
 	entries  map[string]*entry   // by their paths without links
 	listings map[string]*listing // likewise
 	dirs     map[string]string   // the results of resolveDir
@@ -52,7 +52,8 @@ type entry struct {
 func (e *entry) mayWrite() bool { return e.use&deps.MayWrite != 0 }
 
 func newRecorder(c context) *recorder {
-	r := &recorder{context: c, listings: map[string]*listing{}, probedPrograms: map[string]bool{}, checkedEnvironments: map[string]bool{}}
+	r := &recorder{context: c, scope: new(*c.scope), listings: map[string]*listing{},
+		probedPrograms: map[string]bool{}, checkedEnvironments: map[string]bool{}}
 	r.reset(map[string]*entry{})
 	return r
 }

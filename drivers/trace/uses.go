@@ -33,8 +33,8 @@ func (r *recorder) open(n name, flags uint64) {
 		r.openedAbsolute = !n.relative
 		r.probe(n, follow)
 	case has(unix.O_CREAT | unix.O_EXCL):
-		if e := r.create(n); e.exclusive { // cp does this for a new file, and truncates an old one
-			e.use |= deps.Truncated
+		if e := r.create(n); e.exclusive || e.content.discarded && r.kindAt(n.path) == deps.Absent {
+			e.use |= deps.Truncated // cp does this for a new file, and truncates an old one
 		}
 	case has(unix.O_TRUNC):
 		r.write(r.resolve(n, follow, 0), creates|deps.Truncated)

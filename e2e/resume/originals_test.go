@@ -41,6 +41,38 @@ func TestOriginals(t *testing.T) {
 	})
 }
 
+// TestOriginalsInOtherShapes: each of these lost an only copy, or applied an edit twice.
+func TestOriginalsInOtherShapes(t *testing.T) {
+	// task defines r, which resumes a command, and runs it once.
+	task := func(items, command string) string {
+		return `r() { agent run ` + items + ` -j 1 -resume "$@" -- '` + command + `'; }; r; `
+	}
+	const edit, cut = "sed -i --follow-symlinks s/^/x/ ", "cp {} {out}; echo head >{}"
+	runScripts(t, map[string]script{
+		"a name returns after a kill": {line: task("c/a -o o", "cat {} >{out}; rm {}; [ -e ok ] || kill -9 $PPID") +
+			"touch ok; echo 33 >c/a; r; cat o/a o/.sheaf-kept-*/0/a", stdout: "33\n1\n"},
+		"a file arrives during the run": {line: "mkdir d; agent run c/ d/ -j 1 -o o -- " +
+			"'if [ {/} = c ]; then sleep 0.02; echo 3 >d/x; else mv d/x {out}; false; fi'; cat o/.sheaf-kept-*/1/d", stdout: "3\n"},
+		"cut from the item": {line: task("'c/*' -o o", cut) + "echo 3 >c/a; rm c/b; r -prune; cat o/* o/.sheaf-replaced-*/a",
+			stdout: "3\n2\n1\n"},
+		"cut, and failed": {line: task("c/a -o o", cut+"; false") + "cat o/.sheaf-kept-*/0/a", stdout: "1\n"},
+		"rows share a directory": {line: `agent run -sweep d=c -sweep n=a,b -o o -- 'cd {d}; cat {n} >{out}; rm {n}; false'; ` +
+			"cat o/.sheaf-kept-*/*/*", stdout: "1\n2\n"},
+		"a row names a directory": {line: task("-sweep d=c", "cat {d}/* >all; rm -f {d}/*") + "r -rerun; cat all; echo 3 >c/a; r; cat all",
+			stdout: "1\n2\n3\n"},
+		"two rows edit one file": {line: task("-sweep f=c/a -sweep n=y,z", "sed -i s/^/{n}/ {f}") + "r; r; cat c/a", stdout: "zy1\n"},
+		"renamed and edited":     {line: task("c/", "mv c/a c/a.j; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-replaced-*/c/a.j", stdout: "x1\n"},
+		"unpacked and packed":    {line: "gzip c/*; " + task("c/", "gunzip {}/*; "+edit+"c/?; gzip c/?") + "r -rerun; zcat c/a", stdout: "x1\n"},
+		"through a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", edit+"{}/*") + "r -rerun; cat c/a; echo >d/n; r; " +
+			"cat .sheaf-replaced-*/c/a", stdout: "x1\nx1\n"},
+		"in the place of a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", "sed -i s/^/x/ {}/*") + "r -rerun; cat d/a", stdout: "x1\n"},
+		"the working directory":  {line: task(".", edit+"{}/c/a") + "r -rerun; cat c/a", stdout: "x1\n"},
+		"looked at":              {line: task("c/", edit+"{}/a") + "touch c/.DS_Store; r; r; cat c/a", stdout: "x1\n"},
+		"the copy has moved back": {line: task("c/", edit+"{}/a") + "echo >c/d; r; mv .sheaf-replaced-*/c/a c; r; cat .sheaf-replaced-*/c/a",
+			stdout: "x1\n"},
+	})
+}
+
 func TestState(t *testing.T) {
 	const (
 		counted  = `r() { agent run c/a -resume -- 'echo ran >>../log; : {}'; }; r; `

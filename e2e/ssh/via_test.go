@@ -97,6 +97,10 @@ var viaScenarios = []scenario{
 		touch $S/go; via "${task[@]}"; via -- true; : > $S/ran; for i in 1 2; do via -detach "${task[@]}" > /dev/null; ended; done
 		said 'exited with code 0'; echo x | tee .DS_Store > .1.in.swp; touch log; via "${task[@]}" | cat; wc -l < $S/ran`,
 		"1\nnew\n2\n1\n1\n2\n"},
+	{"the host knows less than this machine", []string{""}, `agent run 1.in -o out -- mv {} {out}; echo new > 1.in
+		copy=(-resume -prune '*.in' -o out -- cp {} {out}); via "${copy[@]}"; cat out/.sheaf-replaced-*/1.in
+		via -- 'rm 2.in; echo 5 > "#1#"'; via "${copy[@]}"; cat .sheaf-replaced-*/out/2.in '#1#'
+		there 'rm -r $PWD'; via -- 'ls *.in' | xargs`, "1\n2\n5\n1.in 3.in\n"},
 	{"read-only files", []string{""}, `chmod 444 1.in; via -- 'echo oops > 1.in; touch made; chmod 500 made'; cat 1.in; stat -c %a made`,
 		"1\n500\n"},
 	{"another value of a variable", []string{""}, `task=(-env S -env V -- "echo \$V >> \$S/ran; $gate")

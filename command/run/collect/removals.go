@@ -19,7 +19,8 @@ func (c *Collector) noteRemovals(e api.Ended, trace *deps.Trace) {
 		return
 	}
 	if trace != nil && state.CanResume() && w.Command.UsesOut() {
-		c.in.Out.Dir.NoteTrace(e.Partition, outdir.Consumption{Originals: state.Recorder.Consumed(trace), IsComplete: isComplete})
+		c.in.Out.Dir.NoteTrace(e.Partition, outdir.Consumption{Originals: state.Recorder.Consumed(trace), IsComplete: isComplete,
+			HasEdits: state.Recorder.HasEdited(trace)})
 	}
 	log := w.Request.Removals
 	if log == nil {

@@ -70,16 +70,22 @@ type extent struct {
 
 // Member is an item of a task, in its state after the task.
 type Member struct {
-	Name     string
-	Repeat   int64  // how many earlier items of the list have the same name
-	Modified bool   // the task changed or deleted it
-	Emptied  bool   // it is a file that the task has written and left empty
-	Pinned   bool   // its trace shows that the task has changed its originals, and has no source left
-	Modes    uint64 // see stamp.Set
-	Stamp    stamp.Stamp
-	Named    []NamedFile // those of Plan.Named that exist
+	Name       string
+	Repeat     int64  // how many earlier items of the list have the same name
+	Modified   bool   // the task changed or deleted it
+	Emptied    bool   // it is a file that the task has written and left empty
+	Pinned     bool   // its trace shows that the task has changed its originals, and has no source left
+	Modes      uint64 // see stamp.Set
+	Stamp      stamp.Stamp
+	Named      []NamedFile // those of Plan.Named that exist
+	Dirs       []PinnedDir // if it is Pinned
+	OtherModes bool        // its permissions differ at the start of the present run
+}
 
-	OtherModes bool // its permissions differ at the start of the present run
+// PinnedDir is a directory of an item in which its task has changed originals.
+type PinnedDir struct {
+	Path    string
+	Visible uint64 // of its stamp after the task, without swap files and the like
 }
 
 // NamedFile is a file, directory or glob that the command derives from an item, in its state after the task.

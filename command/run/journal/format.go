@@ -239,6 +239,14 @@ func (s *Success) fields(c *codec) {
 	if !c.atEnd() {
 		list(c, &s.Digests, c.hash)
 	}
+	for i := range s.Members {
+		if m := &s.Members[i]; m.Pinned {
+			list(c, &m.Dirs, func(d *PinnedDir) {
+				c.string(&d.Path)
+				c.hash(&d.Visible)
+			})
+		}
+	}
 }
 
 func (c *codec) stamp(s *stamp.Stamp) {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
@@ -20,88 +21,76 @@ import (
 type itemFiles struct {
 	work     *workload.Work
 	named    func(member int) []string
-	walked   map[string]bool // the directories that are no items
+	walked   map[string]int // the first partition of each directory that is no item
 	count    int
 	progress func(count int)
 }
 
 func newItemFiles(ui *output.UI, w *workload.Work) *itemFiles {
-	return &itemFiles{work: w, named: w.Command.NamedFiles(), walked: map[string]bool{}, progress: ui.Counter("noted %s files of the items")}
+	return &itemFiles{work: w, named: w.Command.NamedFiles(), walked: map[string]int{},
+		progress: ui.Counter("noted %s files of the items")}
 }
 
-// find returns the values of a partition that are paths. others, which must be iterated afterwards, has the files in the directories among
-// them, and those that the command derives from them.
-func (f *itemFiles) find(partition int) (values, others outdir.Files) {
-	var dirs []string
-	values = func(yield func(string, fs.FileInfo) bool) {
-		for member := range f.work.Plan.Members(partition) {
-			for _, value := range f.work.List.Values(member) {
-				path := strings.TrimRight(value, "/")
-				info, err := os.Lstat(path)
-				if err != nil {
-					continue
-				}
-				if !info.Mode().IsRegular() {
-					dirs = append(dirs, path)
-				}
-				if !yield(path, info) {
-					return
-				}
-			}
-		}
-	}
-	others = func(yield func(string, fs.FileInfo) bool) {
-		for _, dir := range dirs {
-			if !f.walk(dir, f.work.List.Kind == items.Files, yield) {
-				return
-			}
-		}
-		f.findNamed(partition, yield)
-	}
-	return values, others
-}
-
-func (f *itemFiles) findNamed(partition int, yield func(string, fs.FileInfo) bool) {
+func (f *itemFiles) find(partition int) (files outdir.ItemFiles) {
+	areFiles := f.work.List.Kind == items.Files
 	for member := range f.work.Plan.Members(partition) {
+		for _, value := range f.work.List.Values(member) {
+			path := strings.TrimRight(value, "/")
+			info, err := os.Lstat(path)
+			if err != nil {
+				continue
+			}
+			switch files.Items = append(files.Items, outdir.Found(path, info)); {
+			case info.Mode().IsRegular():
+			case areFiles:
+				f.addTree(&files, path, math.MaxInt)
+			default:
+				f.addRowDir(&files, path, partition)
+			}
+		}
 		for _, glob := range f.named(member) {
 			path := shellscript.Unescape(glob)
-			info, err := os.Lstat(path)
-			if err == nil && info.Mode().IsRegular() && !yield(path, info) {
-				return
-			}
-			if isRowDir := err == nil && info.IsDir() && f.work.List.Kind != items.Files; isRowDir && !f.walk(path, false, yield) {
-				return
+			switch info, err := os.Lstat(path); {
+			case err != nil:
+			case info.Mode().IsRegular():
+				files.Others = append(files.Others, outdir.Found(path, info))
+			case !areFiles:
+				f.addRowDir(&files, path, partition)
 			}
 		}
+	}
+	return files
+}
+
+// addRowDir adds a directory that a row names. It may be a huge data set that all rows name, so it is listed once, and only in part.
+func (f *itemFiles) addRowDir(files *outdir.ItemFiles, dir string, partition int) {
+	dir = filepath.Clean(dir)
+	switch first, isWalked := f.walked[dir]; {
+	case dir == "." || runpath.IsCommon(dir):
+	case !isWalked:
+		f.walked[dir] = partition
+		f.addTree(files, dir, runpath.MaxListed)
+	case first != partition && !slices.Contains(files.SharesWith, first):
+		files.SharesWith = append(files.SharesWith, first)
 	}
 }
 
-// walk yields the regular files below a directory, and reports whether yield wants more. One that is no item may be a huge data set that
-// all rows name, so it counts only for the first, and only in part.
-func (f *itemFiles) walk(dir string, isItem bool, yield func(string, fs.FileInfo) bool) (more bool) {
-	budget := math.MaxInt
-	if !isItem {
-		if dir = filepath.Clean(dir); f.walked[dir] || dir == "." || runpath.IsCommon(dir) {
-			return true
-		}
-		f.walked[dir], budget = true, runpath.MaxListed
-	}
-	more = true
-	_ = filepath.WalkDir(runpath.RealPath(dir), func(path string, e fs.DirEntry, err error) error { // returns no error
-		switch budget--; {
-		case budget < 0 || !more:
+// addTree adds up to limit directories and regular files, from a root or from the target of its link.
+func (f *itemFiles) addTree(files *outdir.ItemFiles, root string, limit int) {
+	_ = filepath.WalkDir(runpath.RealPath(root), func(path string, e fs.DirEntry, err error) error { // returns no error
+		switch limit--; {
+		case limit < 0:
 			return fs.SkipAll
 		case err != nil: // tasks cannot read it either
 		case e.IsDir() && strings.HasPrefix(e.Name(), workdir.ReservedPrefix):
 			return fs.SkipDir
-		case e.Type().IsRegular():
+		case e.IsDir(), e.Type().IsRegular():
 			if info, err := e.Info(); err == nil {
-				more = yield(path, info)
+				files.Others = append(files.Others, outdir.Found(path, info))
 				f.count++
 				f.progress(f.count)
 			}
 		}
 		return nil
 	})
-	return more
 }

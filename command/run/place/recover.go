@@ -49,7 +49,7 @@ func WarnKept(ui *output.UI, req *request.Request) {
 	}
 	for _, kept := range outdir.Kept(dir) {
 		if label, hasFiles := aside.Describe(kept); hasFiles {
-			ui.Warnf("the input of unfinished tasks was moved or deleted, so their {out} is kept in %s\n"+
+			ui.Warnf("the input of unfinished tasks was moved, deleted or changed, so their {out} is kept in %s\n"+
 				"it may have the only copy: take what you need, and remove the directory", label)
 		}
 	}

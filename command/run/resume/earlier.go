@@ -68,8 +68,6 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket
 		return e, nil
 	}
 	e.Dir = dir
-	dir.Describe(ui, statedir.Description{Command: cmdline.Retype(slices.Concat(globs(req), []string{"--"}, req.Command)),
-		Out: req.Output.Name(), IsLasting: req.Resume.SkipsItems() && !req.Output.DryRun})
 	opts := uptodate.Options{
 		Mode:    req.Resume.Mode,
 		Command: describeCommand(req, env),
@@ -94,6 +92,8 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket
 		e.Close()
 		return nil, err
 	}
+	dir.Describe(ui, statedir.Description{Command: cmdline.Retype(slices.Concat(globs(req), []string{"--"}, req.Command)),
+		Out: req.Output.Name(), IsLasting: req.Resume.SkipsItems() && !req.Output.DryRun})
 	return e, nil
 }
 

@@ -18,16 +18,18 @@ import (
 //
 // A task that is pinned does not run again for a change to anything but its item, because it would work on what it has left.
 type comparer struct {
-	run      *run
-	earlier  *Earlier
-	list     *itemList
-	change   commandChange
-	former   *formerParts
-	fallback *untraced.Fallback
+	run       *run
+	earlier   *Earlier
+	list      *itemList
+	change    commandChange
+	former    *formerParts
+	fallback  *untraced.Fallback
+	originals *originals
 }
 
 func newComparer(r *run, e *Earlier, list *itemList, command *commandState) *comparer {
-	return &comparer{run: r, earlier: e, list: list, change: command.change, former: newFormerParts(command), fallback: e.fallback}
+	return &comparer{run: r, earlier: e, list: list, change: command.change, former: newFormerParts(command), fallback: e.fallback,
+		originals: newOriginals(r)}
 }
 
 // hasStaleCheckpoints reports whether checkpoints exist and are invalid. They have no trace, so a change to any script, or to an
@@ -120,8 +122,10 @@ func (c *comparer) revalidateMember(s *journal.Success, t *deps.Trace, m *journa
 	now, changed := m.Stamp, true
 	if files.Stamp.Visible == m.Stamp.Visible {
 		now = files.Read(m.Stamp, m.Modified)
-		isPinnedRow := m.Pinned && !m.Modified // its large files count by their inodes, which chmod changes
-		changed = now.Content != m.Stamp.Content && !isPinnedRow
+		changed = now.Content != m.Stamp.Content
+	}
+	if m.Pinned {
+		changed = c.originals.hasPinnedChanged(s, m, &files, changed)
 	}
 	if changed || (m.OtherModes && !m.Modified && !m.Pinned) {
 		return fmt.Sprintf("%q changed", plan.label(m.Name))

@@ -23,8 +23,11 @@ type editLedger struct{ *ledger.Ledger }
 // savedBit takes the place of a bit of the hash. It says that the file has been copied aside, as it is or before earlier edits.
 const savedBit = 1
 
-// add notes a file at or below root that a task has just edited. wasChecked says that findUnsaved has preceded the task.
-func (l editLedger) add(root, path string, wasChecked bool) {
+// copySuffix follows the path of a file in the key of the deps.SizeAndTime of its copy.
+const copySuffix = "\x00copy"
+
+// add notes a file that a task has just edited, and the roots that lead to it. wasChecked says that findUnsaved has preceded the task.
+func (l editLedger) add(path string, wasChecked bool, roots ...string) {
 	info, err := os.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return
@@ -34,39 +37,53 @@ func (l editLedger) add(root, path string, wasChecked bool) {
 		value |= l.Get(path) & savedBit
 	}
 	l.Set(path, value)
-	if root != path {
-		l.Set(root, savedBit)
+	for _, root := range roots {
+		if root != path {
+			l.Set(root, savedBit)
+		}
 	}
 }
 
-// findUnsaved returns the files at and below root that are as tasks have edited them, and have no copy. It forgets those that have changed.
-func (l editLedger) findUnsaved(root string) (paths []string, bytes int64) {
-	if l.Get(root) == 0 {
-		return nil, 0
-	}
-	_ = filepath.WalkDir(root, func(path string, _ fs.DirEntry, _ error) error { // returns no error
+// matches reports whether a file has the size and the time of a key.
+func (l editLedger) matches(key string, info fs.FileInfo) bool {
+	return l.Get(key)|savedBit == deps.SizeAndTime(info)|savedBit
+}
+
+func (l editLedger) noteSaved(path string) {
+	l.Set(path, l.Get(path)|savedBit)
+	l.Set(path+copySuffix, l.Get(path))
+}
+
+// findUnsaved returns the files at and below root that are as tasks have edited them, and have no copy, and the links there. It forgets the
+// files that have changed.
+func (l editLedger) findUnsaved(root string) (paths, links []string, bytes int64) {
+	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error { // returns no error
+		if err == nil && e.Type() == fs.ModeSymlink {
+			links = append(links, path)
+		}
 		path = filepath.ToSlash(path)
-		value := l.Get(path)
-		if value == 0 {
+		if l.Get(path) == 0 {
 			return nil
 		}
 		switch info, err := os.Lstat(path); {
 		case err != nil, !info.Mode().IsRegular():
-		case deps.SizeAndTime(info)|savedBit != value|savedBit:
-			l.Set(path, 0)
-		case value&savedBit == 0:
+		case l.matches(path+copySuffix, info), // the user may have moved the copy back
+			l.matches(path, info) && l.Get(path)&savedBit == 0:
+			l.add(path, false)
 			paths, bytes = append(paths, path), bytes+info.Size()
+		case !l.matches(path, info):
+			l.Set(path, 0)
 		}
 		return nil
 	})
-	return paths, bytes
+	return paths, links, bytes
 }
 
 // editSaver copies edited originals aside before their tasks run again.
 type editSaver struct {
 	*originals
 	copies   *aside.Dir
-	saved    map[string]bool // the roots that need nothing more: many rows may name one directory
+	saved    map[string]bool // by each root that was visited: many rows may name one directory
 	count    int
 	unsaved  examples
 	firstErr error
@@ -102,24 +119,30 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 
 // saveUnit reports whether the items of a unit may run.
 func (s *editSaver) saveUnit(first, end int) bool {
-	var roots, paths []string
-	var total int64
+	var pending, roots, paths []string
 	for item := first; item < end; item++ {
-		for _, root := range s.editRoots(item) {
-			if s.saved[root] || s.edits.Get(root) == 0 {
-				continue
-			}
-			found, bytes := s.edits.findUnsaved(root)
-			roots, paths, total = append(roots, root), append(paths, found...), total+bytes
-			s.saved[root] = true
+		pending = append(pending, s.editRoots(item)...)
+	}
+	var total int64
+	mayRun := true
+	for ; len(pending) > 0; pending = pending[1:] {
+		root := pending[0]
+		if isSaved, visited := s.saved[root]; visited || s.edits.Get(root) == 0 {
+			mayRun = mayRun && (isSaved || !visited)
+			continue
 		}
+		found, links, bytes := s.edits.findUnsaved(root)
+		if s.saved[root] = true; len(found) > 0 {
+			roots, paths, total = append(roots, root), append(paths, found...), total+bytes
+		}
+		pending = append(pending, s.resolve(links)...)
 	}
 	err := s.copyAll(paths, total)
 	if err == nil {
-		return true
+		return mayRun
 	}
 	for _, root := range roots {
-		delete(s.saved, root)
+		s.saved[root] = false
 	}
 	for _, path := range paths {
 		s.unsaved.add(path)
@@ -140,10 +163,13 @@ func (s *editSaver) copyAll(paths []string, bytes int64) error {
 			opts.Notify(fmt.Sprintf("-resume would first copy %q aside, which its task has edited", path))
 			continue
 		}
+		if s.edits.Get(path)&savedBit != 0 { // two roots have led to it
+			continue
+		}
 		if err := s.copies.Copy(path, strings.TrimPrefix(path[len(filepath.VolumeName(path)):], "/")); err != nil {
 			return err
 		}
-		s.edits.Set(path, s.edits.Get(path)|savedBit)
+		s.edits.noteSaved(path)
 		if s.count++; opts.OnCopied != nil {
 			opts.OnCopied(s.count)
 		}

@@ -54,13 +54,13 @@ func (r *revision) migrateEdits(c *candidate) {
 	if r.earlier.history.KnowsOriginals {
 		return
 	}
-	o := r.next.recorder.originals
+	o := r.compare.originals
 	changed := slices.DeleteFunc(o.findChanged(c.decoded), func(a deps.Access) bool { return !isAsLeft(a) })
 	for i, item := range c.items {
 		if item < 0 {
 			continue
 		}
-		o.noteEdits(item, changed)
+		o.noteEdits(item, c.decoded, changed)
 		if m := &c.Members[i]; m.IsEdited() {
 			o.noteChangedDuring(item, r.earlier.history.Runs)
 		}
@@ -72,7 +72,7 @@ func (o *originals) noteChangedDuring(item int, runs []journal.Period) {
 	for _, root := range o.editRoots(item) {
 		for _, f := range stamp.Stat([]string{root}, true).Files {
 			if journal.AnyHas(runs, f.Changed) && !strings.Contains(strings.TrimPrefix(f.Path, root), "/.") {
-				o.edits.add(root, f.Path, true)
+				o.edits.add(f.Path, true, root)
 			}
 		}
 	}

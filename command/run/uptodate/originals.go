@@ -22,9 +22,10 @@ const (
 type originals struct {
 	run *run
 	// generated has the deps.SizeAndTime of the files that tasks have written from nothing, or from other such files.
-	generated *ledger.Ledger
-	edits     editLedger
-	hasWarned bool
+	generated   *ledger.Ledger
+	edits       editLedger
+	hasWarned   bool
+	valueCounts map[uint64]int32 // see isOwnDir
 }
 
 func newOriginals(r *run) *originals {
@@ -56,37 +57,11 @@ func (o *originals) findConsumed(t *deps.Trace) (paths []string) {
 	return paths
 }
 
-// pins reports whether a task in place must not run again on an item. changed is from findChanged, and sets has the shared inputs of t.
-func (o *originals) pins(item int, t *deps.Trace, changed []deps.Access, sets deps.Sets) bool {
-	plan := o.run.plan
-	roots, isDestructive := o.resolve(plan.Paths(item)), false
-	for _, root := range roots {
-		if i, found := deps.SearchAccesses(t.Accesses, root); found && plan.isFile(item) {
-			if a := t.Accesses[i]; a.IsEdited() || a.IsWritten() && a.Use&deps.Appended != 0 {
-				return true
-			}
-		}
-		for _, a := range findOwn(changed, root) {
-			isStamped := plan.Files || a.Path == root // nothing would show a change in a directory that a row names
-			isRewritten := a.IsConsumed() || a.Use&(deps.Truncated|deps.Replaced) != 0
-			isDestructive = isDestructive || isStamped && isRewritten && !o.run.paths.Scope.IsIgnored(a.Path)
-		}
-	}
-	return isDestructive && !slices.ContainsFunc(roots, func(root string) bool { return hasSource(t, sets, root) })
-}
-
-// hasSource reports whether a task has read a file at or below root, and has left it untouched.
-func hasSource(t *deps.Trace, sets deps.Sets, root string) bool {
-	has := func(list []deps.Access) bool {
-		return slices.ContainsFunc(findBelow(list, root), func(a deps.Access) bool {
-			return a.Use&deps.Opened != 0 && a.Stamp.Kind.IsFile() && !a.IsWritten()
-		})
-	}
-	return has(t.Accesses) || slices.ContainsFunc(t.Shared, func(id deps.SetID) bool { return has(sets[id]) })
-}
-
 // findBelow returns the accesses of a sorted list at and below root.
 func findBelow(list []deps.Access, root string) []deps.Access {
+	if root == "." {
+		return slices.DeleteFunc(slices.Clone(list), func(a deps.Access) bool { return !filepath.IsLocal(a.Path) })
+	}
 	first, _ := deps.SearchAccesses(list, root+"/")
 	end, _ := deps.SearchAccesses(list, root+"0") // the character after the slash
 	found := slices.Clone(list[first:end])
@@ -99,8 +74,8 @@ func findBelow(list []deps.Access, root string) []deps.Access {
 // findOwn is findBelow without dot-directories such as .git, whose files belong to programs.
 func findOwn(list []deps.Access, root string) []deps.Access {
 	return slices.DeleteFunc(findBelow(list, root), func(a deps.Access) bool {
-		dir, _ := filepath.Split(a.Path[len(root):])
-		return strings.Contains(dir, "/.")
+		dir, _ := filepath.Split(strings.TrimPrefix(a.Path, root+"/"))
+		return a.Path != root && strings.Contains("/"+dir, "/.")
 	})
 }
 
@@ -111,7 +86,13 @@ func (o *originals) resolve(paths []string) (roots []string) {
 			continue
 		}
 		root := o.run.paths.Resolve(path)
-		roots = append(roots, root)
+		if root != "." {
+			roots = append(roots, root)
+		}
+		hasWorkDir := root == "." || deps.IsBelow(o.run.paths.Scope.Dir, root) // traces have relative paths there
+		if hasWorkDir && o.run.plan.Files {
+			roots = append(roots, ".")
+		}
 		if isLink(root) {
 			roots = append(roots, o.run.paths.ResolveDir(path))
 		}
@@ -130,15 +111,36 @@ func (o *originals) editRoots(item int) []string {
 	return o.resolve(paths)
 }
 
-// noteEdits notes the originals of an item that its task has edited. changed is from findChanged.
-func (o *originals) noteEdits(item int, changed []deps.Access) {
+// withLinked returns root, and the targets of the links below it that a task has followed. The stamp of an item covers those too.
+func (o *originals) withLinked(root string, t *deps.Trace) []string {
+	roots := []string{root}
+	for _, a := range findOwn(t.Accesses, root) {
+		if a.Stamp.Kind != deps.Link || a.Path == root {
+			continue
+		}
+		if target := o.run.paths.ResolveDir(a.Path); o.run.paths.IsListable(target) {
+			roots = append(roots, target)
+		}
+	}
+	return roots
+}
+
+// noteEdits notes the originals of an item that its task has edited. changed is from findChanged. If the task has consumed one, it may
+// have renamed it first, so each file counts that it has renamed into place and read.
+func (o *originals) noteEdits(item int, t *deps.Trace, changed []deps.Access) {
 	if len(changed) == 0 {
 		return
 	}
-	for _, root := range o.editRoots(item) {
-		for _, a := range findOwn(changed, root) {
-			if a.IsEdited() {
-				o.edits.add(root, a.Path, o.run.opts.Mode != All)
+	for _, top := range o.editRoots(item) {
+		for _, root := range o.withLinked(top, t) {
+			edited := findOwn(changed, root)
+			if slices.ContainsFunc(edited, deps.Access.IsConsumed) {
+				edited = append(edited, slices.DeleteFunc(findOwn(t.Accesses, root), func(a deps.Access) bool {
+					return !a.IsWritten() || a.Use&deps.Opened == 0 || a.Use&deps.Replaced == 0
+				})...)
+			}
+			for _, a := range slices.DeleteFunc(edited, deps.Access.IsConsumed) {
+				o.edits.add(a.Path, o.run.opts.Mode != All, top, root)
 			}
 		}
 	}
@@ -147,7 +149,7 @@ func (o *originals) noteEdits(item int, changed []deps.Access) {
 // noteEditedFile notes an item that is a file, and that its task has changed, although no trace shows it as edited.
 func (o *originals) noteEditedFile(item int) {
 	for _, root := range o.resolve(o.run.plan.Paths(item)) {
-		o.edits.add(root, root, o.run.opts.Mode != All)
+		o.edits.add(root, o.run.opts.Mode != All)
 	}
 }
 

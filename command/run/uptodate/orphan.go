@@ -51,7 +51,7 @@ func (e *Earlier) OpenOrphan(end time.Time) (*Orphan, error) {
 			watched = append(watched, f)
 		}
 	}
-	o.recorder = newRecorder(r, watched, journal.MaxStdoutBytes-h.StdoutBytes)
+	o.recorder = newRecorder(r, newOriginals(r), watched, journal.MaxStdoutBytes-h.StdoutBytes)
 	o.late = untraced.LateChanges{Named: o.recorder.named, End: o.end, Globs: saved.namedGlobs}
 	if err = o.recorder.log.Resume(h, e.dir); err == nil {
 		err = o.recorder.stdout.Reopen(e.dir, h.Generation)

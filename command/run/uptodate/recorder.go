@@ -31,7 +31,7 @@ type Recorder struct {
 }
 
 // newRecorder returns a recorder whose journal and stdout are not open yet.
-func newRecorder(r *run, watched []*journal.Part, stdoutLimit int64) *Recorder {
+func newRecorder(r *run, o *originals, watched []*journal.Part, stdoutLimit int64) *Recorder {
 	log, onCopies := &journal.Appender{Warn: r.opts.Warn}, &copies{run: r, returned: map[uint64]bool{}}
 	return &Recorder{
 		run:       r,
@@ -41,7 +41,7 @@ func newRecorder(r *run, watched []*journal.Part, stdoutLimit int64) *Recorder {
 		copies:    onCopies,
 		outputs:   &outputSet{run: r, foreign: map[string]string{}},
 		recorded:  newRecordedOutputs(r),
-		originals: newOriginals(r),
+		originals: o,
 		products:  &untraced.ProductSearch{Paths: r.paths, Started: r.started},
 		named:     untraced.NewNamedFinder(r.paths),
 		watched:   watched,
@@ -80,6 +80,13 @@ func (r *Recorder) Consumed(t *deps.Trace) []string {
 		}
 	}
 	return paths
+}
+
+// HasEdited is like Consumed, and reports whether the task has edited an original.
+func (r *Recorder) HasEdited(t *deps.Trace) bool {
+	return slices.ContainsFunc(r.originals.findChanged(t), func(a deps.Access) bool {
+		return a.IsEdited() && !r.run.paths.Scope.IsHidden(a.Path)
+	})
 }
 
 // IsEditedOutput reports whether a file below -o has changed since a task wrote it.
@@ -127,11 +134,6 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	trace := r.traces.localTrace(result.Trace, result.Outputs)
 	s := &journal.Success{Signature: plan.signature(int(result.Units[0])), Outputs: result.Outputs, Continued: result.Continued,
 		Run: r.run.started, OnlyCopies: len(r.originals.findConsumed(trace)) > 0}
-	if marks := r.run.opts.OnlyCopies; s.OnlyCopies {
-		marks.Add(s.Outputs...) // on copies, the commit could not know it
-	} else if len(s.Outputs) > 0 {
-		s.OnlyCopies = marks.Has(s.Outputs[0])
-	}
 	defer r.originals.flush()
 	pinned := r.noteOriginals(result.Units, trace) // before the items are cut from the trace
 	for item := range plan.items(result.Units) {
@@ -139,11 +141,20 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 		if overtaken {
 			return func() {}
 		}
-		m.Pinned = pinned[item] && !m.IsConsumed()
-		if m.IsEdited() && (m.Pinned || !result.isTraced()) {
+		if !m.IsConsumed() {
+			m.Dirs, m.Pinned = pinned[item]
+		}
+		isEditedFile := m.IsEdited() && (m.Pinned || !result.isTraced()) && !runpath.IsDir(m.Name)
+		if isEditedFile {
 			r.originals.noteEditedFile(item)
 		}
+		s.OnlyCopies = s.OnlyCopies || m.Pinned || isEditedFile // {out} may have what the task has cut from its item
 		s.Members = append(s.Members, m)
+	}
+	if marks := r.run.opts.OnlyCopies; s.OnlyCopies {
+		marks.Add(s.Outputs...)
+	} else if len(s.Outputs) > 0 { // the commit may have found files gone
+		s.OnlyCopies = marks.Has(s.Outputs[0])
 	}
 	if trace != nil {
 		s.Trace = trace.Encode()
@@ -163,16 +174,20 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 }
 
 // noteOriginals notes what a task has done to originals, and returns the items that it pins. t is its local trace, or nil.
-func (r *Recorder) noteOriginals(units []int32, t *deps.Trace) (pinned map[int]bool) {
+func (r *Recorder) noteOriginals(units []int32, t *deps.Trace) (pinned map[int][]journal.PinnedDir) {
 	if t == nil || !slices.ContainsFunc(t.Accesses, deps.Access.IsWritten) {
 		return nil
 	}
 	changed := r.originals.findChanged(t)
-	pinned = map[int]bool{}
+	pinned = map[int][]journal.PinnedDir{}
 	for item := range r.run.plan.items(units) {
-		mayPin := !r.run.plan.OnCopies && (len(changed) > 0 || r.run.plan.isFile(item))
-		pinned[item] = mayPin && r.originals.pins(item, t, changed, r.traces.inputs)
-		r.originals.noteEdits(item, changed)
+		r.originals.noteEdits(item, t, changed)
+		if r.run.plan.OnCopies || len(changed) == 0 && !r.run.plan.isFile(item) {
+			continue
+		}
+		if dirs, isPinned := r.originals.findPin(item, t, changed, r.traces.inputs); isPinned {
+			pinned[item] = dirs
+		}
 	}
 	r.originals.noteGenerated(t)
 	return pinned

@@ -68,7 +68,11 @@ func (f *findings) noteRepeated(m *journal.Member) {
 
 // notePinned notes an item that would run again if its task had not changed it. It names a file, because touching a directory does nothing.
 func (f *findings) notePinned(m *journal.Member, item int) {
-	if files := f.run.plan.statItem(item).Files; len(files) > 0 {
+	files := f.run.plan.statItem(item).Files
+	if len(m.Dirs) > 0 {
+		files = statPinnedDir(m.Dirs[0].Path).Files
+	}
+	if len(files) > 0 {
 		f.held.add(files[0].Path)
 	} else {
 		f.cannotRunAgain.add(m.Name)

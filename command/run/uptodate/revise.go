@@ -51,7 +51,7 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 	if hasVoid { // their outputs are leftovers unless a success that counts has them, so they come last
 		h.Visit(nil, r.next.keepVoid)
 	}
-	r.found.warnings = append(r.found.warnings, r.next.recorder.originals.saveEdits(p.states)...)
+	r.found.warnings = append(r.found.warnings, r.compare.originals.saveEdits(p.states)...)
 	r.noteAccepted()
 	slices.SortFunc(p.replays, func(a, b replay) int { return int(a.item - b.item) })
 	if r.batcher == nil {

@@ -133,19 +133,15 @@ func (w *rewrite) keepUnlisted(s *journal.Success, t *deps.Trace) {
 	omitted := !all && !s.AnyMember(func(m *journal.Member) bool { return !w.run.plan.isOmitted(m.Name) })
 	leavesSpace := stdout.Limit-s.Stdout.Size > journal.MaxStdoutBytes/2 // for the stdout of listed items
 	fits := s.Stdout.Size == 0 || (omitted && leavesSpace)
-	hasLeftovers := len(s.Outputs) > 0 && !omitted
 	switch {
 	case all && !mustNotRepeat && len(s.Outputs) == 0:
-	case hasLeftovers && !s.IsPinned(), !fits && !mustNotRepeat:
+	case len(s.Outputs) > 0 && !omitted && !s.IsPinned(), !fits && !mustNotRepeat:
 		w.void(s)
 	case w.unlisted < maxUnlisted:
 		w.unlisted++
 		s.Stdout, s.Unlisted = stdout.Adopt(s.Stdout), true
 		w.recorder.recorded.add(s)
 		w.carry(s, t)
-		if hasLeftovers {
-			w.voidOutputs(s)
-		}
 	}
 }
 

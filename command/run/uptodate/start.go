@@ -34,7 +34,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	if p.startsOver {
 		p.since = r.started
 	}
-	rec := newRecorder(r, command.watched, e.stdoutLimit)
+	rec := newRecorder(r, c.originals, command.watched, e.stdoutLimit)
 	rec.products.Follow(e.fallback)
 	p.stdout = rec.stdout
 	next, err := beginRewrite(c, rec, nextHeader(h, p, command.change), p.states, slices.Concat(command.parts, command.ignored))

@@ -26,10 +26,22 @@ func (s server) create() (isNew bool, err error) {
 	if _, err := os.Stat(s.dir); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
-	if err := os.RemoveAll(s.log().Path); err != nil {
+	if err := s.forgetFiles(); err != nil {
 		return false, err
 	}
 	return true, os.Mkdir(s.dir, 0o700)
+}
+
+// forgetFiles leaves only the records of the files that runs have removed, so that no consumed item is sent again.
+func (s server) forgetFiles() error {
+	log := s.log()
+	manifest, err := log.Read()
+	for p, r := range manifest {
+		if r.There.Kind != mirror.Absent && err == nil {
+			err = log.Set(p, mirror.Record{})
+		}
+	}
+	return errors.Join(err, log.Flush())
 }
 
 // list replies with the size of a compressed snapshot, and that.

@@ -92,6 +92,8 @@ type Command struct {
 	Rules mirror.Rules
 	// Absent has the recorded paths that the mirror lacks at the start, so that the command cannot have removed them.
 	Absent []string
+	// LacksItems says that the user has items that the mirror lacks, so -prune takes them for deleted.
+	LacksItems bool
 	// IsQuery is set for a command of `agent job`, which leaves no files.
 	IsQuery    bool
 	OnTerminal bool

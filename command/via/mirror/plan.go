@@ -2,8 +2,10 @@ package mirror
 
 import (
 	"maps"
+	"path"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -140,6 +142,7 @@ func (s *pull) addChanged(p string) {
 	case here == there && here.Kind != File:
 		s.add(Note, p, seen)
 	case s.class(p) == OnlySent && (here == r.Here || here.Kind == Absent):
+	case path.Base(p)[0] == '.' && deps.IsNoise(path.Base(p)): // of an editor on the host
 	case s.isObstructed(p), s.isInUse(p):
 		s.add(Conflict, p, seen)
 	case here.Kind == Absent:

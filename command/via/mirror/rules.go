@@ -19,7 +19,8 @@ const (
 	// OnlySent are ignored paths that -with names, and ignore files: the host must not choose what it gets.
 	OnlySent
 	Stays
-	// OnlyFetched are the files that runs have set aside, because the mirror is no backup.
+	// OnlyFetched are the files that runs have set aside, because the mirror is no backup. So are the names of swap files, which
+	// an output may have too.
 	OnlyFetched
 )
 
@@ -71,7 +72,7 @@ func (c *classifier) classify(p string, isDir bool) Class {
 	switch {
 	case above == Travels && isDir && workdir.IsAside(name):
 		return OnlyFetched
-	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix), !isDir && !leadsToWith && deps.IsNoise(path.Base(p)):
+	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix):
 		return Stays
 	case project.HasToolName(name), project.HasSecretName(name), isDir && project.IsToolDir(filepath.Join(c.root, p)):
 		if !leadsToWith {
@@ -89,6 +90,8 @@ func (c *classifier) classify(p string, isDir bool) Class {
 		return OnlySent
 	case name == project.OwnIgnoreFile:
 		return OnlySent
+	case !isDir && !leadsToWith && deps.IsNoise(path.Base(p)):
+		return OnlyFetched
 	}
 	return Travels
 }

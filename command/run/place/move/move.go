@@ -2,6 +2,7 @@
 package move
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -130,6 +131,24 @@ func SameContent(a, b string) bool {
 	if errA != nil || errB != nil || !infoA.Mode().IsRegular() || !infoB.Mode().IsRegular() || infoA.Size() != infoB.Size() {
 		return false
 	}
-	sum := Digest(a)
-	return sum != "" && sum == Digest(b)
+	fileA, errA := os.Open(a)
+	fileB, errB := os.Open(b)
+	defer func() { _, _ = fileA.Close(), fileB.Close() }() // only read; Close accepts nil
+	return errA == nil && errB == nil && sameBytes(fileA, fileB)
+}
+
+// sameBytes stops at the first difference.
+func sameBytes(a, b io.Reader) bool {
+	const blockBytes = 32 << 10
+	blockA, blockB := make([]byte, blockBytes), make([]byte, blockBytes)
+	for {
+		n, errA := io.ReadFull(a, blockA)
+		m, errB := io.ReadFull(b, blockB)
+		if !bytes.Equal(blockA[:n], blockB[:m]) {
+			return false
+		}
+		if n == 0 {
+			return errors.Is(errA, io.EOF) && errors.Is(errB, io.EOF)
+		}
+	}
 }

@@ -38,8 +38,8 @@ type rescuer struct {
 	restored []string
 }
 
-// rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone, or a file is
-// older than the run, the whole directory moves aside. Unless there is an error, what is left can be removed.
+// rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone or changed, or a
+// file is older than the run, the whole directory moves aside. Unless there is an error, what is left can be removed.
 func (r *rescuer) rescue(root string, partition int) error {
 	if entries, err := os.ReadDir(root); len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist)) {
 		return nil
@@ -76,20 +76,29 @@ func (r *rescuer) rescue(root string, partition int) error {
 		return nil
 	})
 	dropRestored(gone, r.restored[restoredBefore:])
-	mayHaveItem := hasFiles && len(gone) > 0
-	if !hasOlder && !mayHaveItem {
+	hasTaken := hasOlder || hasFiles && len(gone) > 0
+	if !hasTaken && !(hasFiles && r.mayHaveLostContent(partition)) {
 		return nil
 	}
+	kept, err := r.keep(root)
+	if hasTaken {
+		if r.kept == nil {
+			r.kept = map[int]string{}
+		}
+		r.kept[partition] = kept
+	}
+	return err
+}
+
+// keep moves the directory of an attempt aside, and returns its new path.
+func (r *rescuer) keep(root string) (string, error) {
 	parent, base := filepath.Split(r.staging)
 	dir := parent + workdir.KeptPrefix + strings.TrimPrefix(base, StagingPrefix)
 	if err := aside.Create(dir, 0o700); err != nil {
-		return err
+		return root, err
 	}
-	if r.kept == nil {
-		r.kept = map[int]string{}
-	}
-	r.kept[partition] = join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix))
-	return move.Rename(root, r.kept[partition])
+	kept := aside.FreePath(join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix)))
+	return kept, move.Rename(root, kept)
 }
 
 // dropRestored removes the paths that have moved back, alone or with their directory. Others may have new content by now.

@@ -1,7 +1,7 @@
 package outdir
 
 import (
-	"io/fs"
+	"fmt"
 	"maps"
 	"os"
 	"testing"
@@ -13,14 +13,13 @@ func TestRescueFromSharedAttempts(t *testing.T) {
 	shell(t, ".", `mkdir in; echo 1 >"in/a $(printf '\377')"; echo 2 >in/b; echo 3 >in/c; echo 4 >in/d`)
 	d := open(t, "out")
 	items := [][]string{{"in/d"}, {"no file", "in/a \xff", "in/b"}, {"in/c"}}
-	find := func(partition int) (_, _ Files) {
-		infos := map[string]fs.FileInfo{}
+	find := func(partition int) (files ItemFiles) {
 		for _, path := range items[partition] {
 			if info, err := os.Lstat(path); err == nil {
-				infos[path] = info
+				files.Items = append(files.Items, Found(path, info))
 			}
 		}
-		return maps.All(infos), maps.All(map[string]fs.FileInfo{})
+		return files
 	}
 	if err := d.RecordItems(len(items), find); err != nil {
 		t.Fatal(err)
@@ -36,4 +35,14 @@ func TestRescueFromSharedAttempts(t *testing.T) {
 	if kept := Kept("out"); len(kept) != 1 || !maps.Equal(tree(t, kept[0]), map[string]string{".gitignore": "*", "attempt-2-3/c": "3"}) {
 		t.Errorf("got %q kept, want one directory with only c", kept)
 	}
+}
+
+func FuzzItemFiles(f *testing.F) {
+	f.Add("a +\n\xff", int64(-1), `+"b" 1 2 3 0 `)
+	f.Fuzz(func(t *testing.T, path string, modified int64, rest string) {
+		got, want := parseItemFiles(fmt.Sprintf(itemFormat, path, 1, 2, modified)+rest), FoundFile{path, identity{1, 2, modified}}
+		if len(got.Items) == 0 || got.Items[0] != want {
+			t.Errorf("got %v, want it to begin with %v", got, want)
+		}
+	})
 }
