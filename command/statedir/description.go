@@ -72,8 +72,11 @@ func (d Description) pythonStore(path string) string {
 	if !filepath.IsLocal(d.PythonStore) {
 		return ""
 	}
-	return filepath.Join(path, "..", "..", "..", "sheaf-python", d.PythonStore)
+	return filepath.Join(pythonDir(filepath.Dir(path)), d.PythonStore)
 }
+
+// pythonDir returns the directory of the Python package's stores, given that of the states.
+func pythonDir(runs string) string { return filepath.Join(runs, "..", "..", "sheaf-python") }
 
 // NewerError is the error about the state at a path that a later release has written.
 func NewerError(path string) error {

@@ -23,7 +23,8 @@ type State struct {
 	Used      time.Time `json:"used"`
 	IsLasting bool      `json:"lasting"`
 
-	path string
+	path  string
+	store string // the name of its Python store, or ""
 }
 
 // listLocks returns the lock files of the directories in runs, the last used first.
@@ -47,9 +48,25 @@ func list(runs string) (states []State) {
 		path := filepath.Join(runs, id)
 		d := readDescription(path)
 		states = append(states, State{ID: id, Dir: string(d.Dir), Command: d.Command, Out: d.Out, Used: lock.ModTime(),
-			Bytes: userfile.TreeSize(path) + userfile.TreeSize(d.pythonStore(path)), IsLasting: d.IsLasting, path: path})
+			Bytes: userfile.TreeSize(path) + userfile.TreeSize(d.pythonStore(path)), IsLasting: d.IsLasting, path: path, store: d.PythonStore})
 	}
-	return states
+	return append(states, listUnclaimed(runs, states)...)
+}
+
+// listUnclaimed returns the Python stores that no state names, because an earlier release has used them last.
+func listUnclaimed(runs string, states []State) (stores []State) {
+	claimed := map[string]bool{}
+	for _, s := range states {
+		claimed[s.store] = true
+	}
+	entries, _ := os.ReadDir(pythonDir(runs)) // most users have none
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && !claimed[e.Name()] && sheaf.JournalOf(e.Name()) == "" {
+			stores = append(stores, State{ID: e.Name(), Command: "(results of a Python function)", Bytes: info.Size(), Used: info.ModTime(),
+				IsLasting: true, path: filepath.Join(pythonDir(runs), e.Name())})
+		}
+	}
+	return stores
 }
 
 // List returns the states of the user's commands, the last used first.
@@ -73,6 +90,8 @@ func Remove(prefix string) error {
 	if errors.Is(err, ErrLocked) {
 		return sheaf.Conflict.Errorf("cannot remove state %s: its command is running", found[0].ID).WithHint("wait for it to end, or stop it")
 	}
-	_ = os.Remove(filepath.Join(filepath.Dir(found[0].path), prunedFile)) // so that the next command measures again
+	for _, root := range OwnRoots() {
+		_ = os.Remove(filepath.Join(root, runsDir, prunedFile)) // so that the next command measures again
+	}
 	return err
 }

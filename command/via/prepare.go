@@ -2,6 +2,7 @@ package via
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/sheaf-run/agent/command/aside"
@@ -41,7 +42,7 @@ func (p *preparation) execute() (*host.Run, error) {
 		return nil, err
 	}
 	if len(underWay) > 0 {
-		if edits, err = p.selectEdits(edits, underWay[0]); err != nil {
+		if edits, err = p.selectEdits(state, edits, underWay[0]); err != nil {
 			return nil, err
 		}
 		upkeep = p.postponeVanished(upkeep)
@@ -81,7 +82,7 @@ func (p *preparation) join(run host.Run, state comparison, edits []mirror.Action
 		p.ui.Warn("the run has the earlier values of your variables\nrepeat the command when it has ended, or after Ctrl-C")
 	}
 	if p.request.edits == sendEdits {
-		return p.syncer.push(state, p.postponeDeletions(edits))
+		return p.syncer.push(state, p.selectSent(state, edits))
 	}
 	if edits = slices.DeleteFunc(edits, p.mayBeLog); len(edits) > 0 {
 		p.ui.Warnf("the run does not have your edits of %s\nrepeat the command when it has ended, or after Ctrl-C", names(edits))
@@ -129,33 +130,46 @@ func describeEnd(run host.Run) string {
 }
 
 // selectEdits returns the edits to send while another run is under way. Nobody knows what that will read, so the user decides.
-func (p *preparation) selectEdits(edits []mirror.Action, other host.Run) ([]mirror.Action, error) {
-	replaced := filter(edits, mirror.Action.Replaces)
+func (p *preparation) selectEdits(state comparison, edits []mirror.Action, other host.Run) ([]mirror.Action, error) {
+	replaced := filter(edits, state.Alters)
 	switch {
 	case len(replaced) == 0:
 		return edits, nil
 	case p.request.edits == sendEdits:
-		return p.postponeDeletions(edits), nil
+		return p.selectSent(state, edits), nil
 	case p.request.edits == skipEdits:
 		p.ui.Notef("running with the versions that %s has of %s", p.hostName(), names(replaced))
-		return filter(edits, func(a mirror.Action) bool { return a.Op == mirror.Send && !a.Replaces() }), nil
+		return without(edits, func(a mirror.Action) bool { return a.There.Kind != mirror.Absent || state.Alters(a) }), nil
 	}
 	return nil, exit.Usagef("another command is running on %s, and this one would replace or remove %s there\n"+
 		"wait for it: %s\nor stop it: %s\nor add -edits send to replace the files under it, or -edits skip to use the host's versions",
 		p.hostName(), names(replaced), p.jobCommand("attach", other), p.jobCommand("stop", other))
 }
 
-// postponeDeletions returns the edits that -edits send applies, and names the files.
-func (p *preparation) postponeDeletions(edits []mirror.Action) []mirror.Action {
-	isSend := func(a mirror.Action) bool { return a.Op == mirror.Send }
-	replaced := filter(edits, mirror.Action.Replaces)
-	if sent := filter(replaced, isSend); len(sent) > 0 {
-		p.ui.Notef("replacing %s on %s, where a command is running", names(sent), p.hostName())
+// selectSent returns the edits that -edits send applies, and names the files.
+func (p *preparation) selectSent(state comparison, edits []mirror.Action) []mirror.Action {
+	isDeletion := func(a mirror.Action) bool { return a.Op != mirror.Send || a.There.Kind == mirror.Dir }
+	isBusy := func(a mirror.Action) bool { return !isDeletion(a) && state.IsBusyThere(a.Path) }
+	sent := without(edits, func(a mirror.Action) bool { return isDeletion(a) || isBusy(a) })
+	if replaced := filter(sent, state.Alters); len(replaced) > 0 {
+		p.ui.Notef("replacing %s on %s, where a command is running", names(replaced), p.hostName())
 	}
-	if deleted := slices.DeleteFunc(replaced, isSend); len(deleted) > 0 {
+	if deleted := filter(edits, isDeletion); len(deleted) > 0 {
 		p.ui.Notef("not deleting %s on %s while a command is running there", names(deleted), p.hostName())
 	}
-	return filter(edits, isSend)
+	if busy := filter(edits, isBusy); len(busy) > 0 {
+		p.ui.Warnf("not sending %s, which the run on %s is changing too\nrepeat the command when that has ended", names(busy), p.hostName())
+	}
+	return sent
+}
+
+// without leaves out some edits, and those below them. A directory is sent before its content.
+func without(edits []mirror.Action, isLeftOut func(mirror.Action) bool) []mirror.Action {
+	leftOut := map[string]bool{}
+	return filter(edits, func(a mirror.Action) bool {
+		leftOut[a.Path] = isLeftOut(a) || leftOut[path.Dir(a.Path)]
+		return !leftOut[a.Path]
+	})
 }
 
 // postponeVanished returns upkeep without the files that have vanished on the host: a run that is under way may have removed them.

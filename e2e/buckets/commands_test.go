@@ -152,7 +152,7 @@ func TestReplacedObject(t *testing.T) {
 		}
 		return false
 	})
-	u.run(3, script, "replaced", "items that failed still have 1 output")
+	u.run(3, script, "replaced", "items that failed or were skipped still have 1 output")
 	u.wantObjects("lake/out/", map[string]string{"a": "first"})
 	u.setInterceptor(nil)
 	u.run(0, script)

@@ -168,7 +168,7 @@ func TestChangedOutputs(t *testing.T) {
 		"hidden":             {task: "cp {} .r$(cat {})", edit: "rm .r2", ran: "b"},
 		"index":              {args: "'c/?'", task: "[ -e {}.i ] || cp {} {}.i", edit: "rm c/a.i", ran: "a"},
 		"built by the first": {task: "[ -e k ] || echo 1 >k; cat k", edit: "rm k", ran: "a b", reason: `"k" is gone`},
-		"named":              {args: "'c/*' -o o", task: "cp {} {out}; : o/a", edit: "r -resume; echo y >o/a", ran: "a"},
+		"named":              {args: "'c/*' -o o", task: "cp {} {out}; : o/a", edit: "r -resume; echo y >o/a", ran: "a", warning: "kept in"},
 		"hard link":          {args: "'c/*' -o o", task: "ln {} {out}"},
 		"in the items":       {setup: "mkdir -p d/{a,b}", args: "'d/*/'", task: "cp c/a {}/res", edit: "touch d/a/x", ran: "a"},
 		"numbered":           {task: "cat {} >f{#}", edit: "echo 0 >c/0", ran: "0 a b"},

@@ -19,6 +19,8 @@ func TestInputsAreExact(t *testing.T) {
 		"accepted link": {line: "echo 1 | tee k >k2; " + task("cat k") + "ln -sf k2 k; " + accept + "echo 2 >k2; r", stdout: "2\n2\n"},
 		"accepted link to a directory": {line: "cp -r c v1; cp -r c v2; ln -s v1 v; " + task("cat v/${1#c/}") + "ln -sfn v2 v; " +
 			accept + "echo 3 >v2/b; r", stdout: "1\n3\n"},
+		"accepted links with one target": {line: "for d in x y; do mkdir $d; cp -r c $d/1; cp -r c $d/2; ln -s 1 $d/v; done; " +
+			task("cat x/v/a y/v/b >/dev/null") + "ln -sfn 2 x/v; ln -sfn 2 y/v; " + accept + "echo >x/2/a; " + pending, stdout: "2 to run\n"},
 		"touched by all": {line: "echo 1 >k; " + task("sleep 0.02; touch k; cat k") + pending + "; echo 2 >k; r", stdout: "0 to run\n2\n2\n"},
 		"large, and touched by all": {line: "echo 1 >k; truncate -s 17M k; " + task("sleep 0.02; touch k; head -1 k") + pending +
 			"; echo 2 1<>k; r", stdout: "0 to run\n2\n2\n"},

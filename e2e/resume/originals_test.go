@@ -55,6 +55,17 @@ func TestOriginalsInOtherShapes(t *testing.T) {
 			"'if [ {/} = c ]; then sleep 0.02; echo 3 >d/x; else mv d/x {out}; false; fi'; cat o/.sheaf-kept-*/1/d", stdout: "3\n"},
 		"cut from the item": {line: task("'c/*' -o o", cut) + "echo 3 >c/a; rm c/b; r -prune; cat o/* o/.sheaf-replaced-*/a",
 			stdout: "3\n2\n1\n"},
+		"cut from a directory with a source": {line: task("c/ -o o", "cat {}/b >/dev/null; cp {}/a {out}; echo >{}/a") +
+			"echo 3 >c/a; r; cat o/.sheaf-replaced-*/c", stdout: "1\n"},
+		"another row's removal leaves the retries": {line: task("-sweep d=c -sweep n=a,b -o o -retries 1",
+			"cp {d}/{n} {out}; { [ {n} = a ] || ! mkdir once; } && rm {d}/{n}") + "cat o/d*", stdout: "1\n2\n"},
+		"an earlier output links to the item": {line: task("c/ -o o", "ln -sr {} {out}") + task("c/ -o o -prune", "echo 3 >{out}/a") +
+			"cat c/a o/c/a", stdout: "1\n3\n", absent: "warning"},
+		"an unknown link leads to the item": {line: "mkdir o; ln -s ../c o; " + task("c/ -o o", "echo 3 >{out}/a") +
+			"cat o/.sheaf-replaced-*/c/a", stdout: "1\n"},
+		"a link to a deleted item is pruned": {line: task("'c/*' -o o", "ln -sr {} {out}") + "rm c/a; r -prune; ls o", stdout: "b\n"},
+		"a journal is no original": {line: "echo | tee db >db-wal; " + task("'c/*' -o o", "cat db* >{out}; rm -f db-wal") +
+			"rm c/a; r -prune; ls -A o", stdout: "b\n"},
 		"cut, and failed": {line: task("c/a -o o", cut+"; false") + "cat o/.sheaf-kept-*/0/a", stdout: "1\n"},
 		"rows share a directory": {line: `agent run -sweep d=c -sweep n=a,b -o o -- 'cd {d}; cat {n} >{out}; rm {n}; false'; ` +
 			"cat o/.sheaf-kept-*/*/*", stdout: "1\n2\n"},
@@ -87,6 +98,8 @@ func TestState(t *testing.T) {
 			`sed -Ei 's/("format": *)[0-9]+/\1999/I' $f; ! agent run p.hcl && grep -c 'ormat": *999' $f`, stdout: "1\n", want: "newer release"},
 		"large": {line: counted + "truncate -s 11G $(echo ~/.local/state/sheaf/runs/*/journal).big; { r; r; } 2>&1 | grep -c 'state list'",
 			stdout: "1\n"},
+		"Python store of an earlier release": {line: counted + "cd ~/.local/state; mkdir sheaf-python; echo >sheaf-python/key.0; " +
+			"agent state list -q | grep key; agent state remove key.0; ls sheaf-python", stdout: "key.0\n"},
 		"temporary": {line: "export XDG_STATE_HOME=/dev/null; " + counted, want: "a restart may empty"},
 	})
 }

@@ -101,6 +101,9 @@ var viaScenarios = []scenario{
 		copy=(-resume -prune '*.in' -o out -- cp {} {out}); via "${copy[@]}"; cat out/.sheaf-replaced-*/1.in
 		via -- 'rm 2.in; echo 5 > "#1#"'; via "${copy[@]}"; cat .sheaf-replaced-*/out/2.in '#1#'
 		there 'rm -r $PWD'; via -- 'ls *.in' | xargs`, "1\n2\n5\n1.in 3.in\n"},
+	{"a journal is not sent under a run", []string{""}, `echo mine > db; via -detach -env S -- "echo the host > db; $gate" > /dev/null
+		started; echo mine > db-wal; via -- true; echo $?; for e in skip send; do via -edits $e -- 'cat db*'; done
+		touch $S/go; agent job wait -via h1 $(agent job list -via h1 -q | tail -1) > /dev/null`, "2\nthe host\nthe host\n"},
 	{"read-only files", []string{""}, `chmod 444 1.in; via -- 'echo oops > 1.in; touch made; chmod 500 made'; cat 1.in; stat -c %a made`,
 		"1\n500\n"},
 	{"another value of a variable", []string{""}, `task=(-env S -env V -- "echo \$V >> \$S/ran; $gate")

@@ -3,10 +3,7 @@ package deps
 import (
 	"maps"
 	"path"
-	"path/filepath"
 	"slices"
-
-	"github.com/zeebo/xxh3"
 )
 
 // Restamper gives traces the stamps of the present files, as if their tasks had just run. It adds the inputs that changed files lead to.
@@ -18,15 +15,15 @@ type Restamper struct {
 	inputs   map[SetID]SetID  // the new sets, by the old ones
 	listings map[string]SetID // by their directories
 
-	changed  map[string][]Access // the further inputs, by each path that has changed
-	dirLinks map[uint64]string   // the links that lead to other directories now, by the hash of their former target
+	changed map[string][]Access // the further inputs, by each path that has changed
+	links   movedLinks
 }
 
 // NewRestamper returns a restamper for traces that refer to sets. It adds the new sets to those. named returns the files that a
 // file names, if it is a script.
 func NewRestamper(disk Disk, sets Sets, named func(path string) []string) *Restamper {
 	return &Restamper{disk: disk, resolver: NewResolver(disk.Dir), sets: sets, named: named, inputs: map[SetID]SetID{},
-		listings: map[string]SetID{}, changed: map[string][]Access{}, dirLinks: map[uint64]string{}}
+		listings: map[string]SetID{}, changed: map[string][]Access{}, links: newMovedLinks(disk, sets)}
 }
 
 // Changed returns the sorted paths that have got other stamps.
@@ -34,27 +31,20 @@ func (r *Restamper) Changed() []string { return slices.Sorted(maps.Keys(r.change
 
 // Restamp changes a trace. A set that is lost stays so.
 func (r *Restamper) Restamp(t *Trace) {
-	r.findDirLinks(t.Accesses)
-	for _, id := range t.Shared {
-		if _, done := r.inputs[id]; !done {
-			r.findDirLinks(r.sets[id])
-		}
+	var added []Access
+	for _, link := range r.links.find(t) {
+		added = append(added, r.follow(t, link)...)
 	}
-	t.Accesses = r.restampAll(t.Accesses)
+	t.Accesses = r.restampAll(t.Accesses, added)
 	for i, id := range t.Shared {
 		files, known := r.sets[id]
 		if !known {
 			continue
 		}
 		if _, done := r.inputs[id]; !done {
-			r.inputs[id] = r.addSet(r.restampAll(files))
+			r.inputs[id] = r.addSet(r.restampAll(files, nil))
 		}
 		t.Shared[i] = r.inputs[id]
-	}
-	for _, l := range t.Listings {
-		if l.Dir = r.behindNewLink(l.Dir); l.Dir != "" {
-			t.Listings = append(t.Listings, l)
-		}
 	}
 	for i, l := range t.Listings {
 		if _, done := r.listings[l.Dir]; !done {
@@ -70,17 +60,14 @@ func (r *Restamper) addSet(files []Access) SetID {
 	return id
 }
 
-func (r *Restamper) restampAll(list []Access) []Access {
+// restampAll returns a list with new stamps, and with those of some further inputs that it lacks.
+func (r *Restamper) restampAll(list, added []Access) []Access {
 	list = slices.Clone(list)
-	var added []Access
 	for i, old := range list {
 		a := r.restamp(old)
 		list[i] = a
 		if !a.Stamp.Equal(old.Stamp) {
 			added = append(added, r.noteChanged(a)...)
-		}
-		if name := r.behindNewLink(a.Path); name != "" && !a.IsWritten() {
-			added = append(added, r.newInputs(name, a.Use)...)
 		}
 	}
 	SortAccesses(list)
@@ -112,7 +99,7 @@ func (r *Restamper) restamp(a Access) Access {
 	return a
 }
 
-// noteChanged returns what a changed input leads to: the target of a link, and the files that a script names.
+// noteChanged returns what a changed input leads to: the target of a link, and the files that a script names, directly or not.
 func (r *Restamper) noteChanged(a Access) []Access {
 	added, known := r.changed[a.Path]
 	if known || a.IsWritten() {
@@ -123,8 +110,12 @@ func (r *Restamper) noteChanged(a Access) []Access {
 		added = r.newInputs(a.Path, a.Use)
 	}
 	if a.Use&Opened != 0 {
-		for _, name := range r.named(a.Path) {
-			added = append(added, r.newInputs(r.resolver.Resolve(name), Opened)...)
+		seen := map[string]bool{a.Path: true}
+		for names := r.named(a.Path); len(names) > 0; names = names[1:] {
+			if name := r.resolver.Resolve(names[0]); !seen[name] {
+				seen[name] = true
+				added, names = append(added, r.newInputs(name, Opened)...), append(names, r.named(name)...)
+			}
 		}
 	}
 	r.changed[a.Path] = added
@@ -139,37 +130,21 @@ func (r *Restamper) newInputs(name string, use Use) (inputs []Access) {
 	return inputs
 }
 
-func (r *Restamper) findDirLinks(list []Access) {
-	for _, a := range list {
-		if a.Stamp.Kind != Link || r.disk.Stamp(a.Path, a.Stamp).Equal(a.Stamp) {
-			continue
-		}
-		if r.disk.Take(r.resolver.ResolveDir(a.Path), AttributesOnly, Stamp{}).Kind == Dir {
-			r.dirLinks[a.Stamp.Content] = a.Path
-		}
+// follow returns the inputs that a task would now reach through a link, and adds the listings to its trace.
+func (r *Restamper) follow(t *Trace, link movedLink) (inputs []Access) {
+	present := func(name string) string {
+		return r.resolver.Resolve(r.resolver.ResolveDir(link.path) + name[len(link.former):])
 	}
-}
-
-// behindNewLink returns what a task would use now in the place of a path that it has reached through a link to a directory, or "".
-// A trace has only a hash of the link's target, so this tries the usual spellings of each directory above the path.
-func (r *Restamper) behindNewLink(name string) string {
-	for former, link := range r.dirLinks {
-		absolute := r.absolute(name)
-		for dir := absolute; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-			relative, _ := filepath.Rel(filepath.Dir(r.absolute(link)), dir) // both are absolute
-			for _, target := range []string{dir, relative, "./" + relative} {
-				if xxh3.HashString(target) == former || xxh3.HashString(target+"/") == former {
-					return r.resolver.Resolve(r.resolver.ResolveDir(link) + absolute[len(dir):])
-				}
-			}
+	for a := range t.All(r.sets) {
+		if !a.IsWritten() && IsBelow(a.Path, link.former) {
+			inputs = append(inputs, r.newInputs(present(a.Path), a.Use)...)
 		}
 	}
-	return ""
-}
-
-func (r *Restamper) absolute(name string) string {
-	if filepath.IsAbs(name) {
-		return name
+	for _, l := range t.Listings {
+		if IsBelow(l.Dir, link.former) {
+			l.Dir = present(l.Dir)
+			t.Listings = append(t.Listings, l)
+		}
 	}
-	return filepath.Join(r.disk.Dir, name)
+	return inputs
 }

@@ -129,7 +129,7 @@ func (a *adoption) collect(ctx context.Context, client *api.Client, end time.Tim
 		}
 		defer out.Release()
 		out.KeepReplaced, out.Guard = o.KeepReplaced, a.guard
-		out.Guard.IsEdited = earlier.IsEditedOutput
+		out.Guard.FindOutput = earlier.FindOutput
 		earlier.Visit(out.Protect, func(name string) { out.Reserve(name, outdir.Earlier) })
 	}
 	c := collector{run: o.Run, client: client, earlier: earlier}

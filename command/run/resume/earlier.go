@@ -30,7 +30,7 @@ type Earlier struct {
 	// Dir and Journal are nil if the run cannot be resumed.
 	Dir     *statedir.Dir
 	Journal *uptodate.Earlier
-	// Guard protects the files in -o, also in a run that cannot be resumed. It lacks IsEdited.
+	// Guard protects the files in -o, also in a run that cannot be resumed. It lacks FindOutput.
 	Guard    outdir.Guard
 	ui       *output.UI
 	req      *request.Request

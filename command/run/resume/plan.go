@@ -105,7 +105,7 @@ func (e *Earlier) start(ctx context.Context, w *workload.Work, traced bool, out 
 	}
 	e.recorder = recorder
 	if out != nil {
-		out.Guard.IsEdited = recorder.IsEditedOutput
+		out.Guard.FindOutput = recorder.FindOutput
 	}
 	s := State{Dir: e.Dir, Progress: progress, Recorder: recorder}
 	s.noteChangedVariables(e.ui, e.req)

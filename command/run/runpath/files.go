@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // MaxListed bounds the entries, other than items, of a directory or glob that the command names: each small file is read.
@@ -46,6 +47,13 @@ func IsDir(path string) bool {
 func IsGone(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// IsJournal reports whether a path is that of a journal of a database that exists. Even readers create and remove those, and their content
+// moves into the database.
+func IsJournal(path string) bool {
+	database := sheaf.JournalOf(path)
+	return database != "" && IsInput(database)
 }
 
 // IsInput reports whether a path is a regular file to which the output of this process is not redirected.

@@ -39,9 +39,9 @@ func (o *recordedOutputs) add(s *journal.Success) {
 	}
 }
 
-// isEdited reports whether a task has written a file, and none has left it as it is now. An edited command line is another command, so
+// find reports whether a task has written a file, and whether none has left it as it is now. An edited command line is another command, so
 // the related ones count too. Their journals are read only until one explains the file.
-func (o *recordedOutputs) isEdited(name string) bool {
+func (o *recordedOutputs) find(name string) (isRecorded, isEdited bool) {
 	hash, out := xxh3.HashString(name), o.run.out
 	version, digest := out.version(name), digestOutput(out, name)
 	isAsLeft := func() bool {
@@ -50,12 +50,12 @@ func (o *recordedOutputs) isEdited(name string) bool {
 	if !isAsLeft() && !o.hasReadAll && o.run.opts.Related != nil {
 		for dir := range o.run.opts.Related {
 			if o.addRelated(dir); isAsLeft() {
-				return false
+				return true, false
 			}
 		}
 		o.hasReadAll = true
 	}
-	return o.names[hash] && !isAsLeft()
+	return o.names[hash], o.names[hash] && !isAsLeft()
 }
 
 func (o *recordedOutputs) addRelated(dir string) {

@@ -135,7 +135,7 @@ func (o *outputSet) handleLeftovers() {
 	if o.run.opts.Prune {
 		remedy = "they have changed since their runs, or cannot be removed: remove them yourself"
 	}
-	warnings := ofFailed.appendTo(nil, "items that failed still have %s from an earlier run", "output")
+	warnings := ofFailed.appendTo(nil, "items that failed or were skipped still have %s from an earlier run", "output")
 	warnings = leftovers.appendTo(warnings,
 		"kept %s that earlier runs wrote, but that a new run on these items would not\n"+remedy, "output")
 	o.run.opts.warnAll(warnings)

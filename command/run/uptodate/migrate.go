@@ -32,8 +32,11 @@ func (r *run) migrateOnlyCopies(h *journal.History, s *journal.Success) {
 
 func (r *run) mayHaveConsumed(h *journal.History, s *journal.Success) bool {
 	t := s.DecodeTrace()
-	isConsumed := func(a deps.Access) bool { return a.IsConsumed() && !r.paths.Scope.IsHidden(a.Path) }
-	if s.ConsumedItems() || t != nil && slices.ContainsFunc(t.Accesses, isConsumed) {
+	isConsumed := func(a deps.Access) bool {
+		isRewritten := !h.Files && a.IsEdited() && a.Use&(deps.Truncated|deps.Replaced) != 0
+		return (a.IsConsumed() || isRewritten) && !runpath.IsJournal(a.Path) && !r.paths.Scope.IsHidden(a.Path)
+	}
+	if s.ModifiedItems() || t != nil && slices.ContainsFunc(t.Accesses, isConsumed) { // the files of an item are cut from its trace
 		return true
 	}
 	isTraced := t != nil && t.Gap == "" && !s.Void
@@ -44,8 +47,8 @@ func (r *run) mayHaveConsumed(h *journal.History, s *journal.Success) bool {
 	if len(s.Members) == 0 {
 		return hasDirs
 	}
-	return s.AnyMember(func(m *journal.Member) bool { // the files of a directory are cut from its trace
-		return (m.Modified || !isTraced) && (hasDirs || strings.HasSuffix(m.Name, "/") || runpath.IsDir(m.Name))
+	return s.AnyMember(func(m *journal.Member) bool {
+		return !isTraced && (hasDirs || strings.HasSuffix(m.Name, "/") || runpath.IsDir(m.Name))
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/ledger"
+	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
@@ -40,7 +41,7 @@ func (o *originals) wasGenerated(a deps.Access) bool {
 // findChanged returns the originals that a task has edited or consumed, sorted. t may be nil.
 func (o *originals) findChanged(t *deps.Trace) (changed []deps.Access) {
 	for i := 0; t != nil && i < len(t.Accesses); i++ {
-		if a := t.Accesses[i]; (a.IsEdited() || a.IsConsumed()) && !o.wasGenerated(a) {
+		if a := t.Accesses[i]; (a.IsEdited() || a.IsConsumed() && !runpath.IsJournal(a.Path)) && !o.wasGenerated(a) {
 			changed = append(changed, a)
 		}
 	}

@@ -102,8 +102,10 @@ func (o *Orphan) NoteTrace(t *deps.Trace) { o.recorder.NoteTrace(t) }
 // Consumed is like [Recorder.Consumed].
 func (o *Orphan) Consumed(t *deps.Trace) []string { return o.recorder.Consumed(t) }
 
-// IsEditedOutput is like [Recorder.IsEditedOutput].
-func (o *Orphan) IsEditedOutput(name string) bool { return o.recorder.IsEditedOutput(name) }
+// FindOutput is like [Recorder.FindOutput].
+func (o *Orphan) FindOutput(name string) (isRecorded, isEdited bool) {
+	return o.recorder.FindOutput(name)
+}
 
 // Record records a task that has succeeded, after commit has moved its outputs into place. Items that have changed later get no stamp, so
 // that they count as changed. If other files of a task without a trace are in doubt, it is left to run again, unless it may have edited

@@ -40,7 +40,7 @@ func (p outputFiles) stat(names []string) stamp.Set {
 // version hashes the size and the modification time.
 func (p outputFiles) version(name string) uint64 {
 	info, err := os.Lstat(p.paths.OutputPath(name))
-	if err != nil {
+	if err != nil || info.IsDir() { // outputs are files and links
 		return 0
 	}
 	return deps.SizeAndTime(info)

@@ -30,7 +30,7 @@ func stampOutputs(out outputStore, names []string, known stamp.Stamp) stamp.Stam
 func describeOutputs(out outputStore, s *journal.Success) {
 	set := out.stat(s.Outputs)
 	s.Written = set.Read(stamp.Stamp{}, false)
-	if len(s.Outputs) > 1 {
+	if len(s.Outputs) > 1 || len(set.Files) > 0 && isLink(set.Files[0].Path) { // the stamp of a link is lost with its target
 		s.Versions = outputVersions(out, s)
 	}
 	if len(set.Files) == 0 {

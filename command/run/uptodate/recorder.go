@@ -89,8 +89,8 @@ func (r *Recorder) HasEdited(t *deps.Trace) bool {
 	})
 }
 
-// IsEditedOutput reports whether a file below -o has changed since a task wrote it.
-func (r *Recorder) IsEditedOutput(name string) bool { return r.recorded.isEdited(name) }
+// FindOutput reports whether a task has written a file below -o, and whether that has changed since.
+func (r *Recorder) FindOutput(name string) (isRecorded, isEdited bool) { return r.recorded.find(name) }
 
 // NoteReturn notes that a file of a task on copies has been moved into place, or deleted for it.
 func (r *Recorder) NoteReturn(name string) { r.copies.noteReturn(name) }
@@ -144,7 +144,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 		if !m.IsConsumed() {
 			m.Dirs, m.Pinned = pinned[item]
 		}
-		isEditedFile := m.IsEdited() && (m.Pinned || !result.isTraced()) && !runpath.IsDir(m.Name)
+		isEditedFile := m.IsEdited() && (m.Pinned || plan.OnCopies || !result.isTraced()) && !runpath.IsDir(m.Name)
 		if isEditedFile {
 			r.originals.noteEditedFile(item)
 		}

@@ -45,3 +45,24 @@ func (s State) isObsoleteJournal(p string) bool {
 	database := sheaf.JournalOf(p)
 	return s.There[database].Kind == File && s.There[database] != s.Manifest[database].There
 }
+
+// Alters reports whether an edit changes what a run on the host may read. Even a new journal changes its database.
+func (s State) Alters(a Action) bool {
+	return a.Replaces() || s.There[sheaf.JournalOf(a.Path)].Kind == File
+}
+
+// IsBusyThere reports whether a run under way may lose data if a path is sent: the host has changed it or its database, or that has a
+// journal there.
+func (s State) IsBusyThere(p string) bool {
+	family := Family(p)
+	if s.There[family[0]].Kind != File {
+		family = []string{p}
+	}
+	for i, member := range family {
+		r, there := s.Manifest[member], s.There[member]
+		if there.Kind == File && (i > 0 || there != r.There || r.Here.Kind == Stale) {
+			return true
+		}
+	}
+	return false
+}

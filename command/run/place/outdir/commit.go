@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/run/place/move"
@@ -23,15 +24,17 @@ type commit struct {
 	name      string // of its {out}
 
 	files      []string
-	replaced   []string // regular files that the output directory has already
-	moves      []string // files, and whole directories that the output directory does not have yet
-	leavesDirs bool     // the staging directory has directories, which may stay after the moves
+	replaced   []string        // regular files that the output directory has already
+	moves      []string        // files, and whole directories that the output directory does not have yet
+	oldLinks   []string        // those of earlier tasks, where this one has directories
+	linkedOut  map[string]bool // the replaced files that are behind a link which leaves the output directory
+	leavesDirs bool            // the staging directory has directories, which may stay after the moves
 }
 
 // Commit moves everything that a partition has written into place, and returns the names of its files. name is its {out}. All
 // paths are checked before the first is moved.
 func (d *Dir) Commit(partition int, name string) (files []string, err error) {
-	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name}
+	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name, linkedOut: map[string]bool{}}
 	defer func() {
 		if err != nil {
 			d.Discard(partition)
@@ -50,6 +53,9 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 		d.Reserve(file, partition)
 	}
 	for _, name := range c.moves {
+		if slices.Contains(c.oldLinks, name) {
+			_ = os.Remove(d.Path(name)) // the rename reports an error
+		}
 		if err := move.Rename(join(c.root, name), d.Path(name)); err != nil {
 			return nil, fmt.Errorf("move output %q into place: %w", d.Path(name), cmp.Or(errors.Unwrap(err), err))
 		}
@@ -75,7 +81,9 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 		name := path.Join(dir, e.Name())
 		c.leavesDirs = c.leavesDirs || e.IsDir()
 		var target fs.FileInfo
-		if exists {
+		if exists && e.IsDir() && c.isOutputLink(name) {
+			c.oldLinks = append(c.oldLinks, name)
+		} else if exists {
 			target = c.existing(name, e.IsDir())
 		}
 		keep := true
@@ -122,6 +130,7 @@ func (c *commit) addFile(name string, mode fs.FileMode, replaces bool) error {
 		dir, base := filepath.Split(c.dir.Path(name))
 		if alias, err := filepath.Rel(c.dir.realPath, filepath.Join(userfile.RealPath(dir), base)); err == nil {
 			owner, taken = c.dir.Owner(filepath.ToSlash(alias))
+			c.linkedOut[name] = !filepath.IsLocal(alias)
 		}
 	}
 	if taken && owner != c.partition {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/userfile"
 )
 
@@ -40,7 +41,30 @@ func (d *Dir) hasConsumed(partition int, root string, files []string) (bool, err
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	gone, err := r.goneItems(partition)
-	return len(gone) > 0 || slices.ContainsFunc(files, func(name string) bool { return r.isOlder(join(root, name)) }), err
+	hasMoved := slices.ContainsFunc(files, func(name string) bool { return r.isOlder(join(root, name)) })
+	return len(gone) > 0 || hasMoved || r.hasCut(partition), err
+}
+
+// hasCut reports whether a task has edited originals, and has left a file of its item shorter. {out} may have the rest.
+func (r *rescuer) hasCut(partition int) bool {
+	if !r.traces[partition].HasEdits {
+		return false
+	}
+	files, err := r.readFiles(partition, true)
+	return err != nil || slices.ContainsFunc(slices.Concat(files.Items, files.Others), func(f FoundFile) bool {
+		info, err := os.Lstat(f.path)
+		return err == nil && info.Mode().IsRegular() && info.Size() < f.id.size
+	})
+}
+
+// isOwnLoss reports whether the files that are gone show that a retry would lack its input. In a shared directory, they may be those of
+// other rows.
+func (r *rescuer) isOwnLoss(partition int, gone map[string]identity) bool {
+	if !r.sharesDir[partition] {
+		return len(gone) > 0
+	}
+	files, _ := r.readFiles(partition, false) // goneItems has read them
+	return slices.ContainsFunc(files.Items, func(f FoundFile) bool { return isConsumed(f.path, f.id) })
 }
 
 // isOlder reports whether a staged file existed before the run, and has no other name. A task has then moved it there.
@@ -64,8 +88,8 @@ func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
 		gone[path] = identity{}
 	}
 	files, err := r.readFiles(partition, !trace.IsComplete || len(gone) > 0)
-	for _, f := range slices.Concat(files.Items, files.Others) {
-		if isConsumed(f.path, f.id) {
+	for i, f := range slices.Concat(files.Items, files.Others) {
+		if isConsumed(f.path, f.id) && (i < len(files.Items) || !runpath.IsJournal(f.path)) {
 			gone[f.path] = f.id
 		}
 	}

@@ -23,6 +23,8 @@ const (
 	itemsName  = "items"
 	itemFormat = "%q %d %d %d "
 	othersMark = "+"
+	// maxSharedLines bounds the parsed lines that are kept because many partitions refer to them, to some 20 MB.
+	maxSharedLines = 64
 )
 
 // identity is what a file keeps when it is renamed, and loses when it is written.
@@ -57,6 +59,7 @@ func (d *Dir) RecordItems(partitions int, find func(partition int) ItemFiles) er
 	if err != nil {
 		return err
 	}
+	d.rescuer.sharesDir = map[int]bool{}
 	return d.writeHidden(itemsName, func(f *os.File) error {
 		w := bufio.NewWriter(f) // Flush returns its errors
 		write := func(files []FoundFile) {
@@ -74,6 +77,7 @@ func (d *Dir) RecordItems(partitions int, find func(partition int) ItemFiles) er
 			write(files.Others)
 			for _, other := range files.SharesWith {
 				_, _ = fmt.Fprint(w, other, " ")
+				d.rescuer.sharesDir[partition], d.rescuer.sharesDir[other] = true, true
 			}
 			_ = w.WriteByte('\n')
 		}
@@ -118,11 +122,17 @@ func (r *rescuer) readFiles(partition int, withOthers bool) (files ItemFiles, er
 		return files, err
 	}
 	files = parseItemFiles(line)
+	if r.sharedFiles == nil || len(r.sharedFiles) > maxSharedLines {
+		r.sharedFiles = map[int][]FoundFile{}
+	}
 	for _, other := range files.SharesWith {
-		if line, err = r.readLine(other); err != nil {
-			break
+		if r.sharedFiles[other] == nil {
+			if line, err = r.readLine(other); err != nil {
+				break
+			}
+			r.sharedFiles[other] = parseItemFiles(line).Others
 		}
-		files.Others = append(files.Others, parseItemFiles(line).Others...)
+		files.Others = append(files.Others, r.sharedFiles[other]...)
 	}
 	return files, err
 }

@@ -1,6 +1,7 @@
 package outdir
 
 import (
+	"os"
 	"slices"
 
 	"github.com/sheaf-run/agent/command/aside"
@@ -12,9 +13,27 @@ import (
 // Guard has what a commit needs to know about the files that it replaces. Each field may be nil.
 type Guard struct {
 	OnlyCopies *onlycopy.Marks
-	// IsEdited reports whether a file has changed since a task wrote it. It may add marks that it finds in old records.
-	IsEdited func(name string) bool
-	Removals *removals.Log
+	// FindOutput reports whether a task has written a file, and whether that has changed since. It may add marks that it finds in old
+	// records.
+	FindOutput func(name string) (isRecorded, isEdited bool)
+	Removals   *removals.Log
+}
+
+func (g Guard) find(name string) (isRecorded, isEdited bool) {
+	if g.FindOutput == nil {
+		return false, false
+	}
+	return g.FindOutput(name)
+}
+
+// isOutputLink reports whether a name is a link that a task has written. It may lead to an item, so a directory replaces it.
+func (c *commit) isOutputLink(name string) bool {
+	if _, err := os.Readlink(c.dir.Path(name)); err != nil {
+		return false
+	}
+	_, isTaken := c.dir.Owner(name)
+	isRecorded, isEdited := c.dir.Guard.find(name)
+	return !isTaken && isRecorded && !isEdited
 }
 
 // protect moves the files aside that the commit must not destroy, and marks the new ones if they are only copies. Both precede the
@@ -28,12 +47,17 @@ func (c *commit) protect() error {
 	slices.Sort(c.replaced)
 	for _, name := range c.files {
 		_, exists := slices.BinarySearch(c.replaced, name)
-		isEdited := exists && d.Guard.IsEdited != nil && d.Guard.IsEdited(name)
+		isRecorded, isEdited := false, false
+		if exists {
+			isRecorded, isEdited = d.Guard.find(name)
+		}
 		isOnlyCopy := d.Guard.OnlyCopies.Has(name)
 		var destination *aside.Dir
 		switch {
 		case !exists:
 		case isOnlyCopy, consumed, d.KeepReplaced: // if this task has consumed a file, so has most likely an earlier one without a mark
+			destination = d.replacedOnlyCopies
+		case c.linkedOut[name] && !isRecorded: // it may be an input
 			destination = d.replacedOnlyCopies
 		case isEdited:
 			destination = d.replacedEdits

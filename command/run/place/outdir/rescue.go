@@ -36,6 +36,9 @@ type rescuer struct {
 	traces   map[int]Consumption // by partition
 	kept     map[int]string
 	restored []string
+
+	sharesDir   map[int]bool        // the partitions on either side of an ItemFiles.SharesWith
+	sharedFiles map[int][]FoundFile // the Others of those that it names
 }
 
 // rescue takes the user's files out of the directory of an attempt. Unchanged items move back. If another item is gone or changed, or a
@@ -76,8 +79,8 @@ func (r *rescuer) rescue(root string, partition int) error {
 		return nil
 	})
 	dropRestored(gone, r.restored[restoredBefore:])
-	hasTaken := hasOlder || hasFiles && len(gone) > 0
-	if !hasTaken && !(hasFiles && r.mayHaveLostContent(partition)) {
+	hasTaken := hasOlder || hasFiles && r.isOwnLoss(partition, gone)
+	if !hasFiles || !hasTaken && len(gone) == 0 && !r.mayHaveLostContent(partition) {
 		return nil
 	}
 	kept, err := r.keep(root)
