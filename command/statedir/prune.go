@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/userfile"
 )
 
@@ -52,20 +53,26 @@ func (d *Dir) prune(now time.Time, limit limits) {
 	var limited, lasting int64
 	count := 0
 	for _, s := range list(runs) {
-		if s.IsLasting {
+		tooOld := isObsolete(s.path) || now.Sub(s.Used) > limit.age
+		tooLarge := s.Bytes > smallBytes && limited+s.Bytes > limit.bytes
+		exceeds := tooOld || tooLarge || count >= limit.count
+		if s.IsLasting || exceeds && hasChangedItems(s.path) {
 			if !s.checkAbandoned(now) || remove(s.path) != nil {
 				lasting += s.Bytes
 			}
 			continue
 		}
-		tooOld := isObsolete(s.path) || now.Sub(s.Used) > limit.age
-		tooLarge := s.Bytes > smallBytes && limited+s.Bytes > limit.bytes
-		exceeds := tooOld || tooLarge || count >= limit.count
 		if count++; !exceeds || s.path == d.Path || remove(s.path) != nil {
 			limited += s.Bytes
 		}
 	}
 	_ = os.WriteFile(marker, strconv.AppendInt(nil, limited+lasting, 10), 0o600)
+}
+
+// hasChangedItems reports whether a plain run has changed its items. Without its state, a later -resume would do so again.
+func hasChangedItems(path string) bool {
+	found, _ := journal.AnySuccess(path, (*journal.Success).ModifiedItems) // -resume could not read it either
+	return found
 }
 
 // checkAbandoned notes whether the working directory of a state is missing, and reports whether it has been so for maxMissingAge.

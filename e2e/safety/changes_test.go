@@ -134,6 +134,11 @@ func (h *history) deleteOutput() {
 
 // ageState dates the state back, and runs an unrelated command, which may clean up.
 func (h *history) ageState() {
+	for _, resumed := range h.resumed {
+		if !resumed && h.task.hasOut && h.task.effect == ordinary { // the manual admits that its record of the outputs expires
+			return
+		}
+	}
 	h.t.Log("date the state back 31 days")
 	home, past := h.root+"/home", time.Now().AddDate(0, 0, -31)
 	if h.host != nil {

@@ -19,6 +19,7 @@ type oracle struct {
 	outcomes map[taskID]*outcome
 	pending  map[string]bool // items with data that no task has started on
 	accepted map[string]bool // labels of commands whose results -accept may have left stale
+	resumed  map[string]bool // by the label of each command that has run: whether it ever had -resume
 	written  map[string]bool // paths that runs have written
 }
 
@@ -32,7 +33,8 @@ type outcome struct {
 }
 
 func newOracle() oracle {
-	return oracle{outcomes: map[taskID]*outcome{}, pending: map[string]bool{}, accepted: map[string]bool{}, written: map[string]bool{}}
+	return oracle{outcomes: map[taskID]*outcome{}, pending: map[string]bool{}, accepted: map[string]bool{}, written: map[string]bool{},
+		resumed: map[string]bool{}}
 }
 
 func (o *oracle) unpin(item string) {
@@ -45,6 +47,7 @@ func (o *oracle) unpin(item string) {
 
 // judge checks a run. The first violation ends the history.
 func (h *history) judge(r *run) {
+	h.resumed[r.label] = h.resumed[r.label] || r.has("-resume")
 	h.checkTokens(r)
 	if h.host != nil {
 		h.checkFetchedFiles(r)
