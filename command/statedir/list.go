@@ -48,7 +48,8 @@ func list(runs string) (states []State) {
 		path := filepath.Join(runs, id)
 		d := readDescription(path)
 		states = append(states, State{ID: id, Dir: string(d.Dir), Command: d.Command, Out: d.Out, Used: lock.ModTime(),
-			Bytes: userfile.TreeSize(path) + userfile.TreeSize(d.pythonStore(path)), IsLasting: d.IsLasting, path: path, store: d.PythonStore})
+			Bytes: userfile.TreeSize(path) + userfile.TreeSize(d.pythonStore(path)), IsLasting: d.IsLasting,
+			path: path, store: d.PythonStore})
 	}
 	return append(states, listUnclaimed(runs, states)...)
 }
@@ -88,7 +89,8 @@ func Remove(prefix string) error {
 	}
 	err := remove(found[0].path)
 	if errors.Is(err, ErrLocked) {
-		return sheaf.Conflict.Errorf("cannot remove state %s: its command is running", found[0].ID).WithHint("wait for it to end, or stop it")
+		return sheaf.Conflict.Errorf("cannot remove state %s: its command is running", found[0].ID).
+			WithHint("wait for it to end, or stop it")
 	}
 	for _, root := range OwnRoots() {
 		_ = os.Remove(filepath.Join(root, runsDir, prunedFile)) // so that the next command measures again

@@ -20,16 +20,19 @@ func TestInputsAreExact(t *testing.T) {
 		"accepted link to a directory": {line: "cp -r c v1; cp -r c v2; ln -s v1 v; " + task("cat v/${1#c/}") + "ln -sfn v2 v; " +
 			accept + "echo 3 >v2/b; r", stdout: "1\n3\n"},
 		"accepted links with one target": {line: "for d in x y; do mkdir $d; cp -r c $d/1; cp -r c $d/2; ln -s 1 $d/v; done; " +
-			task("cat x/v/a y/v/b >/dev/null") + "ln -sfn 2 x/v; ln -sfn 2 y/v; " + accept + "echo >x/2/a; " + pending, stdout: "2 to run\n"},
-		"touched by all": {line: "echo 1 >k; " + task("sleep 0.02; touch k; cat k") + pending + "; echo 2 >k; r", stdout: "0 to run\n2\n2\n"},
+			task("cat x/v/a y/v/b >/dev/null") + "ln -sfn 2 x/v; ln -sfn 2 y/v; " + accept + "echo >x/2/a; " + pending,
+			stdout: "2 to run\n"},
+		"touched by all": {line: "echo 1 >k; " + task("sleep 0.02; touch k; cat k") + pending + "; echo 2 >k; r",
+			stdout: "0 to run\n2\n2\n"},
 		"large, and touched by all": {line: "echo 1 >k; truncate -s 17M k; " + task("sleep 0.02; touch k; head -1 k") + pending +
 			"; echo 2 1<>k; r", stdout: "0 to run\n2\n2\n"},
 		"index of two tasks": {line: "echo 1 | tee c/c >k; " + task("[ $1 = c/c ] || { cp k t$$; mv t$$ i; }; cat i") +
 			"echo 2 >k; rm i; r", stdout: "2\n2\n2\n"},
-		"own directory":    {line: task("mkdir -p d; ls d") + "touch d/x; r", stdout: "x\nx\n"},
-		"type of an entry": {line: "mkdir d; touch d/x; " + task("find d/ -mindepth 1 -type d") + "rm d/x; mkdir d/x; r", stdout: "d/x\nd/x\n"},
-		"hidden logs":      {line: "mkdir ~/.t; " + task("echo >~/.t/$$; ls ~/.t") + "touch ~/.t/other; " + pending, stdout: "0 to run\n"},
-		"looked up":        {line: tools + "PATH=$PWD/v1:$PATH; " + task("$(command -v tool)") + "PATH=$PWD/v2:$PATH; r", stdout: "2\n2\n"},
+		"own directory": {line: task("mkdir -p d; ls d") + "touch d/x; r", stdout: "x\nx\n"},
+		"type of an entry": {line: "mkdir d; touch d/x; " + task("find d/ -mindepth 1 -type d") + "rm d/x; mkdir d/x; r",
+			stdout: "d/x\nd/x\n"},
+		"hidden logs": {line: "mkdir ~/.t; " + task("echo >~/.t/$$; ls ~/.t") + "touch ~/.t/other; " + pending, stdout: "0 to run\n"},
+		"looked up":   {line: tools + "PATH=$PWD/v1:$PATH; " + task("$(command -v tool)") + "PATH=$PWD/v2:$PATH; r", stdout: "2\n2\n"},
 		"looked up in the system": {line: tools + "mv v2/tool v2/uname; " + task("$(command -v uname)") + "PATH=$PWD/v2:$PATH; r",
 			stdout: "2\n2\n"},
 		"environment in a cache": {line: "e=~/.cache/e; mkdir -p $e/bin; ln -s /bin/cat $e/bin; echo 1 | tee $e/k >$e/pyvenv.cfg; " +
@@ -42,6 +45,7 @@ func TestInputsAreExact(t *testing.T) {
 			stdout: "0 to run\n"},
 		"deleted row": {line: `printf 'n\nx\ny\n' >t.csv; r() { agent run -resume -rows t.csv -o o -- 'echo >{out//}/{n}'; }; r; ` +
 			"sed -i /x/d t.csv; " + pending, stdout: "0 to run\n"},
-		"mkdir without the extension": {line: `cp c/a a.x; agent run a.x -o o -- 'mkdir {out.} && cp {} {out.}/f'; cat o/a/f`, stdout: "1\n"},
+		"mkdir without the extension": {line: `cp c/a a.x; agent run a.x -o o -- 'mkdir {out.} && cp {} {out.}/f'; cat o/a/f`,
+			stdout: "1\n"},
 	})
 }

@@ -14,10 +14,14 @@ func TestOriginals(t *testing.T) {
 	)
 	runScripts(t, map[string]script{
 		"pinned, with a file to touch": {line: editDir + "r -rerun; cat c/a", stdout: "x1\n", want: `changed: "c/a"`},
-		"copied once":                  {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-replaced-*/c/a", stdout: "xxx1\nx1\n"},
-		"no copy in a dry run":         {line: editDir + "echo >c/d; r -dry-run >/dev/null; ls -A", stdout: "c\n", want: "would first copy"},
-		"copy fails":                   {line: editDir + "echo >c/d; chmod a-w .; r; r; cat c/a; chmod u+w .", stdout: "x1\n", want: "permission denied"},
-		"too large to copy":            {line: large + "r -rerun; r; touch c/big; r; ls -A", stdout: "ran\nran\nc\n", want: "the limit is 1 GiB"},
+		"copied once": {line: editDir + "for n in d e; do echo >c/$n; r; done; cat c/a .sheaf-replaced-*/c/a",
+			stdout: "xxx1\nx1\n"},
+		"no copy in a dry run": {line: editDir + "echo >c/d; r -dry-run >/dev/null; ls -A",
+			stdout: "c\n", want: "would first copy"},
+		"copy fails": {line: editDir + "echo >c/d; chmod a-w .; r; r; cat c/a; chmod u+w .",
+			stdout: "x1\n", want: "permission denied"},
+		"too large to copy": {line: large + "r -rerun; r; touch c/big; r; ls -A",
+			stdout: "ran\nran\nc\n", want: "the limit is 1 GiB"},
 		"lost stdout": {line: `r() { agent run c/a -resume -- 'sed -i s/^/x/ {}; echo did'; }; r; ` +
 			"rm ~/.local/state/sheaf/runs/*/stdout-*; r; cat c/a", stdout: "did\nx1\n", want: "not repeating"},
 		"row returns": {line: editRow + "sed -i /b/d t.csv; r -prune; echo c/b >>t.csv; r; cat c/b", stdout: "x2\n"},
@@ -72,15 +76,18 @@ func TestOriginalsInOtherShapes(t *testing.T) {
 		"a row names a directory": {line: task("-sweep d=c", "cat {d}/* >all; rm -f {d}/*") + "r -rerun; cat all; echo 3 >c/a; r; cat all",
 			stdout: "1\n2\n3\n"},
 		"two rows edit one file": {line: task("-sweep f=c/a -sweep n=y,z", "sed -i s/^/{n}/ {f}") + "r; r; cat c/a", stdout: "zy1\n"},
-		"renamed and edited":     {line: task("c/", "mv c/a c/a.j; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-replaced-*/c/a.j", stdout: "x1\n"},
-		"unpacked and packed":    {line: "gzip c/*; " + task("c/", "gunzip {}/*; "+edit+"c/?; gzip c/?") + "r -rerun; zcat c/a", stdout: "x1\n"},
+		"renamed and edited": {line: task("c/", "mv c/a c/a.j; "+edit+"{}/*.j") + "echo >c/d; r; cat .sheaf-replaced-*/c/a.j",
+			stdout: "x1\n"},
+		"unpacked and packed": {line: "gzip c/*; " + task("c/", "gunzip {}/*; "+edit+"c/?; gzip c/?") + "r -rerun; zcat c/a",
+			stdout: "x1\n"},
 		"through a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", edit+"{}/*") + "r -rerun; cat c/a; echo >d/n; r; " +
 			"cat .sheaf-replaced-*/c/a", stdout: "x1\nx1\n"},
-		"in the place of a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", "sed -i s/^/x/ {}/*") + "r -rerun; cat d/a", stdout: "x1\n"},
-		"the working directory":  {line: task(".", edit+"{}/c/a") + "r -rerun; cat c/a", stdout: "x1\n"},
-		"looked at":              {line: task("c/", edit+"{}/a") + "touch c/.DS_Store; r; r; cat c/a", stdout: "x1\n"},
-		"the copy has moved back": {line: task("c/", edit+"{}/a") + "echo >c/d; r; mv .sheaf-replaced-*/c/a c; r; cat .sheaf-replaced-*/c/a",
+		"in the place of a link": {line: "mkdir d; ln -s ../c/a d; " + task("d/", "sed -i s/^/x/ {}/*") + "r -rerun; cat d/a",
 			stdout: "x1\n"},
+		"the working directory": {line: task(".", edit+"{}/c/a") + "r -rerun; cat c/a", stdout: "x1\n"},
+		"looked at":             {line: task("c/", edit+"{}/a") + "touch c/.DS_Store; r; r; cat c/a", stdout: "x1\n"},
+		"the copy has moved back": {line: task("c/", edit+"{}/a") +
+			"echo >c/d; r; mv .sheaf-replaced-*/c/a c; r; cat .sheaf-replaced-*/c/a", stdout: "x1\n"},
 	})
 }
 
@@ -95,7 +102,8 @@ func TestState(t *testing.T) {
 		"newer journal": {line: counted + "j=$(echo ~/.local/state/sheaf/runs/*/journal); echo 'sheaf journal 9' >$j; ! r && cat $j ../log",
 			stdout: "sheaf journal 9\nran\n", want: "newer release"},
 		"newer pipeline": {line: pipeline + `f=$(grep -rlIi '"format"' ~/.local/state/sheaf/runs/*/agent/server); ` +
-			`sed -Ei 's/("format": *)[0-9]+/\1999/I' $f; ! agent run p.hcl && grep -c 'ormat": *999' $f`, stdout: "1\n", want: "newer release"},
+			`sed -Ei 's/("format": *)[0-9]+/\1999/I' $f; ! agent run p.hcl && grep -c 'ormat": *999' $f`,
+			stdout: "1\n", want: "newer release"},
 		"large": {line: counted + "truncate -s 11G $(echo ~/.local/state/sheaf/runs/*/journal).big; { r; r; } 2>&1 | grep -c 'state list'",
 			stdout: "1\n"},
 		"Python store of an earlier release": {line: counted + "cd ~/.local/state; mkdir sheaf-python; echo >sheaf-python/key.0; " +
