@@ -18,12 +18,14 @@ func (a *Agent) parseJob(ctx context.Context, src jobspec.Source, vars map[strin
 func (a *Agent) readJob(data []byte) (*sheaf.Job, error) { return jobspec.ParseJSON(data, a.schemas()) }
 
 // health reports whether the agent can do its work, and why not.
-func (a *Agent) health() api.Health {
+func (a *Agent) health(ctx context.Context) api.Health {
 	h := api.Health{Live: true, Ready: true}
 	notReady := func(reason string) { h.Ready, h.Reasons = false, append(h.Reasons, reason) }
 	if a.server != nil {
 		if leader, _ := a.server.Leader(); leader == "" {
 			notReady("the servers have no leader at present")
+		} else if a.server.VerifyStale(ctx) != nil {
+			notReady("this server is still catching up with the leader")
 		}
 		if reason := a.server.BootstrapWaitReason(); reason != "" {
 			notReady("this server waits for a cluster: " + reason)

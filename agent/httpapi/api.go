@@ -38,7 +38,7 @@ type Config struct {
 	Gossip  *gossip.Pool
 	Regions proxy.Regions // connects to the other regions; nil if this agent is not in a federation
 	Self    func() api.Self
-	Health  func() api.Health
+	Health  func(context.Context) api.Health
 	Parse   func(ctx context.Context, src jobspec.Source, vars map[string]string) (*sheaf.Job, error)
 	ReadJob func([]byte) (*sheaf.Job, error) // the JSON form, completed and checked
 	Metrics prometheus.Gatherer

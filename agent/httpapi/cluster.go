@@ -57,8 +57,8 @@ func (a *API) self(_ context.Context, _ *struct{}) (*Body[api.Self], error) {
 	return &Body[api.Self]{Body: a.Self()}, nil
 }
 
-func (a *API) health(_ context.Context, _ *struct{}) (*Body[api.Health], error) {
-	h := a.Health()
+func (a *API) health(ctx context.Context, _ *struct{}) (*Body[api.Health], error) {
+	h := a.Health(ctx)
 	h.Region, h.ACL = a.proxy.RegionName(), a.ACL
 	return &Body[api.Health]{Body: h}, nil
 }
@@ -90,8 +90,8 @@ func (*API) livez(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
 }
 
 // readyz returns 200 once the agent can do its work, else 503 with the reasons.
-func (a *API) readyz(w http.ResponseWriter, _ *http.Request, _ *struct{}) error {
-	if h := a.Health(); !h.Ready {
+func (a *API) readyz(w http.ResponseWriter, r *http.Request, _ *struct{}) error {
+	if h := a.Health(r.Context()); !h.Ready {
 		return sheaf.Unavailable.New("not ready: " + strings.Join(h.Reasons, "; "))
 	}
 	_, _ = w.Write([]byte("ok\n"))

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"log/slog"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -18,7 +19,7 @@ type Row struct {
 
 // Table returns the table of endpoints with their descriptions in the OpenAPI document.
 func Table() []Row {
-	a := New(Config{Self: func() api.Self { return api.Self{} }, Health: func() api.Health {
+	a := New(Config{Self: func() api.Self { return api.Self{} }, Health: func(context.Context) api.Health {
 		return api.Health{}
 	}, Logger: slog.New(slog.DiscardHandler)})
 	var rows []Row

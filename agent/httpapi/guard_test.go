@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"context"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -15,7 +16,7 @@ import (
 // before any lookup.
 func bareAPI() *API {
 	return New(Config{
-		Self: func() api.Self { return api.Self{Name: "bare", Region: "global"} }, Health: func() api.Health {
+		Self: func() api.Self { return api.Self{Name: "bare", Region: "global"} }, Health: func(context.Context) api.Health {
 			return api.Health{Live: true}
 		},
 		Logger: slog.New(slog.DiscardHandler),

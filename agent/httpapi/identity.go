@@ -62,6 +62,9 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 	if a.Server == nil {
 		return a.identifyRemote(ctx, secret)
 	}
+	if err := a.Server.VerifyStale(ctx); err != nil { // until then, the state may have deleted tokens and lack new ones
+		return nil, err
+	}
 	snap := a.Server.Snapshot()
 	if secret == "" {
 		return a.withPolicies(snap, &caller{anonymous: true}, []string{sheaf.AnonymousPolicy})
