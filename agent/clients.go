@@ -258,7 +258,11 @@ func (c *ClientConfig) driverEnv(driver string) []string {
 
 // AdoptNode lets the client of a copied data directory replace the original node; see [client.Adopt]. The agent must not be running.
 func AdoptNode(dataDir string) (sheaf.NodeID, error) {
-	return client.Adopt(filepath.Join(dataDir, "client"))
+	dir := filepath.Join(dataDir, "client")
+	if err := checkDataOwner(dir); err != nil {
+		return "", err
+	}
+	return client.Adopt(dir)
 }
 
 // Cores returns the number of cores that this process may use.

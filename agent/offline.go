@@ -20,6 +20,9 @@ import (
 // ResetServer returns the new location of the old raft directory. See consensus.Reset.
 func ResetServer(dataDir string, force bool) (moved string, err error) {
 	dir := filepath.Join(dataDir, "server")
+	if err := checkDataOwner(dir); err != nil {
+		return "", err
+	}
 	path := filepath.Join(dir, "id")
 	old, err := os.ReadFile(path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -45,11 +48,15 @@ func ResetServer(dataDir string, force bool) (moved string, err error) {
 // RecoverServer forms a cluster of the remaining servers, given as a map from ID to RPC address, from the data
 // directory of a stopped server. It returns the index of the last entry.
 func RecoverServer(dataDir string, remaining map[string]string, log *slog.Logger) (uint64, error) {
+	dir := filepath.Join(dataDir, "server")
+	if err := checkDataOwner(dir); err != nil {
+		return 0, err
+	}
 	var peers []consensus.Peer
 	for id, address := range remaining {
 		peers = append(peers, consensus.Peer{ID: id, Address: address, Voter: true})
 	}
-	a, err := server.Recover(filepath.Join(dataDir, "server"), peers, log)
+	a, err := server.Recover(dir, peers, log)
 	return a.Index, err
 }
 
