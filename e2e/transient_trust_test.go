@@ -171,7 +171,6 @@ func checkTrust(t *testing.T, dev *harness.Agent) {
 		"another run's outputs": firstError(f.servers.ReadOutputs(ctx,
 			&wire.ReadOutputsRequest{Run: "team-done", Node: string(f.node.ID), Result: true})),
 		"another run's file":                  readFile(relayed, "team-done"),
-		"a file, with a forged data token":    readFile(forged, "team-done"),
 		"another namespace's job":             f.session(&wire.Hello{Executing: []*wire.Executions{executions}}),
 		"another namespace's result":          f.session(&wire.Hello{}, results(f.node.ID, "default-live")),
 		"another namespace's failure to load": f.session(&wire.Hello{}, failPrepare("default-live")),
@@ -179,6 +178,9 @@ func checkTrust(t *testing.T, dev *harness.Agent) {
 		if status.Code(err) != codes.PermissionDenied {
 			t.Errorf("claiming %s: got %v, want PermissionDenied", claim, err)
 		}
+	}
+	if err := readFile(forged, "team-done"); err == nil || !strings.Contains(err.Error(), "not signed by a leader") {
+		t.Errorf("reading a file with a forged data token: got %v, want a rejection by its holder", err)
 	}
 	if err := readFile(forged, "default-done"); err == nil || !strings.Contains(err.Error(), "namespaces of join token") {
 		t.Errorf("reading another namespace's file: got %v, want a rejection by the relay", err)

@@ -131,26 +131,26 @@ func TestTokens(t *testing.T) {
 		},
 	}
 	for _, c := range []struct {
-		what   string
-		who    wire.NodesClient
-		token  []byte
-		denied bool
+		what  string
+		who   wire.NodesClient
+		token []byte
+		want  codes.Code
 	}{
-		{"a server", server, nil, false},
-		{"its token", reader, good, false},
-		{"no token", reader, nil, true},
-		{"no token at all", thief, nil, true},
-		{"another's token", thief, good, true},
-		{"a token with a bit changed", reader, tampered, true},
-		{"half a token", reader, good[:len(good)/2], true},
-		{"a foreign signature", reader, foreignSigner.Sign(claims(nil)), true},
-		{"a token that has expired", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.ExpiresMs = now - 1 })), true},
-		{"a token of another run", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.Run = "s" })), true},
+		{"a server", server, nil, codes.OK},
+		{"its token", reader, good, codes.OK},
+		{"no token", reader, nil, codes.PermissionDenied},
+		{"no token at all", thief, nil, codes.PermissionDenied},
+		{"another's token", thief, good, codes.PermissionDenied},
+		{"a token with a bit changed", reader, tampered, codes.Unavailable},
+		{"half a token", reader, good[:len(good)/2], codes.PermissionDenied},
+		{"a foreign signature", reader, foreignSigner.Sign(claims(nil)), codes.Unavailable},
+		{"an expired token", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.ExpiresMs = now - 1 })), codes.PermissionDenied},
+		{"a token of another run", reader, signer.Sign(claims(func(c *wire.DataClaims) { c.Run = "s" })), codes.PermissionDenied},
 	} {
 		for name, call := range calls {
 			err := call(datatoken.NewContext(t.Context(), c.token), c.who)
-			if c.denied && status.Code(err) != codes.PermissionDenied || !c.denied && err != nil {
-				t.Errorf("%s with %s: got %v, want a denial only without a valid token", name, c.what, err)
+			if status.Code(err) != c.want {
+				t.Errorf("%s with %s: got %v, want %v", name, c.what, err, c.want)
 			}
 		}
 	}

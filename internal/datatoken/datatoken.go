@@ -81,7 +81,8 @@ func (k *Keys) Add(public []byte, clusterMs int64) {
 	k.public = k.public[max(0, len(k.public)-maxKeys):]
 }
 
-// Check returns the claims of a valid token. Otherwise it returns an error of class Denied with the reason.
+// Check returns the claims of a valid token. An unknown signature is Unavailable, since a new leader may reach the reader before
+// this node. Other errors have class Denied.
 func (k *Keys) Check(token []byte) (*wire.DataClaims, error) {
 	if len(token) < ed25519.SignatureSize || len(token) > maxClaims {
 		return nil, denied("it is malformed", "")
@@ -93,7 +94,8 @@ func (k *Keys) Check(token []byte) (*wire.DataClaims, error) {
 	now := k.clockMs + time.Since(k.clockTime).Milliseconds()
 	k.mu.Unlock()
 	if !known {
-		return nil, denied("it was not signed by a leader that this node knows", "request a new token: the servers may have a new leader")
+		return nil, sheaf.Unavailable.New("the data token was not signed by a leader that this node knows").WithField("data token").
+			WithHint("try again with a new token: the servers may have a new leader")
 	}
 	c := &wire.DataClaims{}
 	if err := proto.Unmarshal(claims, c); err != nil {

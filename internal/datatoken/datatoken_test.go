@@ -22,8 +22,8 @@ func TestTamperedTokensAreRejected(t *testing.T) {
 	s := datatoken.NewSigner()
 	var k datatoken.Keys
 	good := s.Sign(claims())
-	if _, err := k.Check(good); sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("node without keys: got %v, want class denied", err)
+	if _, err := k.Check(good); sheaf.ClassOf(err) != sheaf.Unavailable {
+		t.Errorf("node without keys: got %v, want class unavailable", err)
 	}
 	k.Add(s.Public(), now)
 	if c, err := k.Check(good); err != nil || c.Run != "r" || c.HolderName != "two" {
@@ -32,16 +32,16 @@ func TestTamperedTokensAreRejected(t *testing.T) {
 	for i := range good {
 		bad := bytes.Clone(good)
 		bad[i] ^= 1
-		if _, err := k.Check(bad); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("byte %d changed: got %v, want class denied", i, err)
+		if _, err := k.Check(bad); sheaf.ClassOf(err) != sheaf.Unavailable {
+			t.Errorf("byte %d changed: got %v, want class unavailable", i, err)
 		}
 	}
 	for desc, bad := range map[string][]byte{
 		"nothing": nil, "short": good[:40], "the signature alone": good[:64], "cut": good[:len(good)-1],
 		"longer": append(bytes.Clone(good), 0), "huge": make([]byte, 1<<20), "another leader's": datatoken.NewSigner().Sign(claims()),
 	} {
-		if _, err := k.Check(bad); sheaf.ClassOf(err) != sheaf.Denied {
-			t.Errorf("%s: got %v, want class denied", desc, err)
+		if c, err := k.Check(bad); c != nil || err == nil {
+			t.Errorf("%s: got %v, %v, want only an error", desc, c, err)
 		}
 	}
 }
@@ -76,8 +76,8 @@ func TestKeysOfEarlierLeadersStayValid(t *testing.T) {
 		}
 	}
 	k.Add(datatoken.NewSigner().Public(), now)
-	if _, err := k.Check(token); sheaf.ClassOf(err) != sheaf.Denied {
-		t.Errorf("after eight leaders: got %v, want class denied", err)
+	if _, err := k.Check(token); sheaf.ClassOf(err) != sheaf.Unavailable {
+		t.Errorf("after eight leaders: got %v, want class unavailable", err)
 	}
 	k.Add([]byte("short"), now) // is ignored
 }
