@@ -1,6 +1,7 @@
 package flagjob
 
 import (
+	"cmp"
 	"errors"
 	"path"
 	"path/filepath"
@@ -113,7 +114,7 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 		if !ok {
 			return nil, exit.Usagef("-output %q: write it as NAME:PATH", out)
 		}
-		j.Outputs = append(j.Outputs, sheaf.Output{Name: name, Path: path})
+		j.Outputs = append(j.Outputs, sheaf.Output{Name: name, Path: trimSlash(path)})
 	}
 	jobspec.Defaults(j)
 	if err := f.limits.apply(j, flags); err != nil {
@@ -132,8 +133,8 @@ func (f *jobFlags) warn(warnings []string) { f.warnings = append(f.warnings, war
 
 // setSplit sets how the job is split.
 func (f *jobFlags) setSplit(j *sheaf.Job) error {
-	s := &sheaf.Split{Glob: f.glob, BasePath: f.basePath, BatchSize: f.batchSize, Each: f.items.each, GroupBy: f.items.groupBy,
-		Rows: f.rows}
+	s := &sheaf.Split{Glob: f.glob, BasePath: trimSlash(f.basePath), BatchSize: f.batchSize, Each: f.items.each,
+		GroupBy: f.items.groupBy, Rows: f.rows}
 	if err := errors.Join(f.items.apply(s), f.records.apply(s)); err != nil {
 		return err
 	}
@@ -223,12 +224,17 @@ func toURL(location string) (string, error) {
 	return sheaf.FileURL(path.Clean(hostpath.Resolve(location))), nil
 }
 
+// trimSlash removes the slashes at the end of a path in the task's file tree, unless it is the root.
+func trimSlash(p string) string {
+	return cmp.Or(strings.TrimRight(p, "/"), p)
+}
+
 func parseInput(arg string, i, n int) (sheaf.Input, error) {
 	colon := strings.LastIndex(arg, ":/")
 	if colon <= 0 || strings.HasPrefix(arg[colon:], "://") {
 		return sheaf.Input{}, exit.Usagef("-input %q: write it as SOURCE:MOUNT, as in ./data:/in", arg)
 	}
-	mount := arg[colon+1:]
+	mount := trimSlash(arg[colon+1:])
 	source, err := toURL(arg[:colon])
 	if err != nil {
 		return sheaf.Input{}, exit.Usagef("-input %q: %v", arg, err)

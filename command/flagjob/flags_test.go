@@ -83,3 +83,19 @@ func TestSweepFlag(t *testing.T) {
 		t.Error("duplicate parameter: got no error, want one")
 	}
 }
+
+// TestTrailingSlashes: flags rejected the slash after a directory, which jobspecs accept.
+func TestTrailingSlashes(t *testing.T) {
+	f := jobFlags{exec: true, inputs: []string{"/srv:/in/"}, glob: "*", basePath: "/in/sub/", outputs: []string{"out:/out//"}}
+	job, err := f.newJob([]string{"true"}, &pflag.FlagSet{})
+	for _, step := range []string{"new job", "overridden job"} {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := []string{job.Inputs[0].Mount, job.Split.BasePath, job.Outputs[0].Path}
+		if want := []string{"/in", "/in/sub", "/out"}; !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", step, got, want)
+		}
+		err = f.override(job, &pflag.FlagSet{})
+	}
+}

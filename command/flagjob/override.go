@@ -47,6 +47,7 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 		if !ok {
 			return exit.Usagef("-output %q: write it as NAME:PATH", arg)
 		}
+		dir = trimSlash(dir)
 		if index := slices.IndexFunc(j.Outputs, func(other sheaf.Output) bool { return other.Name == name }); index >= 0 {
 			j.Outputs[index].Path = dir
 			continue
@@ -114,7 +115,7 @@ func (f *jobFlags) overrideSplit(j *sheaf.Job, flags *pflag.FlagSet) error {
 		j.Split.Glob = f.glob
 	}
 	if f.basePath != "" {
-		j.Split.BasePath = f.basePath
+		j.Split.BasePath = trimSlash(f.basePath)
 	}
 	if flags.Changed("batch-size") {
 		j.Split.BatchSize = f.batchSize
