@@ -81,8 +81,9 @@ func TestOrphans(t *testing.T) {
 		start := n.sh("i=0; while [ $i -lt 200 ]; do sh -c 'true &' || exit 1; i=$((i+1)); done; exit 5")
 		start.Share = share
 		wantExit(t, n.session.Run(start), 5)
-		start = n.sh("exit 6")
-		start.Share, start.Pids = share, 1
+		// The limit also applies to the threads of runc until it starts the program, so it cannot be much lower.
+		start = n.sh("i=1; while [ $i -lt 16 ]; do sleep 1 & i=$((i+1)); done; wait; exit 6")
+		start.Share, start.Pids = share, 16
 		wantExit(t, n.session.Run(start), 6)
 	}
 }
