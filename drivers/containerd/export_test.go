@@ -26,6 +26,9 @@ func Limits(unified, swap bool, start *driverpb.Start) *specs.LinuxResources {
 // SetImageTTL sets how long a driver keeps unused images.
 func SetImageTTL(d *Driver, keep time.Duration) { d.imageTTL = keep }
 
+// SetStallLimit sets how long a registry may be silent in a response.
+func SetStallLimit(d *Driver, limit time.Duration) { d.registries.stallLimit = limit }
+
 // SetIdleTTL sets how long a driver keeps containers for the next execution.
 func SetIdleTTL(d *Driver, idle time.Duration) { d.idleTTL = idle }
 

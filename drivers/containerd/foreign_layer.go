@@ -12,10 +12,10 @@ import (
 
 // externalClient returns a client without credentials that is subject to the address guard.
 func (r *registries) externalClient() *http.Client {
-	return &http.Client{Transport: &http.Transport{
+	return &http.Client{Transport: r.limitStalls(&http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: r.dialer().DialContext, DisableCompression: true,
 		TLSHandshakeTimeout: dialTimeout, ResponseHeaderTimeout: headerTimeout,
-	}}
+	})}
 }
 
 // Fetcher downloads foreign layers, whose descriptors have URLs, itself: containerd would use http.DefaultClient and so

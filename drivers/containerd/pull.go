@@ -26,6 +26,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/stall"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -204,6 +205,9 @@ func (r *resolver) classify(err error, route *route) error {
 	}
 	if outageErr, ok := errors.AsType[*outage](err); ok {
 		return outageErr
+	}
+	if silence, ok := errors.AsType[*stall.Error](err); ok {
+		return &outage{host: silence.Host, cause: "it was silent for " + silence.Limit.String()}
 	}
 	status, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
 	giveSecret := "give config { " + sheaf.RegistrySecret + " = … }"

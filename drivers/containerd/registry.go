@@ -22,6 +22,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/sheaf-run/agent/data/source/httpio"
+	"github.com/sheaf-run/agent/internal/stall"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,6 +37,7 @@ const (
 const (
 	dialTimeout   = 10 * time.Second
 	headerTimeout = 30 * time.Second
+	stallTimeout  = 30 * time.Second // without progress in a body
 )
 
 // checkAddress returns an error for addresses that cannot be a registry's: clouds serve credentials at link-local
@@ -60,6 +62,7 @@ type registries struct {
 	hostsDir     string        // "" for the default
 	dockerConfig string        // file with the node's credentials; "" for none
 	retryBudget  time.Duration // total wait of one Prepare; see pullRetryBudget
+	stallLimit   time.Duration // 0 for stallTimeout
 	throttle     httpio.Throttle
 	beforeDial   func(address string) error // for tests: sees the addresses that pass the guard; may be nil
 }
@@ -72,6 +75,11 @@ func (r *registries) dialer() *net.Dialer {
 		}
 		return r.beforeDial(address)
 	}}
+}
+
+// limitStalls ends the transfers of base when their host falls silent.
+func (r *registries) limitStalls(base http.RoundTripper) http.RoundTripper {
+	return stall.Transport{Base: base, Limit: cmp.Or(r.stallLimit, stallTimeout)}
 }
 
 // route is the way to one registry for one pull.
@@ -124,7 +132,7 @@ func (r *registries) newRoute(ctx context.Context, domain string, secret []byte)
 	}
 	for _, h := range rt.hosts { // hosts may share a client, and its authorizer uses it too
 		if _, done := h.Client.Transport.(*transport); !done {
-			h.Client.Transport = &transport{route: rt, base: h.Client.Transport}
+			h.Client.Transport = &transport{route: rt, base: r.limitStalls(h.Client.Transport)}
 		}
 	}
 	return rt, nil

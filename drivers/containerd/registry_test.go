@@ -365,3 +365,30 @@ func TestCredentialHelpers(t *testing.T) {
 	writeFile(t, conf, fmt.Sprintf(`{"auths": {%q: {"username": "AWS", "password": "hunter1"}}}`, private.host))
 	check("a password in the node's config", ref, "", "own", "", "")
 }
+
+// TestSilentRegistry: a response that stopped midway blocked its image until the agent was restarted.
+func TestSilentRegistry(t *testing.T) {
+	for _, part := range []string{"/token", "/manifests/", "/blobs/"} {
+		m, d := newRegistry(t, httptest.NewServer), driverWithoutRetries()
+		m.set("ann:pass", nil)
+		ref := pushUniqueImage(t, m, "whole")
+		m.set("ann:pass", func(w http.ResponseWriter, r *http.Request) bool {
+			if r.Method == http.MethodHead || !strings.Contains(r.URL.Path, part) {
+				return false
+			}
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+			return true
+		})
+		containerd.SetStallLimit(d, 500*time.Millisecond)
+		got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: []byte("ann:pass")})
+		if drivers.RetryAfterMs(got.err) == 0 || !strings.Contains(got.err.Error(), m.host+" is unavailable: it was silent") {
+			t.Errorf("%s: got %v, want an outage of %s", part, got.err, m.host)
+		}
+		m.set("ann:pass", nil)
+		containerd.SetStallLimit(d, 0)
+		if got := prepareWith(t, d, ref, &driverpb.PrepareRequest{RegistryCredentials: []byte("ann:pass")}); got.entrypoint != "whole" {
+			t.Errorf("%s, after the outage: got image %q, %v, want the image", part, got.entrypoint, got.err)
+		}
+	}
+}

@@ -16,7 +16,7 @@ const module = "github.com/sheaf-run/agent/"
 
 // mayImport lists, for each part of the tree, the parts that its product code may import. The longest matching prefix
 // counts. Imports always point downwards: a part defines interfaces for its needs from the parts above it. Every part may import
-// internal/wait.
+// internal/wait and internal/stall.
 var mayImport = map[string][]string{
 	"sheaf": {"internal/schemes"},
 	"api":   {"sheaf"},
@@ -142,7 +142,7 @@ func TestImportsPointDownwards(t *testing.T) {
 		seen++
 		for _, imp := range p.Imports {
 			to, ours := strings.CutPrefix(imp, module)
-			if !ours || to == "internal/wait" || within(to, part) && part != "drivers" {
+			if !ours || to == "internal/wait" || to == "internal/stall" || within(to, part) && part != "drivers" {
 				continue
 			}
 			allowed := false

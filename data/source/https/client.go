@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/data/source/httpio"
+	"github.com/sheaf-run/agent/internal/stall"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -200,10 +200,8 @@ func (c *client) send(ctx context.Context, h *hostClient, u *url.URL, header htt
 		return nil, false, err
 	}
 	defer func() { retry = permit.Release(resp) }()
-	ctx, cancel := context.WithCancelCause(ctx)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
-		cancel(nil)
 		return nil, false, err
 	}
 	req.Header.Set("User-Agent", "sheaf")
@@ -214,36 +212,6 @@ func (c *client) send(ctx context.Context, h *hostClient, u *url.URL, header htt
 		req.Header.Set(name, value)
 	}
 	req.Header.Set("Accept-Encoding", "identity")
-	resp, err = h.transport.RoundTrip(req)
-	if err != nil {
-		cancel(nil)
-		return nil, false, err
-	}
-	resp.Body = &stallGuard{ReadCloser: resp.Body, ctx: ctx, cancel: cancel}
-	return resp, false, nil
-}
-
-// stallGuard is a response body that fails if no data arrives for stallTimeout.
-type stallGuard struct {
-	io.ReadCloser
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-}
-
-var errStalled = fmt.Errorf("no data received for %v", stallTimeout)
-
-func (b *stallGuard) Read(p []byte) (int, error) {
-	t := time.AfterFunc(stallTimeout, func() { b.cancel(errStalled) })
-	defer t.Stop()
-	n, err := b.ReadCloser.Read(p)
-	if err != nil && errors.Is(context.Cause(b.ctx), errStalled) {
-		err = errStalled
-	}
-	return n, err
-}
-
-func (b *stallGuard) Close() error {
-	err := b.ReadCloser.Close()
-	b.cancel(nil)
-	return err
+	resp, err = stall.Transport{Base: h.transport, Limit: stallTimeout}.RoundTrip(req)
+	return resp, false, err
 }

@@ -12,11 +12,15 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/sheaf-run/agent/internal/stall"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxSignatureAge is the maximum age of a signature when its request is sent. S3 rejects it after 15 minutes.
 const maxSignatureAge = 5 * time.Minute
+
+// stallTimeout is how long a download, a listing or an upload may make no progress before it is retried.
+const stallTimeout = time.Minute
 
 // maxIdleConns is the number of unused connections to a host that stay open: as many as a run's partitions use while they
 // fetch their files.
@@ -69,6 +73,7 @@ func (b Bucket) transport() (http.RoundTripper, error) {
 		}
 		base = t
 	}
+	base = stall.Transport{Base: base, Limit: stallTimeout}
 	if b.Throttle == nil {
 		return base, nil
 	}
