@@ -115,6 +115,7 @@ func (c *checker) addChange(changes *listingChanges, d Difference) {
 		changes.items.add(d)
 	case isUnlisted(path.Base(d.Path)), d.Cause == Gone && c.Scope.isCache(d.Path):
 	case d.Cause == Appeared && c.Scope.omits(d.Path, c.stamp(Access{Path: d.Path})):
+	case d.Cause == Gone && c.stamp(Access{Path: d.Path}).Kind == Special: // the listings of 0.4.0 have pipes and sockets
 	case !c.IsOutput(d.Path):
 		changes.others.add(d)
 	}
