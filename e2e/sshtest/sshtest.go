@@ -46,6 +46,7 @@ const hostScript = `mount --make-rprivate /; mount -t proc proc /proc; mount -t 
 mkdir "$1"; cd "$1"; mkdir home tmp; hostname "${1##*/}"; eval "$2"
 echo 'echo Welcome >&2; printf "Welcome\nno end of line"; PATH=$HOME/bin:$PATH' >> home/.bashrc; chown 65534:65534 home tmp
 { grep -E '^(root|sshd):' /etc/passwd; echo "tester:*:65534:65534::$1/home:/bin/bash"; } > passwd; mount --bind passwd /etc/passwd
+[ ! -e /etc/shadow ] || mount --bind /dev/null /etc/shadow # this machine may have a locked account of the same name
 for path in "${@:3}"; do if [ -d "$path" ]; then mount -t tmpfs -o ro none "$path"; else mount --bind /dev/null "$path"; fi; done
 exec /usr/sbin/sshd -D -e -f /dev/null -h "$1/../host_key" -o "AuthorizedKeysFile $1/../key.pub" -o 'StrictModes no' -o 'PidFile none' \
   -o 'PasswordAuthentication no' -o 'KbdInteractiveAuthentication no' -o 'MaxStartups 100' -o "SetEnv TMPDIR=$1/tmp"`
