@@ -20,5 +20,5 @@ func checkDataOwner(dir string) error {
 		return nil
 	}
 	return sheaf.Invalid.Errorf("%s belongs to user %d, who could not read the files that this command writes", dir, owner).
-		WithField("-data-dir").WithHintf("run it as that user, with sudo -u '#%d'", owner)
+		WithField("-data-dir").WithHintf("run it as that user, with sudo -u '#%d'; if the agent runs as you, chown the directory", owner)
 }

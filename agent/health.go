@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/jobspec"
@@ -24,7 +25,7 @@ func (a *Agent) health(ctx context.Context) api.Health {
 	if a.server != nil {
 		if leader, _ := a.server.Leader(); leader == "" {
 			notReady("the servers have no leader at present")
-		} else if a.server.VerifyStale(ctx) != nil {
+		} else if !a.hasCaughtUp(ctx) {
 			notReady("this server is still catching up with the leader")
 		}
 		if reason := a.server.BootstrapWaitReason(); reason != "" {
@@ -40,6 +41,13 @@ func (a *Agent) health(ctx context.Context) api.Health {
 		notReady("the client is not registered yet")
 	}
 	return h
+}
+
+// hasCaughtUp reports whether the server has applied its log. It waits only briefly, because probes have short timeouts.
+func (a *Agent) hasCaughtUp(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
+	defer cancel()
+	return a.server.VerifyStale(ctx) == nil
 }
 
 func isClosed(ch <-chan struct{}) bool {

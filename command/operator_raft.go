@@ -40,7 +40,7 @@ func (e *env) raftListPeers() *cobra.Command {
 		unpaged: true,
 	}.command(e, "list-peers", "List the servers and their state",
 		"Lists the servers in the raft configuration, and others that gossip knows. With -stale, the connected agent\n"+
-			"responds from its own state, even without a leader.")
+			"responds from its own state, even without a leader. With ACLs, it must have had a leader since it started.")
 }
 
 func (e *env) raftRemovePeer() *cobra.Command {

@@ -28,6 +28,8 @@ const (
 	maxCacheEntries = 1024
 	// identifyTimeout bounds a server's response about a token.
 	identifyTimeout = 5 * time.Second
+	// catchUpWait is how long a restarted server delays that response. It leaves the asking agent time to turn to another server.
+	catchUpWait = 2 * time.Second
 	// maxSelfResponseBytes bounds the size of a server's response about a token: 64 policies of 48 KiB.
 	maxSelfResponseBytes = 8 << 20
 	// maxTokenLen is longer than any secret; longer tokens are rejected without hashing them.
@@ -62,6 +64,8 @@ func (a *API) identify(ctx context.Context, secret string) (*caller, error) {
 	if a.Server == nil {
 		return a.identifyRemote(ctx, secret)
 	}
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
 	if err := a.Server.VerifyStale(ctx); err != nil { // until then, the state may have deleted tokens and lack new ones
 		return nil, err
 	}

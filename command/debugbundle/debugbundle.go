@@ -80,7 +80,11 @@ func followLog(ctx context.Context, client *api.Client, duration time.Duration) 
 // Write writes a bundle with every entry that it can fetch. It fails only if the agent does not respond at all or the file cannot be
 // written.
 func Write(ctx context.Context, client *api.Client, path string, duration time.Duration) error {
-	if _, err := client.Self(ctx); err != nil {
+	_, err := client.Self(ctx)
+	if err != nil && sheaf.ClassOf(err) == sheaf.Unavailable { // an agent that cannot check tokens still reports its health
+		_, err = client.Health(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return userfile.Replace(path, 0o600, "debug bundle", isBundle, func(f *os.File) error { return collect(ctx, client, f, duration) })
