@@ -45,7 +45,8 @@ var viaScenarios = []scenario{
 		cut_connection $pid; await 'grep -q "logging in again" ~/err'; await "pgrep -P $pid -x ssh > /dev/null"
 		kill -STOP -$pid; sleep $SUSPENDED; kill -CONT -$pid; there 'echo late > out/late'; await '[ -e out/late ]'
 		kill -KILL $pid; wait $pid; xargs < ~/first
-		echo more >> train; agent run -via h1 "${third[@]}" > ~/second 2> ~/err & await 'grep -q 3 ~/second'; said 'edits of "train"'
+		echo more >> train; agent run -via h1 "${third[@]}" > ~/second 2> ~/err & await 'grep -q 3 ~/second'
+		said 'edits of .*"train"' # also of out/late, if the kill came before its arrival was recorded
 		cut_connection $!; touch $S/go; wait $!; echo $?; xargs < ~/second; xargs < $S/ran; ls -A out | xargs`,
 		"1 2 3\n1\n0\n1 2 3\n1.in 2.in 3.in\n1.in 2.in 3.in late\n"},
 	{"a run that has ended is shown once", []string{""}, `agent run -via h1 "${third[@]}" > /dev/null 2>&1 & started; kill -TERM $!; wait $!
