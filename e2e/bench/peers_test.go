@@ -24,7 +24,7 @@ func TestMissingPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range peerDependencies {
-		if !slices.Contains(strings.FieldsFunc(string(script), func(r rune) bool { return strings.ContainsRune(" \n;", r) }), p.debian) {
+		if !slices.Contains(strings.FieldsFunc(string(script), func(r rune) bool { return strings.ContainsRune(" \n=", r) }), p.debian) {
 			t.Errorf("install-peers does not install %s", p.debian)
 		}
 	}
