@@ -1,6 +1,6 @@
 // Package api is the Go client of the HTTP API. It also defines the requests and replies that package sheaf does not.
-// A Client is safe for concurrent use, and only the context limits the duration of a call. Errors from the API are of
-// type *sheaf.Error.
+// A Client is safe for concurrent use, and a call may take any time unless the agent falls silent. Errors from the API
+// are of type *sheaf.Error.
 package api
 
 import (
@@ -34,6 +34,7 @@ const (
 	HeaderNextToken   = "X-Sheaf-NextToken"
 	HeaderTotal       = "X-Sheaf-Total"
 	HeaderTroubled    = "X-Sheaf-Troubled"
+	HeaderHeartbeat   = "X-Sheaf-Heartbeat" // of a stream: the longest time between two lines, such as "10s"
 	HeaderToken       = "X-Sheaf-Token"
 )
 
@@ -96,10 +97,10 @@ func New(conf Config) (*Client, error) {
 	if len(agents) > 1 {
 		dialer.Timeout = failoverDialTimeout
 	}
-	return &Client{agents: &agents, conf: conf, http: &http.Client{Transport: &http.Transport{
+	return &Client{agents: &agents, conf: conf, http: &http.Client{Transport: &silenceGuard{Transport: &http.Transport{
 		DialContext: dialer.DialContext, MaxIdleConnsPerHost: 16, DisableCompression: true,
 		TLSClientConfig: tlsConfig, TLSHandshakeTimeout: 10 * time.Second,
-	}}}, nil
+	}}}}, nil
 }
 
 // Address returns the URL of the agent in use.

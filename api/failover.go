@@ -136,6 +136,9 @@ func (c *Client) doWithFailover(ctx context.Context, method, path string, q url.
 		current := (first + i) % int32(len(*c.agents))
 		last := i == int32(len(*c.agents))-1
 		resp, err := c.roundTrip(ctx, (*c.agents)[current], method, path, q, content.open(last), header)
+		if len(*c.agents) == 1 && isSilence(err) && canRetry(method, content, err) { // a new connection may work
+			resp, err = c.roundTrip(ctx, (*c.agents)[current], method, path, q, content.open(last), header)
+		}
 		if err == nil {
 			c.current.CompareAndSwap(first, current)
 			return resp, nil

@@ -52,6 +52,7 @@ func (a *API) ended(w http.ResponseWriter, r *http.Request, in *struct {
 	}
 	defer release()
 	headers.write(w)
+	a.announceHeartbeat(w)
 	out := &endedWriter{api: a, lines: newNDJSONWriter(w), control: http.NewResponseController(w), logs: in.Logs}
 	beat := time.NewTicker(a.Limits.Heartbeat)
 	defer beat.Stop()

@@ -62,6 +62,7 @@ func (a *API) events(w http.ResponseWriter, r *http.Request, in *eventParams) er
 	}
 	watch := log.Watch(f.topics)
 	defer watch.Close()
+	a.announceHeartbeat(w)
 	out := newEventWriter(w, strings.Contains(in.Accept, "text/event-stream"))
 	heartbeat := time.NewTicker(a.Limits.Heartbeat)
 	defer heartbeat.Stop()

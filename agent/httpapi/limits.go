@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -161,4 +162,9 @@ func (a *API) connContext(ctx context.Context, c net.Conn) context.Context {
 func connectionLimitError(r *http.Request) error {
 	err, _ := r.Context().Value(limitErrKey{}).(error)
 	return err
+}
+
+// announceHeartbeat lets the reader of a stream notice a silent connection.
+func (a *API) announceHeartbeat(w http.ResponseWriter) {
+	w.Header().Set(api.HeaderHeartbeat, a.Limits.Heartbeat.String())
 }

@@ -36,6 +36,7 @@ func (a *API) monitor(w http.ResponseWriter, r *http.Request, in *monitorParams)
 	}
 	f := a.Log.Follow(level)
 	defer f.Close()
+	a.announceHeartbeat(w)
 	out := newEventWriter(w, r.Header.Get("Accept") == "text/event-stream")
 	if out.write(api.LogLine{}) != nil { // tells the caller that the stream is open
 		return nil

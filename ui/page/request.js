@@ -35,6 +35,37 @@ function address(path, query = {}) {
   return (region ? '/v1/region/' + encodeURIComponent(region) : '/v1') + path + (text ? '?' + text : '');
 }
 
+/** How long the agent may be silent, in milliseconds. The page makes no blocking reads. */
+const silenceLimit = 60_000;
+
+/** Routes that list inputs, which may take any time without a byte. So may a log that is followed. */
+const silentRoutes = /^\/(inputs\/preview|standing\/[^/]+\/start)$/;
+
+const noAnswer = () => new APIError({ detail: 'The agent does not answer, so this page may be out of date.' }, 503);
+
+/**
+ * Like fetch, but ends when the header, or the next piece of the body, has been awaited for silenceLimit.
+ * @param {string} url @param {RequestInit} init
+ */
+async function fetchWatched(url, init) {
+  const silence = new AbortController();
+  /** @template T @param {Promise<T>} promise */
+  const within = (promise) => {
+    const timer = setTimeout(() => silence.abort(noAnswer()), silenceLimit);
+    return promise.finally(() => clearTimeout(timer));
+  };
+  const response = await within(fetch(url, { ...init, signal: AbortSignal.any([silence.signal, init.signal ?? silence.signal]) }));
+  const reader = response.status === 204 ? undefined : response.body?.getReader();
+  return reader ? new Response(new ReadableStream({
+    async pull(stream) {
+      const { value, done } = await within(reader.read());
+      if (done) stream.close();
+      else stream.enqueue(value);
+    },
+    cancel: (reason) => reader.cancel(reason),
+  }), response) : response;
+}
+
 /**
  * Sends a request, and throws an APIError unless it succeeds.
  * @param {string} method @param {string} path @param {{ query?: Query, body?: unknown, signal?: AbortSignal, headers?: Record<string, string> }} [options]
@@ -44,8 +75,9 @@ export async function send(method, path, { query, body, signal, headers = {} } =
   const all = { ...headers };
   if (token()) all['X-Sheaf-Token'] = token();
   if (body !== undefined) all['Content-Type'] = 'application/json';
-  const response = await fetch(address(path, query), { method, headers: all, signal, body: body === undefined ? undefined : JSON.stringify(body) })
-    .catch(() => { throw new APIError({ detail: 'The agent does not answer, so this page may be out of date.' }, 503); });
+  const url = address(path, query), init = { method, headers: all, signal, body: body === undefined ? undefined : JSON.stringify(body) };
+  const response = await (query?.follow || silentRoutes.test(path) ? fetch(url, init) : fetchWatched(url, init))
+    .catch(() => { throw noAnswer(); });
   if (response.ok) return response;
   /** @type {Partial<Problem>} */
   let problem = {};

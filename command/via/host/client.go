@@ -28,8 +28,13 @@ func ServeArgs(base, name string) []string {
 
 // NewClient returns the client of a connection to such a server. Closing the connection ends all calls.
 func NewClient(conn io.ReadWriteCloser) (*Client, error) {
-	session, err := yamux.Client(conn, sessionConfig())
-	return &Client{session}, err
+	session, err := yamux.Client(closeWhenSilent(conn), sessionConfig())
+	if err != nil {
+		return nil, err
+	}
+	c := &Client{session}
+	go c.receiveHeartbeats()
+	return c, nil
 }
 
 // brokenStream marks all errors as those of the connection. No reply ends with the end of its stream.

@@ -15,7 +15,7 @@ import (
 )
 
 // protocol changes with any type in this file.
-const protocol = "2"
+const protocol = "3"
 
 // windowBytes is how much a stream may have in flight. It exceeds the window of ssh, which then sets the limit.
 const windowBytes = 16 << 20
@@ -23,7 +23,7 @@ const windowBytes = 16 << 20
 func sessionConfig() *yamux.Config {
 	c := yamux.DefaultConfig()
 	c.MaxStreamWindowSize, c.LogOutput = windowBytes, io.Discard
-	// ssh notices a dead peer. Timeouts here would end slow transfers, and those of a command that was suspended.
+	// Timeouts here would end slow transfers, and those of a command that was suspended. See heartbeat.go instead.
 	c.EnableKeepAlive, c.ConnectionWriteTimeout, c.StreamOpenTimeout, c.StreamCloseTimeout = false, 24*time.Hour, 0, 0
 	return c
 }
@@ -40,6 +40,8 @@ const (
 	opFollow = "follow"
 	opStop   = "stop"
 	opSettle = "settle"
+
+	opHeartbeat = "heartbeat"
 )
 
 // status precedes each reply, and replaces it after an error.

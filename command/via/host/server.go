@@ -87,6 +87,8 @@ func (s server) dispatch(ctx context.Context, stream *mirror.Stream) error {
 		return answer(stream, func(id string) (bool, error) { return true, s.find(id).stop() })
 	case opSettle:
 		return answer(stream, func(ids []string) (bool, error) { return true, s.settle(ids) })
+	case opHeartbeat:
+		return handle(stream, func(bool) error { return sendHeartbeats(ctx, stream) })
 	}
 	return fmt.Errorf("unknown operation %q", op)
 }
