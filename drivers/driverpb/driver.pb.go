@@ -626,7 +626,8 @@ type Start struct {
 	User         uint32 `protobuf:"varint,23,opt,name=user,proto3" json:"user,omitempty"` // the program's user and group ID; 0: the driver's. Only the exec driver gets it
 	// The execution ends only when the processes in the program's session have exited too. It has no effect on a worker.
 	AwaitBackground bool     `protobuf:"varint,24,opt,name=await_background,json=awaitBackground,proto3" json:"await_background,omitempty"`
-	Tracing         *Tracing `protobuf:"bytes,25,opt,name=tracing,proto3" json:"tracing,omitempty"` // absent: the execution is not traced. Only the exec driver gets it
+	Tracing         *Tracing `protobuf:"bytes,25,opt,name=tracing,proto3" json:"tracing,omitempty"`                       // absent: the execution is not traced. Only the exec driver gets it
+	DiskBytes       int64    `protobuf:"varint,26,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"` // for a driver that gives the task space outside of work_dir and its mounts; 0: no limit
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -792,6 +793,13 @@ func (x *Start) GetTracing() *Tracing {
 		return x.Tracing
 	}
 	return nil
+}
+
+func (x *Start) GetDiskBytes() int64 {
+	if x != nil {
+		return x.DiskBytes
+	}
+	return 0
 }
 
 // Tracing has the driver observe which files an execution uses. Its paths are absolute.
@@ -2022,7 +2030,7 @@ const file_driver_proto_rawDesc = "" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
 	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x1f\n" +
 	"\vno_symlinks\x18\x05 \x01(\bR\n" +
-	"noSymlinks\"\x83\x05\n" +
+	"noSymlinks\"\xa2\x05\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -2044,7 +2052,9 @@ const file_driver_proto_rawDesc = "" +
 	"\rsample_memory\x18\x16 \x01(\bR\fsampleMemory\x12\x12\n" +
 	"\x04user\x18\x17 \x01(\rR\x04user\x12)\n" +
 	"\x10await_background\x18\x18 \x01(\bR\x0fawaitBackground\x122\n" +
-	"\atracing\x18\x19 \x01(\v2\x18.sheaf.driver.v1.TracingR\atracing\"o\n" +
+	"\atracing\x18\x19 \x01(\v2\x18.sheaf.driver.v1.TracingR\atracing\x12\x1d\n" +
+	"\n" +
+	"disk_bytes\x18\x1a \x01(\x03R\tdiskBytes\"o\n" +
 	"\aTracing\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x10\n" +
 	"\x03own\x18\x02 \x03(\fR\x03own\x12\x12\n" +

@@ -3,6 +3,16 @@ package wasm
 import (
 	"context"
 	"fmt"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// compileCPU bounds the CPU time for one module. Go's own compiler, built as a module of 30 MB, takes an eighth of it.
+	compileCPU = 4 * time.Minute
+	// compileTimeout bounds the wall time. It passes first only on a node that is very busy, so it says nothing about the module.
+	compileTimeout = 30 * time.Minute
 )
 
 // compile compiles a module into its cache and returns its initial memory. It uses a separate worker, which
@@ -25,14 +35,15 @@ func (s *spawner) compile(ctx context.Context, ref moduleRef) (minMemory uint64,
 	case ctx.Err() != nil:
 		return 0, fmt.Errorf("compile the module: %w", ctx.Err())
 	case compileCtx.Err() != nil:
-		f := invalidModule("compiling the module takes too long")
-		f.limit, f.hint = compileTimeout.String(), "make the module smaller"
-		return 0, f.err()
+		return 0, sheaf.Unavailable.New("this node is too busy to compile the module").WithLimit(compileTimeout.String())
 	case err != nil:
 		c.close()
 		death := c.exitInfo()
 		f := invalidModule("the module crashed its compiler: %s", death.message)
-		if death.outOfMem {
+		if state := c.cmd.ProcessState; state.UserTime()+state.SystemTime() > compileCPU-time.Second {
+			f = invalidModule("compiling the module takes too long")
+			f.limit, f.hint = compileCPU.String()+" of CPU time", "make the module smaller"
+		} else if death.outOfMem {
 			f = invalidModule("compiling the module takes too much memory")
 			f.limit, f.hint = fmt.Sprintf("%d MiB", compilerData>>20), "make the module smaller"
 		}

@@ -1,6 +1,7 @@
 package wasm
 
 import (
+	"errors"
 	"fmt"
 	"os"
 
@@ -56,8 +57,17 @@ func restrict(s setupMessage) error {
 			return fmt.Errorf("limit worker: %w", err)
 		}
 	}
+	if s.compiler { // at the hard limit the kernel sends SIGKILL
+		seconds := uint64(compileCPU.Seconds())
+		if err := unix.Setrlimit(unix.RLIMIT_CPU, &unix.Rlimit{Cur: seconds, Max: seconds}); err != nil && !errors.Is(err, unix.EPERM) {
+			return fmt.Errorf("limit compiler: %w", err) // EPERM means that the limit is lower already
+		}
+	}
 	if !s.confine {
 		return nil
+	}
+	if s.ownDir != "" { // not part of the scope, which would grow to their common parent
+		s.writable = append(s.writable, s.ownDir)
 	}
 	rules := []landlock.Rule{
 		landlock.RODirs(s.readOnly...).IgnoreIfMissing(),

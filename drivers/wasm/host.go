@@ -29,6 +29,7 @@ type host struct {
 	out      *eventWriter
 	compiler bool
 	memory   *guestMemory
+	tmp      *guestfs.Tmp
 	limit    dataLimit
 	modules  []*module // most recently used first
 	base     wazero.ModuleConfig
@@ -43,17 +44,18 @@ type host struct {
 // reported in milliseconds, and reading the clock takes a tenth of a short execution.
 const cpuClockReuse = 100 * time.Microsecond
 
-func newHost(ctx context.Context, out *eventWriter, compiler bool, limit dataLimit) (*host, error) {
+func newHost(ctx context.Context, out *eventWriter, s setupMessage, limit dataLimit) (*host, error) {
 	memory, err := newGuestMemory()
 	if err != nil {
 		return nil, err
 	}
-	emptyFS, err := openTree(nil)
+	tmp := guestfs.NewTmp(s.ownDir)
+	emptyFS, err := openTree(nil, tmp)
 	if err != nil {
 		return nil, err
 	}
 	return &host{
-		ctx: experimental.WithMemoryAllocator(ctx, memory), out: out, compiler: compiler, memory: memory, limit: limit,
+		ctx: experimental.WithMemoryAllocator(ctx, memory), out: out, compiler: s.compiler, memory: memory, tmp: tmp, limit: limit,
 		base: wazero.NewModuleConfig().WithName("").WithStartFunctions().WithFSConfig(fsConfig(emptyFS)).
 			WithStdout(&logWriter{out, logStdout}).WithStderr(&logWriter{out, logStderr}).
 			WithSysWalltime().WithSysNanotime().WithSysNanosleep().WithRandSource(rand.Reader),
@@ -89,10 +91,12 @@ func (h *host) run(r *runMessage) (e exitMessage) {
 		return notStarted(err)
 	}
 	config := h.configs.get(h.base, r)
+	h.tmp.SetLimit(int64(r.disk))
+	defer func() { _ = h.tmp.Reset() }() // if files stay, the next guest gets an error instead of them
 	if len(r.mounts) == 0 {
 		return h.call(m, config)
 	}
-	tree, err := openTree(r.mounts)
+	tree, err := openTree(r.mounts, h.tmp)
 	if err != nil {
 		return notStarted(err)
 	}
@@ -104,12 +108,12 @@ func notStarted(err error) exitMessage {
 	return exitMessage{code: -1, notStarted: true, message: err.Error()}
 }
 
-func openTree(mounts []mount) (*guestfs.FS, error) {
+func openTree(mounts []mount, tmp *guestfs.Tmp) (*guestfs.FS, error) {
 	list := make([]guestfs.Mount, len(mounts))
 	for i, m := range mounts {
 		list[i] = guestfs.Mount{Source: m.source, Target: m.target, ReadOnly: m.readOnly, NoSymlinks: m.noSymlinks}
 	}
-	return guestfs.New(list)
+	return guestfs.NewWithTmp(list, tmp)
 }
 
 func fsConfig(tree *guestfs.FS) wazero.FSConfig {

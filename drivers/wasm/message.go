@@ -8,6 +8,7 @@ type setupMessage struct {
 	confine  bool     // restrict access to the listed directories
 	readOnly []string // directories
 	writable []string
+	ownDir   string // for the /tmp of its guests; a compiler has none
 }
 
 // readyMessage is a worker's first message.
@@ -35,6 +36,7 @@ type runMessage struct {
 	number uint64 // in claims; 0 if only the worker can have it
 	module moduleRef
 	memory uint64 // limit of the guest's memory in bytes
+	disk   uint64 // limit of its /tmp; 0 for none
 	args   []string
 	env    []string // NAME=value
 	mounts []mount
@@ -69,13 +71,13 @@ func (s *setupMessage) append(b []byte) []byte {
 	b = appendBool(b, s.compiler)
 	b = appendBool(b, s.confine)
 	b = appendStrings(b, s.readOnly)
-	return appendStrings(b, s.writable)
+	return appendString(appendStrings(b, s.writable), s.ownDir)
 }
 
 func decodeSetup(body []byte) (s setupMessage, err error) {
 	d := decoder{b: body}
 	s.compiler, s.confine = d.bool(), d.bool()
-	s.readOnly, s.writable = d.strings(), d.strings()
+	s.readOnly, s.writable, s.ownDir = d.strings(), d.strings(), d.string()
 	return s, d.end()
 }
 
@@ -120,6 +122,7 @@ func (r *runMessage) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, r.number)
 	b = r.module.append(b)
 	b = binary.AppendUvarint(b, r.memory)
+	b = binary.AppendUvarint(b, r.disk)
 	b = appendStrings(b, r.args)
 	b = appendStrings(b, r.env)
 	b = binary.AppendUvarint(b, uint64(len(r.mounts)))
@@ -135,7 +138,7 @@ func decodeRun(body []byte, last *runMessage) (r runMessage, err error) {
 	d := decoder{b: body}
 	r.number = d.uint()
 	r.module.digest, r.module.dir = d.internString(last.module.digest), d.internString(last.module.dir)
-	r.memory = d.uint()
+	r.memory, r.disk = d.uint(), d.uint()
 	r.args, r.env = d.internStrings(last.args), d.internStrings(last.env)
 	for n := d.count(); n > 0 && !d.bad; n-- {
 		r.mounts = append(r.mounts, mount{source: d.string(), target: d.string(), readOnly: d.bool(), noSymlinks: d.bool()})

@@ -8,11 +8,15 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 
 	"github.com/tetratelabs/wazero"
+	"github.com/tetratelabs/wazero/api"
+	"github.com/tetratelabs/wazero/experimental"
 	"github.com/tetratelabs/wazero/imports/wasi_snapshot_preview1"
 
+	"github.com/sheaf-run/agent/drivers/wasm/guestfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -80,7 +84,8 @@ func (h *host) module(ref moduleRef) (*module, *fault) {
 
 func (h *host) compile(ref moduleRef, code []byte, cached bool) (*module, *fault) {
 	m := &module{digest: ref.digest}
-	config := wazero.NewRuntimeConfig()
+	// See RATIONALE.md, "WebAssembly has neither exceptions nor tail calls".
+	config := wazero.NewRuntimeConfig().WithCoreFeatures(api.CoreFeaturesV2 | experimental.CoreFeaturesExtendedConst)
 	if cached {
 		var err error
 		if m.cache, err = wazero.NewCompilationCacheWithDir(filepath.Join(ref.dir, cacheDir)); err != nil {
@@ -89,7 +94,11 @@ func (h *host) compile(ref moduleRef, code []byte, cached bool) (*module, *fault
 		config = config.WithCompilationCache(m.cache)
 	}
 	m.runtime = wazero.NewRuntimeWithConfig(h.ctx, config)
-	f := m.build(h.ctx, code)
+	ctx := h.ctx
+	if h.compiler {
+		ctx = experimental.WithCompilationWorkers(ctx, runtime.GOMAXPROCS(0))
+	}
+	f := m.build(ctx, code, h.tmp)
 	if f != nil {
 		m.close(h.ctx)
 		return nil, f
@@ -97,7 +106,7 @@ func (h *host) compile(ref moduleRef, code []byte, cached bool) (*module, *fault
 	return m, nil
 }
 
-func (m *module) build(ctx context.Context, code []byte) (f *fault) {
+func (m *module) build(ctx context.Context, code []byte, tmp *guestfs.Tmp) (f *fault) {
 	defer func() {
 		if p := recover(); p != nil { // wazero's decoder reads hostile bytes here
 			f = invalidModule("the module cannot be compiled: %v", p)
@@ -110,7 +119,7 @@ func (m *module) build(ctx context.Context, code []byte) (f *fault) {
 		}
 		return compileFault(err)
 	}
-	if _, err := wasi_snapshot_preview1.Instantiate(ctx, m.runtime); err != nil {
+	if err := instantiateWASI(ctx, m.runtime, tmp); err != nil {
 		return internalFault(fmt.Errorf("create the WASI functions: %w", err))
 	}
 	return validateModule(m.compiled, m.runtime.Module(wasi_snapshot_preview1.ModuleName).ExportedFunctionDefinitions())

@@ -5,15 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// compileTimeout bounds the compilation of one module. Go's own compiler, built as a module of 30 MB, takes a
-// quarter of it.
-const compileTimeout = 2 * time.Minute
 
 // maxUnusedModules bounds the unused modules that the driver remembers as compiled, so that their next run
 // starts no compiler. Each takes some hundred bytes.

@@ -73,12 +73,12 @@ func testMounts(t *testing.T, s *fixture) {
 	}
 	tree := "/input_images true\n/input_images/volume1 true\n/input_images/volume1/a.txt false\n" +
 		"/input_images/volume2 true\n/input_images/volume2/sub true\n/input_images/volume2/sub/b.txt false\n" +
-		"/output_images true\n/sheaf true\n/sheaf/shard.jsonl false\n"
+		"/output_images true\n/sheaf true\n/sheaf/shard.jsonl false\n/tmp true\n"
 	if got := run(all, "names", "/"); got != tree {
 		t.Errorf("the tree is\n%swant\n%s", got, tree)
 	}
-	if got := run(nil, "names", "/"); got != "" {
-		t.Errorf("without mounts: got tree %q, want an empty one", got)
+	if got := run(nil, "names", "/"); got != "/tmp true\n" {
+		t.Errorf("without mounts: got tree %q, want an empty /tmp", got)
 	}
 	if got := run(all, "links", "/sheaf"); got != "shard.jsonl \"of the host\" false\n" {
 		t.Errorf("mounted file: got %q, want the host's content", got)
@@ -91,6 +91,24 @@ func testMounts(t *testing.T, s *fixture) {
 	}
 	if got := run(all, "files", "/output_images"); got != "" {
 		t.Errorf("file calls: got %s, want no failures", got)
+	}
+
+	for range 2 { // the second guest must not find the files of the first
+		if got := run(all, "files", "/tmp") + run(all, "posix", "/tmp"); got != "" {
+			t.Errorf("file calls in /tmp: got %s, want no failures", got)
+		}
+	}
+	if got := run([]*driverpb.Mount{{Source: out, Target: "/tmp/out"}}, "posix", "/tmp/out"); got != "" {
+		t.Errorf("special cases: got %s, want no failures", got)
+	}
+	for name, want := range map[string]os.FileMode{"b": 0o755, "b/file": 0o644} {
+		if info, err := os.Stat(filepath.Join(out, name)); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: got %v, %v, want mode %v", name, info, err, want)
+		}
+	}
+	probe.DiskBytes = 3<<20 + 1<<19
+	if got, want := run(nil, "fill"), "3 true\n3 true\n"; got != want {
+		t.Errorf("files that fit into /tmp, and whether it is full: got %q, want %q", got, want)
 	}
 
 	got := run(all, "escape", "/output_images", "/input_images/volume1/a.txt", "/etc/shadow", secret)

@@ -72,7 +72,7 @@ func (s *session) find(id string) *execution {
 
 func (s *session) start(start *driverpb.Start) {
 	e := &execution{id: start.Execution, session: s, cpuMHz: start.CpuMhz,
-		run: runMessage{memory: memoryLimit(start.MemoryBytes), env: start.Env}}
+		run: runMessage{memory: memoryLimit(start.MemoryBytes), disk: uint64(max(start.DiskBytes, 0)), env: start.Env}}
 	s.mu.Lock()
 	if s.running[e.id] != nil {
 		// The running execution has the only Exited of this name.

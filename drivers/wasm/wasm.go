@@ -6,7 +6,7 @@
 // driver's end of a pipe closes.
 //
 // A guest has no network, only the given environment, an empty standard input, and a file tree (guestfs) with
-// its mounts and nothing else. Its memory is bounded by memory_bytes, and the worker's own by a process
+// its mounts, /tmp and /dev/null. Its memory is bounded by memory_bytes, and the worker's own by a process
 // limit. Modules are compiled once for a node, in a separate process, into a cache that all workers read.
 package wasm
 
@@ -16,6 +16,7 @@ import (
 	"runtime/debug"
 	"time"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
@@ -109,6 +110,9 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 func (d *Driver) Recover(_ context.Context, req *driverpb.RecoverRequest) (*driverpb.RecoverResponse, error) {
 	killLeftovers(d.pool.spawner.commandLine(req.StateDir))
 	removeStaleCgroups(req.StateDir)
+	if dir := d.pool.spawner.workersDir(); dir != "" {
+		_ = rmtree.Tree(dir) // new workers get other directories
+	}
 	return &driverpb.RecoverResponse{}, nil
 }
 

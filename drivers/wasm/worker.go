@@ -63,7 +63,7 @@ func runWorker() error {
 	if err := restrict(s); err != nil {
 		return err
 	}
-	h, err := newHost(context.Background(), &eventWriter{w: blockingFD(eventFD)}, s.compiler, limit)
+	h, err := newHost(context.Background(), &eventWriter{w: blockingFD(eventFD)}, s, limit)
 	if err != nil {
 		return err
 	}

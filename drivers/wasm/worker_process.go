@@ -4,12 +4,16 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/sheaf-run/agent/data/rmtree"
 )
 
 // spawner starts worker processes.
@@ -32,6 +36,23 @@ func (s *spawner) commandLine(stateDir string) []string {
 	return append(slices.Clone(s.command), s.stateDir)
 }
 
+// workersDir returns the parent of the workers' own directories, or "" without a state directory.
+func (s *spawner) workersDir() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stateDir == "" {
+		return ""
+	}
+	return filepath.Join(s.stateDir, "wasm-workers")
+}
+
+func (s *spawner) createOwnDir() (string, error) {
+	if err := os.MkdirAll(s.workersDir(), 0o700); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(s.workersDir(), "")
+}
+
 // workerProcess is the driver's side of a worker process. One goroutine at a time uses it; any may call kill.
 type workerProcess struct {
 	cmd             *exec.Cmd
@@ -41,6 +62,7 @@ type workerProcess struct {
 	frames          *frameReader
 	output          *outputBuffer
 	buf             []byte
+	ownDir          string       // see setupMessage
 	scope           *accessScope // its access to files; nil: not confined
 	loadedModules   []string     // digests of its compiled modules, in the worker's order
 	oomKillsAtStart uint64       // OOM kills of the machine when it started
@@ -60,6 +82,9 @@ type workerProcess struct {
 // executions leave behind.
 var workerEnv = []string{"GOMAXPROCS=2", "GOGC=200"}
 
+// maxCompilerCores bounds the cores of one compilation. Each needs memory for the function that it compiles.
+const maxCompilerCores = 4
+
 // spawn starts a worker. The caller must close it.
 func (s *spawner) spawn(setup setupMessage) (_ *workerProcess, err error) {
 	c := &workerProcess{wake: make(chan *execution, 1), oomKillsAtStart: oomKills()}
@@ -76,6 +101,13 @@ func (s *spawner) spawn(setup setupMessage) (_ *workerProcess, err error) {
 			err = fmt.Errorf("start wasm worker: %w", err)
 		}
 	}()
+	env := workerEnv
+	if setup.compiler {
+		env = []string{fmt.Sprint("GOMAXPROCS=", min(runtime.GOMAXPROCS(0), maxCompilerCores)), "GOGC=200"}
+	} else if c.ownDir, err = s.createOwnDir(); err != nil {
+		return nil, err
+	}
+	setup.ownDir = c.ownDir
 	pipe := func(parentEnd **os.File, childReads bool) {
 		r, w, e := os.Pipe()
 		switch {
@@ -106,7 +138,7 @@ func (s *spawner) spawn(setup setupMessage) (_ *workerProcess, err error) {
 	c.claims, childFiles = claims, append(childFiles, file)
 	line := s.commandLine("")
 	c.cmd = &exec.Cmd{
-		Path: line[0], Args: line, Env: workerEnv, Dir: "/",
+		Path: line[0], Args: line, Env: env, Dir: "/",
 		Stdout: childFiles[3], Stderr: childFiles[3], ExtraFiles: []*os.File{childFiles[0], childFiles[1], childFiles[2], file},
 		// A process group of its own: the driver decides when a worker exits, not the terminal.
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true},
@@ -178,6 +210,9 @@ func (c *workerProcess) closeFiles() {
 		if f != nil {
 			f.Close()
 		}
+	}
+	if c.ownDir != "" {
+		_ = rmtree.Tree(c.ownDir) // otherwise the next Recover removes it
 	}
 }
 

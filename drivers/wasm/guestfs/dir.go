@@ -34,7 +34,7 @@ func (d *dir) Stat() (sys.Stat_t, experimentalsys.Errno) {
 	switch {
 	case d.closed:
 		return sys.Stat_t{}, experimentalsys.EBADF
-	case d.host == nil:
+	case d.node != nil && d.node.root == nil:
 		return d.node.stat(), 0
 	}
 	info, err := d.host.Stat()
@@ -101,7 +101,7 @@ func (d *dir) treeEntries() []experimentalsys.Dirent {
 	}
 	entries := make([]experimentalsys.Dirent, len(d.node.children))
 	for i, c := range d.node.children {
-		entries[i] = experimentalsys.Dirent{Ino: c.ino, Name: c.name, Type: fs.ModeDir}
+		entries[i] = experimentalsys.Dirent{Ino: c.inode(), Name: c.name, Type: fs.ModeDir}
 		if c.isFile {
 			entries[i].Type = 0
 		}

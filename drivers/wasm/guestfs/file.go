@@ -16,12 +16,17 @@ type file struct {
 	host *os.File // nil once closed
 	fd   int
 	flag experimentalsys.Oflag
+	tmp  *Tmp // nil outside of the private /tmp
 }
 
 var _ experimentalsys.File = (*file)(nil)
 
-func newFile(h *os.File, flag experimentalsys.Oflag) *file {
-	return &file{host: h, fd: int(h.Fd()), flag: flag}
+func newFile(h *os.File, flag experimentalsys.Oflag, tmp *Tmp) *file {
+	f := &file{host: h, fd: int(h.Fd()), flag: flag, tmp: tmp}
+	if tmp != nil {
+		tmp.open[f] = true
+	}
+	return f
 }
 
 // do runs a system call unless the file is closed: its descriptor may have been reused then.
@@ -103,10 +108,16 @@ func (f *file) Pread(buf []byte, off int64) (int, experimentalsys.Errno) {
 }
 
 func (f *file) Write(buf []byte) (int, experimentalsys.Errno) {
+	if errno := f.tmp.reserve(len(buf)); errno != 0 {
+		return 0, errno
+	}
 	return f.transfer(func(fd int) (int, error) { return unix.Write(fd, buf) })
 }
 
 func (f *file) Pwrite(buf []byte, off int64) (int, experimentalsys.Errno) {
+	if errno := f.tmp.reserve(len(buf)); errno != 0 {
+		return 0, errno
+	}
 	return f.transfer(func(fd int) (int, error) { return unix.Pwrite(fd, buf, off) })
 }
 
@@ -152,6 +163,9 @@ func (f *file) Close() experimentalsys.Errno {
 		return 0
 	}
 	f.host = nil
+	if f.tmp != nil {
+		delete(f.tmp.open, f)
+	}
 	return toErrno(h.Close())
 }
 

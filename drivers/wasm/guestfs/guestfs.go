@@ -1,5 +1,5 @@
 // Package guestfs is the file tree of a WebAssembly guest. It contains the mounts of an execution at their
-// paths, and above them directories that hold nothing else.
+// paths, and above them directories that hold nothing else. It also has /dev/null and a private /tmp.
 //
 // Every access goes through an os.Root of its mount, so no path and no symbolic link, whoever created it,
 // leads out of a mount. Read-only mounts reject every change. Links and renames between mounts are rejected.
@@ -34,12 +34,20 @@ type Mount struct {
 	NoSymlinks bool // Source must be a directory, and its path must have no links
 }
 
+// The modes of new entries. WASI has none, and wazero's would keep a result from other users.
+const (
+	fileMode = 0o644
+	dirMode  = 0o755
+)
+
 // FS is the tree. It implements wazero's file system interface.
 type FS struct {
 	experimentalsys.UnimplementedFS
 
 	root  *node
 	nodes uint64 // number of nodes so far, and the ID of the next one
+
+	createdTmp bool // see prepareCreation
 }
 
 var _ experimentalsys.FS = (*FS)(nil)
@@ -53,10 +61,14 @@ type node struct {
 	base     string   // the visible part of root: "." or, for a file, its name
 	isFile   bool
 	readOnly bool
+	tmp      *Tmp // set for the private /tmp, which lends it its root
 }
 
 // New opens the mounts. The caller must close the tree.
-func New(mounts []Mount) (*FS, error) {
+func New(mounts []Mount) (*FS, error) { return NewWithTmp(mounts, nil) }
+
+// NewWithTmp is like New, with a private /tmp.
+func NewWithTmp(mounts []Mount, tmp *Tmp) (*FS, error) {
 	f := &FS{}
 	f.root = f.newNode("/")
 	parents := map[string]*os.Root{}
@@ -66,14 +78,20 @@ func New(mounts []Mount) (*FS, error) {
 			return nil, fmt.Errorf("mount %s at %s: %w", m.Source, m.Target, err)
 		}
 	}
+	f.addTmp(tmp)
 	return f, nil
 }
 
 // Close closes the mounts. wazero closes the files that the guest has opened.
-func (f *FS) Close() { f.root.close() }
+func (f *FS) Close() {
+	if f.createdTmp {
+		_ = f.root.root.Remove(tmpName) // fails if the guest has left files there
+	}
+	f.root.close()
+}
 
 func (n *node) close() {
-	if n.root != nil {
+	if n.root != nil && n.tmp == nil {
 		_ = n.root.Close()
 	}
 	for _, c := range n.children {
@@ -86,6 +104,24 @@ func (f *FS) newNode(name string) *node {
 	return &node{name: name, ino: f.nodes}
 }
 
+func (f *FS) ensureChild(parent *node, name string) *node {
+	n := parent.child(name)
+	if n == nil {
+		n = f.newNode(name)
+		parent.children = append(parent.children, n)
+		slices.SortFunc(parent.children, func(a, b *node) int { return strings.Compare(a.name, b.name) })
+	}
+	return n
+}
+
+// open makes root valid if the node is the private /tmp.
+func (n *node) open() (err error) {
+	if n != nil && n.tmp != nil {
+		n.root, err = n.tmp.ensure()
+	}
+	return err
+}
+
 // mount adds a mount. parents has the open directories of mounted files, so that many files need few descriptors.
 func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 	if !path.IsAbs(m.Target) || !filepath.IsAbs(m.Source) {
@@ -93,13 +129,7 @@ func (f *FS) mount(m Mount, parents map[string]*os.Root) error {
 	}
 	n := f.root
 	for _, name := range segments(m.Target) {
-		next := n.child(name)
-		if next == nil {
-			next = f.newNode(name)
-			n.children = append(n.children, next)
-			slices.SortFunc(n.children, func(a, b *node) int { return strings.Compare(a.name, b.name) })
-		}
-		n = next
+		n = f.ensureChild(n, name)
 	}
 	if n.root != nil {
 		return errors.New("something is mounted there already")
@@ -195,6 +225,9 @@ func (f *FS) resolve(p string) (location, experimentalsys.Errno) {
 				return loc, experimentalsys.ENOTDIR
 			}
 			loc.node = loc.node.child(name)
+			if err := loc.node.open(); err != nil {
+				return loc, toErrno(err)
+			}
 		}
 		switch {
 		case loc.node == nil && loc.mount == nil:
@@ -216,6 +249,16 @@ func (f *FS) resolveWritable(p string) (location, experimentalsys.Errno) {
 		return loc, experimentalsys.EPERM // the mounts themselves cannot be changed
 	}
 	return loc, errno
+}
+
+// inode returns the number that a stat of the node gives.
+func (n *node) inode() sys.Inode {
+	if n.open() == nil && n.root != nil {
+		if info, err := n.root.Stat(n.base); err == nil {
+			return sys.NewStat_t(info).Ino
+		}
+	}
+	return n.ino
 }
 
 // stat describes a node that is not a mount.

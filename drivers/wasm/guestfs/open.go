@@ -14,7 +14,10 @@ const writeFlags = experimentalsys.O_RDWR | experimentalsys.O_WRONLY | experimen
 	experimentalsys.O_CREAT | experimentalsys.O_TRUNC
 
 // OpenFile implements wazero's interface. It opens only files and directories.
-func (f *FS) OpenFile(p string, flag experimentalsys.Oflag, perm fs.FileMode) (experimentalsys.File, experimentalsys.Errno) {
+func (f *FS) OpenFile(p string, flag experimentalsys.Oflag, _ fs.FileMode) (experimentalsys.File, experimentalsys.Errno) {
+	if isNull(p) {
+		return null{}, 0
+	}
 	loc, errno := f.resolve(p)
 	if errno == experimentalsys.ENOENT && flag&experimentalsys.O_CREAT != 0 {
 		return nil, experimentalsys.EROFS
@@ -33,7 +36,12 @@ func (f *FS) OpenFile(p string, flag experimentalsys.Oflag, perm fs.FileMode) (e
 			return nil, experimentalsys.ELOOP
 		}
 	}
-	h, err := loc.mount.root.OpenFile(loc.rel, hostFlags(flag), perm.Perm())
+	if flag&experimentalsys.O_CREAT != 0 {
+		if errno := f.prepareCreation(loc); errno != 0 {
+			return nil, errno
+		}
+	}
+	h, err := loc.mount.root.OpenFile(loc.rel, hostFlags(flag), fileMode)
 	if err != nil {
 		return nil, toErrno(err)
 	}
@@ -52,7 +60,7 @@ func (f *FS) OpenFile(p string, flag experimentalsys.Oflag, perm fs.FileMode) (e
 		h.Close()
 		return nil, toErrno(err)
 	}
-	return newFile(h, flag), 0
+	return newFile(h, flag, loc.mount.tmp), 0
 }
 
 // openNode opens a directory of the tree. If mounts are nested, it has the entries of the outer mount and of

@@ -9,6 +9,7 @@ import (
 
 	experimentalsys "github.com/tetratelabs/wazero/experimental/sys"
 	"github.com/tetratelabs/wazero/sys"
+	"golang.org/x/sys/unix"
 )
 
 // Stat implements wazero's interface.
@@ -22,6 +23,9 @@ func (f *FS) Lstat(p string) (sys.Stat_t, experimentalsys.Errno) {
 }
 
 func (f *FS) statWith(p string, stat func(*os.Root, string) (fs.FileInfo, error)) (sys.Stat_t, experimentalsys.Errno) {
+	if isNull(p) {
+		return nullStat, 0
+	}
 	loc, errno := f.resolve(p)
 	if errno != 0 {
 		return sys.Stat_t{}, errno
@@ -40,15 +44,18 @@ func (f *FS) statWith(p string, stat func(*os.Root, string) (fs.FileInfo, error)
 }
 
 // Mkdir implements wazero's interface.
-func (f *FS) Mkdir(p string, perm fs.FileMode) experimentalsys.Errno {
+func (f *FS) Mkdir(p string, _ fs.FileMode) experimentalsys.Errno {
 	if loc, errno := f.resolve(p); errno == 0 && loc.node != nil {
 		return experimentalsys.EEXIST
 	}
 	loc, errno := f.resolveWritable(p)
+	if errno == 0 {
+		errno = f.prepareCreation(loc)
+	}
 	if errno != 0 {
 		return errno
 	}
-	return toErrno(loc.mount.root.Mkdir(loc.rel, perm.Perm()))
+	return toErrno(loc.mount.root.Mkdir(loc.rel, dirMode))
 }
 
 // Chmod implements wazero's interface.
@@ -66,7 +73,30 @@ func (f *FS) Rename(from, to string) experimentalsys.Errno {
 	if errno != 0 {
 		return errno
 	}
-	return toErrno(a.mount.root.Rename(a.rel, b.rel))
+	// os.Root.Rename would not replace an empty directory.
+	fromDir, err := a.openParent()
+	if err != nil {
+		return toErrno(err)
+	}
+	defer fromDir.Close()
+	toDir, err := b.openParent()
+	if err != nil {
+		return toErrno(err)
+	}
+	defer toDir.Close()
+	return toErrno(unix.Renameat(int(fromDir.Fd()), a.lastName(from), int(toDir.Fd()), b.lastName(to)))
+}
+
+func (l location) openParent() (*os.File, error) {
+	return l.mount.root.OpenFile(path.Dir(l.rel), os.O_RDONLY|unix.O_DIRECTORY, 0)
+}
+
+// lastName returns the name in the parent, with the trailing slash of the guest's path p.
+func (l location) lastName(p string) string {
+	if strings.HasSuffix(p, "/") {
+		return path.Base(l.rel) + "/"
+	}
+	return path.Base(l.rel)
 }
 
 // Link implements wazero's interface. Both paths must be in one mount: through a link from an input the
@@ -113,7 +143,7 @@ func (f *FS) remove(p string, dir bool) experimentalsys.Errno {
 	switch {
 	case err != nil:
 		return toErrno(err)
-	case dir && !info.IsDir():
+	case (dir || strings.HasSuffix(p, "/")) && !info.IsDir():
 		return experimentalsys.ENOTDIR
 	case !dir && info.IsDir():
 		return experimentalsys.EISDIR
@@ -127,6 +157,15 @@ func (f *FS) remove(p string, dir bool) experimentalsys.Errno {
 func (f *FS) Symlink(target, link string) experimentalsys.Errno {
 	loc, errno := f.resolveWritable(link)
 	if errno != 0 {
+		return errno
+	}
+	if strings.HasSuffix(link, "/") { // a link is no directory
+		if _, err := loc.mount.root.Lstat(loc.rel); err != nil {
+			return toErrno(err)
+		}
+		return experimentalsys.EEXIST
+	}
+	if errno := f.prepareCreation(loc); errno != 0 {
 		return errno
 	}
 	target = strings.Clone(target) // the string is in the guest's memory

@@ -3,10 +3,12 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path"
 	"strings"
+	"syscall"
 )
 
 func main() {
@@ -19,6 +21,10 @@ func main() {
 		names(os.Args[2])
 	case "files":
 		files(os.Args[2])
+	case "posix":
+		posix(os.Args[2])
+	case "fill":
+		fill()
 	}
 }
 
@@ -90,11 +96,6 @@ func names(dir string) {
 // files uses the calls that tasks use, and prints the ones that fail.
 func files(dir string) {
 	name := dir + "/sub/file"
-	want := func(desc string, ok bool) {
-		if !ok {
-			fmt.Println("wrong:", desc)
-		}
-	}
 	want("mkdir", os.Mkdir(dir+"/sub", 0o755) == nil && os.Mkdir(dir+"/sub", 0o755) != nil)
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o644)
 	want("create", err == nil)
@@ -144,4 +145,36 @@ func opened(f *os.File, err error) bool {
 		f.Close()
 	}
 	return err == nil
+}
+
+func want(desc string, ok bool) {
+	if !ok {
+		fmt.Println("wrong:", desc)
+	}
+}
+
+// posix prints the special cases in which a directory or /dev/null is not as in POSIX.
+func posix(dir string) {
+	want("write to /dev/null", os.WriteFile("/dev/null", []byte("gone"), 0o644) == nil)
+	b, err := os.ReadFile("/dev/null")
+	want("read /dev/null", err == nil && len(b) == 0)
+	want("create", os.Mkdir(dir+"/a", 0o700) == nil && os.Mkdir(dir+"/b", 0o700) == nil && os.WriteFile(dir+"/a/file", nil, 0o600) == nil)
+	want("rename onto an empty directory", syscall.Rename(dir+"/a", dir+"/b") == nil)
+	want("unlink a file with a slash", syscall.Unlink(dir+"/b/file/") != nil)
+	want("link with a slash", syscall.Symlink("b", dir+"/link/") != nil)
+}
+
+// fill writes files of 1 MiB to /tmp until one fails, twice, and deletes them in between.
+func fill() {
+	for range 2 {
+		var err error
+		written := 0
+		for ; err == nil && written < 50; written++ {
+			err = os.WriteFile(fmt.Sprint("/tmp/", written), make([]byte, 1<<20), 0o644)
+		}
+		fmt.Println(written-1, errors.Is(err, syscall.ENOSPC))
+		for i := range written {
+			os.Remove(fmt.Sprint("/tmp/", i))
+		}
+	}
 }
