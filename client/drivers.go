@@ -44,6 +44,7 @@ func (c *Client) newInProcessDriver(d Driver) drivers.Driver {
 	if d.Name == apptainer.Name {
 		a := apptainer.New()
 		a.CacheDir = c.cfg.ImageDir
+		a.AllowOCIRuntime() // transient clients offer the driver only with Apptainer
 		configure(a.Driver)
 		return a
 	}

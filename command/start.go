@@ -187,7 +187,7 @@ func hintDev(ui *output.UI, conf agent.Config, opts agent.Options, a *agent.Agen
 	}
 	b.WriteString("try in another terminal:\n" +
 		"  agent job run -exec -count 3 -- sh -c 'echo Partition=$SHEAF_PARTITION_INDEX'\n" +
-		"  agent job init && agent job run job.hcl\n" +
+		"  agent job init -template count && agent job run job.hcl\n" +
 		"  agent node list")
 	ui.Hintf("%s", b.String())
 }
@@ -228,6 +228,11 @@ func (e *env) withAgent(ctx context.Context, job *sheaf.Job, opts localagent.Opt
 		paceCollector(largeTableGCPercent)
 	} else {
 		paceCollector(usualGCPercent)
+	}
+	if !opts.NoDrivers {
+		if runtime := localagent.ReplaceContainerd(ctx, append([]*sheaf.Job{job}, opts.MoreJobs...)...); runtime != "" {
+			e.ui.Hintf("containerd is not usable, so %s runs the containers as you, without seccomp or limits on resources", runtime)
+		}
 	}
 	e.hostsAgent.Store(true)
 	return runLocalAgent(ctx, job, opts, use)

@@ -19,7 +19,7 @@ func (c *checker) config(path, driver string, config map[string]any) {
 		if driver != "" {
 			hint := didYouMean(driver, slices.Collect(maps.Keys(c.drivers)))
 			if Nearest(driver, []string{"docker", "podman", "containers"}) != "" {
-				hint = `containers are run by "containerd"; ` + hint
+				hint = `write driver = "containerd", which runs the same images`
 			}
 			c.fail(parentPath(path)+".driver", fmt.Sprintf("there is no driver %s", quoted(driver)), "", hint)
 		}

@@ -221,4 +221,8 @@ func (d *decoder) complete(job *sheaf.Job, local bool) {
 	}
 	d.resolve(job, local)
 	d.validate(job)
+	d.warnEmptyEntrypoint("task", &job.Task)
+	if job.Reduce != nil {
+		d.warnEmptyEntrypoint("reduce.task", &job.Reduce.Task)
+	}
 }

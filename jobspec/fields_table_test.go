@@ -254,6 +254,7 @@ var fieldDecisions = map[string]decision{
 	"Start.Tracing.Path":      {poolKey: notInPoolKey},
 	"Start.CpuMhz":            {poolKey: inPoolKey},
 	"Start.MemoryBytes":       {poolKey: inPoolKey},
+	"Start.DiskBytes":         {poolKey: notInPoolKey},
 	"Start.Pids":              {poolKey: inPoolKey},
 	"Start.Network":           {poolKey: inPoolKey},
 	"Start.Share":             {poolKey: inPoolKey},

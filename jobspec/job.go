@@ -170,6 +170,7 @@ func (c *checker) job(j *sheaf.Job) {
 	}
 	c.task("task", &j.Task)
 	c.workDir("task", &j.Task, j.Outputs)
+	c.cwd("task", &j.Task, j.Outputs)
 	c.workspace(j)
 	c.worker(j)
 	c.outputs("outputs", j.Outputs)

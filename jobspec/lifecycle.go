@@ -63,6 +63,7 @@ func (c *checker) lifecycleBlocks(j *sheaf.Job) {
 		c.name("reduce.name", "reduce", r.Name)
 		c.task("reduce.task", &r.Task)
 		c.workDir("reduce.task", &r.Task, r.Outputs)
+		c.cwd("reduce.task", &r.Task, r.Outputs)
 		c.outputs("reduce.outputs", r.Outputs)
 		c.reduce(j)
 	}

@@ -70,7 +70,7 @@ func (c *checker) task(path string, t *sheaf.Task) {
 
 // runsProcesses reports whether a task is a process of Linux, on the host or in a container.
 func runsProcesses(t *sheaf.Task) bool {
-	return t.Driver == "exec" || t.Driver == "apptainer" || t.Driver == "containerd"
+	return t.Driver == "exec" || t.IsContainer()
 }
 
 func canAwait(t *sheaf.Task) bool { return runsProcesses(t) && t.Worker == nil }
@@ -101,6 +101,22 @@ func (c *checker) checkpoint(path string, t *sheaf.Task) {
 	case set:
 		c.fail(path+".env."+sheaf.CheckpointVariable, "env name "+quoted(sheaf.CheckpointVariable)+" is reserved: checkpoint sets it", "",
 			"leave it out")
+	}
+}
+
+// cwd checks the working directory of a container. Each other way to give it one excludes that.
+func (c *checker) cwd(path string, t *sheaf.Task, outputs []sheaf.Output) {
+	dir, set := t.Config[sheaf.CwdArgument].(string)
+	path += ".config." + sheaf.CwdArgument
+	switch {
+	case !set || !t.IsContainer():
+	case !strings.HasPrefix(dir, "/") && !strings.HasPrefix(dir, "${"):
+		c.fail(path, fmt.Sprintf("cwd %s is not absolute", quoted(dir)), "", `write it from the container's root, as in "/app"`)
+	case t.Workspace != nil || t.Config[sheaf.WorkDirArgument] != nil:
+		c.fail(path, "cwd cannot be used together with a workspace or work_dir", "", "leave out one of them")
+	case slices.ContainsFunc(outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }):
+		c.fail(path, "cwd cannot be used together with -collect or another output of the working directory", "",
+			"name an output at that path instead")
 	}
 }
 

@@ -57,3 +57,13 @@ func (d *decoder) warnRepeatedKeys(object *hclsyntax.ObjectConsExpr) {
 		seen[key] = true
 	}
 }
+
+// warnEmptyEntrypoint warns about entrypoint = [], with which Compose clears an image's entrypoint. Here it has always kept that.
+func (d *decoder) warnEmptyEntrypoint(path string, t *sheaf.Task) {
+	if list, ok := t.Config[sheaf.EntrypointArgument].([]any); ok && len(list) == 0 && t.IsContainer() {
+		rng, _ := d.locate(path + ".config." + sheaf.EntrypointArgument)
+		d.warnings = append(d.warnings, d.diagnosticAt(rng, &sheaf.Error{
+			Msg: "entrypoint = [] has no effect: the image's entrypoint runs", Hint: `to clear it, write entrypoint = [""]`,
+		}))
+	}
+}

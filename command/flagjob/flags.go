@@ -42,6 +42,7 @@ type jobFlags struct {
 	rows        *sheaf.Rows // of -rows
 	warnings    []string    // collected while the job is built
 	limits      limitFlags
+	container   containerFlags
 }
 
 func (f *jobFlags) bind(c *cobra.Command) {
@@ -65,6 +66,7 @@ func (f *jobFlags) bind(c *cobra.Command) {
 	f.items.bind(c)
 	f.records.bind(c)
 	f.limits.bind(flags)
+	f.container.bind(flags)
 }
 
 func (f *jobFlags) hasDriver() bool { return f.image != "" || f.wasm != "" || f.exec }
@@ -117,7 +119,7 @@ func (f *jobFlags) newJob(command []string, flags *pflag.FlagSet) (*sheaf.Job, e
 		j.Outputs = append(j.Outputs, sheaf.Output{Name: name, Path: trimSlash(path)})
 	}
 	jobspec.Defaults(j)
-	if err := f.limits.apply(j, flags); err != nil {
+	if err := cmp.Or(f.limits.apply(j, flags), f.container.apply(&j.Task, flags)); err != nil {
 		return nil, err
 	}
 	if err := jobspec.Check(j, schema.BuiltIn()); err != nil {

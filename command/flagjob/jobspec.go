@@ -94,6 +94,10 @@ func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*shea
 	for _, w := range warnings {
 		b.UI.Warn(strings.TrimRight(w.Text(), "\n"))
 	}
+	if ext := filepath.Ext(path); err != nil && (ext == ".yaml" || ext == ".yml") {
+		return nil, exit.Usagef("%s is YAML, but a jobspec is HCL or JSON\nto convert a job of Bacalhau: agent job convert %s > job.hcl",
+			output.Escape(path), output.ShellQuote(path))
+	}
 	if err != nil {
 		return nil, FormatDiagnostics(err)
 	}

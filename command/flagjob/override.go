@@ -16,7 +16,7 @@ import (
 
 // override applies the flags to a job from a jobspec. -input replaces the input with the same mount, -output and -env replace entries of
 // the same name, and each other flag replaces one setting; entries that the jobspec does not have are added. The driver's config is not
-// checked again, because no flag changes it.
+// compared with its schema again, because flags give it only valid arguments.
 func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if f.name != "" {
 		j.Name = f.name
@@ -58,7 +58,7 @@ func (f *jobFlags) override(j *sheaf.Job, flags *pflag.FlagSet) error {
 	if err := f.setEnv(&j.Task, p); err != nil {
 		return err
 	}
-	if err := f.limits.apply(j, flags); err != nil {
+	if err := cmp.Or(f.limits.apply(j, flags), f.container.apply(&j.Task, flags)); err != nil {
 		return err
 	}
 	if err := jobspec.CheckLocal(j, nil); err != nil {

@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
@@ -161,6 +163,8 @@ func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent
 	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
 	if opts.NoDrivers {
 		conf.Client.Drivers = []string{}
+	} else if !slices.Contains(conf.Client.Drivers, "apptainer") && schema.FindOCIRuntime() != "" {
+		conf.Client.Drivers = append(conf.Client.Drivers, "apptainer")
 	}
 	return agent.New(conf, agent.Options{
 		Version:   opts.Version,

@@ -8,6 +8,7 @@ import (
 
 // settingFlags has the flags that set arguments of a jobspec.
 var settingFlags = map[string]string{
+	"config.cwd":           "-cwd",
 	"count":                "-count",
 	"name":                 "-name",
 	"parallelism.constant": "-j",

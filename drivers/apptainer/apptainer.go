@@ -3,18 +3,21 @@
 //
 // An image is unpacked into a directory once for each digest (cache.go): unlike a SIF file, that runs without FUSE and without setuid. The
 // first program in a container is this binary (init.go), which executes the task's program with exactly its arguments and variables.
+//
+// A local run without Apptainer uses rootless runc or crun in its place (oci.go).
 package apptainer
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	osexec "os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/containerd/log"
 
@@ -22,7 +25,9 @@ import (
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
+	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,13 +36,9 @@ const Name = "apptainer"
 
 // config is a task's config block.
 type config struct {
-	Image      string   `json:"image"`
-	Entrypoint []string `json:"entrypoint"`
-	Args       []string `json:"args"`
-	WorkDir    string   `json:"work_dir"`
-	HostPaths  []string `json:"host_paths"`
-	// RegistrySecret is read by the client, which sends its value with Prepare.
-	RegistrySecret string `json:"registry_secret"`
+	imageconfig.Task
+	WorkDir   string   `json:"work_dir"`
+	HostPaths []string `json:"host_paths"`
 }
 
 func parseConfig(data []byte) (*config, error) {
@@ -63,7 +64,8 @@ type Driver struct {
 	// CacheDir has the unpacked images; "" is a directory in the state directory. Several processes may share it.
 	CacheDir string
 
-	fetcher *containerd.Fetcher
+	fetcher    *containerd.Fetcher
+	ociRuntime string // the path of runc or crun, if that replaces Apptainer
 
 	mu       sync.Mutex
 	program  string            // set by Prepare
@@ -78,7 +80,18 @@ func New() *Driver {
 	return d
 }
 
-func findProgram() (string, error) {
+// AllowOCIRuntime lets a driver that has not been used yet start runc or crun, if Apptainer is not installed.
+func (d *Driver) AllowOCIRuntime() {
+	if _, err := d.findProgram(); err != nil {
+		d.ociRuntime = schema.FindOCIRuntime()
+		d.WithoutCgroups = d.ociRuntime != "" // as root, runc would move the task out of the driver's
+	}
+}
+
+func (d *Driver) findProgram() (string, error) {
+	if d.ociRuntime != "" {
+		return d.ociRuntime, nil
+	}
 	program, err := osexec.LookPath(Name)
 	if err != nil {
 		return "", sheaf.Unavailable.New("apptainer is not in PATH").WithHint("install it, or load its module before the agent starts")
@@ -88,14 +101,19 @@ func findProgram() (string, error) {
 
 // Fingerprint reports Apptainer's version, and whether limits are enforced.
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
-	program, err := findProgram()
+	program, err := d.findProgram()
 	var version strings.Builder
 	if err == nil {
 		cmd := osexec.CommandContext(ctx, program, "--version")
 		cmd.Stdout = &version
+		if d.ociRuntime != "" {
+			cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER}
+		}
 		var wait func() error
 		if wait, err = proctree.StartHelper(cmd); err == nil {
 			err = wait()
+		} else if d.ociRuntime != "" {
+			err = fmt.Errorf("containers without root need user namespaces, and this machine does not allow them: %w", errors.Unwrap(err))
 		}
 	}
 	if err != nil {
@@ -105,7 +123,8 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	if err != nil {
 		return nil, err
 	}
-	attrs := map[string]string{"version": strings.TrimPrefix(strings.TrimSpace(version.String()), "apptainer version ")}
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(version.String()), "\n")
+	attrs := map[string]string{"version": strings.TrimPrefix(firstLine, "apptainer version ")}
 	for name, value := range base.GetAttributes() {
 		attrs[strings.Replace(name, "exec", Name, 1)] = value
 	}
@@ -118,7 +137,7 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	if err != nil {
 		return nil, err
 	}
-	program, err := findProgram()
+	program, err := d.findProgram()
 	if err != nil {
 		return nil, err
 	}
@@ -164,15 +183,9 @@ func (d *Driver) Release(_ context.Context, handle string) error {
 	return nil
 }
 
-// argv returns the command line. As with other tools, an entrypoint in the job replaces the image's command, too.
+// argv returns the command line.
 func (img *image) argv(conf *config) []string {
-	switch {
-	case len(conf.Entrypoint) > 0:
-		return slices.Concat(conf.Entrypoint, conf.Args)
-	case len(conf.Args) > 0:
-		return slices.Concat(img.config.Entrypoint, conf.Args)
-	}
-	return slices.Concat(img.config.Entrypoint, img.config.Cmd)
+	return conf.Argv(img.config.Entrypoint, img.config.Cmd)
 }
 
 // selfPath returns the path of this binary.

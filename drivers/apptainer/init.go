@@ -18,10 +18,12 @@ import (
 const InitName = "apptainer-init"
 
 // The descriptors that init gets through Apptainer. The control file begins with pending and has the task. Init empties it when it
-// executes the program, or replaces it by an error.
+// executes the program, or replaces it by an error. Only an init that supervises gets stdinFD and stdoutFD.
 const (
 	controlFD = 3
 	stderrFD  = 4
+	stdinFD   = 5
+	stdoutFD  = 6
 	pending   = "\x00"
 )
 
@@ -31,6 +33,8 @@ type task struct {
 	Argv, Env []string
 	Dir       string
 	Mounts    []checkedMount
+	// Supervise keeps init as PID 1, where a program would ignore signals and reap no orphans.
+	Supervise, AwaitBackground bool
 }
 
 // InitMain is the first program in a container. It returns only if it cannot become the task's program.
@@ -65,7 +69,11 @@ func execute(control *os.File) error {
 	if err != nil && !errors.Is(err, osexec.ErrDot) {
 		return fmt.Errorf("start command %q in the image: %w", t.Argv[0], errors.Unwrap(err))
 	}
-	err = syscall.Exec(program, t.Argv, t.Env)
+	if t.Supervise {
+		err = supervise(program, t)
+	} else {
+		err = syscall.Exec(program, t.Argv, t.Env)
+	}
 	switch {
 	case errors.Is(err, syscall.ENOENT):
 		return fmt.Errorf("command %q needs an interpreter or a loader that the image does not have", t.Argv[0])

@@ -10,14 +10,15 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
+	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
 	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -55,43 +56,55 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	if img == nil {
 		return nil, fmt.Errorf("image %s is not prepared", conf.Image)
 	}
-	mounts, dir, err := containerMounts(l, conf, img)
-	if err != nil {
+	c := &container{Launch: l, conf: conf, img: img, program: program}
+	if err := c.resolve(r.ociRuntime != ""); err != nil {
 		return nil, err
 	}
-	// --pwd is the name of --cwd that versions before 1.3 know too.
-	argv := []string{program, "--silent", "exec", "--contain", "--ipc", "--cleanenv", "--no-eval", "--no-umask", "--pwd", "/",
-		"--no-mount", "home,tmp,cwd,hostfs"}
-	if l.Start.GetNetwork() != "host" {
+	if l.Start.GetNetwork() != sheaf.NetworkHost {
 		if err := checkNetNamespaces(); err != nil {
 			return nil, err
 		}
+	}
+	build := c.apptainerCommand
+	if r.ociRuntime != "" {
+		build = c.ociCommand
+	}
+	command, err := build()
+	if err != nil {
+		c.removePrivateDir()
+	}
+	return command, err
+}
+
+// apptainerCommand returns the command that has Apptainer run the container.
+func (c *container) apptainerCommand() (*exec.Command, error) {
+	// --pwd is the name of --cwd that versions before 1.3 know too.
+	argv := []string{c.program, "--silent", "exec", "--contain", "--ipc", "--cleanenv", "--no-eval", "--no-umask", "--pwd", "/",
+		"--no-mount", "home,tmp,cwd,hostfs"}
+	if c.Start.GetNetwork() != sheaf.NetworkHost {
 		argv = append(argv, "--net", "--network", "none")
 	}
-	gpus := slices.ContainsFunc(l.Start.GetDevices().GetNames(), func(name string) bool { return strings.HasPrefix(name, "nvidia.com/") })
-	if gpus {
+	if usesGPUs(c.Start) {
 		argv = append(argv, "--nv")
 	}
-	t := task{Argv: img.argv(conf), Env: environment(l.Start, img, gpus), Dir: dir}
-	for _, m := range mounts {
-		if p := m.GetSource() + m.GetTarget(); !utf8.ValidString(p) || strings.Contains(p, "\r") {
-			return nil, fmt.Errorf("apptainer cannot mount %q: the path is not UTF-8, or has a carriage return", m.GetSource())
+	if c.conf.WritableRoot { // --writable-tmpfs would end at 64 MiB
+		if err := c.createPrivateDir(); err != nil {
+			return nil, err
 		}
-		if m.GetNoSymlinks() {
-			checked, err := newCheckedMount(m)
-			if err != nil {
-				return nil, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
-			}
-			t.Mounts = append(t.Mounts, checked)
-		}
+		argv = append(argv, "--overlay", c.privateDir)
+	}
+	for _, m := range c.mounts {
 		spec := "type=bind," + quote("source="+m.GetSource()) + "," + quote("destination="+m.GetTarget())
 		if m.GetReadOnly() {
 			spec += ",ro"
 		}
 		argv = append(argv, "--mount", spec)
 	}
-	argv = append(argv, img.root(), initPath, "plugin", InitName)
-	return newCommand(l, argv, t)
+	return c.newCommand(append(argv, c.img.root(), initPath, "plugin", InitName))
+}
+
+func usesGPUs(start *driverpb.Start) bool {
+	return slices.ContainsFunc(start.GetDevices().GetNames(), func(name string) bool { return strings.HasPrefix(name, "nvidia.com/") })
 }
 
 // checkNetNamespaces returns an error if the node cannot run a container without a network.
@@ -107,56 +120,14 @@ func checkNetNamespaces() error {
 // quote quotes a field of --mount, which is CSV.
 func quote(field string) string { return `"` + strings.ReplaceAll(field, `"`, `""`) + `"` }
 
-// containerMounts returns the mounts, parents first, and the working directory in the container.
-func containerMounts(l exec.Launch, conf *config, img *image) (mounts []*driverpb.Mount, dir string, err error) {
-	self, err := selfPath()
-	if err != nil {
-		return nil, "", fmt.Errorf("find the agent's binary: %w", err)
-	}
-	in, others, err := drivers.CutWorkingDir(l.Start.GetMounts())
-	if err != nil {
-		return nil, "", err
-	}
-	byTarget := map[string]*driverpb.Mount{}
-	add := func(source, target string) { byTarget[target] = &driverpb.Mount{Source: source, Target: target} }
-	add(l.Tmp, "/tmp")
-	add(l.Tmp, "/var/tmp")
-	dir = in.InWorkspace(others)
-	switch {
-	case dir != "":
-	case conf.WorkDir != "":
-		dir = path.Clean(l.Dir)
-		if dir == "/" {
-			return nil, "", errors.New("a container cannot run in place in the host's root directory")
-		}
-		add(dir, dir)
-	case in.Output == "" && len(in.Files) == 0 && path.Clean("/"+img.config.WorkingDir) != "/":
-		dir = img.config.WorkingDir
-	default:
-		dir = workPath
-		add(l.Dir, dir)
-	}
-	for _, p := range conf.HostPaths {
-		add(p, path.Clean(p))
-	}
-	for _, m := range append(slices.Clip(others), &driverpb.Mount{Source: self, Target: initPath, ReadOnly: true}) {
-		byTarget[m.GetTarget()] = m
-	}
-	for _, m := range byTarget {
-		mounts = append(mounts, m)
-	}
-	slices.SortFunc(mounts, func(a, b *driverpb.Mount) int { return strings.Compare(a.GetTarget(), b.GetTarget()) })
-	return mounts, dir, nil
-}
-
 // environment returns the image's variables, overridden by those of the task and of its devices.
-func environment(start *driverpb.Start, img *image, gpus bool) (env []string) {
+func environment(start *driverpb.Start, img *image) (env []string) {
 	values := map[string]string{"PATH": launcher.DefaultPath, "HOME": "/tmp"}
 	for _, v := range slices.Concat(img.config.Env, start.GetEnv(), start.GetDevices().GetEnv()) {
 		name, value, _ := strings.Cut(v, "=")
 		values[name] = value
 	}
-	if gpus {
+	if usesGPUs(start) {
 		values["LD_LIBRARY_PATH"] = strings.TrimPrefix(values["LD_LIBRARY_PATH"]+":"+gpuLibraries, ":")
 	}
 	for name, value := range values {
@@ -166,9 +137,9 @@ func environment(start *driverpb.Start, img *image, gpus bool) (env []string) {
 	return env
 }
 
-// newCommand gives Apptainer the descriptors that [InitMain] expects. Its own stderr is a file in memory, so that its warnings stay out of
-// the task's log.
-func newCommand(l exec.Launch, argv []string, t task) (*exec.Command, error) {
+// newCommand gives the runtime the descriptors that [InitMain] expects. Its own stderr is a file in memory, so that its warnings stay out
+// of the task's log.
+func (c *container) newCommand(argv []string) (*exec.Command, error) {
 	control, err := memoryFile()
 	if err != nil {
 		return nil, err
@@ -178,7 +149,7 @@ func newCommand(l exec.Launch, argv []string, t task) (*exec.Command, error) {
 		_, err = control.WriteString(pending)
 	}
 	if err == nil {
-		err = gob.NewEncoder(control).Encode(t)
+		err = gob.NewEncoder(control).Encode(c.task)
 	}
 	if err != nil {
 		_, _ = control.Close(), messages.Close() // messages may be nil
@@ -187,19 +158,24 @@ func newCommand(l exec.Launch, argv []string, t task) (*exec.Command, error) {
 	finish := func(x *driverpb.Exited) {
 		defer control.Close()
 		defer messages.Close()
+		defer c.removePrivateDir()
+		defer imageconfig.ExplainCollecting(x, c.imageDir)
 		switch state := readMessage(control); {
 		case state == "", x.GetNotStarted():
 		case !strings.HasPrefix(state, pending):
 			x.NotStarted, x.ExitCode, x.Error = true, -1, state
 		case x.GetSignal() == "" && !x.GetOutOfMemory():
 			reason := cmp.Or(strings.Join(strings.Fields(readMessage(messages)), " "), fmt.Sprint("exit code ", x.GetExitCode()))
-			x.NotStarted, x.ExitCode, x.Error = true, -1, "apptainer could not start the container: "+reason
+			x.NotStarted, x.ExitCode, x.Error = true, -1, path.Base(c.program)+" could not start the container: "+reason
 		}
 	}
-	// TMPDIR and the ID let exec find these processes.
-	env := []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + l.Tmp, "SHEAF_EXECUTION_ID=" + l.Start.GetExecution()}
-	return &exec.Command{Argv: argv, Env: env, Finish: finish,
-		Files: []uintptr{l.Stdio[0], l.Stdio[1], messages.Fd(), controlFD: control.Fd(), stderrFD: l.Stdio[2]}}, nil
+	return &exec.Command{Argv: argv, Env: c.runtimeEnv(), Finish: finish,
+		Files: []uintptr{c.Stdio[0], c.Stdio[1], messages.Fd(), controlFD: control.Fd(), stderrFD: c.Stdio[2]}}, nil
+}
+
+// runtimeEnv returns the variables of the runtime's own processes. TMPDIR and the ID let exec find these.
+func (c *container) runtimeEnv() []string {
+	return []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + c.Tmp, "SHEAF_EXECUTION_ID=" + c.Start.GetExecution()}
 }
 
 // memoryFile returns a file that never reaches a disk: variables may hold secrets.

@@ -1,15 +1,11 @@
 package containerd
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
-	"runtime"
 	"slices"
 
-	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
 
@@ -27,27 +23,6 @@ func restrictArchitectures(filter *specs.LinuxSeccomp, foreign bool) {
 	if filter != nil && !foreign && len(filter.Architectures) > 0 {
 		filter.Architectures = filter.Architectures[:1]
 	}
-}
-
-// needsForeignABI reports whether an image has programs for other machines, judging by its declared architecture
-// and the files that it is mounted with.
-func needsForeignABI(ctx context.Context, architecture string, files []mount.Mount) (bool, error) {
-	if architecture != runtime.GOARCH {
-		return true, nil
-	}
-	found := false
-	if err := mount.WithTempMount(ctx, files, func(dir string) error {
-		root, err := os.OpenRoot(dir)
-		if err != nil {
-			return err
-		}
-		defer root.Close()
-		found = hasLoader(root)
-		return nil
-	}); err != nil {
-		return false, fmt.Errorf("inspect its files: %w", err)
-	}
-	return found, nil
 }
 
 // hasLoader reports whether one of the loaders exists, or may exist: links that lead out of the image are not

@@ -1,7 +1,7 @@
 // Package containerd runs executions in containers, with containerd and runc. An image comes from a registry
 // or from an OCI or docker archive, and is resolved to a digest when a run is prepared. In a container root
 // has the capabilities that Docker gives it, and other users have none. A container has no network unless the
-// job asks for one, a read-only root with a writable /tmp, and limits of cpu, memory and pids.
+// job asks for one, a read-only root with a writable /tmp unless it asks for a writable root, and limits of cpu, memory and pids.
 //
 // Executions that may share a container (pool.go) run in pooled containers, one after another. PID 1 of a
 // pooled container is a supervisor (package drivers/supervisor). A thread in the container's mount namespace
@@ -29,6 +29,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
 	"github.com/sheaf-run/agent/drivers/schema"
 )
 
@@ -50,13 +51,7 @@ const (
 )
 
 // config is a task's config block.
-type config struct {
-	Image      string   `json:"image"`
-	Entrypoint []string `json:"entrypoint"`
-	Args       []string `json:"args"`
-	// RegistrySecret is read by the client, which sends its value with Prepare.
-	RegistrySecret string `json:"registry_secret"`
-}
+type config = imageconfig.Task
 
 // Driver runs executions in containers.
 type Driver struct {

@@ -92,6 +92,11 @@ func (d *Driver) prepare(ctx context.Context, conn *client.Client, conf config,
 	if err := t.checkRunnable(conf); err != nil {
 		return nil, err
 	}
+	if conf.WritableRoot {
+		if err := t.probeOverlay(ctx, conn, req.GetStateDir()); err != nil {
+			return nil, err
+		}
+	}
 	d.addPrepared(found.digest, t)
 	resp := &driverpb.PrepareResponse{Handle: found.digest, Digest: found.digest}
 	if found.warning != "" {

@@ -13,13 +13,13 @@ import (
 	"github.com/containerd/containerd/api/types/task"
 	client "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/anypb"
 
-	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/wait"
 )
@@ -94,10 +94,6 @@ func (s *session) create(ctx context.Context, e *execution) (pipes, error) {
 // createOnce creates the container's record first and removes it last: the record protects the snapshot from
 // containerd's garbage collector, and the other parts of the container are found through it.
 func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execution) (_ pipes, err error) {
-	var conf config
-	if err := drivers.DecodeConfig(Name, e.start.GetConfigJson(), &conf); err != nil {
-		return pipes{}, err
-	}
 	t, err := s.driver.template(e.start.GetHandle())
 	if err != nil {
 		return pipes{}, err
@@ -108,11 +104,11 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 		return pipes{}, err
 	}
 	owner, dir := s.driver.ownerAndPipeDir()
-	spec, err := t.newSpec(conf, e, dir)
+	spec, err := t.newSpec(e, dir)
 	if err != nil {
 		return pipes{}, err
 	}
-	root, err := createRecord(ctx, conn, t, spec, e.container, map[string]string{labelExecution: e.id, labelOwner: owner})
+	root, err := createRecord(ctx, conn, t, spec, e.start.GetWorkDir(), e.container, map[string]string{labelExecution: e.id, labelOwner: owner})
 	if err != nil {
 		return pipes{}, err
 	}
@@ -139,7 +135,7 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 		err = checkMounts(created.GetPid(), sources)
 	}
 	if err == nil {
-		err = checkCommand(created.GetPid(), spec.Process, t.args(conf)[0])
+		err = checkCommand(created.GetPid(), spec.Process, t.args(e.conf)[0])
 	}
 	if e.stop.requestedSignal() != 0 {
 		err = errStopped
@@ -156,8 +152,8 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	return p, nil
 }
 
-// createRecord creates a container's record and its root, and returns how to mount the root.
-func createRecord(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id string,
+// createRecord creates a container's record and its root, and returns how to mount the root. A writable one is in scratch.
+func createRecord(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, scratch, id string,
 	labels map[string]string) ([]*types.Mount, error) {
 	data, err := json.Marshal(spec)
 	if err != nil {
@@ -170,7 +166,12 @@ func createRecord(ctx context.Context, conn *client.Client, t *template, spec *s
 	}); err != nil {
 		return nil, fmt.Errorf("create the container: %w", err)
 	}
-	created, err := conn.SnapshotService(t.snapshotter).Prepare(ctx, id, t.layers)
+	var created []mount.Mount
+	if snapshots := conn.SnapshotService(t.snapshotter); spec.Root.Readonly {
+		created, err = snapshots.Prepare(ctx, id, t.layers) // runc creates the mount points there
+	} else if created, err = snapshots.View(ctx, id, t.layers); err == nil {
+		created, err = t.overlay(created, scratch)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("create the container's root: %w", err)
 	}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
 // Executions that may share a container run in pooled ones, one after another. An execution takes an idle pooled container. If there is
@@ -35,9 +33,9 @@ type acquireResult struct {
 }
 
 // poolKey identifies the kind of a container. Executions with the same key may use the same container.
-func poolKey(start *driverpb.Start, names hostFiles, mounts []detachedMount) string {
+func poolKey(e *execution, names hostFiles, mounts []detachedMount) string {
 	var b strings.Builder
-	b.WriteString(names.key() + " " + start.PoolKey())
+	fmt.Fprintf(&b, "%s %s %q", names.key(), e.start.PoolKey(), e.conf.Cwd)
 	for _, h := range mounts {
 		if !inScratch(h.target) {
 			fmt.Fprintf(&b, " %q %t", h.target, h.file)
@@ -51,11 +49,18 @@ func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error)
 	if e.stop.requestedSignal() != 0 {
 		return nil, errStopped
 	}
+	if e.conf.WritableRoot { // a container that came too late would stay idle on a directory that the client removes
+		if !s.driver.acquireSlot(s.ctx) {
+			return nil, errors.New("the driver was closed")
+		}
+		defer s.driver.releaseSlot()
+		return s.newWorker(e.id, e, mounts)
+	}
 	names, err := newHostFiles(e.start)
 	if err != nil {
 		return nil, err
 	}
-	key := poolKey(e.start, names, mounts)
+	key := poolKey(e, names, mounts)
 	s.mu.Lock()
 	p := s.getPool(key)
 	if n := len(p.idle); n > 0 {
@@ -69,7 +74,7 @@ func (s *session) acquire(e *execution, mounts []detachedMount) (*worker, error)
 	p.waiting = append(p.waiting, result)
 	if p.creating < len(p.waiting) {
 		p.creating++
-		s.wg.Go(func() { s.createWorker(p, e.start, mounts) })
+		s.wg.Go(func() { s.createWorker(p, e, mounts) })
 	}
 	s.mu.Unlock()
 	select {
@@ -104,7 +109,7 @@ func (s *session) getPool(key string) *pool {
 }
 
 // createWorker creates a container, if an execution is still waiting once a slot is free.
-func (s *session) createWorker(p *pool, start *driverpb.Start, mounts []detachedMount) {
+func (s *session) createWorker(p *pool, e *execution, mounts []detachedMount) {
 	result := s.driver.acquireSlot(s.ctx)
 	s.mu.Lock()
 	if !result || len(p.waiting) == 0 {
@@ -117,7 +122,7 @@ func (s *session) createWorker(p *pool, start *driverpb.Start, mounts []detached
 		return
 	}
 	s.mu.Unlock()
-	w, err := s.newWorker(p.key, start, mounts)
+	w, err := s.newWorker(p.key, e, mounts)
 	s.driver.releaseSlot()
 	s.mu.Lock()
 	p.creating--

@@ -47,11 +47,6 @@ func (w *worker) execute(j *job) {
 // runProgram has the supervisor run the execution's program.
 func (w *worker) runProgram(j *job) {
 	e := j.e
-	var conf config
-	if err := drivers.DecodeConfig(Name, e.start.GetConfigJson(), &conf); err != nil {
-		j.failStart(err)
-		return
-	}
 	var out, errs [2]int
 	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
 		j.failStart(fmt.Errorf("create a pipe: %w", err))
@@ -77,7 +72,7 @@ func (w *worker) runProgram(j *job) {
 	})
 	stdout, stderr := e.logs.Or(out[1], errs[1])
 	err := w.conn.Start(&supervisor.Program{
-		Args: w.template.args(conf), Env: append(env, w.deviceEnv...), Dir: e.dir,
+		Args: w.template.args(e.conf), Env: append(env, w.deviceEnv...), Dir: e.dir,
 		UID: user.UID, GID: user.GID, Groups: user.AdditionalGids, AwaitBackground: e.start.GetAwaitBackground() && e.logs == nil,
 	}, stdout, stderr)
 	e.logs.Close() // so that the client sees their end

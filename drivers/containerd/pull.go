@@ -195,6 +195,10 @@ func (r *resolver) visit(_ context.Context, desc v1.Descriptor) ([]v1.Descriptor
 	return nil, nil
 }
 
+// saveHint ends the remedy for a failed pull. Images that were built on this machine are in no registry.
+const saveHint = "; for an image of Docker or Podman, run `docker save -o FILE IMAGE` or `podman save -o FILE IMAGE`, " +
+	"and use -image docker-archive:FILE"
+
 // classify turns the error of a pull into one for the user.
 func (r *resolver) classify(err error, route *route) error {
 	if sheafErr, ok := errors.AsType[*sheaf.Error](err); ok {
@@ -216,7 +220,7 @@ func (r *resolver) classify(err error, route *route) error {
 		return unsupportedPlatform()
 	case errdefs.IsNotFound(err), errors.Is(err, docker.ErrInvalidAuthorization):
 		return invalid("the registry has no such image, or denies access to it",
-			"check the name and the tag; for an image that is not public "+giveSecret+route.keys.hint())
+			"check the name and the tag; for an image that is not public "+giveSecret+route.keys.hint()+saveHint)
 	case status.StatusCode == http.StatusUnauthorized, status.StatusCode == http.StatusForbidden:
 		return invalid("the registry rejects the credentials for it", giveSecret+" a secret that may read it"+route.keys.hint())
 	}

@@ -89,9 +89,9 @@ func (d *Driver) sweep(ctx context.Context, conn *client.Client, known []*driver
 			if err != nil {
 				slog.Warn("the use of a container cannot be measured", "execution", k.GetExecution(), "error", err)
 			}
-			found = append(found,
-				&execution{id: k.GetExecution(), container: c.ID, group: group, pid: p.GetPid(), startTime: programStartTime(k, c),
-					stop: newStopRequest()})
+			st := decodeState(k, c)
+			found = append(found, &execution{id: k.GetExecution(), container: c.ID, group: group, pid: p.GetPid(),
+				startTime: time.UnixMilli(st.BeganMs), conf: config{WritableRoot: st.WritableRoot}, stop: newStopRequest()})
 			continue
 		}
 		g.Go(func() error {
@@ -134,14 +134,13 @@ func startedTasks(ctx context.Context, conn *client.Client, known map[string]*dr
 	return m, nil
 }
 
-// programStartTime returns when a container's program started: the time in Started, or else roughly the time of the
-// container's creation.
-func programStartTime(k *driverpb.Known, c containers.Container) time.Time {
+// decodeState returns the state in Started. Without a time there, the program began roughly when its container was created.
+func decodeState(k *driverpb.Known, c containers.Container) recoveryState {
 	var st recoveryState
 	if err := json.Unmarshal(k.GetState(), &st); err != nil || st.BeganMs <= 0 {
-		return c.CreatedAt
+		st.BeganMs = c.CreatedAt.UnixMilli()
 	}
-	return time.UnixMilli(st.BeganMs)
+	return st
 }
 
 func removePipes(dir string, keep []*execution) error {

@@ -168,11 +168,11 @@ func (o *outage) Error() string {
 func (o *outage) hint() string {
 	switch {
 	case o.permanent:
-		return "check its name; plain HTTP and a private CA need a hosts.toml on the node"
+		return "check its name; plain HTTP and a private CA need a hosts.toml on the node" + saveHint
 	case !o.until.IsZero():
 		return "credentials or a mirror may raise the limit"
 	}
-	return "check its name and the node's network"
+	return "check its name and the node's network" + saveHint
 }
 
 // transport turns the failures of hosts into outages, and sends nothing to a host that is rate limiting us.

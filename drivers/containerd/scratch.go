@@ -25,10 +25,10 @@ type detachedMount struct {
 
 // detachMounts opens all mounts of an execution, in the order in which they are put in place. The caller must
 // release the result, even after an error.
-func detachMounts(start *driverpb.Start) ([]detachedMount, error) {
-	list := slices.Clone(start.GetMounts())
-	if start.GetWorkDir() != "" {
-		list = append(list, &driverpb.Mount{Source: tmpDir(start), Target: "/tmp"})
+func detachMounts(e *execution) ([]detachedMount, error) {
+	list := slices.Clone(e.start.GetMounts())
+	if dir := e.tmpDir(); dir != "" {
+		list = append(list, &driverpb.Mount{Source: dir, Target: "/tmp"})
 	}
 	slices.SortStableFunc(list, func(a, b *driverpb.Mount) int { return strings.Compare(a.GetTarget(), b.GetTarget()) })
 	var all []detachedMount
@@ -64,6 +64,7 @@ func (w *worker) enter(namespace int, tmpfs []specs.Mount) error {
 			return fmt.Errorf("unmount %s: %w", path, err)
 		}
 	}
+	_ = os.RemoveAll(supervisorDir) // the mount points; without a writable root, /run is replaced below
 	// With cgroup v1 runc leaves the directory of the hierarchies writable for root.
 	if err := unix.Mount("", cgroupRoot, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOEXEC,
 		""); err != nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
 )
 
 // session is one Execute call.
@@ -31,6 +32,8 @@ type execution struct {
 	single    bool            // its pooled container serves no other execution
 	group     string          // the container's cgroup
 	start     *driverpb.Start // nil if it was recovered
+	conf      config          // of start; a recovered execution has only WritableRoot
+	imageDir  string          // the image's working directory, if collecting has replaced it
 	dir       string          // its working directory in the container
 	window    drivers.Window
 	logs      *drivers.WorkerLogs // nil unless it is a worker
@@ -41,7 +44,8 @@ type execution struct {
 
 // recoveryState is the state in Started that the client stores for Recover.
 type recoveryState struct {
-	BeganMs int64 `json:"began_ms"` // Unix time
+	BeganMs      int64 `json:"began_ms"` // Unix time
+	WritableRoot bool  `json:"writable_root,omitempty"`
 }
 
 // Execute follows each execution in its own goroutine. Executions that still run when it returns continue, and
@@ -76,8 +80,13 @@ func (s *session) handleCommand(c *driverpb.Command) {
 	switch body := c.GetBody().(type) {
 	case *driverpb.Command_Start:
 		e := &execution{id: body.Start.GetExecution(), start: body.Start, stop: newStopRequest()}
-		e.single = body.Start.GetShare() == "" && body.Start.GetAwaitBackground()
-		if e.single { // only a supervisor waits
+		if err := drivers.DecodeConfig(Name, e.start.GetConfigJson(), &e.conf); err != nil {
+			s.run(e, func(*execution) *driverpb.Exited { return notStarted(err) })
+			return
+		}
+		isShared := e.start.GetShare() != ""
+		e.single = !isShared && e.start.GetAwaitBackground() || isShared && e.conf.WritableRoot // only a supervisor waits
+		if e.single {
 			body.Start.Share = e.id
 		}
 		if body.Start.GetShare() != "" {
@@ -120,10 +129,15 @@ func (s *session) run(e *execution, work func(*execution) *driverpb.Exited) {
 			return
 		}
 		exited.Execution = e.id
-		s.emit(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: exited}})
-		if e.container != "" {
+		imageconfig.ExplainCollecting(exited, e.imageDir)
+		switch {
+		case e.container == "":
+		case e.conf.WritableRoot: // the client removes its upper directory
 			s.driver.cleanup(s.clientCtx, e.container)
+		default:
+			defer s.driver.cleanup(s.clientCtx, e.container)
 		}
+		s.emit(&driverpb.Event{Body: &driverpb.Event_Exited{Exited: exited}})
 	})
 }
 
@@ -141,7 +155,7 @@ func (s *session) emit(ev *driverpb.Event) bool {
 }
 
 func (s *session) sendStarted(e *execution) bool {
-	b, err := json.Marshal(recoveryState{BeganMs: e.startTime.UnixMilli()})
+	b, err := json.Marshal(recoveryState{BeganMs: e.startTime.UnixMilli(), WritableRoot: e.conf.WritableRoot})
 	if err != nil {
 		panic("a number cannot be written as JSON: " + err.Error())
 	}

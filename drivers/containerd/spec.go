@@ -24,9 +24,9 @@ import (
 const tmpSize = "size=1g"
 
 // newSpec returns the spec of an execution's container. dir belongs to the driver.
-func (t *template) newSpec(conf config, e *execution, dir string) (*specs.Spec, error) {
-	start := e.start
-	spec, err := t.baseSpec(start, e.group, dir, mounts(start))
+func (t *template) newSpec(e *execution, dir string) (*specs.Spec, error) {
+	start, conf := e.start, e.conf
+	spec, err := t.baseSpec(start, conf, e.group, dir, mounts(e))
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +42,7 @@ func (t *template) newSpec(conf config, e *execution, dir string) (*specs.Spec, 
 	if err := addReaper(spec, dir); err != nil {
 		return nil, err
 	}
-	return spec, chownMounts(start, spec.Process.User)
+	return spec, chownMounts(e, spec.Process.User)
 }
 
 // checkUTF8 rejects arguments and variables that a spec cannot hold, because its JSON is UTF-8.
@@ -57,9 +57,12 @@ func checkUTF8(all []string) error {
 }
 
 // baseSpec returns the spec of a container with these mounts and no program.
-func (t *template) baseSpec(start *driverpb.Start, group, dir string, mounts []specs.Mount) (*specs.Spec, error) {
+func (t *template) baseSpec(start *driverpb.Start, conf config, group, dir string, mounts []specs.Mount) (*specs.Spec, error) {
 	spec, process, linux := t.spec, *t.spec.Process, *t.spec.Linux
 	spec.Process, spec.Linux = &process, &linux
+	if conf.WritableRoot {
+		allowWrites(&spec)
+	}
 	linux.CgroupsPath = group
 	linux.Resources = kernelFeatures().limits(*linux.Resources, start)
 	score := oomscore.Task() // otherwise containerd's, which may be below the agent's
@@ -104,13 +107,13 @@ func setShmSize(mounts []specs.Mount, start *driverpb.Start) {
 	}
 }
 
-func mounts(start *driverpb.Start) []specs.Mount {
-	tmp := memoryTmp()
-	if start.GetWorkDir() != "" {
-		tmp = bind(tmpDir(start), "/tmp", false)
+func mounts(e *execution) (list []specs.Mount) {
+	if dir := e.tmpDir(); dir != "" {
+		list = append(list, bind(dir, "/tmp", false))
+	} else if !e.conf.WritableRoot {
+		list = append(list, memoryTmp())
 	}
-	list := []specs.Mount{tmp}
-	for _, m := range start.GetMounts() {
+	for _, m := range e.start.GetMounts() {
 		list = append(list, bind(m.GetSource(), m.GetTarget(), m.GetReadOnly()))
 	}
 	// A nested mount comes after its parent.
@@ -132,21 +135,26 @@ func bind(source, target string, readOnly bool) specs.Mount {
 	return specs.Mount{Destination: target, Type: "bind", Source: source, Options: options}
 }
 
-// tmpDir is the part of an execution's work directory that becomes its /tmp.
-func tmpDir(start *driverpb.Start) string { return filepath.Join(start.GetWorkDir(), "tmp") }
+// tmpDir is the part of an execution's work directory that becomes its /tmp, or "" if none does.
+func (e *execution) tmpDir() string {
+	if e.start.GetWorkDir() == "" || e.conf.WritableRoot {
+		return ""
+	}
+	return filepath.Join(e.start.GetWorkDir(), "tmp")
+}
 
 // createTmp creates the directory. As in any /tmp, every user of the container may write there, but no other
 // user of the machine.
-func createTmp(start *driverpb.Start) error {
-	if start.GetWorkDir() == "" {
+func createTmp(e *execution) error {
+	if e.tmpDir() == "" {
 		return nil
 	}
-	err := os.Chmod(start.GetWorkDir(), 0o700)
+	err := os.Chmod(e.start.GetWorkDir(), 0o700)
 	if err == nil {
-		err = os.Mkdir(tmpDir(start), 0o700)
+		err = os.Mkdir(e.tmpDir(), 0o700)
 	}
 	if err == nil || errors.Is(err, fs.ErrExist) {
-		err = os.Chmod(tmpDir(start), 0o777|os.ModeSticky)
+		err = os.Chmod(e.tmpDir(), 0o777|os.ModeSticky)
 	}
 	if err != nil {
 		return fmt.Errorf("create /tmp: %w", err)
@@ -155,8 +163,8 @@ func createTmp(start *driverpb.Start) error {
 }
 
 // chownMounts gives the outputs and secrets to the image's user, who may have no capability to write elsewhere.
-func chownMounts(start *driverpb.Start, user specs.User) error {
-	if err := createTmp(start); err != nil {
+func chownMounts(e *execution, user specs.User) error {
+	if err := createTmp(e); err != nil {
 		return err
 	}
 	if user.UID == 0 {
@@ -168,7 +176,7 @@ func chownMounts(start *driverpb.Start, user specs.User) error {
 		}
 		return nil
 	}
-	for _, m := range start.GetMounts() {
+	for _, m := range e.start.GetMounts() {
 		if m.GetReadOnly() && !m.GetSecret() {
 			continue
 		}

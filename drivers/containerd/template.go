@@ -4,12 +4,15 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"os"
+	"runtime"
 	"slices"
 	"strings"
 
 	client "github.com/containerd/containerd/v2/client"
 	"github.com/containerd/containerd/v2/contrib/seccomp"
 	"github.com/containerd/containerd/v2/core/containers"
+	"github.com/containerd/containerd/v2/core/mount"
 	"github.com/containerd/containerd/v2/pkg/oci"
 	"github.com/opencontainers/image-spec/identity"
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -26,6 +29,7 @@ type template struct {
 	spec        specs.Spec
 	entrypoint  []string
 	cmd         []string
+	missingDirs []string // those of tmpDirs that the image does not have
 }
 
 // allowIOUring extends containerd's default seccomp profile: jobs written for 0.2.0 may depend on io_uring.
@@ -55,7 +59,8 @@ func newTemplate(ctx context.Context, conn *client.Client, img client.Image, sna
 		return nil, fmt.Errorf("inspect its files: %w", err)
 	}
 	defer func() { _ = snapshots.Remove(context.WithoutCancel(ctx), view) }() // otherwise it is removed with the lease
-	foreign, err := needsForeignABI(ctx, image.Architecture, files)
+	foreign := image.Architecture != runtime.GOARCH
+	err = inspectFiles(ctx, files, func(root *os.Root) { foreign, t.missingDirs = foreign || hasLoader(root), missingTmpDirs(root) })
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +87,23 @@ func newTemplate(ctx context.Context, conn *client.Client, img client.Image, sna
 	return t, nil
 }
 
+// inspectFiles mounts the files of an image while inspect runs.
+func inspectFiles(ctx context.Context, files []mount.Mount, inspect func(*os.Root)) error {
+	err := mount.WithTempMount(ctx, files, func(dir string) error {
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			return err
+		}
+		defer root.Close()
+		inspect(root)
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("inspect its files: %w", err)
+	}
+	return nil
+}
+
 // maxOpenFiles bounds the descriptors of a process in a container, as other container tools do. 1024 are too few
 // for many programs. The memory for more descriptors counts as the container's.
 const maxOpenFiles = 1 << 20
@@ -100,23 +122,18 @@ func withFileLimit(limits []specs.POSIXRlimit) []specs.POSIXRlimit {
 
 // checkRunnable rejects a config without a command.
 func (t *template) checkRunnable(conf config) error {
-	if len(t.args(conf)) == 0 {
+	switch {
+	case len(t.args(conf)) > 0:
+		return nil
+	case len(conf.Entrypoint) > 0:
+		return invalid("the entrypoint is cleared, and there is no command", "give args")
+	default:
 		return invalid("the image "+conf.Image+" has no entrypoint or command", "give entrypoint or args")
 	}
-	return nil
 }
 
-// args returns the command line. As with other tools, an entrypoint in the job replaces the image's command,
-// too.
-func (t *template) args(conf config) []string {
-	if len(conf.Entrypoint) > 0 {
-		return append(slices.Clone(conf.Entrypoint), conf.Args...)
-	}
-	if len(conf.Args) > 0 {
-		return append(slices.Clone(t.entrypoint), conf.Args...)
-	}
-	return append(slices.Clone(t.entrypoint), t.cmd...)
-}
+// args returns the command line.
+func (t *template) args(conf config) []string { return conf.Argv(t.entrypoint, t.cmd) }
 
 // env returns the image's environment, overridden by the task's, for a container with that host name.
 func (t *template) env(hostname string, taskEnv []string) []string {

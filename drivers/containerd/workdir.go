@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"path"
 	"slices"
 
@@ -18,7 +19,7 @@ func (s *session) resolveWorkDir(e *execution) error {
 	if err != nil {
 		return err
 	}
-	e.dir = t.spec.Process.Cwd
+	e.dir = cmp.Or(e.conf.Cwd, t.spec.Process.Cwd)
 	in, mounts, err := drivers.CutWorkingDir(e.start.GetMounts())
 	if err != nil || in.Output == "" && len(in.Files) == 0 {
 		return err
@@ -27,7 +28,7 @@ func (s *session) resolveWorkDir(e *execution) error {
 	if dir := in.InWorkspace(mounts); dir != "" {
 		e.dir = dir
 	} else if in.Output != "" {
-		e.dir = outputWorkDir
+		e.dir, e.imageDir = outputWorkDir, t.spec.Process.Cwd
 		mounts = append(mounts, &driverpb.Mount{Source: in.Output, Target: e.dir})
 	}
 	for _, m := range in.Files {

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -72,7 +73,8 @@ type job struct {
 }
 
 // newWorker creates a pooled container and waits for its supervisor.
-func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detachedMount) (_ *worker, err error) {
+func (s *session) newWorker(pool string, e *execution, mounts []detachedMount) (_ *worker, err error) {
+	start := e.start
 	ctx, stop := context.WithTimeout(context.WithoutCancel(s.clientCtx), createTimeout)
 	defer stop()
 	conn, ctx, err := s.driver.daemon.connect(ctx)
@@ -109,7 +111,7 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 	if err != nil {
 		return nil, err
 	}
-	spec, tmpfs, err := t.pooledSpec(start, mounts, s.driver.cgroupPath(w.container), binary, socket, dir)
+	spec, tmpfs, err := t.pooledSpec(e, mounts, s.driver.cgroupPath(w.container), binary, socket, dir)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +123,7 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 	w.deviceEnv, w.user.AdditionalGids = spec.Process.Env, slices.Concat(groups, spec.Process.User.AdditionalGids)
 	spec.Process.Env = slices.Concat(env, w.deviceEnv) // hooks read them
 	w.hostname = spec.Hostname
-	pid, err := launchPooled(ctx, conn, t, spec, w.container, dir, map[string]string{labelOwner: owner})
+	pid, err := launchPooled(ctx, conn, t, spec, start.GetWorkDir(), w.container, dir, map[string]string{labelOwner: owner})
 	if err != nil {
 		return nil, err
 	}
@@ -165,9 +167,9 @@ func (s *session) newWorker(pool string, start *driverpb.Start, mounts []detache
 
 // launchPooled creates and starts a container, and returns the pid of its PID 1. The supervisor's messages go to a
 // file, which is removed with the container.
-func launchPooled(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, id, dir string,
+func launchPooled(ctx context.Context, conn *client.Client, t *template, spec *specs.Spec, scratch, id, dir string,
 	labels map[string]string) (pid int, err error) {
-	root, err := createRecord(ctx, conn, t, spec, id, labels)
+	root, err := createRecord(ctx, conn, t, spec, scratch, id, labels)
 	if err != nil {
 		return 0, err
 	}
@@ -207,19 +209,19 @@ func (w *worker) applyLimits(start *driverpb.Start) error {
 }
 
 // pooledSpec returns the spec of a pooled container with that cgroup, and its file systems that programs may write to.
-func (t *template) pooledSpec(start *driverpb.Start, detached []detachedMount,
+func (t *template) pooledSpec(e *execution, detached []detachedMount,
 	group, binary, socket, dir string) (_ *specs.Spec, tmpfs []specs.Mount, err error) {
 	emptyDir, emptyFile, err := createPlaceholders(dir)
 	if err != nil {
 		return nil, nil, err
 	}
-	mounts := []specs.Mount{
-		memoryTmp(),
-		bind(binary, supervisorDir+"/agent", true),
-		bind(socket, supervisorDir+"/socket", false),
+	start := e.start
+	mounts := []specs.Mount{bind(binary, supervisorDir+"/agent", true), bind(socket, supervisorDir+"/socket", false)}
+	if !e.conf.WritableRoot {
+		mounts = append(mounts, memoryTmp())
 	}
 	// Each mount needs an existing mount point, since the root is read-only.
-	cwd := t.spec.Process.Cwd
+	cwd := cmp.Or(e.conf.Cwd, t.spec.Process.Cwd)
 	for _, h := range detached {
 		if strings.HasPrefix(cwd, h.target+"/") {
 			cwd = "/" // the image's directory is created when its mount is in place
@@ -240,7 +242,7 @@ func (t *template) pooledSpec(start *driverpb.Start, detached []detachedMount,
 	if n := start.GetPids(); n > 0 {
 		padded.Pids = n + startPids
 	}
-	spec, err := t.baseSpec(padded, group, dir, mounts)
+	spec, err := t.baseSpec(padded, e.conf, group, dir, mounts)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -294,7 +296,7 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 	if err := s.resolveWorkDir(e); err != nil {
 		return notStarted(err)
 	}
-	if err := chownMounts(e.start, s.imageUser(e.start)); err != nil {
+	if err := chownMounts(e, s.imageUser(e.start)); err != nil {
 		return notStarted(err)
 	}
 	var err error
@@ -303,7 +305,7 @@ func (s *session) runPooled(e *execution) *driverpb.Exited {
 	}
 	defer e.logs.Close()
 	for range maxIdle + 1 { // all pooled containers may have ended meanwhile, for example by hand
-		mounts, err := detachMounts(e.start)
+		mounts, err := detachMounts(e)
 		if err != nil {
 			closeMounts(mounts)
 			return notStarted(err)

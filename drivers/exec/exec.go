@@ -81,6 +81,9 @@ type Driver struct {
 	// Runtime, if set before the first use, starts the programs.
 	Runtime Runtime
 
+	// WithoutCgroups, if set before the first use, makes the driver follow processes as it does without root.
+	WithoutCgroups bool
+
 	views     *viewCache // nil if this process cannot mount
 	isolation *Isolation // nil without one
 
@@ -104,12 +107,19 @@ func (d *Driver) cgroups() (*cgroup.Area, error) {
 	if d.area != nil || d.areaErr != nil {
 		return d.area, d.areaErr
 	}
-	tree, err := findCgroups()
+	tree, err := d.findCgroups()
 	if err == nil {
 		d.area, err = tree.Area(d.areaOwner)
 	}
 	d.areaErr = err
 	return d.area, err
+}
+
+func (d *Driver) findCgroups() (*cgroup.Tree, error) {
+	if d.WithoutCgroups {
+		return nil, errors.New("the runtime moves its containers to cgroups of its own")
+	}
+	return findCgroups()
 }
 
 // scratchRoots returns the parents of the slots' directories, and creates them at the first use.
@@ -149,7 +159,7 @@ func (d *Driver) cleanup() {
 func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
 	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none", "driver.exec.workers": "true"}
 	var missing []string
-	if tree, err := findCgroups(); err == nil {
+	if tree, err := d.findCgroups(); err == nil {
 		attrs["driver.exec.cgroup"] = fmt.Sprintf("v%d", tree.Version())
 	} else {
 		missing = append(missing, "limits of memory and processes (need cgroup v1, or v2 and Linux 5.7, with write access)")

@@ -12,8 +12,10 @@ import (
 var containerAttributes = []sheaf.ConfigAttribute{
 	{Name: "image", Kind: sheaf.ConfigString, Required: true,
 		Doc: "a reference, `oci-archive:PATH` or `docker-archive:PATH`, where PATH may be a URL"},
-	{Name: "entrypoint", Kind: sheaf.ConfigStrings, Doc: "instead of the image's"},
+	{Name: "entrypoint", Kind: sheaf.ConfigStrings, Doc: "instead of the image's; `[\"\"]` clears it, and the image's command"},
 	{Name: "args", Kind: sheaf.ConfigStrings, Doc: "instead of the image's command"},
+	{Name: sheaf.CwdArgument, Kind: sheaf.ConfigString, Doc: "the working directory in the container, instead of the image's"},
+	{Name: sheaf.WritableRootArgument, Kind: sheaf.ConfigBool, Doc: "lets the task change the image's files, until it ends"},
 	{Name: sheaf.RegistrySecret, Kind: sheaf.ConfigString,
 		Doc: "the secret that the registry wants: `user:password`, or the JSON of a docker config"},
 }

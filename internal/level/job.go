@@ -3,11 +3,18 @@ package level
 import (
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if slices.ContainsFunc(j.Tasks(), hasImagesSetting) {
+		return Images, "containers with writable_root, cwd or a cleared entrypoint"
+	}
+	if slices.ContainsFunc(j.Tasks(), func(t *sheaf.Task) bool { return sheaf.RefersTo(t, workdir.SlotReference) }) {
+		return Listings, "commands with {%}"
+	}
 	if j.Split != nil && j.Split.Listed != nil {
 		return Listings, "runs on objects that the command has listed"
 	}
@@ -54,6 +61,13 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 		return Regions, "runs over several regions"
 	}
 	return First, ""
+}
+
+// hasImagesSetting reports whether a task requires [Images]. Older drivers reject the arguments whatever their values.
+func hasImagesSetting(t *sheaf.Task) bool {
+	_, setsRoot := t.Config[sheaf.WritableRootArgument]
+	_, setsCwd := t.Config[sheaf.CwdArgument]
+	return t.IsContainer() && (setsRoot || setsCwd) || t.ClearsEntrypoint()
 }
 
 // travelFeature names a feature of the job that requires [Travel], or returns "".

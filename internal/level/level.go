@@ -16,7 +16,8 @@ const (
 	Teams    = 8  // quotas, usage, submitters and sign-in
 	Traces   = 9  // reuse compares the traces of tasks, and a task can turn them off
 	Listings = 10 // splits whose rows name the files of the inputs
+	Images   = 11 // containers with a writable root, a directory or a cleared entrypoint; no attempt repeats after a restore
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Listings
+const Newest = Images

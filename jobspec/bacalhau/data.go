@@ -27,6 +27,10 @@ func (c *converter) inputs(v *yamlValue) {
 		if !path.IsAbs(mount.scalar("")) {
 			c.fail(mount, sheaf.Invalid, "write the absolute path that the task reads", "the input has no Target")
 		}
+		if file, isLocal := strings.CutPrefix(url, "file://"); isLocal { // only the nodes know whether it is a directory
+			c.note(mount, "a mount is always a directory here: if the source is a single file, the task finds it at %s",
+				path.Join(mount.scalar(""), path.Base(file)))
+		}
 		c.job.Inputs = append(c.job.Inputs, sheaf.Input{Name: name, Source: url, Mount: path.Clean(mount.scalar(""))})
 		c.noteUnused(s)
 	}

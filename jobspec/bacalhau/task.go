@@ -52,7 +52,7 @@ func (c *converter) engine(v *yamlValue) {
 			c.variable(p.get("EnvironmentVariables"), key, value)
 		}
 		if dir := p.get("WorkingDirectory"); dir.scalar("") != "" {
-			c.note(dir, "a task begins in the image's own working directory; begin its command with `cd %s`", dir.scalar(""))
+			t.Config[sheaf.CwdArgument] = sheaf.EscapeTemplate(dir.scalar(""))
 		}
 	case "wasm":
 		t.Driver = "wasm"

@@ -72,7 +72,10 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 		return nil, err
 	}
 	if c.Flags().Changed("image") {
-		return r, r.checkImage()
+		return r, r.checkImage(c.Context())
+	}
+	if r.Image.WritableRoot {
+		return nil, exit.Usagef("-writable-root needs -image")
 	}
 	return r, r.Software.check(c.Flags())
 }

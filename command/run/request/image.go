@@ -1,6 +1,7 @@
 package request
 
 import (
+	"context"
 	"errors"
 	"os"
 	"os/exec"
@@ -29,19 +30,22 @@ type Image struct {
 	Archive string // the path, if the image is a file of this machine
 	// Driver is the runtime of this machine for a local run, and otherwise Apptainer. The nodes of a cluster may change that choice.
 	Driver string
+	// WritableRoot lets each task change the image's files.
+	WritableRoot bool
 
 	text string
 }
 
 func (f *Image) bind(flags *pflag.FlagSet) {
-	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with the target's Apptainer or containerd")
+	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with the target's Apptainer, containerd or runc")
+	flags.BoolVar(&f.WritableRoot, "writable-root", false, "with -image, let each task change the image's files; the changes end with it")
 }
 
 // IsSet reports whether tasks run in containers.
 func (f *Image) IsSet() bool { return f.Driver != "" }
 
 // checkImage parses -image, and chooses the runtime of a local run.
-func (r *Request) checkImage() error {
+func (r *Request) checkImage(ctx context.Context) error {
 	f := &r.Image
 	switch {
 	case f.text == "":
@@ -61,11 +65,17 @@ func (r *Request) checkImage() error {
 	if _, err := exec.LookPath(Apptainer); err == nil {
 		return nil
 	}
-	if _, err := os.Stat(schema.ContainerdSocket()); err != nil {
-		return exit.Errorf(exit.Unplaced, "-image needs a container runtime: apptainer is not in PATH, and containerd is not at %s\n"+
-			"install Apptainer, which needs no root, or load its module", output.Escape(schema.ContainerdSocket()))
+	switch {
+	case schema.CanUseContainerd(ctx):
+		f.Driver = Containerd
+	case schema.FindOCIRuntime() == "":
+		return exit.Errorf(exit.Unplaced,
+			"-image needs a container runtime: apptainer, runc and crun are not in PATH, and you cannot use containerd at %s\n"+
+				"install Docker, Podman or Apptainer, or load its module", output.Escape(schema.ContainerdSocket()))
+	case r.Tasks.GPUs > 0:
+		return exit.Errorf(exit.Unplaced, "-image with -gpus needs Apptainer or containerd, and this machine has only runc or crun\n"+
+			"install Apptainer, which needs no root")
 	}
-	f.Driver = Containerd
 	return nil
 }
 
@@ -101,6 +111,9 @@ func (f *Image) Apply(job *sheaf.Job, driver string, hostPaths []string) {
 	t.Config["image"] = sheaf.EscapeTemplate(f.Name)
 	t.Config["entrypoint"] = []any{t.Config["command"]}
 	delete(t.Config, "command")
+	if f.WritableRoot {
+		t.Config[sheaf.WritableRootArgument] = true
+	}
 	var list []any
 	for _, p := range hostPaths {
 		list = append(list, sheaf.EscapeTemplate(p))

@@ -1,7 +1,6 @@
 # line 1, Name: "Thumbnails of 2022" is not a valid name here: it became "Thumbnails-of-2022"
 # line 5, Priority: priorities are 1 to 100 here, 50 the usual one: 10 became 60
 # line 15, Constraints[2]: "!" with 0 values has no equivalent here and was left out
-# line 30, Tasks[0].Engine.Params.WorkingDirectory: a task begins in the image's own working directory; begin its command with `cd /work`
 # line 31, Tasks[0].Env: TOKEN was to come from the node's variable REGISTRY_TOKEN: write a `secret` block instead, and store it with `agent secret put`
 # line 41, Tasks[0].InputSources[0].Source.Params.Key: the wildcard became the glob "/day-*": a folder that it matches goes to one partition as a whole
 # line 42, Tasks[0].InputSources[0].Source.Params.Region: set this in the configuration of the clients: `client { s3 "photos" { region = "eu-central-1" } }`
@@ -38,6 +37,7 @@ job "Thumbnails-of-2022" {
 
     config {
       args       = ["mogrify", "-path", "/outputs/$${BACALHAU_PARTITION_INDEX}"]
+      cwd        = "/work"
       entrypoint = ["magick"]
       image      = "docker.io/dpokidov/imagemagick:7"
     }

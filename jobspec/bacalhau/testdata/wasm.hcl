@@ -1,5 +1,6 @@
 # line 3, count: an ops job runs once on every node that matches: left out
 # line 12, tasks[0].engine.params.entryModule.source.params.sourcePath: the clients' configuration lists the directories that jobs may read: `client { file_root "/modules/count.wasm" { } }`
+# line 17, tasks[0].inputSources[0].target: a mount is always a directory here: if the source is a single file, the task finds it at /data/data
 # line 18, tasks[0].inputSources[0].source.params.readWrite: inputs are read-only here: write into an output
 # line 18, tasks[0].inputSources[0].source.params.sourcePath: the clients' configuration lists the directories that jobs may read: `client { file_root "/srv/data" { } }`
 # line 20, tasks[0].inputSources[1].source.params.url: read over https here: the page's certificate vouches for it

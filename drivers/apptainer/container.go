@@ -1,0 +1,117 @@
+package apptainer
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/data/rmtree"
+	"github.com/sheaf-run/agent/drivers"
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/exec"
+)
+
+// container is what any runtime needs to know of an execution.
+type container struct {
+	exec.Launch
+	conf    *config
+	img     *image
+	program string // the runtime
+
+	task       task
+	mounts     []*driverpb.Mount // parents first
+	imageDir   string            // the image's working directory, if collecting has replaced it
+	privateDir string            // of the runtime, on the host; "" if it needs none
+}
+
+// resolve sets the mounts and the task. With likeContainerd, a task without a collected output starts in the image's directory.
+func (c *container) resolve(likeContainerd bool) error {
+	self, err := selfPath()
+	if err != nil {
+		return fmt.Errorf("find the agent's binary: %w", err)
+	}
+	in, others, err := drivers.CutWorkingDir(c.Start.GetMounts())
+	if err != nil {
+		return err
+	}
+	var mounts []*driverpb.Mount // of those with one target, the last counts
+	add := func(source, target string) { mounts = append(mounts, &driverpb.Mount{Source: source, Target: target}) }
+	if !c.conf.WritableRoot {
+		add(c.Tmp, "/tmp")
+		add(c.Tmp, "/var/tmp")
+	}
+	dir, imageDir := in.InWorkspace(others), path.Clean("/"+c.img.config.WorkingDir)
+	switch {
+	case dir != "":
+	case c.conf.WorkDir != "":
+		dir = path.Clean(c.Dir)
+		if dir == "/" {
+			return errors.New("a container cannot run in place in the host's root directory")
+		}
+		add(dir, dir)
+	case in.Output != "":
+		dir, c.imageDir = workPath, imageDir
+		add(c.Dir, dir)
+	case c.conf.Cwd != "" || likeContainerd || len(in.Files) == 0 && imageDir != "/":
+		dir = cmp.Or(c.conf.Cwd, imageDir)
+		for _, m := range in.Files {
+			mounts = append(mounts, &driverpb.Mount{Source: m.GetSource(), Target: path.Join(dir, m.GetTarget()), ReadOnly: true})
+		}
+	default:
+		dir = workPath
+		add(c.Dir, dir)
+	}
+	for _, p := range c.conf.HostPaths {
+		add(p, path.Clean(p))
+	}
+	c.task = task{Argv: c.img.argv(c.conf), Env: environment(c.Start, c.img), Dir: dir}
+	return c.setMounts(slices.Concat(mounts, others, []*driverpb.Mount{{Source: self, Target: initPath, ReadOnly: true}}))
+}
+
+// setMounts checks and sorts the mounts.
+func (c *container) setMounts(mounts []*driverpb.Mount) error {
+	byTarget := map[string]*driverpb.Mount{}
+	for _, m := range mounts {
+		byTarget[m.GetTarget()] = m
+	}
+	for _, target := range slices.Sorted(maps.Keys(byTarget)) {
+		m := byTarget[target]
+		if p := m.GetSource() + target; !utf8.ValidString(p) || strings.Contains(p, "\r") {
+			return fmt.Errorf("%s cannot mount %q: the path is not UTF-8, or has a carriage return", path.Base(c.program), m.GetSource())
+		}
+		if m.GetNoSymlinks() {
+			checked, err := newCheckedMount(m)
+			if err != nil {
+				return fmt.Errorf("mount %s: %w", target, err)
+			}
+			c.task.Mounts = append(c.task.Mounts, checked)
+		}
+		c.mounts = append(c.mounts, m)
+	}
+	return nil
+}
+
+// createPrivateDir creates it next to the task's temporary files, so that it goes with them if this process is killed.
+func (c *container) createPrivateDir() (err error) {
+	if c.privateDir, err = os.MkdirTemp(filepath.Dir(c.Tmp), "container-"); err != nil {
+		return fmt.Errorf("create the container's directory: %w", err)
+	}
+	return nil
+}
+
+func (c *container) removePrivateDir() {
+	if c.privateDir == "" {
+		return
+	}
+	if err := rmtree.Tree(c.privateDir); err != nil {
+		slog.Warn("directory of a container not removed", "error", err)
+	}
+}
