@@ -22,6 +22,9 @@ func (a *Agent) readJob(data []byte) (*sheaf.Job, error) { return jobspec.ParseJ
 func (a *Agent) health(ctx context.Context) api.Health {
 	h := api.Health{Live: true, Ready: true}
 	notReady := func(reason string) { h.Ready, h.Reasons = false, append(h.Reasons, reason) }
+	if a.keys != nil && time.Now().After(a.keys.Expires()) { // open connections last, but no peer accepts a new one
+		notReady("the certificate expired at " + a.keys.Expires().UTC().Format(time.RFC3339))
+	}
 	if a.server != nil {
 		if leader, _ := a.server.Leader(); leader == "" {
 			notReady("the servers have no leader at present")

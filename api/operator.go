@@ -85,6 +85,14 @@ type RestoredSnapshot struct {
 	Index uint64 `json:"index"` // of the log after the restore
 	Runs  int    `json:"runs"`  // number of restored runs
 	Nodes int    `json:"nodes"` // number of restored nodes
+	// Rollback is set if the restore has brought back something that was meant to be gone.
+	Rollback *Rollback `json:"rollback,omitempty"`
+}
+
+// Rollback describes what a restore has undone.
+type Rollback struct {
+	// Warnings names the deleted tokens that are valid again, and the standing jobs that repeat starts. A remedy follows a newline.
+	Warnings []string `json:"warnings"`
 }
 
 // Levels has the level of the log's format, and the servers that block the newest one.

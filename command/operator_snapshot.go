@@ -83,6 +83,11 @@ func (e *env) snapshotRestore() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if info.Rollback != nil {
+				for _, warning := range info.Rollback.Warnings {
+					e.ui.Warn(warning)
+				}
+			}
 			return e.ui.Resultf(info, fmt.Sprint(info.Index), "restored the state of index %d: %d runs, %d nodes",
 				info.Index, info.Runs, info.Nodes)
 		})

@@ -149,6 +149,9 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	for _, s := range job.Skipped {
 		ui.Printf("skipped %s: %s\n", s.Due.Local().Format("2006-01-02 15:04"), output.Escape(s.Reason))
 	}
+	if job.LostUpload != "" {
+		ui.Println("warning: no run can start:", output.Escape(job.LostUpload)+"; submit the job again to send its files")
+	}
 	if job.Undelivered != "" {
 		ui.Println("warning:", output.Escape(job.Undelivered))
 	}

@@ -184,7 +184,7 @@ func New(c Config) (*Server, error) {
 	if s.node, err = consensus.New(conf); err != nil {
 		return nil, err
 	}
-	s.service = rpc.NewService(c.Region, s.currentHub, s.store, s.keys)
+	s.service = rpc.NewService(c.Region, s.currentHub, s.node.LeaderTerm, s.store, s.keys)
 	s.gateway = s.newGateway()
 	return s, nil
 }

@@ -30,20 +30,26 @@ func (s *Server) SaveSnapshot(ctx context.Context, w io.Writer) error {
 	return err
 }
 
+// Restored describes a state that was restored.
+type Restored struct {
+	state.Summary
+	Rollback state.Rollback
+}
+
 // RestoreSnapshot reads and verifies such a snapshot and replaces the state of all servers with it. It rejects a snapshot of another
 // cluster (Conflict) unless force is set, and changes nothing in this case.
-func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (state.Summary, error) {
+func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (Restored, error) {
 	if _, err := s.currentTerm(); err != nil {
-		return state.Summary{}, err
+		return Restored{}, err
 	}
 	dir, err := os.MkdirTemp(s.node.ScratchDir(), "restore-")
 	if err != nil {
-		return state.Summary{}, fmt.Errorf("create a directory for the snapshot: %w", err)
+		return Restored{}, fmt.Errorf("create a directory for the snapshot: %w", err)
 	}
 	defer os.RemoveAll(dir)
 	path := filepath.Join(dir, "snapshot")
 	if err := receiveSnapshot(path, r); err != nil {
-		return state.Summary{}, err
+		return Restored{}, err
 	}
 	info, err := Inspect(path)
 	if err != nil {
@@ -51,26 +57,30 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 		if errors.As(err, &apiErr) && apiErr.Field == path { // the sender does not know this path
 			apiErr.Field, apiErr.Msg = "snapshot", strings.ReplaceAll(apiErr.Msg, path, "the file sent")
 		}
-		return info.State, err
+		return Restored{}, err
 	}
 	archive := info.Archive
 	if supported, _ := s.supportedLevel(ctx); info.State.Level > max(supported, s.store.Snapshot().Level()) {
-		return info.State, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d",
+		return Restored{}, sheaf.Conflict.Errorf("the snapshot is at level %d, but not all servers support more than level %d",
 			info.State.Level, supported).WithField("snapshot").WithHint("`agent operator level` shows which servers to upgrade first")
 	}
 	current := s.store.Snapshot()
 	cluster := current.Cluster()
 	if cluster.ID != info.State.Cluster.ID && !force {
-		return info.State, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s",
+		return Restored{}, sheaf.Conflict.Errorf("the snapshot is from cluster %s, but this is cluster %s",
 			info.State.Cluster.ID, cluster.ID).
 			WithField("snapshot").WithHint("use -force to restore it in this cluster")
 	}
-	if path, archive.Size, err = rewriteSnapshot(dir, path, cluster, current.Epoch()); err != nil {
-		return info.State, err
+	rollback, err := findRollback(path, current)
+	if err != nil {
+		return Restored{}, err
+	}
+	if path, archive.Size, err = rewriteSnapshot(dir, path, current); err != nil {
+		return Restored{}, err
 	}
 	body, err := os.Open(path)
 	if err != nil {
-		return info.State, fmt.Errorf("read the snapshot: %w", err)
+		return Restored{}, fmt.Errorf("read the snapshot: %w", err)
 	}
 	defer body.Close()
 	replaced, err := s.backUpState(ctx)
@@ -81,9 +91,18 @@ func (s *Server) RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (
 		"replaced", replaced)
 	s.restored.Store(true) // set before the term that begins with the restore
 	if err := s.node.Restore(ctx, archive, body); err != nil {
-		return info.State, err
+		return Restored{}, err
 	}
-	return info.State, nil
+	return Restored{info.State, rollback}, nil
+}
+
+func findRollback(path string, present *state.Snapshot) (state.Rollback, error) {
+	_, body, err := consensus.OpenArchive(path)
+	if err != nil {
+		return state.Rollback{}, err
+	}
+	defer body.Close()
+	return state.FindRollback(body, present, time.Now().UnixMilli())
 }
 
 // maxReplacedStates is the number of replaced states that a server keeps.
@@ -168,8 +187,8 @@ func receiveSnapshot(path string, r io.Reader) error {
 	return nil
 }
 
-// rewriteSnapshot writes the state of a saved snapshot to a file without a header, as the next state of cluster c after an epoch.
-func rewriteSnapshot(dir, path string, c state.Cluster, epoch uint32) (adopted string, size int64, err error) {
+// rewriteSnapshot writes the state of a saved snapshot to a file without a header, as the successor of the present state.
+func rewriteSnapshot(dir, path string, present *state.Snapshot) (adopted string, size int64, err error) {
 	_, body, err := consensus.OpenArchive(path)
 	if err != nil {
 		return "", 0, err
@@ -180,7 +199,7 @@ func rewriteSnapshot(dir, path string, c state.Cluster, epoch uint32) (adopted s
 	if err != nil {
 		return "", 0, fmt.Errorf("rewrite the snapshot: %w", err)
 	}
-	err = state.Adopt(f, body, c, epoch)
+	err = state.Adopt(f, body, present)
 	if err = cmp.Or(err, f.Close()); err != nil {
 		return "", 0, err
 	}

@@ -20,6 +20,8 @@ type Standing struct {
 	Job *Job `json:"job,omitempty"`
 	// Undelivered explains why its receivers did not get notifications; only when a single job is read.
 	Undelivered string `json:"undelivered,omitempty"`
+	// LostUpload names an upload without which no run can start; only when a single job is read.
+	LostUpload string `json:"lost_upload,omitempty"`
 	// Delayed explains why the cluster makes no starts on schedule at the moment, or is empty.
 	Delayed string `json:"delayed,omitempty"`
 	// StartedBy describes what started the latest run.

@@ -7,6 +7,7 @@ import (
 	"math/bits"
 	"net/http"
 
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/outputs"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
@@ -63,7 +64,7 @@ func (a *API) grid(w http.ResponseWriter, r *http.Request, in *struct {
 var cellFuncs = map[string]func(table.Row) byte{
 	"duration": func(r table.Row) byte { return byte(bits.Len32(r.DurationMs)) },
 	"memory":   func(r table.Row) byte { return byte(bits.Len32(r.PeakKiB)) },
-	"attempts": func(r table.Row) byte { return byte(min(r.Fence, 9)) },
+	"attempts": func(r table.Row) byte { return byte(min(wire.AttemptCount(r.Fence), 9)) },
 	"node": func(r table.Row) byte {
 		if r.Node == 0 {
 			return 0

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"runtime"
 	"runtime/pprof"
@@ -11,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/server"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -133,7 +135,25 @@ func (a *API) restoreSnapshot(w http.ResponseWriter, r *http.Request, in *struct
 		return err
 	}
 	w.Header().Set("Content-Type", "application/json")
-	return json.NewEncoder(w).Encode(api.RestoredSnapshot{Index: got.Index, Runs: got.Runs, Nodes: got.Nodes})
+	restored := api.RestoredSnapshot{Index: got.Index, Runs: got.Runs, Nodes: got.Nodes}
+	if warnings := rollbackWarnings(got.Rollback); warnings != nil {
+		restored.Rollback = &api.Rollback{Warnings: warnings}
+	}
+	return json.NewEncoder(w).Encode(restored)
+}
+
+func rollbackWarnings(r state.Rollback) (warnings []string) {
+	for _, t := range r.Tokens {
+		warnings = append(warnings, fmt.Sprintf("the deleted token %q is valid again\nagent acl token delete %s", t.Name, t.Accessor))
+	}
+	for _, t := range r.JoinTokens {
+		warnings = append(warnings, fmt.Sprintf("a revoked join token of pool %q is valid again\nagent pool revoke %s", t.Pool, t.ID))
+	}
+	for _, x := range r.Standing {
+		warnings = append(warnings, fmt.Sprintf("standing job %q catches up the starts since %s, even if they have run\n"+
+			"to find runs to cancel: agent job list -namespace %s", x.Name, time.UnixMilli(x.NextMs).UTC().Format(time.RFC3339), x.Namespace))
+	}
+	return warnings
 }
 
 func (a *API) leave(ctx context.Context, _ *struct {

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -81,6 +82,9 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 	out := a.describeStanding(ctx, snap, x)
 	out.Job = x.Job()
 	out.Undelivered = snap.NotificationError(namespace, x.Name)
+	if err, ok := errors.AsType[*sheaf.Error](snap.CheckUploads(out.Job)); ok {
+		out.LostUpload = err.Msg
+	}
 	return &Body[sheaf.Standing]{headers, out}, nil
 }
 

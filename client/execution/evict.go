@@ -52,5 +52,8 @@ func (r *Result) Reject(reason string) {
 	r.Rejected = true
 }
 
+// Lose replaces a result that cannot be recorded by a loss, so that its partition runs again.
+func (r *Result) Lose(reason string) { r.fail(sheaf.OutcomeLost, sheaf.FailDriver, reason) }
+
 // SetBacklogged sets whether so many results wait to be pushed that no execution may begin.
 func (c *Core) SetBacklogged(backlogged bool) { c.backlogged = backlogged }

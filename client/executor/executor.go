@@ -21,6 +21,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/retention"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -75,8 +76,10 @@ func New(config Config) *Executor {
 	core.SetPrefetchLimit(cfg.PrefetchBytes)
 	core.SetStartInterval(cfg.StartInterval)
 	l := loop.New(core, cfg.Logger)
+	e := &Executor{cfg: cfg, loop: l}
+	cfg.Link.Preparing = func() []*wire.Preparing { return e.preparer.report() }
 	link := uplink.New(l, cfg.Link)
-	e := &Executor{cfg: cfg, loop: l, Link: link, results: link}
+	e.Link, e.results = link, link
 	e.drivers = driverpool.New(l, cfg.Drivers, driverHandler{e})
 	e.Auditor = audit.New(l, link, cfg.Store)
 	e.Deleter = retention.NewDeleter(l, link, cfg.Store, cfg.Destinations)
@@ -92,7 +95,7 @@ func New(config Config) *Executor {
 	e.runs = &runTable{cfg: cfg, core: core, drivers: e.drivers, onRerun: e.workers.retire}
 	e.shards = newShardFetcher(l, link)
 	e.builder = newBuilder(cfg, l)
-	e.preparer = &preparer{cfg: cfg, loop: l, link: link, drivers: e.drivers, builder: e.builder}
+	e.preparer = &preparer{cfg: cfg, loop: l, link: link, drivers: e.drivers, builder: e.builder, gathering: map[*gathering]struct{}{}}
 	e.builtins = &builtins{cfg: cfg, loop: l, link: link, preparer: e.preparer, auditor: e.Auditor}
 	e.stager = &stager{cfg: cfg, loop: l, link: link, workers: e.workers, builtins: e.builtins}
 	e.starter = &starter{cfg: cfg, loop: l, logs: e.logs, workers: e.workers}
@@ -205,7 +208,7 @@ func (e *Executor) drain() {
 
 func (e *Executor) tick() {
 	e.loop.Core.Tick(e.loop.Now, func(r *execution.Run) time.Duration { return runState(r).grace() })
-	e.builder.cancelFinished()
+	e.preparer.cancelFinished()
 	e.drivers.Tick()
 	e.unknown.Expire()
 	e.Link.Tick()

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"strings"
 	"syscall"
 	"time"
 
@@ -68,7 +69,23 @@ func describeFailure(x *execution.Execution) {
 	t := findTask(x)
 	if t != nil && t.log.store != nil && x.Result.Outcome != sheaf.OutcomeSucceeded {
 		text.Stderr = execution.LastLines(t.log.store.Tail(true, execution.MaxStderr))
+		if hitReadOnlyRoot(x, text.Stderr) {
+			text.Message = execution.Clip(text.Message+readOnlyHint, execution.MaxMessage)
+		}
 	}
+}
+
+// readOnlyHint names the output path first: with a writable root, a task that misspells it succeeds without files.
+const readOnlyHint = "; the image is read-only: check the output path, or else add -writable-root (writable_root = true)"
+
+// hitReadOnlyRoot reports whether a failed container with a read-only root has printed the message of EROFS.
+func hitReadOnlyRoot(x *execution.Execution, stderr string) bool {
+	task := &runState(x.Run).job.Task
+	if !task.IsContainer() || task.HasWritableRoot() || x.Result.Failure != sheaf.FailExit {
+		return false
+	}
+	printed := stderr + string(findTask(x).log.store.Tail(false, execution.MaxStderr))
+	return strings.Contains(strings.ToLower(printed), syscall.EROFS.Error())
 }
 
 func terminated(ev *driverpb.Exited) bool { return ev.GetExitCode() == 128+int32(syscall.SIGTERM) }

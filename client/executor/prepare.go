@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"time"
 
 	"github.com/sheaf-run/agent/client/driver"
 	"github.com/sheaf-run/agent/client/execution"
@@ -33,7 +34,15 @@ type preparer struct {
 	drivers *driverpool.Pool
 	builder *builder
 
-	waiting []*execution.Run // for their driver to open
+	waiting   []*execution.Run // for their driver to open
+	gathering map[*gathering]struct{}
+}
+
+// gathering is a call of gather.
+type gathering struct {
+	run    *execution.Run
+	since  time.Time
+	cancel context.CancelFunc
 }
 
 // preparation is the progress of preparing one run.
@@ -75,19 +84,48 @@ func (p *preparer) prepare(r *execution.Run) {
 	}
 	d.preparation.active = true
 	snapshot := *d // the loop may replace the spec meanwhile
+	ctx, cancel := context.WithCancel(p.loop.Context())
+	call := &gathering{run: r, since: p.loop.Now, cancel: cancel}
+	p.gathering[call] = struct{}{}
 	p.loop.Go(func() {
-		assets, err := p.gather(p.loop.Context(), r, &snapshot)
-		err = assets.secrets.maskError(err)
+		defer cancel()
+		assets, err := p.gather(ctx, r, &snapshot)
+		wasCanceled := err != nil && ctx.Err() != nil
+		if err = assets.secrets.maskError(err); wasCanceled {
+			err = ctx.Err() // drivers and sources report a cancellation in their own words
+		}
 		p.loop.Post(func() {
+			delete(p.gathering, call)
 			if snapshot.preparation.calls != d.preparation.calls {
 				assets.environment.Release()
 				return // the driver's process has ended since, and the handle with it
 			}
 			d.preparation.active = false
 			d.install(assets)
+			if wasCanceled && !r.Finished() && !p.loop.Stopping() { // the run was retried meanwhile
+				p.prepare(r)
+				return
+			}
 			p.finish(r, assets.response, err)
 		})
 	})
+}
+
+// cancelFinished stops preparing runs that have ended.
+func (p *preparer) cancelFinished() {
+	for call := range p.gathering {
+		if call.run.Finished() {
+			call.cancel()
+		}
+	}
+}
+
+// report lists the runs that are being prepared, for a heartbeat.
+func (p *preparer) report() (list []*wire.Preparing) {
+	for call := range p.gathering {
+		list = append(list, &wire.Preparing{Run: string(call.run.BaseID()), ElapsedMs: uint64(p.loop.Now.Sub(call.since).Milliseconds())})
+	}
+	return list
 }
 
 // gather is the slow part of a preparation. It runs off the loop.
@@ -164,6 +202,7 @@ func (p *preparer) finish(r *execution.Run, resp *driverpb.PrepareResponse, err 
 	}
 	if errors.Is(err, context.Canceled) && r.Finished() { // the node is not at fault
 		p.loop.Core.PrepareFailed(r)
+		d.preparation.notify(err)
 		return
 	}
 	if err != nil && driver.Crashed(err) {

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -179,8 +180,11 @@ func (w *recordWriter) write(ctx context.Context, ended []*execution.Execution) 
 			}
 		}
 	}
+	var repeated []*execution.Execution
 	for _, x := range ended {
-		if err := retry(func() error { return appendRecord(x) }); err != nil {
+		if err := retry(func() error { return appendRecord(x) }); errors.Is(err, store.ErrOtherExecution) {
+			repeated = append(repeated, x)
+		} else if err != nil {
 			return fmt.Errorf("store the record of %s: %w", x.ID, err)
 		}
 	}
@@ -196,6 +200,9 @@ func (w *recordWriter) write(ctx context.Context, ended []*execution.Execution) 
 	w.loop.Post(func() {
 		if full {
 			w.link.Accept()
+		}
+		for _, x := range repeated { // readers would get the logs of the other execution
+			x.Result.Lose(store.ErrOtherExecution.Error())
 		}
 		for _, x := range list {
 			if x.Saved {

@@ -79,7 +79,7 @@ func (t *runTable) add(spec *wire.RunSpec) (*execution.Run, error) {
 	}
 	d.specSaved, d.poolKey = false, sandbox.PoolKey(job)
 	t.compile(d, spec, job, int(spec.GetPartitions()))
-	return t.core.AddRun(coreSpec(spec, job), d.preparedOtherImage()), nil
+	return t.core.AddRun(d.coreSpec(), d.preparedOtherImage()), nil
 }
 
 // addReduce adds the reduce of a run, or updates its spec. It returns nil if the run was not described or has
@@ -103,7 +103,7 @@ func (t *runTable) addReduce(id sheaf.RunID) *execution.Run {
 		}
 	}
 	t.compile(d, spec, job, 1)
-	s := coreSpec(spec, job)
+	s := d.coreSpec()
 	s.ID = key
 	r := t.core.AddRun(s, d.preparedOtherImage())
 	r.Data = d
@@ -147,7 +147,8 @@ func (d *runData) preparedOtherImage() bool {
 }
 
 // coreSpec returns the core's spec of a run.
-func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
+func (d *runData) coreSpec() execution.Spec {
+	spec, job := d.spec, d.job
 	priority := job.Priority
 	if spec.GetPriority() > 0 {
 		priority = int(spec.GetPriority())
@@ -168,12 +169,14 @@ func coreSpec(spec *wire.RunSpec, job *sheaf.Job) execution.Spec {
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
 	s.SameProgram = job.Meta[launcher.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
-	s.Stages = hasFiles || s.Checkpoint
+	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot()
 	s.Shards = job.Split != nil || (job.Splits() && len(job.Inputs) > 0)
-	if hasRemoteInputs(job) {
+	switch {
+	case d.taskErr != nil: // fetching and staging ahead do not wait for the preparation, and need the compiled task
+	case hasRemoteInputs(job):
 		readsWholeFiles := job.Split == nil || job.Split.Records == ""
 		s.Remote = s.Shards && readsWholeFiles
-	} else {
+	default:
 		// Staging ahead would need more workspaces, and a checkpoint is restored when the execution begins.
 		s.Local = s.Shards && hasFiles && !s.Workspace && !s.Checkpoint
 	}

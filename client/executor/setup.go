@@ -27,8 +27,7 @@ type builder struct {
 	cfg  *Config
 	loop *loop.Loop
 
-	builds  map[string]*build                      // by execution
-	cancels map[*context.CancelFunc]*execution.Run // of the runs that wait for an environment
+	builds map[string]*build // by execution
 }
 
 // build is a running setup. It is an execution of the driver, but not of the core: the executions that wait for it hold the resources.
@@ -40,7 +39,7 @@ type build struct {
 }
 
 func newBuilder(cfg *Config, l *loop.Loop) *builder {
-	return &builder{cfg: cfg, loop: l, builds: map[string]*build{}, cancels: map[*context.CancelFunc]*execution.Run{}}
+	return &builder{cfg: cfg, loop: l, builds: map[string]*build{}}
 }
 
 // acquire returns the environment of a run's task, or nil if it has no setup. It runs off the loop.
@@ -49,10 +48,6 @@ func (b *builder) acquire(ctx context.Context, r *execution.Run, job *sheaf.Job,
 	if job.Task.Setup == nil {
 		return nil, nil
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	b.loop.Post(func() { b.cancels[&cancel] = r })
-	defer b.loop.Post(func() { delete(b.cancels, &cancel) })
 	host, owner := b.cfg.SetupHost, job.Namespace
 	if user != 0 { // it may be unable to read what another user has built
 		owner = fmt.Sprint(owner, " ", user)
@@ -162,15 +157,6 @@ func (b *builder) driverClosed(d *driverpool.Driver) {
 		if running.driver == d {
 			delete(b.builds, id)
 			running.ended <- plugin.ErrCrashed
-		}
-	}
-}
-
-// cancelFinished stops building or waiting for runs that have ended.
-func (b *builder) cancelFinished() {
-	for cancel, r := range b.cancels {
-		if r.Finished() {
-			(*cancel)()
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -87,7 +88,7 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	}
 	limits := t.Resources.Limits()
 	start.CpuMhz, start.MemoryBytes, start.Pids = int64(limits.CPU), int64(limits.Memory), int64(limits.Pids)
-	start.Network = t.Network
+	start.DiskBytes, start.Network = int64(limits.Disk), t.Network
 	start.SampleMemory = limits.Memory > 0 && samplesMemory(t)
 	start.AwaitBackground = t.AwaitBackground || isShellCommand(t)
 	start.Tracing = d.tracing.request(x, s.cfg.Dir)
@@ -127,12 +128,17 @@ func expose(start *driverpb.Start, dirs ...string) {
 	}
 }
 
-// visibleAttempt returns the number of x that its task sees. In a share, that is the number in the run's home region.
+// visibleAttempt returns the number of x that its task sees. In a share, that is the number in the run's home region. Tasks scale memory
+// and delays by it, so it does not skip after a restore.
 func visibleAttempt(x *execution.Execution) uint32 {
-	if runState(x.Run).spec.GetShare() {
-		return wire.AtHome(x.Attempt)
+	d, attempt := runState(x.Run), x.Attempt
+	if d.spec.GetShare() {
+		attempt = wire.AtHome(attempt)
 	}
-	return x.Attempt
+	if d.job.Meta[shareddir.Meta] != "" { // `agent run -shared-fs` finds each {out} by the number in the log
+		return attempt
+	}
+	return wire.AttemptCount(attempt)
 }
 
 // executionItem returns the item of an execution, with a path that its task can open.

@@ -5,11 +5,13 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -74,12 +76,19 @@ type Config struct {
 type Session struct {
 	cfg         Config
 	callTimeout time.Duration // a test sets it
+	silent      silentServer  // used only by Run
 
 	mu      sync.Mutex
 	leader  wire.ServersClient // nil without a stream
 	number  uint64
 	changed chan struct{}           // closed and replaced when the two above change
 	cancel  context.CancelCauseFunc // cancels the current attempt or stream; nil between them
+}
+
+// silentServer is a former leader that is avoided for a while.
+type silentServer struct {
+	address string
+	until   time.Time
 }
 
 // New returns a session without connecting.
@@ -142,7 +151,7 @@ func (s *Session) Run(ctx context.Context) error {
 	for {
 		address := hint
 		if address == "" {
-			if known := s.cfg.Servers(); len(known) > 0 {
+			if known := s.responsiveServers(); len(known) > 0 {
 				address = known[next%len(known)]
 				next++
 			}
@@ -158,6 +167,9 @@ func (s *Session) Run(ctx context.Context) error {
 				return nil
 			}
 			joined = joined || welcomed
+			if replaced, ok := errors.AsType[*replacedError](err); ok {
+				hint, s.silent = replaced.witness, silentServer{address, time.Now().Add(s.callTimeout)}
+			}
 			if errors.Is(err, errRenewed) {
 				s.cfg.Logger.Info("registering again", "reason", err)
 				hint = address
@@ -187,6 +199,16 @@ func (s *Session) Run(ctx context.Context) error {
 		}
 		retry++
 	}
+}
+
+// responsiveServers returns the known servers without a leader that has just fallen silent, unless there is no other. An attempt there
+// would use up the lease.
+func (s *Session) responsiveServers() []string {
+	known := s.cfg.Servers()
+	if len(known) < 2 || time.Now().After(s.silent.until) {
+		return known
+	}
+	return slices.DeleteFunc(slices.Clone(known), func(address string) bool { return address == s.silent.address })
 }
 
 // logFailure logs why no session was opened. The first failures are only for debugging.
@@ -271,19 +293,27 @@ func (s *Session) runStream(ctx context.Context, address string) (welcomed bool,
 	if err := s.cfg.Handler.Receive(ctx, first); err != nil {
 		return true, "", err
 	}
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		out.pump(ctx, stream)
-	}()
+	var background sync.WaitGroup
+	var replaced error
+	leases := make(chan struct{}, 1)
+	background.Go(func() { out.pump(ctx, stream) })
+	background.Go(func() {
+		if replaced = s.watchSilence(ctx, first.GetWelcome(), leases); replaced != nil {
+			cancel()
+		}
+	})
 	defer func() {
 		cancel()
-		<-sent
+		background.Wait()
+		err = cmp.Or(replaced, err)
 	}()
 	for {
 		m, err := stream.Recv()
 		if err != nil {
 			return true, trailerValue(stream.Trailer(), leaderTrailer), err
+		}
+		if m.GetLease() != nil {
+			wait.Notify(leases)
 		}
 		if err := s.cfg.Handler.Receive(ctx, m); err != nil {
 			return true, "", err

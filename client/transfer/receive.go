@@ -94,7 +94,7 @@ func (r *Receiver) attempt(i int) (written bool, err error) {
 	}
 	old, err := r.run.Record(k.Partition, k.Attempt)
 	recorded := err == nil
-	if recorded && old.Digest != rec.Digest {
+	if recorded && !old.SameExecution(rec) {
 		return false, sheaf.Invalid.New("this node has another output of that attempt")
 	}
 	written = !recorded || !r.run.HasFiles(old)

@@ -37,6 +37,7 @@ var methods = map[string]callers{
 	Servers_FindHolder_FullMethodName:     executors,
 	Servers_FindCheckpoint_FullMethodName: executors,
 	Servers_DrainSelf_FullMethodName:      agents,
+	Servers_LeaderTerm_FullMethodName:     executors,
 
 	Nodes_Preview_FullMethodName:     servers,
 	Nodes_Survey_FullMethodName:      servers,

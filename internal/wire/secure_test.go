@@ -104,8 +104,8 @@ func TestEveryMethodRejectsUnauthorizedRoles(t *testing.T) {
 	clients := map[string]bool{}
 	for _, m := range []string{
 		"Servers/Register", "Servers/Session", "Servers/PutManifest", "Servers/ReadManifest", "Servers/ReadOutputs", "Servers/SealResult",
-		"Servers/ReadSecrets", "Servers/FindHolder", "Servers/FindCheckpoint", "Servers/DrainSelf", "Nodes/Push",
-		"Nodes/ReadRecords", "Nodes/ReadFile", "Nodes/ReadResult", "Relays/ReadRecords", "Relays/ReadFile",
+		"Servers/ReadSecrets", "Servers/FindHolder", "Servers/FindCheckpoint", "Servers/DrainSelf", "Servers/LeaderTerm",
+		"Nodes/Push", "Nodes/ReadRecords", "Nodes/ReadFile", "Nodes/ReadResult", "Relays/ReadRecords", "Relays/ReadFile",
 	} {
 		clients["/sheaf.wire.v1."+m] = true
 	}

@@ -32,6 +32,7 @@ const (
 	Servers_FindHolder_FullMethodName     = "/sheaf.wire.v1.Servers/FindHolder"
 	Servers_FindCheckpoint_FullMethodName = "/sheaf.wire.v1.Servers/FindCheckpoint"
 	Servers_DrainSelf_FullMethodName      = "/sheaf.wire.v1.Servers/DrainSelf"
+	Servers_LeaderTerm_FullMethodName     = "/sheaf.wire.v1.Servers/LeaderTerm"
 )
 
 // ServersClient is the client API for Servers service.
@@ -51,6 +52,7 @@ type ServersClient interface {
 	FindHolder(ctx context.Context, in *FindHolderRequest, opts ...grpc.CallOption) (*FindHolderResponse, error)
 	FindCheckpoint(ctx context.Context, in *FindCheckpointRequest, opts ...grpc.CallOption) (*FindCheckpointResponse, error)
 	DrainSelf(ctx context.Context, in *DrainSelfRequest, opts ...grpc.CallOption) (*DrainSelfResponse, error)
+	LeaderTerm(ctx context.Context, in *LeaderTermRequest, opts ...grpc.CallOption) (*LeaderTermResponse, error)
 }
 
 type serversClient struct {
@@ -185,6 +187,16 @@ func (c *serversClient) DrainSelf(ctx context.Context, in *DrainSelfRequest, opt
 	return out, nil
 }
 
+func (c *serversClient) LeaderTerm(ctx context.Context, in *LeaderTermRequest, opts ...grpc.CallOption) (*LeaderTermResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(LeaderTermResponse)
+	err := c.cc.Invoke(ctx, Servers_LeaderTerm_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ServersServer is the server API for Servers service.
 // All implementations must embed UnimplementedServersServer
 // for forward compatibility.
@@ -202,6 +214,7 @@ type ServersServer interface {
 	FindHolder(context.Context, *FindHolderRequest) (*FindHolderResponse, error)
 	FindCheckpoint(context.Context, *FindCheckpointRequest) (*FindCheckpointResponse, error)
 	DrainSelf(context.Context, *DrainSelfRequest) (*DrainSelfResponse, error)
+	LeaderTerm(context.Context, *LeaderTermRequest) (*LeaderTermResponse, error)
 	mustEmbedUnimplementedServersServer()
 }
 
@@ -241,6 +254,9 @@ func (UnimplementedServersServer) FindCheckpoint(context.Context, *FindCheckpoin
 }
 func (UnimplementedServersServer) DrainSelf(context.Context, *DrainSelfRequest) (*DrainSelfResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DrainSelf not implemented")
+}
+func (UnimplementedServersServer) LeaderTerm(context.Context, *LeaderTermRequest) (*LeaderTermResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method LeaderTerm not implemented")
 }
 func (UnimplementedServersServer) mustEmbedUnimplementedServersServer() {}
 func (UnimplementedServersServer) testEmbeddedByValue()                 {}
@@ -407,6 +423,24 @@ func _Servers_DrainSelf_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Servers_LeaderTerm_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LeaderTermRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServersServer).LeaderTerm(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Servers_LeaderTerm_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServersServer).LeaderTerm(ctx, req.(*LeaderTermRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Servers_ServiceDesc is the grpc.ServiceDesc for Servers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -437,6 +471,10 @@ var Servers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DrainSelf",
 			Handler:    _Servers_DrainSelf_Handler,
+		},
+		{
+			MethodName: "LeaderTerm",
+			Handler:    _Servers_LeaderTerm_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

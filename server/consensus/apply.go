@@ -141,6 +141,19 @@ func (n *Node) Leader() (address string, self bool) {
 	return string(a), string(id) == n.config.Identity.Server && a != ""
 }
 
+// LeaderTerm returns the term of the leader that this server knows, or 0 if it knows none.
+func (n *Node) LeaderTerm() uint64 {
+	r := n.raft.Load()
+	if r == nil {
+		return 0
+	}
+	term := r.CurrentTerm() // read first: raft forgets the leader before it begins a term
+	if address, _ := r.LeaderWithID(); address == "" {
+		return 0
+	}
+	return term
+}
+
 // Loading reports whether Run is still checking the log or restoring the snapshot.
 func (n *Node) Loading() bool { return n.raft.Load() == nil }
 

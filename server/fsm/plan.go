@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -121,9 +122,7 @@ func (s *step) placeSplit(r *state.RunTxn, n *state.Node) PlacementResult {
 	}
 	row := r.Change()
 	row.Status = sheaf.RunSplitting
-	if r.Spread != nil {
-		row.Split.Fence = s.nextAttempt(r, row.Split.Fence) - 1
-	}
+	row.Split.Fence = s.nextAttempt(r, row.Split.Fence) - 1
 	row.Split.Place(n.Number)
 	return PlacementResult{Executions: state.SingleExecution(row, wire.Kind_KIND_SPLIT, row.Split.Attempt)}
 }
@@ -250,4 +249,20 @@ func (p *PlacementResult) reject(format string, args ...any) {
 	if p.Reason == "" {
 		p.Reason = fmt.Sprintf(format, args...)
 	}
+}
+
+// nextAttempt returns the number of the attempt that follows a fence. After a restore it skips to the present epoch, because nodes and
+// regions have records of attempts that the log has forgotten. Merges need not skip: what they leave is named by its digest.
+func (s *step) nextAttempt(r *state.RunTxn, fence uint32) uint32 {
+	epochStart := s.Epoch() * wire.EpochAttempts
+	switch {
+	case fence >= epochStart || PlantedFault == faultNoEpoch:
+	case s.Level() < level.Images:
+		if r.Spread != nil {
+			fence = epochStart
+		}
+	case r.Spread != nil || r.Share == nil && s.WasRestored(r.Run): // the home numbers the attempts of a share
+		fence = epochStart + wire.AttemptCount(fence)
+	}
+	return fence + 1
 }

@@ -106,7 +106,7 @@ func (s *step) preparableLocally(r *state.RunTxn) bool {
 	return slices.ContainsFunc(s.Nodes(), func(n *state.Node) bool {
 		return r.Excludes(n) == "" && n.Status == sheaf.NodeReady && n.Eligible && !exhausted[n.Number] &&
 			transientError(r, n, wire.Kind_KIND_PARTITION) == "" &&
-			slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == currentTask(r.Run).Driver && d.Healthy })
+			slices.ContainsFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == r.CurrentTask().Driver && d.Healthy })
 	})
 }
 

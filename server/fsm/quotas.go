@@ -66,7 +66,7 @@ func (s *step) reserveQuota(r *state.RunTxn, n *state.Node) func() bool {
 		used = s.Used(namespace)
 		s.quotaUsed[namespace] = used
 	}
-	need := state.Reservation(currentTask(r.Run).Resources)
+	need := state.Reservation(r.CurrentTask().Resources)
 	spare, _ := limit.Spare(used, need)
 	return func() bool {
 		if spare == 0 {

@@ -38,6 +38,7 @@ func (s *step) placeReduce(r *state.RunTxn, n *state.Node) PlacementResult {
 		return PlacementResult{Rejected: 1, Reason: textLimitReached}
 	}
 	row := r.Change()
+	row.Reduce.Fence = s.nextAttempt(r, row.Reduce.Fence) - 1
 	row.Reduce.Place(n.Number)
 	return PlacementResult{Executions: state.SingleExecution(row, wire.Kind_KIND_REDUCE, row.Reduce.Attempt)}
 }
@@ -65,14 +66,6 @@ func (s *step) reduceLost(r *state.RunTxn) bool {
 	}
 	n := s.NodeByNumber(r.Reduce.Node)
 	return r.Reduce.Lost || n == nil || n.Status != sheaf.NodeReady
-}
-
-// currentTask returns the task that nodes currently prepare for the run.
-func currentTask(r *state.Run) *sheaf.Task {
-	if r.Status == sheaf.RunReducing {
-		return &r.Job.Reduce.Task
-	}
-	return &r.Job.Task
 }
 
 // failPrepare fails a run, or its reduce, that no node can prepare.

@@ -15,10 +15,6 @@ import (
 // These commands belong to runs over several regions. Their home region places partitions on another region like on a node, with the same
 // attempts, sessions and answers. A region is never lost like a node: the job decides what happens to the share of an unreachable region.
 
-// epochAttempts is the number of attempts at a partition that one epoch has. After a restore, attempts continue at the
-// next multiple, so that none repeats the number of an attempt that the log has forgotten.
-const epochAttempts = 1 << 16
-
 // checkRegion rejects a registration that mixes up nodes and regions.
 func (s *step) checkRegion(n *state.Node, region string) error {
 	switch {
@@ -351,12 +347,4 @@ func (s *step) removeRegion(c *RemoveRegion) error {
 	}
 	s.DeleteHome(c.Region)
 	return nil
-}
-
-// nextAttempt returns the number of the next attempt at a partition.
-func (s *step) nextAttempt(r *state.RunTxn, fence uint32) uint32 {
-	if r.Spread != nil && PlantedFault != faultNoEpoch {
-		fence = max(fence, s.Epoch()*epochAttempts)
-	}
-	return fence + 1
 }

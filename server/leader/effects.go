@@ -27,7 +27,7 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, mayEnd []*state.Run) {
 	if e.Restarted != "" {
 		t.Health.NodeLost(e.Restarted)
 	}
-	if x := e.PrepareFailed; x != nil {
+	if x := e.PrepareFailed; x != nil && !t.rejections.MayBeRight(sheaf.RunID(x.Run), sheaf.NodeID(x.Node)) {
 		t.Health.PrepareFailed(sheaf.RunID(x.Run), sheaf.NodeID(x.Node))
 	}
 	if x := e.Standing; x != nil {

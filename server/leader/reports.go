@@ -130,4 +130,5 @@ func (t *Term) forgetReports(id sheaf.RunID) {
 	t.tails.Forget(id)
 	t.Tracker.Forget(id)
 	t.Health.Forget(id)
+	t.rejections.Forget(id)
 }

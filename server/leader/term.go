@@ -25,6 +25,7 @@ import (
 	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/leader/planner"
 	"github.com/sheaf-run/agent/server/leader/recovery"
+	"github.com/sheaf-run/agent/server/leader/rejection"
 	"github.com/sheaf-run/agent/server/leader/retention"
 	"github.com/sheaf-run/agent/server/leader/tail"
 	"github.com/sheaf-run/agent/server/leader/tracker"
@@ -94,13 +95,14 @@ type Term struct {
 	Regions   *multiregion.Monitor
 	Links     *link.Links // nil outside of a federation
 
-	retractor *placement.Retractor
-	balancer  *placement.Balancer
-	tails     *tail.Controller
-	retention *retention.Reaper
-	adopter   *reuse.Adopter
-	lister    *multiregion.Lister
-	deadlines *deadlineTimer
+	rejections *rejection.Judge
+	retractor  *placement.Retractor
+	balancer   *placement.Balancer
+	tails      *tail.Controller
+	retention  *retention.Reaper
+	adopter    *reuse.Adopter
+	lister     *multiregion.Lister
+	deadlines  *deadlineTimer
 
 	config     Config
 	components []component
@@ -118,10 +120,13 @@ func New(c Config) *Term {
 	env := control.Env{Snapshot: c.Store.Snapshot, Log: t, Clock: startClock(c), Logger: c.Logger}
 	t.Env = env
 	t.Tracker = tracker.New(env.Snapshot)
+	t.rejections = rejection.NewJudge(env.Snapshot, func(snap *state.Snapshot, r *state.Run) []sheaf.NodeID {
+		return t.Evaluator.Preparers(snap, r)
+	})
 	t.Hub = rpc.NewHub(rpc.HubConfig{
 		Term: c.Number, Lease: c.Lease, Log: t, Snapshot: env.Snapshot, Verify: c.Log.VerifyLeader, Barrier: c.Log.Barrier,
 		Renew: t.renew, NowMs: env.Clock.NowMs, Observer: t, Unstarted: t.Tracker.Unstarted, Logger: c.Logger, Restored: c.Restored,
-		Holders: func(snap *state.Snapshot) []*state.Node { return t.Evaluator.Holders(snap) },
+		Holders: func(snap *state.Snapshot) []*state.Node { return t.Evaluator.Holders(snap) }, Rejections: t.rejections,
 	})
 	plans := planner.New(t, env.Snapshot, t.placed)
 	t.Liveness = liveness.NewMonitor(env, liveness.Config{

@@ -39,6 +39,14 @@ type Observer interface {
 	DiskPressure(node sheaf.NodeID, c *wire.Crowded)
 }
 
+// Rejections decides what the failed preparations of nodes mean for their runs.
+type Rejections interface {
+	// Decide returns the error to log, and whether it fails the run.
+	Decide(node sheaf.NodeID, p *wire.PrepareResult) (message string, isFinal bool)
+	// NewWarnings returns each warning about nodes that have rejected a run once.
+	NewWarnings(run sheaf.RunID) []string
+}
+
 // HubConfig has the functions and settings that a term's sessions use.
 type HubConfig struct {
 	Term     uint64
@@ -50,8 +58,9 @@ type HubConfig struct {
 	Verify  func(context.Context) error
 	Barrier func(context.Context) error
 	// Renew records that a node's lease was renewed at the given time.
-	Renew    func(node sheaf.NodeID, now time.Time)
-	Observer Observer
+	Renew      func(node sheaf.NodeID, now time.Time)
+	Observer   Observer
+	Rejections Rejections
 	// Unstarted returns the executions in lost that a node cannot have started before it restarted. It may be nil.
 	Unstarted func(node sheaf.NodeID, lost *wire.Executions) *wire.Executions
 	// Holders returns the nodes to which transient clients may push results.

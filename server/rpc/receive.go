@@ -160,8 +160,9 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 	c := &fsm.Command{}
 	switch {
 	case p.Error != "":
+		message, isFinal := s.hub.Rejections.Decide(s.node, p)
 		c.Body = &fsm.Command_NodePrepareFailed{NodePrepareFailed: &fsm.NodePrepareFailed{
-			Run: p.Run, Node: string(s.node), Session: s.number, Error: p.Error, Invalid: p.Invalid, Kind: p.Kind,
+			Run: p.Run, Node: string(s.node), Session: s.number, Error: message, Invalid: isFinal, Kind: p.Kind,
 			RetryAfterMs: p.RetryAfterMs,
 		}}
 	case p.Digest != "":
@@ -179,11 +180,8 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{
 			Run: p.Run, Digest: p.Digest, Kind: p.Kind, Warning: p.Warning,
 		}}
-	case p.Warning != "" && s.hub.Snapshot().Level() >= level.Teams:
-		if r := s.hub.Snapshot().Run(sheaf.RunID(p.Run)); r == nil || slices.Contains(r.Manifest.Warnings, p.Warning) {
-			return nil // a region also returns those of the split
-		}
-		c.Body = &fsm.Command_SetImageDigest{SetImageDigest: &fsm.SetImageDigest{Run: p.Run, Warning: p.Warning}}
+	case p.Warning != "":
+		return s.warn(ctx, p.Run, p.Warning)
 	default:
 		return nil
 	}
@@ -204,6 +202,24 @@ func (s *session) handlePrepared(ctx context.Context, p *wire.PrepareResult) err
 	s.hub.mu.Unlock()
 	for _, e := range kills {
 		s.enqueue(&wire.FromServer{Body: &wire.FromServer_Kill{Kill: e}})
+	}
+	for _, warning := range s.hub.Rejections.NewWarnings(sheaf.RunID(p.Run)) {
+		if err := s.warn(ctx, p.Run, warning); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// warn adds a warning to a run, unless it has that one or is gone. A region also returns the warnings of the split.
+func (s *session) warn(ctx context.Context, run, warning string) error {
+	snap := s.hub.Snapshot()
+	if r := snap.Run(sheaf.RunID(run)); r == nil || snap.Level() < level.Teams || slices.Contains(r.Manifest.Warnings, warning) {
+		return nil
+	}
+	_, err := s.hub.propose(ctx, fsm.NewCommand(&fsm.SetImageDigest{Run: run, Warning: warning}))
+	if class := sheaf.ClassOf(err); err != nil && class != sheaf.NotFound && class != sheaf.Conflict {
+		return fmt.Errorf("record a warning of run %s: %w", run, err)
 	}
 	return nil
 }

@@ -24,19 +24,25 @@ const maxNodeJSON = 48 << 10
 // Service handles the requests of clients. It has no per-term state, and looks up the current term's hub for each call.
 type Service struct {
 	wire.UnimplementedServersServer
-	region    string
-	leaderHub func() (*Hub, error)
-	store     *state.Store
+	region     string
+	leaderHub  func() (*Hub, error)
+	leaderTerm func() uint64
+	store      *state.Store
 
 	keys Keys
 
 	registrationLocks *nodeLocks
 }
 
-// NewService returns the service. leaderHub returns the hub while this server leads, and otherwise an error that names the leader. keys
-// returns the keys for secrets.
-func NewService(region string, leading func() (*Hub, error), store *state.Store, keys Keys) *Service {
-	return &Service{region: region, leaderHub: leading, store: store, keys: keys, registrationLocks: newNodeLocks()}
+// NewService returns the service. leaderHub returns the hub while this server leads, and otherwise an error that names the leader.
+// leaderTerm returns the term of the leader, or 0 without one. keys returns the keys for secrets.
+func NewService(region string, leaderHub func() (*Hub, error), leaderTerm func() uint64, store *state.Store, keys Keys) *Service {
+	return &Service{region: region, leaderHub: leaderHub, leaderTerm: leaderTerm, store: store, keys: keys, registrationLocks: newNodeLocks()}
+}
+
+// LeaderTerm lets a client whose leader is silent find out whether it was replaced.
+func (s *Service) LeaderTerm(context.Context, *wire.LeaderTermRequest) (*wire.LeaderTermResponse, error) {
+	return &wire.LeaderTermResponse{Term: s.leaderTerm()}, nil
 }
 
 // Register registers a node and starts its next session.

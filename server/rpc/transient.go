@@ -61,6 +61,9 @@ func (s *session) authorizeMessage(m *wire.FromClient) error {
 	for _, r := range m.GetPulse().GetRuns() {
 		runs = append(runs, r.GetRun())
 	}
+	for _, p := range m.GetPulse().GetPreparing() {
+		runs = append(runs, p.GetRun())
+	}
 	for _, run := range runs {
 		if err := s.authorizeNamespace(run); err != nil {
 			return err

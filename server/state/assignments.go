@@ -190,6 +190,14 @@ func (r *Run) PrepareExhausted(node uint32) bool {
 	return slices.ContainsFunc(r.Prepare, func(m PrepareMark) bool { return m.Node == node && m.Exhausted })
 }
 
+// PrepareFailures returns how many attempts to prepare the run on a node have failed.
+func (r *Run) PrepareFailures(node uint32) int {
+	if i := slices.IndexFunc(r.Prepare, func(m PrepareMark) bool { return m.Node == node }); i >= 0 {
+		return int(r.Prepare[i].Attempts)
+	}
+	return 0
+}
+
 // HasOutputs reports whether there are committed outputs to merge.
 func (r *RunTxn) HasOutputs() bool {
 	return len(r.Job.Outputs) > 0 && r.Table().Counts()[sheaf.PartitionSucceeded]+r.Table().Counts()[sheaf.PartitionReused] > 0

@@ -6,9 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-
-	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Summary describes the contents of a snapshot, without its rows.
@@ -80,81 +77,5 @@ func Inspect(r io.Reader) (Summary, error) {
 		}
 		s.Sections[i].Count++
 		s.Sections[i].Bytes += int64(len(data))
-	}
-}
-
-// Adopt copies a snapshot for a restore: it changes the cluster to c, and raises the epoch above after, so that other regions detect the
-// rollback. It ends this region's shares of their runs, because it may have reported results since that the snapshot lacks; their homes
-// then assign the partitions again. It ends listings of inputs for runs over several regions, because the files may have changed since. It
-// rejects a snapshot of another region.
-func Adopt(w io.Writer, r io.Reader, c Cluster, after uint32) error {
-	in := &frameReader{r: bufio.NewReaderSize(r, 1<<20)}
-	if err := in.header(); err != nil {
-		return fmt.Errorf("read the snapshot: %w", err)
-	}
-	buf := bufio.NewWriterSize(w, 1<<20)
-	out := &frameWriter{w: buf}
-	if err := out.header(in.version); err != nil {
-		return err
-	}
-	var m meta
-	ended := map[sheaf.RunID]bool{} // shares that were live
-	for {
-		kind, data, err := in.section()
-		if err != nil {
-			return fmt.Errorf("read the snapshot: %w", err)
-		}
-		switch kind {
-		case kindMeta:
-			if err := decodeStrict(data, &m); err != nil {
-				return fmt.Errorf("read the snapshot: %w", err)
-			}
-			if m.Cluster.Region != c.Region {
-				return sheaf.Conflict.Errorf("the snapshot is of region %q, and this is %q", m.Cluster.Region, c.Region)
-			}
-			if m.Level >= level.Regions && m.Cluster.ID != c.ID && m.Authority == "" {
-				m.Predecessor = m.Cluster.ID
-			}
-			m.Cluster = c
-			if m.Level >= level.Regions {
-				m.Epoch = max(m.Epoch, after) + 1
-			}
-			err = out.json(kindMeta, m)
-		case kindRun:
-			rec := runRecord{Run: new(Run)}
-			if err := decodeStrict(data, &rec); err != nil {
-				return fmt.Errorf("read the snapshot: %w", err)
-			}
-			if rec.Spread != nil && rec.Split.Active {
-				rec.Split.Drop()
-				err = out.json(kind, rec)
-				break
-			}
-			if rec.Share == nil || rec.Status.Terminal() {
-				err = out.section(kind, data)
-				break
-			}
-			ended[rec.ID] = true
-			rec.Status, rec.Stop, rec.Backups, rec.EndedMs = sheaf.RunCancelled, StopCancelled, 0, m.TimeMs
-			err = out.json(kind, rec)
-		case kindBackup:
-			var x Backup
-			if err := decodeStrict(data, &x); err != nil {
-				return fmt.Errorf("read the snapshot: %w", err)
-			}
-			if !ended[x.Run] {
-				err = out.section(kind, data)
-			}
-		case kindEnd:
-			if err := out.section(kind, binary.LittleEndian.AppendUint64(nil, out.count)); err != nil {
-				return fmt.Errorf("write the snapshot: %w", err)
-			}
-			return buf.Flush()
-		default:
-			err = out.section(kind, data)
-		}
-		if err != nil {
-			return fmt.Errorf("write the snapshot: %w", err)
-		}
 	}
 }

@@ -209,6 +209,22 @@ func (s *Snapshot) reduceUnreachable(r *Run) bool {
 	return r.Reduce.Lost || n == nil || n.Status == sheaf.NodeDown
 }
 
+// CurrentTask returns the task that nodes prepare for the run at present.
+func (r *Run) CurrentTask() *sheaf.Task {
+	if r.Status == sheaf.RunReducing {
+		return &r.Job.Reduce.Task
+	}
+	return &r.Job.Task
+}
+
+// IsPinned reports whether a node has resolved the image or module of the current task.
+func (r *Run) IsPinned() bool {
+	if r.Status == sheaf.RunReducing {
+		return r.Reduce.Image != ""
+	}
+	return r.Image != ""
+}
+
 // Warnings returns the warnings of a run: those of its split, and those about its images, its setup and its working directory.
 func (r *Run) Warnings() []string {
 	all := slices.Concat(r.Manifest.Warnings, []string{r.ImageWarning, r.ReduceImageWarning})

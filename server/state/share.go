@@ -40,6 +40,9 @@ type Home struct {
 // Epoch returns the epoch of this state.
 func (v *view) Epoch() uint32 { return v.meta.Epoch }
 
+// WasRestored reports whether a run comes from a restored snapshot, so that nodes may know later attempts than the log.
+func (v *view) WasRestored(r *Run) bool { return v.meta.Restored > 0 && r.Created <= v.meta.Restored }
+
 // Homes returns the states of other regions on which this one relies, by region. The caller must not change the slice.
 func (s *Snapshot) Homes() []Home { return s.meta.Homes }
 

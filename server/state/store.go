@@ -32,6 +32,8 @@ type meta struct {
 	Level uint32 `json:"level,omitempty"`
 	// Epoch is raised when a snapshot is restored. Until then, regions have seen attempts that this log no longer has.
 	Epoch uint32 `json:"epoch,omitempty"`
+	// Restored is the index of the snapshot that was restored last. It is set from level 11 on.
+	Restored uint64 `json:"restored,omitempty"`
 	// Homes lists the regions that have assigned work to this one, by name.
 	Homes []Home `json:"homes,omitempty"`
 

@@ -98,6 +98,12 @@ func (t *Txn) UseUploads(job *sheaf.Job) error {
 	return err
 }
 
+// CheckUploads returns the error with which a run of a job would be rejected because of its uploads.
+func (s *Snapshot) CheckUploads(job *sheaf.Job) error {
+	_, err := s.resolveUploads(job)
+	return err
+}
+
 // resolveUploads returns the uploads of a job. Its error is the same whether or not another namespace has an upload.
 func (v *view) resolveUploads(job *sheaf.Job) ([]*Upload, error) {
 	var uploads []*Upload

@@ -40,6 +40,9 @@ func (l *Link) Heartbeat() {
 	}
 	core := l.loop.Core
 	m := &wire.Pulse{Sequence: l.last.sequence + 1, Rate: core.Rate(), Error: l.problem(), Held: l.cachedBytes(), Pauses: l.pauses()}
+	if l.cfg.Preparing != nil {
+		m.Preparing = l.cfg.Preparing()
+	}
 	rates := map[sheaf.RunID]float64{}
 	for r := range core.Runs {
 		if hasRate(r) {

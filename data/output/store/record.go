@@ -30,6 +30,11 @@ type Record struct {
 	Acked          bool    // set when reading
 }
 
+// SameExecution reports whether two records of one attempt describe the same execution of its task.
+func (r Record) SameExecution(other Record) bool {
+	return r.Outcome == other.Outcome && r.Digest == other.Digest && r.Started.UnixMilli() == other.Started.UnixMilli()
+}
+
 // LogInfo describes a log.
 type LogInfo struct {
 	Size    int64 // bytes that the task wrote

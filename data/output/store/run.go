@@ -53,6 +53,7 @@ type Run struct {
 	batchNo uint32
 	unsaved int  // records since the last watermark
 	newDir  bool // the run's directory or a segment is new, and its name not synced
+	end     int  // while ix is open, no partition from here on has a record
 	rebuilt bool // the index was rebuilt since the files were opened
 	deleted bool
 }
@@ -124,7 +125,12 @@ func (r *Run) ensureOpen(create bool) error {
 	} else if _, err := os.Stat(r.dir); err != nil {
 		return err
 	}
-	return r.open()
+	if err := r.open(); err != nil {
+		return err
+	}
+	end, err := r.ix.end()
+	r.end = max(r.end, end)
+	return err
 }
 
 // makeDir creates the run's directory. The caller holds r.mu.
@@ -142,12 +148,13 @@ func (r *Run) makeDir() error {
 }
 
 // Append adds the record of a finished attempt and ends its logs, which may be nil. The record stays in memory until
-// Store.Sync. If the attempt already has a record, that one is kept.
+// Store.Sync. If the attempt already has a record, that one is kept; if it is of another execution, the error is [ErrOtherExecution].
 func (r *Run) Append(rec Record, logs *Logs) error {
 	k := Key{rec.Partition, rec.Attempt}
 	if err := k.check(); err != nil {
 		return err
 	}
+	isRepeated := r.hasOtherExecution(rec)
 	var parts [2]logPart
 	if logs != nil {
 		if err := logs.finish(&parts); err != nil {
@@ -174,7 +181,26 @@ func (r *Run) Append(rec Record, logs *Logs) error {
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
 	r.store.dirty[r] = struct{}{}
-	return r.store.usable()
+	if err := r.store.usable(); err != nil || !isRepeated {
+		return err
+	}
+	return ErrOtherExecution // the flush skips the record, and releases its logs
+}
+
+// ErrOtherExecution means that an attempt has run before. The servers have forgotten that, because a snapshot was restored.
+var ErrOtherExecution = errors.New("this node has the record of another execution with the same attempt number")
+
+// hasOtherExecution reports whether the attempt of rec has a durable record of another execution.
+func (r *Run) hasOtherExecution(rec Record) bool {
+	r.mu.Lock()
+	isNew := r.ix != nil && rec.Partition >= r.end // most results need no read
+	r.end = max(r.end, rec.Partition+1)
+	r.mu.Unlock()
+	if isNew {
+		return false
+	}
+	old, err := r.Record(rec.Partition, rec.Attempt)
+	return err == nil && !old.SameExecution(rec)
 }
 
 func (r *Run) hasPending() bool {

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -87,19 +88,38 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	}
 	if reason := e.guaranteeShortage(snap, r); reason != "" {
 		waits = append(waits, reason)
+	} else if reason := e.preparingReason(snap, r); reason != "" {
+		waits = append(waits, reason)
 	} else if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
 		waits = append(waits, queuedReason(n))
 	}
 	return explanation, waits
 }
 
+// preparingPrefix begins the reason of a run that nodes are preparing.
+const preparingPrefix = "preparing the "
+
+// preparingReason names the nodes that have been preparing a run for some time, or returns "".
+func (e *Evaluator) preparingReason(snap *state.Snapshot, r *state.Run) string {
+	count, first, since := e.Tracker.Preparing(r.ID)
+	n, elapsed := snap.Node(first), time.Since(since)
+	if n == nil || elapsed.Milliseconds() < startupMs {
+		return ""
+	}
+	nodes := n.Name
+	if count > 1 {
+		nodes += fmt.Sprintf(" and %d more", count-1)
+	}
+	return fmt.Sprintf("%s%s on %s, for %v", preparingPrefix, cmp.Or(r.CurrentTask().Artifact(), "task"), nodes, elapsed.Round(time.Second))
+}
+
 func queuedReason(executions int) string {
 	return fmt.Sprintf("its executions on nodes (%d) are queued, being prepared, or very short", executions)
 }
 
-// IsOnlyQueued reports whether, by the reasons from Explain, a run waits for nothing but its turn on its nodes.
+// IsOnlyQueued reports whether, by the reasons from Explain, a run waits for nothing but its preparation or its turn on its nodes.
 func IsOnlyQueued(r *state.Run, waits []string) bool {
-	return len(waits) == 1 && waits[0] == queuedReason(r.InFlight())
+	return len(waits) == 1 && (waits[0] == queuedReason(r.InFlight()) || strings.HasPrefix(waits[0], preparingPrefix))
 }
 
 // describeDependencies lists the runs that r waits for, with their statuses.

@@ -1,10 +1,12 @@
 package placement
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -80,6 +82,25 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 	}
 	return "", sheaf.Denied.New("no node can read the inputs: " + denied).WithField("input.source").
 		WithHint("list the directory as a file_root in the client block of a node's configuration")
+}
+
+// Preparers returns the nodes and regions that could take the current task of a run, if they were idle and had not failed to prepare it.
+func (e *Evaluator) Preparers(snap *state.Snapshot, r *state.Run) []sheaf.NodeID {
+	req := scheduler.Request{Job: r.LocalJob(), Pin: pinnedNode(snap, r)}
+	if r.Status == sheaf.RunReducing {
+		req.Job, req.Kind = r.Job.Reducing(), scheduler.Reduce
+	}
+	needsHome := r.Spread != nil && slices.ContainsFunc(r.Spread.Parts, func(p state.Part) bool { return p.Region == r.Spread.Home })
+	for _, n := range e.describeNodes(snap, req.Job, r, e.Clock.NowMs()) {
+		row := snap.Node(n.ID)
+		if row == nil || r.Excludes(row) != "" || n.Region && needsHome || r.Nodes != nil && !slices.Contains(r.Nodes, row.Number) {
+			continue
+		}
+		n.Joined, n.Suspected, n.RejectReason, n.PrepareError = true, false, "", "" // these pass
+		req.Nodes = append(req.Nodes, n)
+	}
+	slots, _ := scheduler.Feasible(req)
+	return slices.Collect(maps.Keys(slots))
 }
 
 // transientCodes are the reasons against a node that may soon no longer apply.

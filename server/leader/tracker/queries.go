@@ -35,6 +35,22 @@ func (t *Tracker) Throttles(node sheaf.NodeID) []Throttle {
 	return t.nodes[node].throttles
 }
 
+// Preparing returns how many nodes last reported that they prepare a run, the one that began first, and when.
+func (t *Tracker) Preparing(run sheaf.RunID) (count int, first sheaf.NodeID, since time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for node, report := range t.nodes {
+		began, ok := report.preparing[run]
+		if !ok {
+			continue
+		}
+		if count++; count == 1 || began.Before(since) {
+			first, since = node, began
+		}
+	}
+	return count, first, since
+}
+
 // HasRunning reports whether a client has reported a running execution of a run. Short ones are reported only when they end.
 func (t *Tracker) HasRunning(run sheaf.RunID) bool {
 	t.mu.Lock()

@@ -39,6 +39,7 @@ type nodeReport struct {
 	rejection   string           // why it takes no work at present
 	cachedBytes map[string]int64 // of fetched data, by origin
 	throttles   []Throttle
+	preparing   map[sheaf.RunID]time.Time // since when
 }
 
 // Throttle is a host that has asked a node to slow down. The node sends it no requests before Until.
@@ -178,6 +179,12 @@ func (t *Tracker) Heartbeat(node sheaf.NodeID, p *wire.Pulse, now time.Time) (ch
 	report := nodeReport{rejection: p.Error}
 	for _, x := range p.Pauses {
 		report.throttles = append(report.throttles, Throttle{x.Host, x.Reason, now.Add(time.Duration(x.WaitMs) * time.Millisecond)})
+	}
+	if len(p.Preparing) > 0 {
+		report.preparing = make(map[sheaf.RunID]time.Time, len(p.Preparing))
+		for _, x := range p.Preparing {
+			report.preparing[sheaf.RunID(x.Run)] = now.Add(-time.Duration(x.ElapsedMs) * time.Millisecond)
+		}
 	}
 	if len(p.Held) > 0 {
 		report.cachedBytes = make(map[string]int64, len(p.Held))

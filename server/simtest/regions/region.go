@@ -137,7 +137,7 @@ func (r *region) restore() {
 	r.w.out.Restores++
 	r.crash(r.w.between(100, 1000))
 	var b bytes.Buffer
-	if err := state.Adopt(&b, bytes.NewReader(r.saved), r.snap().Cluster(), r.snap().Epoch()); err != nil {
+	if err := state.Adopt(&b, bytes.NewReader(r.saved), r.snap()); err != nil {
 		r.w.fail("the snapshot cannot be adopted: %v", err)
 	}
 	if err := r.m.Restore(&b); err != nil {
