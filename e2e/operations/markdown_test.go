@@ -25,10 +25,12 @@ func (b block) follows(previous block) bool {
 	return b.line == previous.line+strings.Count(previous.text, "\n")+3
 }
 
+const examplesDir = "../../examples/"
+
 // pages returns all documentation for users and contributors.
 func pages(t testing.TB) (files []string) {
 	t.Helper()
-	for _, pattern := range []string{"../../*.md", "../../docs/*.md"} {
+	for _, pattern := range []string{"../../*.md", "../../docs/*.md", examplesDir + "*/README.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

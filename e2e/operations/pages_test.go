@@ -38,7 +38,8 @@ var pageSetups = map[string]pageSetup{
 			"Long runs":      "agent job wait . && grep -x 20,succeeded,0,40 runs/results.csv",
 			"Limit the rate": "grep -x b@example.com enriched/2",
 		}},
-	"jobspec":  {example: true, rejectedJob: "later"},
+	"jobspec": {example: true, rejectedJob: "later", after: map[string]string{
+		"Jobspec reference": "agent job init && agent job run -o counted job.hcl && grep GPL-3 counted/outputs/counts/*"}},
 	"software": {agent: "agent dev"},
 	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
 		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
@@ -71,13 +72,21 @@ var pageSetups = map[string]pageSetup{
 		return [2]string{"2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae",
 			strings.Fields(s.run("drivers", "sha256sum example"))[0]}
 	}},
+	// The test builds the module, because a machine's Go would first compile its whole library.
+	"example-wasm": {swap: func(*site) [2]string { return [2]string{"go build -o task.wasm main.go", "mv /opt/task.wasm ."} },
+		after: map[string]string{"WebAssembly": "cp task.wasm python.wasm && agent job validate python.hcl"}},
+	"example-thumbnails": {after: map[string]string{
+		"Thumbnails": "diff -r result/outputs from-flags/outputs && identify result/outputs/thumbs/image1.jpg | grep 100x75",
+		"From a CID": `diff -r result/outputs from-cid/outputs && grep -F "ipfs://$(agent input pack photos -o again.car)" cid.hcl`,
+	}},
 	"install": {after: map[string]string{"A single machine": "[ $(wc -l < ~/result/outputs/counts/lines) = 25 ]"}},
 }
 
 // builds are the programs that machines get: the Go package to build, by machine and path.
 var builds = map[string]struct{ pkg, goos, goarch string }{
-	"drivers/root/square.wasm": {"./testdata/task", "wasip1", "wasm"},
-	"drivers/root/example":     {"../../drivers/plugin/example", "linux", ""},
+	"drivers/root/square.wasm":   {"./testdata/task", "wasip1", "wasm"},
+	"example-wasm/opt/task.wasm": {examplesDir + "wasm", "wasip1", "wasm"},
+	"drivers/root/example":       {"../../drivers/plugin/example", "linux", ""},
 }
 
 // copies are the files of this repository that machines get.
@@ -123,7 +132,7 @@ func TestPages(t *testing.T) {
 		s.write(path, string(b))
 	}
 	for _, file := range files {
-		t.Run(filepath.Base(file), func(t *testing.T) {
+		t.Run(pageName(file), func(t *testing.T) {
 			t.Parallel()
 			own := *s
 			own.t = t
@@ -138,8 +147,16 @@ func TestPages(t *testing.T) {
 	}
 }
 
+// pageName is the name of a page's file, or of an example's folder.
+func pageName(file string) string {
+	if strings.HasPrefix(file, examplesDir) {
+		return "example-" + filepath.Base(filepath.Dir(file))
+	}
+	return filepath.Base(file)
+}
+
 func machineName(file string) string {
-	return strings.ToLower(strings.TrimSuffix(filepath.Base(file), ".md"))
+	return strings.ToLower(strings.TrimSuffix(pageName(file), ".md"))
 }
 
 // reader follows a page on a machine.
@@ -196,6 +213,11 @@ func (r *reader) prepare() {
 	r.s.t.Helper()
 	if err := os.Link(harness.Binary, r.s.path(r.machine+"/usr/local/bin/agent")); err != nil {
 		r.s.t.Fatal(err)
+	}
+	if example, ok := strings.CutPrefix(r.machine, "example-"); ok {
+		if err := os.CopyFS(r.s.path(r.machine+home), os.DirFS(examplesDir+example)); err != nil {
+			r.s.t.Fatal(err)
+		}
 	}
 	script, _ := os.ReadFile("testdata/pages/" + r.machine + ".sh")
 	if r.example {

@@ -19,15 +19,7 @@ import (
 // startServices provides the images and buckets that the documentation's examples read.
 func startServices(s *site) {
 	s.t.Helper()
-	program := func(script string) containerdtest.Image {
-		image := containerdtest.Busybox(s.t)
-		image.Files["bin/program"] = []byte("#!/bin/sh\nset -eu\n" + script)
-		image.Entrypoint = []string{"/bin/program"}
-		return image
-	}
-	// As in -resize 100x100 -path /thumbs /photos/*.jpg, where the program itself expands the pattern.
-	s.registry.put(s.t, "dpokidov/imagemagick:7",
-		program(`[ "$1 $2 $3" = "-resize 100x100 -path" ]; for f in $5; do head -c 100 $f > $4/${f##*/}; done`))
+	s.registry.put(s.t, "dpokidov/imagemagick:7.1.0-47-ubuntu", containerdtest.ImageMagick(s.t))
 	serveBuckets(s, "results", "lake")
 }
 

@@ -1,13 +1,15 @@
-# Splits the files of a folder into batches and runs a program over each batch.
+# Splits the files of a folder into batches and runs a container over each batch.
 # See what it would do:  agent job plan FILE
-# Run it:                agent job run -o results FILE
+# Run it on a cluster:   agent job run -o results FILE
+# Run it without one:    agent job run -local -o results FILE
 
 job "count-words" {
   # Where the files are, and where the task sees them. A relative path is
   # taken from the folder of this file.
   input "texts" {
-    source = "file:///usr/share/common-licenses"
+    source = "/usr/share/common-licenses"
     mount  = "/texts"
+    upload = true # leave this out if the clients have the files
   }
 
   # Which files or directories are kept together, and how many go to one
@@ -19,13 +21,13 @@ job "count-words" {
   }
 
   task "count" {
-    driver = "exec"
+    driver = "containerd"
     config {
-      command = "/bin/sh"
+      image = "docker.io/library/busybox:1.36"
       # SHEAF_INPUT_TEXTS and SHEAF_OUTPUT_COUNTS say where the folders are. A
       # shell's own $${…} is written with two dollars, so that it is not taken
       # for one of the jobspec.
-      args = ["-c", "find -L \"$SHEAF_INPUT_TEXTS\" -type f -exec wc -w {} + > \"$SHEAF_OUTPUT_COUNTS/$${SHEAF_PARTITION_INDEX}.txt\""]
+      args = ["sh", "-c", "find -L \"$SHEAF_INPUT_TEXTS\" -type f -exec wc -w {} + > \"$SHEAF_OUTPUT_COUNTS/$${SHEAF_PARTITION_INDEX}.txt\""]
     }
     resources {
       cpu    = 100 # MHz

@@ -8,15 +8,16 @@ job "from-s3" {
   }
 
   split {
-    glob       = "/**/*.jpg"
+    glob       = "/*.jpg"
     batch_size = 1000
   }
 
   task "resize" {
     driver = "containerd"
     config {
-      image = "docker.io/dpokidov/imagemagick:7"
-      args  = ["-resize", "100x100", "-path", "/thumbs", "/photos/*.jpg"]
+      image      = "docker.io/dpokidov/imagemagick:7.1.0-47-ubuntu"
+      entrypoint = ["mogrify"]
+      args       = ["-resize", "100x100", "-path", "/thumbs", "/photos/*.jpg"]
     }
     resources {
       cpu    = 500

@@ -1,3 +1,3 @@
 # Inputs of the examples.
-mkdir -p /srv/photos/2023 /srv/photos/2024
-for year in 2023 2024; do for n in 1 2 3; do echo photo $year $n > /srv/photos/$year/$year-$n.jpg; done; done
+mkdir -p /srv/photos
+for colour in red green blue; do convert -size 160x120 xc:$colour /srv/photos/$colour.jpg; done
