@@ -50,7 +50,10 @@ func TestCopiedServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir, address: second.address})
-	await(t, "the server is back", servesAt(second.address))
+	await(t, "the server is back", func() bool { // the leader may not have noticed that it was away
+		address, _ := second.Leader()
+		return address != "" && servesAt(second.address)()
+	})
 	sameDir, _ := startMember(t, serverSpec{name: "again", id: "b", join: join, dir: dir})
 	err := <-sameDir.done
 	sameDir.done <- err

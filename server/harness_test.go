@@ -140,6 +140,8 @@ type fakeClient struct {
 	region  string    // of its cluster; default "test"
 	legacy  bool      // of 0.1.0, which does not report its level
 	keys    *pki.Keys // nil without TLS
+	// rejects, if set, gives it the driver wasm, and reports whether it rejects the module of an assignment.
+	rejects func(wire.Kind) bool
 	// namespaces may use its file root.
 	namespaces string
 	// decide returns the outcome; 0 means that the execution never ends.
@@ -162,17 +164,18 @@ type fakeClient struct {
 	// test waits for these calls before it ends.
 	phases sync.WaitGroup
 
-	mu         sync.Mutex
-	assigned   map[execution]int // number of times each was assigned
-	kills      map[execution]bool
-	retracted  map[execution]bool // returned to the leader
-	verdicts   map[wire.Verdict]int
-	ended      map[sheaf.RunID]bool // true: deleted
-	specs      map[sheaf.RunID]*wire.RunSpec
-	expected   []*wire.Expected
-	guarantees *wire.Guarantees // the last message
-	session    uint64
-	servers    wire.ServersClient
+	mu                    sync.Mutex
+	hasLease, hasRejected bool
+	assigned              map[execution]int // number of times each was assigned
+	kills                 map[execution]bool
+	retracted             map[execution]bool // returned to the leader
+	verdicts              map[wire.Verdict]int
+	ended                 map[sheaf.RunID]bool // true: deleted
+	specs                 map[sheaf.RunID]*wire.RunSpec
+	expected              []*wire.Expected
+	guarantees            *wire.Guarantees // the last message
+	session               uint64
+	servers               wire.ServersClient
 
 	cancel context.CancelFunc
 	closed chan struct{}
@@ -273,10 +276,14 @@ func (f *fakeClient) describe(name, address string) []byte {
 	if f.legacy {
 		attributes = nil
 	}
+	driver := "mock"
+	if f.rejects != nil {
+		driver = "wasm"
+	}
 	b, err := json.Marshal(sheaf.Node{
 		ID: sheaf.NodeID(f.id), Name: name, Region: cmp.Or(f.region, "test"), Datacenter: "dc1", Address: address, Attributes: attributes,
 		Resources: sheaf.Resources{CPU: 1000, Memory: 1 << 30, Disk: 1 << 30, Pids: 1000},
-		Drivers:   []sheaf.NodeDriver{{Name: "mock", Healthy: true}},
+		Drivers:   []sheaf.NodeDriver{{Name: driver, Healthy: true}},
 		Sources: []sheaf.NodeSource{{Scheme: "file", Root: "/", Shared: true, Namespaces: f.namespaces},
 			{Scheme: "job", Shared: true}, {Scheme: "https", Root: "*", Shared: true}},
 	})
@@ -315,6 +322,9 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 	case *wire.FromServer_Run:
 		f.update(func() { f.specs[sheaf.RunID(b.Run.Run)] = b.Run })
 	case *wire.FromServer_Assign:
+		if f.rejects != nil && !f.answerAsModule(b.Assign, out) {
+			return
+		}
 		r := &wire.Results{Run: b.Assign.Run, Generation: b.Assign.Generation, Kind: b.Assign.Kind, Node: f.id, Session: f.session}
 		f.update(func() {
 			if f.specs[sheaf.RunID(b.Assign.Run)] == nil {
@@ -374,7 +384,7 @@ func (f *fakeClient) receive(m *wire.FromServer, out chan<- *wire.FromClient) {
 	case *wire.FromServer_Guarantees:
 		f.update(func() { f.guarantees = b.Guarantees })
 	case *wire.FromServer_Lease:
-		f.update(func() {})
+		f.update(func() { f.hasLease = true })
 	}
 }
 

@@ -42,7 +42,7 @@ func (s *fixture) cloneStart(start *driverpb.Start) *driverpb.Start {
 	s.n++
 	return &driverpb.Start{
 		Execution: fmt.Sprintf("run.%d.1", s.n), Handle: start.Handle, ConfigJson: start.ConfigJson,
-		MemoryBytes: start.MemoryBytes, Env: start.Env, Mounts: start.Mounts,
+		MemoryBytes: start.MemoryBytes, DiskBytes: start.DiskBytes, Env: start.Env, Mounts: start.Mounts,
 	}
 }
 

@@ -54,15 +54,14 @@ func (b *bench) shortCalls(ctx context.Context) error {
 	return nil
 }
 
-// previous measures a command that does nothing, beside the previous release. It builds that from the history of this clone.
+// previous measures a command that does nothing, beside 0.4.0.
 func (b *bench) previous(ctx context.Context) error {
 	s, err := b.newShellBench(ctx)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(s.dir)
-	const build = `mkdir "$1/source"; git archive $0 | tar -xC "$1/source"; make -sC "$1/source" build OUT="$1/previous" VERSION=0.4.0`
-	if _, err := measureCommand(exec.CommandContext(ctx, "bash", "-ec", build, previousRelease, s.dir)); err != nil {
+	if err := s.buildRelease(ctx, previousRelease, "0.4.0"); err != nil {
 		return err
 	}
 	ratio, detail, err := comparePairs(max(3, b.scaled(localPairs)), func(int) (own, peer *exec.Cmd, err error) {
@@ -72,5 +71,12 @@ func (b *bench) previous(ctx context.Context) error {
 		b.add(Figure{Key: "run.true", Name: "agent run -- true, in times 0.4.0", Value: ratio, Unit: "x", Target: 0.5, AtMost: true,
 			Detail: detail})
 	}
+	return err
+}
+
+// buildRelease builds ./previous from the history of this clone.
+func (s shellBench) buildRelease(ctx context.Context, commit, version string) error {
+	const build = `mkdir "$1/source"; git archive $0 | tar -xC "$1/source"; make -sC "$1/source" build OUT="$1/previous" VERSION=$2`
+	_, err := measureCommand(exec.CommandContext(ctx, "bash", "-ec", build, commit, s.dir, version))
 	return err
 }

@@ -27,6 +27,7 @@ func TestServers(t *testing.T) {
 		{"leader frozen", leaderFrozen},
 		{"all reported twice", duplicateReports},
 		{"old attempts", oldAttempt},
+		{"restored run", restoredRun},
 	})
 }
 
@@ -260,8 +261,8 @@ func (c *cluster) submitUntilAcked(ctx context.Context, run string) (acks int) {
 	return acks
 }
 
-// leaderFrozen: the leader is frozen for ten seconds, and another is elected. When the first continues, none of its
-// pending decisions take effect.
+// leaderFrozen: the leader is frozen for longer than a lease and its grace, and another is elected. No task starts twice. When the first
+// continues, none of its pending decisions take effect.
 func leaderFrozen(c *cluster, t *testing.T) {
 	l := newLedger(c, t, "leader-frozen", harness.Scale(200, 2000), 500*time.Millisecond)
 	l.waitMidway()
@@ -269,11 +270,11 @@ func leaderFrozen(c *cluster, t *testing.T) {
 	leader := c.Leader()
 	others := c.OtherServers(leader)
 	leader.Machine.Freeze()
-	l.release()
 	frozen := time.Now()
 	harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(others...) != nil })
 	t.Logf("the next leader was there %s after the first had been frozen", time.Since(frozen).Round(time.Millisecond))
-	time.Sleep(10*time.Second - time.Since(frozen))
+	time.Sleep(15 * time.Second)
+	l.release()
 	leader.Machine.Thaw()
 	// Everything that it acknowledges from now on must be in the others' log.
 	for i := range 20 {
@@ -302,5 +303,8 @@ func leaderFrozen(c *cluster, t *testing.T) {
 		if p.Failures != 0 {
 			t.Errorf("partition %d: got %+v, want no failures", p.Index, p)
 		}
+	}
+	if started, _ := countEvents(l.events()); started != len(l.nonces) {
+		t.Errorf("got %d starts, want one for each of %d partitions", started, len(l.nonces))
 	}
 }

@@ -198,9 +198,16 @@ func testDrainAndLoss(t *testing.T, c *harness.Cluster) {
 
 	harness.WriteFile(t, filepath.Join(lost, "f"), "lost")
 	url = u.upload(lost).URL
+	spec := filepath.Join(t.TempDir(), "job.hcl")
+	harness.WriteFile(t, spec, fmt.Sprintf("job \"yearly\" {\n input \"in\" { source = %q }\n periodic { cron = \"0 0 29 2 *\" }\n"+
+		"shell = \"true\"\n}", url))
+	u.MustRun(t, "job", "run", spec)
 	_, name := findPack(t, c, "lost")
 	must(t, os.Remove(name))
 	u.fails(shellArgs(url, "cat f", "-retries", "0"), "submit again")
+	harness.WaitFor(t, "the standing job warns", func() bool {
+		return strings.Contains(u.MustRun(t, "standing", "status", "yearly"), "no run can start")
+	})
 	harness.WaitFor(t, "the pack is sent again", func() bool { return u.upload(lost).SentPacks == 1 })
 	if got := u.MustRun(t, shellArgs(lost, "cat f", "-upload")...); got != "lost" {
 		t.Errorf("got %q, want the file", got)

@@ -1,0 +1,41 @@
+package sandbox
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// coveredNames are the references and arguments that every client understands if it supports the rest of the job. Do not add to this
+// list: a new name needs a rule in level.ForJob.
+var coveredNames = []string{
+	"partition.index", "partition.count", "job.id", "job.name", "execution.id", "attempt", "node.name", "execution.dir",
+	"item.number", "item.key", "item.path", "item.paths", "item.name", "item.dir", "item.stem", "item.name_stem",
+	"image", "entrypoint", "args", "registry_secret", "host_paths", "command", "work_dir", "module",
+}
+
+// TestEveryNameHasALevel: a client of 0.4.0 got a task with ${execution.slot}, and crashed.
+func TestEveryNameHasALevel(t *testing.T) {
+	check := func(name, driver string, config map[string]any) {
+		job := &sheaf.Job{Task: sheaf.Task{Driver: driver, Config: config}}
+		if got, _ := level.ForJob(job); got < level.Listings && !slices.Contains(coveredNames, name) {
+			t.Errorf("%s of %s: got level %d, want that of the release which has added it", name, driver, got)
+		}
+	}
+	for _, name := range slices.Concat(sheaf.References, sheaf.ItemReferences, slices.Collect(maps.Keys(references)),
+		slices.Collect(maps.Keys(itemReferences))) {
+		check(name, "exec", map[string]any{"args": []any{"${" + name + "}"}})
+	}
+	for driver, s := range schema.BuiltIn() {
+		for _, a := range s.Attributes {
+			if driver != "mock" {
+				check(a.Name, driver, map[string]any{a.Name: "value"})
+			}
+		}
+	}
+	check("a cleared entrypoint", "containerd", map[string]any{"entrypoint": []any{""}})
+}
