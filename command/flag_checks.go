@@ -34,7 +34,7 @@ func (e *env) prepareFlags(c *cobra.Command, _ []string) error {
 		if slices.ContainsFunc(v.values, func(s string) bool { return s != last }) {
 			e.ui.Warnf("-%s is set %d times, and only the last value counts", f.Name, len(v.values))
 		}
-		if last == "" && f.DefValue == "" {
+		if _, means := f.Annotations[ignored.EmptyHasEffect]; last == "" && f.DefValue == "" && !means {
 			ignored.EmptyValue.Warn(e.ui, c, f.Name)
 		}
 	})

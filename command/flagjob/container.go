@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -15,6 +16,7 @@ type containerFlags struct {
 
 func (f *containerFlags) bind(flags *pflag.FlagSet) {
 	flags.StringVar(&f.entrypoint, "entrypoint", "", "run this `PROGRAM` instead of the image's entrypoint; '' runs only the command")
+	flags.Lookup("entrypoint").Annotations = map[string][]string{ignored.EmptyHasEffect: nil}
 	flags.StringVar(&f.cwd, "cwd", "", "start in this `DIR` of the container, instead of the image's working directory")
 	flags.BoolVar(&f.writableRoot, "writable-root", false, "let each task change the image's files; the changes end with it")
 }

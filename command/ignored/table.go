@@ -1,6 +1,9 @@
 // Package ignored has the table of the conditions under which a flag or a setting has no effect. Commands say which of them hold.
 package ignored
 
+// EmptyHasEffect is the annotation of flags to which EmptyValue does not apply.
+const EmptyHasEffect = "empty-has-effect"
+
 // Of any command.
 var (
 	EmptyValue  = rule("with an empty value")

@@ -44,6 +44,17 @@ func (c *container) resolve(likeContainerd bool) error {
 	}
 	var mounts []*driverpb.Mount // of those with one target, the last counts
 	add := func(source, target string) { mounts = append(mounts, &driverpb.Mount{Source: source, Target: target}) }
+	// Programs and their arguments may spell a path of the host with or without its links. A write to a spelling that is not mounted
+	// would end in the container's own files.
+	addHostPath := func(p string) (resolved string) {
+		add(p, path.Clean(p))
+		resolved, err := filepath.EvalSymlinks(p)
+		if err != nil || resolved == "/" { // the runtime reports a missing source
+			return path.Clean(p)
+		}
+		add(resolved, resolved)
+		return resolved
+	}
 	if !c.conf.WritableRoot {
 		add(c.Tmp, "/tmp")
 		add(c.Tmp, "/var/tmp")
@@ -52,11 +63,10 @@ func (c *container) resolve(likeContainerd bool) error {
 	switch {
 	case dir != "":
 	case c.conf.WorkDir != "":
-		dir = path.Clean(c.Dir)
-		if dir == "/" {
+		if path.Clean(c.Dir) == "/" {
 			return errors.New("a container cannot run in place in the host's root directory")
 		}
-		add(dir, dir)
+		dir = addHostPath(c.Dir) // so that .. leads where it does on the host
 	case in.Output != "":
 		dir, c.imageDir = workPath, imageDir
 		add(c.Dir, dir)
@@ -70,7 +80,7 @@ func (c *container) resolve(likeContainerd bool) error {
 		add(c.Dir, dir)
 	}
 	for _, p := range c.conf.HostPaths {
-		add(p, path.Clean(p))
+		addHostPath(p)
 	}
 	c.task = task{Argv: c.img.argv(c.conf), Env: environment(c.Start, c.img), Dir: dir}
 	return c.setMounts(slices.Concat(mounts, others, []*driverpb.Mount{{Source: self, Target: initPath, ReadOnly: true}}))

@@ -124,10 +124,32 @@ func TestContainerSettings(t *testing.T) {
 				switch {
 				case (err != nil) != (c.stderr != "") || !strings.Contains(string(out), c.stderr):
 					t.Errorf("got %v and\n%s\nwant the failure %q", err, out, c.stderr)
+				case strings.Contains(string(out), "no effect"):
+					t.Errorf("got\n%s\nwant no warning about a flag", out)
 				case err == nil && harness.ReadFile(t, result, "stdout") != c.stdout:
 					t.Errorf("got stdout %q, want %q", harness.ReadFile(t, result, "stdout"), c.stdout)
 				}
 			})
+		}
+	}
+}
+
+// TestOutputBehindLinks: {out} has no links, and only its other spelling was mounted. An item that was moved there was lost.
+func TestOutputBehindLinks(t *testing.T) {
+	u := startLocalUsers(t, containerdtest.Busybox(t), map[string]string{"real/work/a": "1", "real/b": "2", "disk/keep": ""})["runc"]
+	for link, target := range map[string]string{"link": "real/work", "real/scratch": "../disk"} {
+		if err := os.Symlink(target, filepath.Join(u.home, link)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, c := range []struct{ item, out, want string }{{"a", "out", "real/work/out/a/a"}, {"../b", "../scratch/out", "disk/out/b/b"}} {
+		cmd := u.command("run", "-writable-root", "-image", "docker-archive:"+u.home+"/image.tar", c.item, "-o", c.out,
+			"--", "sh", "-c", `mkdir -p "$1" && busybox mv "$0" "$1"`, "{}", "{out}")
+		cmd.Dir = filepath.Join(u.home, "link")
+		cmd.Env = append(cmd.Env, "PWD="+cmd.Dir)
+		out, err := cmd.CombinedOutput()
+		if _, statErr := os.Stat(filepath.Join(u.home, c.want)); err != nil || statErr != nil {
+			t.Errorf("%s: got %v, %v and\n%s\nwant the moved item", c.item, err, statErr, out)
 		}
 	}
 }
