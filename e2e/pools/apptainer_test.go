@@ -80,3 +80,11 @@ func (u *imageUser) want(output string, args ...string) {
 		u.t.Fatalf("%v: got %v and\n%s\nwant %q", args, err, got, output)
 	}
 }
+
+func TestApptainerWritableRoot(t *testing.T) {
+	u := newImageUser(t, nobody)
+	got, err := u.run("-writable-root", "-j1", "-sweep", "x=1,2", "--", "sh", "-c", "rm /bin/marker && touch /run/a /new && echo $0", "{x}")
+	if want := "1\n2\n"; err != nil || got != want {
+		t.Errorf("got %q, %v, want %q", got, err, want)
+	}
+}
