@@ -142,6 +142,8 @@ type fakeClient struct {
 	keys    *pki.Keys // nil without TLS
 	// rejects, if set, gives it the driver wasm, and reports whether it rejects the module of an assignment.
 	rejects func(wire.Kind) bool
+	// isPulling makes it never answer for a module.
+	isPulling bool
 	// namespaces may use its file root.
 	namespaces string
 	// decide returns the outcome; 0 means that the execution never ends.

@@ -151,7 +151,8 @@ func rollbackWarnings(r state.Rollback) (warnings []string) {
 	}
 	for _, x := range r.Standing {
 		warnings = append(warnings, fmt.Sprintf("standing job %q catches up the starts since %s, even if they have run\n"+
-			"to find runs to cancel: agent job list -namespace %s", x.Name, time.UnixMilli(x.NextMs).UTC().Format(time.RFC3339), x.Namespace))
+			"to find runs to cancel: agent job list -namespace %s",
+			x.Name, time.UnixMilli(x.NextMs).UTC().Format(time.RFC3339), x.Namespace))
 	}
 	return warnings
 }

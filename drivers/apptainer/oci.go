@@ -28,7 +28,7 @@ import (
 // ociCommand writes a bundle, and returns the command that has runc or crun run it.
 func (c *container) ociCommand() (*exec.Command, error) {
 	if len(c.Start.GetDevices().GetNames()) > 0 {
-		return nil, errors.New("a container without root gets no GPUs or other devices from " + path.Base(c.program) + ": install Apptainer")
+		return nil, fmt.Errorf("a container without root gets no GPUs or other devices from %s: install Apptainer", path.Base(c.program))
 	}
 	if err := c.createPrivateDir(); err != nil {
 		return nil, err

@@ -108,7 +108,8 @@ func (s *session) createOnce(ctx context.Context, conn *client.Client, e *execut
 	if err != nil {
 		return pipes{}, err
 	}
-	root, err := createRecord(ctx, conn, t, spec, e.start.GetWorkDir(), e.container, map[string]string{labelExecution: e.id, labelOwner: owner})
+	root, err := createRecord(ctx, conn, t, spec, e.start.GetWorkDir(), e.container,
+		map[string]string{labelExecution: e.id, labelOwner: owner})
 	if err != nil {
 		return pipes{}, err
 	}

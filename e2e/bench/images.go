@@ -109,7 +109,7 @@ func (s shellBench) compareContainers(ctx context.Context) error {
 	return errors.Join(err, daemon.Stop())
 }
 
-// measurePairs runs pairs of commands in alternating order. Their CPU time is that of the whole machine, because containerd's is no child's.
+// measurePairs runs pairs of commands in alternating order. Their CPU time is the whole machine's, because containerd is no child.
 func measurePairs(newPair func() (own, peer *exec.Cmd)) ([][2]usage, error) {
 	pairs := make([][2]usage, imagePairs)
 	for i := range pairs {

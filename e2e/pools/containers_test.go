@@ -85,8 +85,8 @@ func TestContainerSettings(t *testing.T) {
 	image.Entrypoint, image.Dir = []string{"sh", "-c"}, "/app"
 	image.Files["app/data"], image.Files["tmp/seed"] = []byte("data\n"), []byte("seed\n")
 	spec := func(job, config, task string) string {
-		return fmt.Sprintf("job \"j\" {\n%s\ntask \"t\" {\ndriver = \"containerd\"\nconfig {\nimage = \"docker-archive:image.tar\"\n%s\n}\n%s\n}\n}",
-			job, config, task)
+		config = "config {\nimage = \"docker-archive:image.tar\"\n" + config + "\n}"
+		return fmt.Sprintf("job \"j\" {\n%s\ntask \"t\" {\ndriver = \"containerd\"\n%s\n%s\n}\n}", job, config, task)
 	}
 	const oneAfterTheOther = "count = 2\nparallelism { constant = 1 }\n"
 	users := startLocalUsers(t, image, map[string]string{
@@ -96,6 +96,7 @@ func TestContainerSettings(t *testing.T) {
 	})
 	for runtime, u := range users {
 		file := func(name string) *exec.Cmd { return u.command("job", "run", "-local", name) }
+		signal := map[string]string{"containerd": "SEGV", "runc": "139"}[runtime]
 		cases := map[string]struct {
 			cmd            *exec.Cmd
 			stdout, stderr string // of a run that fails, a part of stderr
@@ -105,8 +106,8 @@ func TestContainerSettings(t *testing.T) {
 			"no entrypoint":    {cmd: u.job("-entrypoint", "", "--", "echo", "a b"), stdout: "a b\n"},
 			"read-only root":   {cmd: u.job("--", "echo changed > data"), stderr: "-writable-root"},
 			"collect":          {cmd: u.job("-collect", "--", "cat data"), stderr: "working directory"},
-			"signal":           {cmd: u.job("--", "kill -SEGV $$"), stderr: map[string]string{"containerd": "SEGV", "runc": "139"}[runtime]},
-			"writable root":    {cmd: u.job("-writable-root", "--", "cat /tmp/seed data; rm data; touch /run/a /new"), stdout: "seed\ndata\n"},
+			"signal":           {cmd: u.job("--", "kill -SEGV $$"), stderr: signal},
+			"writable root":    {cmd: u.job("-writable-root", "--", "cat /tmp/seed data; touch /run/a data"), stdout: "seed\ndata\n"},
 			"never reused":     {cmd: file("pooled.hcl"), stdout: "data\ndata\n"},
 			"root of a worker": {cmd: file("worker.hcl"), stdout: "1\n2\n"},
 			"background":       {cmd: file("await.hcl"), stdout: "early\nlate\n"},

@@ -92,7 +92,8 @@ func TestSilentPeers(t *testing.T) {
 			checkRecovery(t, bucketEnv(t, "GET /lake/large", large/2), fmt.Sprint(large), "run", "s3://lake/large", "--", "wc -c < {}")
 		},
 		"bucket listing": func(t *testing.T) {
-			checkRecovery(t, bucketEnv(t, "prefix=small", 2000), strings.Repeat("x", 50), "run", "s3://lake/small/*", "-n", "50", "--", "cat")
+			checkRecovery(t, bucketEnv(t, "prefix=small", 2000), strings.Repeat("x", 50),
+				"run", "s3://lake/small/*", "-n", "50", "--", "cat")
 		},
 		"bucket upload": func(t *testing.T) {
 			checkRecovery(t, bucketEnv(t, "PUT /lake/out/", large/2), "", "run", "-sweep", "x=a", "-o", "s3://lake/out", "--",
@@ -184,10 +185,12 @@ func silentSSH(t *testing.T) {
 		agent run -via h1 -- 'echo started; sleep 5; echo finished' > ../out &
 		until grep -q started ../out; do sleep 0.1; done
 		pkill -STOP -P $! -x ssh; wait $! && cat ../out`)
-	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir, "PATH=" + network.Bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin"}
+	path := network.Bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin"
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir, "PATH=" + path}
 	network.Enter(cmd)
 	out, err := cmd.CombinedOutput()
-	if got := string(out); err != nil || !strings.Contains(got, "lost the connection to h1") || !strings.HasSuffix(got, "started\nfinished\n") {
+	got := string(out)
+	if err != nil || !strings.Contains(got, "lost the connection to h1") || !strings.HasSuffix(got, "started\nfinished\n") {
 		t.Errorf("got %v and\n%s\nwant a second login, and the whole output", err, got)
 	}
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/server/state/table"
@@ -213,7 +214,9 @@ func (s *step) commitExec(b *batch, kind wire.Kind, i int) wire.Verdict {
 		s.endExec(r, kind, &endFailure{kind: sheaf.FailDriver, exitCode: -1, message: s.text(textNotSealed)})
 	default:
 		f := b.failure(i)
-		if kind == wire.Kind_KIND_REDUCE && f.kind == sheaf.FailPrepare {
+		// With reuse, a split needs the digest of the image or module.
+		awaitsDigest := kind == wire.Kind_KIND_SPLIT && s.Level() >= level.Images && r.Job.Task.Artifact() != ""
+		if (kind == wire.Kind_KIND_REDUCE || awaitsDigest) && f.kind == sheaf.FailPrepare {
 			s.endExec(r, kind, endFree{})
 			s.markPrepare(r, b.node, f.message, false)
 			break

@@ -23,6 +23,7 @@ func (s *step) nodePrepareFailed(c *NodePrepareFailed) error {
 		return sheaf.Conflict.Errorf("session %d of node %s is over", c.Session, c.Node)
 	case r.Status.Terminal() || (c.Kind == wire.Kind_KIND_REDUCE) != (r.Status == sheaf.RunReducing):
 		return nil
+	case s.Level() >= level.Images && c.Invalid && r.PrepareExhausted(n.Number): // the leader's verdict, after the other nodes have gone
 	case s.Level() >= level.Pools && n.Remote == "" && !s.isAssigned(r.Run, n.Number):
 		return sheaf.Conflict.Errorf("node %s has no execution of run %s", c.Node, c.Run)
 	}

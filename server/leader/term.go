@@ -163,6 +163,7 @@ func New(c Config) *Term {
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env},
 		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
+		&rejection.Watcher{Loop: control.NewLoop(env), Judge: t.rejections},
 	)
 	return t
 }

@@ -143,7 +143,7 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 	switch {
 	case n.RejectReason != "":
 		return Rejecting, "takes no work at present: " + n.RejectReason
-	case n.PrepareError != "" && (r.Kind == Partitions || r.Kind == Reduce):
+	case n.PrepareError != "" && (r.Kind == Partitions || r.Kind == Reduce || r.Kind == Split && r.Job.Reuse):
 		return Prepare, "could not prepare the task: " + n.PrepareError
 	}
 	return "", ""

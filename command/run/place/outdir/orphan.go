@@ -3,7 +3,9 @@ package outdir
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/userfile"
 )
@@ -33,14 +35,38 @@ func (d *Dir) Release() {
 	}
 }
 
-// maxEarlierAttempts bounds the search of RestoreEarlier. Numbers jump after a cluster is restored.
+// maxEarlierAttempts is the number up to which earlierAttempts counts. Numbers jump far beyond it after a cluster is restored.
 const maxEarlierAttempts = 1000
+
+// earlierAttempts returns the directories that the attempts before one may have, the latest first.
+func (d *Dir) earlierAttempts(partition int, attempt uint32) (dirs []string) {
+	var numbers []uint32
+	if attempt <= maxEarlierAttempts {
+		for n := uint32(1); n < attempt; n++ {
+			numbers = append(numbers, n)
+		}
+	} else {
+		parent, prefix := filepath.Split(d.AttemptPrefix() + strconv.Itoa(partition) + "-")
+		entries, _ := os.ReadDir(parent) // Close tries again
+		for _, e := range entries {
+			text, isAttempt := strings.CutPrefix(strings.TrimSuffix(e.Name(), TaskSuffix), prefix)
+			if n, err := strconv.ParseUint(text, 10, 32); isAttempt && err == nil && uint32(n) < attempt {
+				numbers = append(numbers, uint32(n))
+			}
+		}
+		slices.Sort(numbers)
+	}
+	for _, n := range slices.Backward(numbers) {
+		dirs = append(dirs, d.Attempt(partition, n))
+	}
+	return dirs
+}
 
 // RestoreEarlier moves back the items that the attempts before one have moved to their {out}, and reports whether there were any.
 func (d *Dir) RestoreEarlier(partition int, attempt uint32) bool {
 	before := len(d.Restored())
-	for back := uint32(1); back < min(attempt, maxEarlierAttempts); back++ {
-		_ = d.rescuer.rescue(d.Attempt(partition, attempt-back), partition) // Close tries again
+	for _, dir := range d.earlierAttempts(partition, attempt) {
+		_ = d.rescuer.rescue(dir, partition) // Close tries again
 	}
 	return len(d.Restored()) > before
 }
