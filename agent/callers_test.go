@@ -121,6 +121,9 @@ func TestEveryMethodOfAnAgent(t *testing.T) {
 				for _, m := range info.Methods {
 					method := "/" + service + "/" + m.Name
 					seen[method] = true
+					if method == wire.Servers_LeaderTerm_FullMethodName && c.name == "another client" {
+						continue // it reveals only a number, to every client
+					}
 					message := messages[method]
 					if message == nil {
 						message = &emptypb.Empty{}

@@ -27,7 +27,7 @@ import (
 
 // flagSamples has a value for each flag of the commands that take a job or a run. A boolean flag needs none.
 var flagSamples = map[string]string{
-	"agent-binary": "missing", "host-cache": "cache", "rate": "0/s", "via": "no,host", "edits": "send", "cwd": "/bin",
+	"agent-binary": "missing", "host-cache": "cache", "rate": "0/s", "via": "no,host", "edits": "send", "cwd": "/bin", "entrypoint": "env",
 	"address": "$ADDR/other", "token": "secret", "namespace": "team", "region": "us", "t": "x",
 	"ca-cert": "missing.pem", "client-cert": "missing.pem", "client-key": "missing.pem", "tls-server-name": "server",
 	"var": "v=2", "var-file": "v.vars", "param": "p=2", "image": "alpine", "wasm": "m.wasm", "name": "other", "count": "7",

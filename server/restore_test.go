@@ -56,8 +56,8 @@ func TestRestoreOfWrongSnapshot(t *testing.T) {
 	}
 	r := h.awaitStatus(t, "r", sheaf.RunSucceeded)
 	for p := range 3 {
-		if row := r.Row(p); row.Attempt != 2 {
-			t.Errorf("partition %d: got %+v, want attempt 2", p, row)
+		if row := r.Row(p); wire.AttemptCount(row.Attempt) != 2 || row.Attempt < 2*wire.EpochAttempts {
+			t.Errorf("partition %d: got %+v, want the second attempt, numbered after two restores", p, row)
 		}
 	}
 	retained, err := filepath.Glob(filepath.Join(dir, "replaced", "*.snap"))
