@@ -24,7 +24,7 @@ func TestNotReadyWithExpiredCertificate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Until(a.keys.Expires().Add(time.Millisecond)))
+	time.Sleep(time.Until(a.keys.Expires().Add(time.Millisecond))) // only the clock expires a certificate
 	if got := a.health(t.Context()); got.Ready || !strings.Contains(strings.Join(got.Reasons, "; "), "the certificate expired") {
 		t.Errorf("got %+v, want the expired certificate as a reason", got)
 	}

@@ -95,7 +95,7 @@ func New(config Config) *Executor {
 	e.runs = &runTable{cfg: cfg, core: core, drivers: e.drivers, onRerun: e.workers.retire}
 	e.shards = newShardFetcher(l, link)
 	e.builder = newBuilder(cfg, l)
-	e.preparer = &preparer{cfg: cfg, loop: l, link: link, drivers: e.drivers, builder: e.builder, gathering: map[*gathering]struct{}{}}
+	e.preparer = &preparer{cfg: cfg, loop: l, link: link, drivers: e.drivers, builder: e.builder, active: map[*activePreparation]struct{}{}}
 	e.builtins = &builtins{cfg: cfg, loop: l, link: link, preparer: e.preparer, auditor: e.Auditor}
 	e.stager = &stager{cfg: cfg, loop: l, link: link, workers: e.workers, builtins: e.builtins}
 	e.starter = &starter{cfg: cfg, loop: l, logs: e.logs, workers: e.workers}

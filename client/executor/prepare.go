@@ -34,12 +34,12 @@ type preparer struct {
 	drivers *driverpool.Pool
 	builder *builder
 
-	waiting   []*execution.Run // for their driver to open
-	gathering map[*gathering]struct{}
+	waiting []*execution.Run // for their driver to open
+	active  map[*activePreparation]struct{}
 }
 
-// gathering is a call of gather.
-type gathering struct {
+// activePreparation is a call of gather that has not returned.
+type activePreparation struct {
 	run    *execution.Run
 	since  time.Time
 	cancel context.CancelFunc
@@ -85,8 +85,8 @@ func (p *preparer) prepare(r *execution.Run) {
 	d.preparation.active = true
 	snapshot := *d // the loop may replace the spec meanwhile
 	ctx, cancel := context.WithCancel(p.loop.Context())
-	call := &gathering{run: r, since: p.loop.Now, cancel: cancel}
-	p.gathering[call] = struct{}{}
+	call := &activePreparation{run: r, since: p.loop.Now, cancel: cancel}
+	p.active[call] = struct{}{}
 	p.loop.Go(func() {
 		defer cancel()
 		assets, err := p.gather(ctx, r, &snapshot)
@@ -95,7 +95,7 @@ func (p *preparer) prepare(r *execution.Run) {
 			err = ctx.Err() // drivers and sources report a cancellation in their own words
 		}
 		p.loop.Post(func() {
-			delete(p.gathering, call)
+			delete(p.active, call)
 			if snapshot.preparation.calls != d.preparation.calls {
 				assets.environment.Release()
 				return // the driver's process has ended since, and the handle with it
@@ -113,7 +113,7 @@ func (p *preparer) prepare(r *execution.Run) {
 
 // cancelFinished stops preparing runs that have ended.
 func (p *preparer) cancelFinished() {
-	for call := range p.gathering {
+	for call := range p.active {
 		if call.run.Finished() {
 			call.cancel()
 		}
@@ -122,7 +122,7 @@ func (p *preparer) cancelFinished() {
 
 // report lists the runs that are being prepared, for a heartbeat.
 func (p *preparer) report() (list []*wire.Preparing) {
-	for call := range p.gathering {
+	for call := range p.active {
 		list = append(list, &wire.Preparing{Run: string(call.run.BaseID()), ElapsedMs: uint64(p.loop.Now.Sub(call.since).Milliseconds())})
 	}
 	return list

@@ -273,7 +273,7 @@ func leaderFrozen(c *cluster, t *testing.T) {
 	frozen := time.Now()
 	harness.WaitFor(t, "another server leads", func() bool { return harness.LeaderAmong(others...) != nil })
 	t.Logf("the next leader was there %s after the first had been frozen", time.Since(frozen).Round(time.Millisecond))
-	time.Sleep(15 * time.Second)
+	time.Sleep(15 * time.Second) // the fault itself: longer than the lease and grace that the next leader grants
 	l.release()
 	leader.Machine.Thaw()
 	// Everything that it acknowledges from now on must be in the others' log.

@@ -137,13 +137,13 @@ func TestContainerSettings(t *testing.T) {
 
 // TestOutputBehindLinks: {out} has no links, and only its other spelling was mounted. An item that was moved there was lost.
 func TestOutputBehindLinks(t *testing.T) {
-	u := startLocalUsers(t, containerdtest.Busybox(t), map[string]string{"real/work/a": "1", "real/b": "2", "disk/keep": ""})["runc"]
-	for link, target := range map[string]string{"link": "real/work", "real/scratch": "../disk"} {
+	u := startLocalUsers(t, containerdtest.Busybox(t), map[string]string{"real/job/a": "1", "real/b": "2", "disk/keep": ""})["runc"]
+	for link, target := range map[string]string{"link": "real/job", "real/scratch": "../disk"} {
 		if err := os.Symlink(target, filepath.Join(u.home, link)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, c := range []struct{ item, out, want string }{{"a", "out", "real/work/out/a/a"}, {"../b", "../scratch/out", "disk/out/b/b"}} {
+	for _, c := range []struct{ item, out, want string }{{"a", "out", "real/job/out/a/a"}, {"../b", "../scratch/out", "disk/out/b/b"}} {
 		cmd := u.command("run", "-writable-root", "-image", "docker-archive:"+u.home+"/image.tar", c.item, "-o", c.out,
 			"--", "sh", "-c", `mkdir -p "$1" && busybox mv "$0" "$1"`, "{}", "{out}")
 		cmd.Dir = filepath.Join(u.home, "link")

@@ -37,7 +37,8 @@ type Service struct {
 // NewService returns the service. leaderHub returns the hub while this server leads, and otherwise an error that names the leader.
 // leaderTerm returns the term of the leader, or 0 without one. keys returns the keys for secrets.
 func NewService(region string, leaderHub func() (*Hub, error), leaderTerm func() uint64, store *state.Store, keys Keys) *Service {
-	return &Service{region: region, leaderHub: leaderHub, leaderTerm: leaderTerm, store: store, keys: keys, registrationLocks: newNodeLocks()}
+	return &Service{region: region, leaderHub: leaderHub, leaderTerm: leaderTerm, store: store, keys: keys,
+		registrationLocks: newNodeLocks()}
 }
 
 // LeaderTerm lets a client whose leader is silent find out whether it was replaced.

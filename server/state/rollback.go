@@ -40,7 +40,9 @@ func FindRollback(r io.Reader, present *Snapshot, nowMs int64) (Rollback, error)
 				return !t.Revoked && !t.Expired(nowMs) && (current == nil || current.Revoked)
 			})
 		case kind == kindJoinToken && sameCluster:
-			err = appendIf(&found.JoinTokens, data, func(t *JoinToken) bool { return t.ExpiresMs > nowMs && present.JoinToken(t.ID) == nil })
+			err = appendIf(&found.JoinTokens, data, func(t *JoinToken) bool {
+				return t.ExpiresMs > nowMs && present.JoinToken(t.ID) == nil
+			})
 		case kind == kindStanding:
 			err = appendIf(&found.Standing, data, func(x *Standing) bool {
 				return x.NextMs != 0 && x.NextMs <= nowMs && x.Job().Periodic.CatchUp != sheaf.CatchUpNone
