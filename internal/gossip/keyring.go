@@ -154,16 +154,50 @@ func (p *Pool) changeKeys(change func(*memberlist.Keyring) error) error {
 	return nil
 }
 
+// Keys returns the keys of an encrypted pool in base64, the primary one first.
+func (p *Pool) Keys() []string {
+	p.keyringMu.Lock()
+	defer p.keyringMu.Unlock()
+	return p.encodeKeys()
+}
+
+// ReplaceKeys takes over the result of Keys in another pool, as after a rotation that this agent has missed.
+func (p *Pool) ReplaceKeys(encoded []string) error {
+	if slices.Equal(encoded, p.Keys()) {
+		return nil
+	}
+	keys, err := parseKeys(encoded)
+	if err != nil {
+		return err
+	}
+	return p.changeKeys(func(ring *memberlist.Keyring) (err error) {
+		for _, key := range keys {
+			err = errors.Join(err, ring.AddKey(key))
+		}
+		err = errors.Join(err, ring.UseKey(keys[0]))
+		for _, key := range slices.Clone(ring.GetKeys()) {
+			if !slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) }) {
+				err = errors.Join(err, ring.RemoveKey(key))
+			}
+		}
+		return err
+	})
+}
+
+// encodeKeys implements Keys. The caller must hold p.keyringMu.
+func (p *Pool) encodeKeys() (encoded []string) {
+	for _, key := range p.conf.Keyring.GetKeys() {
+		encoded = append(encoded, base64.StdEncoding.EncodeToString(key))
+	}
+	return encoded
+}
+
 // saveKeys replaces the keyring file atomically. The file has the keys in base64, primary key first.
 func (p *Pool) saveKeys() error {
 	if p.keyringFile == "" {
 		return nil
 	}
-	var encoded []string
-	for _, key := range p.conf.Keyring.GetKeys() {
-		encoded = append(encoded, base64.StdEncoding.EncodeToString(key))
-	}
-	b, err := json.MarshalIndent(encoded, "", "  ")
+	b, err := json.MarshalIndent(p.encodeKeys(), "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode the gossip keyring: %w", err)
 	}
@@ -220,14 +254,21 @@ func readKeys(path string) ([][]byte, error) {
 	if err := json.Unmarshal(b, &encoded); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	if len(encoded) == 0 || len(encoded) > maxKeys {
-		return nil, fmt.Errorf("read %s: it has %d keys, not 1 to %d", path, len(encoded), maxKeys)
+	keys, err := parseKeys(encoded)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
-	var keys [][]byte
+	return keys, nil
+}
+
+func parseKeys(encoded []string) (keys [][]byte, err error) {
+	if len(encoded) == 0 || len(encoded) > maxKeys {
+		return nil, fmt.Errorf("it has %d keys, not 1 to %d", len(encoded), maxKeys)
+	}
 	for i, s := range encoded {
 		key, err := ParseKey(s)
 		if err != nil {
-			return nil, fmt.Errorf("read %s: key %d: %w", path, i+1, err)
+			return nil, fmt.Errorf("key %d: %w", i+1, err)
 		}
 		keys = append(keys, key)
 	}

@@ -17,7 +17,8 @@ const (
 	Traces   = 9  // reuse compares the traces of tasks, and a task can turn them off
 	Listings = 10 // splits whose rows name the files of the inputs
 	Images   = 11 // containers with a writable root, a directory or a cleared entrypoint; no attempt repeats after a restore
+	Members  = 12 // the members of a cluster that signs its own certificates, and the tokens that admit them
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Images
+const Newest = Members

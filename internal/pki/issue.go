@@ -53,25 +53,12 @@ type Request struct {
 
 // Issue creates a certificate signed by the CA.
 func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
-	if err := r.Check(); err != nil {
+	if err := r.CheckNames(); err != nil {
 		return Pair{}, err
 	}
 	ca, key, err := parseCA(issuer)
 	if err != nil {
 		return Pair{}, err
-	}
-	for _, name := range r.DNS {
-		if strings.HasSuffix(strings.ToLower(name), suffix) {
-			return Pair{}, sheaf.Invalid.Errorf("DNS name %q ends in %s", name, suffix).WithField("dns").
-				WithHint("these names identify agents, and are derived from role, region and name")
-		}
-		if err := checkDNS(name); err != nil {
-			return Pair{}, err
-		}
-	}
-	if n := len(r.DNS) + len(r.IPs); n > maxNames {
-		return Pair{}, sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").
-			WithLimit(fmt.Sprint(maxNames))
 	}
 	// A certificate with as many days as its CA was requested a moment later: it expires with the CA.
 	excess := max(0, now.Add(r.Validity).Sub(ca.NotAfter))
@@ -79,18 +66,42 @@ func Issue(issuer Pair, r Request, now time.Time) (Pair, error) {
 		return Pair{}, sheaf.Invalid.New("the certificate would outlive its CA, which expires on " + ca.NotAfter.Format(time.DateOnly)).
 			WithField("days").WithHint("request fewer days")
 	}
+	return issue(r.template(), now, r.Validity-excess, ca, key)
+}
+
+// CheckNames returns an error unless a certificate can have the identity and the additional names.
+func (r Request) CheckNames() error {
+	if err := r.Check(); err != nil {
+		return err
+	}
+	for _, name := range r.DNS {
+		if strings.HasSuffix(strings.ToLower(name), suffix) {
+			return sheaf.Invalid.Errorf("DNS name %q ends in %s", name, suffix).WithField("dns").
+				WithHint("these names identify agents, and are derived from role, region and name")
+		}
+		if err := checkDNS(name); err != nil {
+			return err
+		}
+	}
+	if n := len(r.DNS) + len(r.IPs); n > maxNames {
+		return sheaf.Invalid.Errorf("the certificate has %d additional names", n).WithField("dns, ip").WithLimit(fmt.Sprint(maxNames))
+	}
+	return nil
+}
+
+func (r Request) template() *x509.Certificate {
 	usages := []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}
 	if r.Role != CLI {
 		usages = append(usages, x509.ExtKeyUsageServerAuth)
 	}
-	return issue(&x509.Certificate{
+	return &x509.Certificate{
 		Subject:               pkix.Name{CommonName: r.String()},
 		DNSNames:              append([]string{r.group(), r.String()}, r.DNS...),
 		IPAddresses:           r.IPs,
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           usages,
-	}, now, r.Validity-excess, ca, key)
+	}
 }
 
 // checkDNS rejects names that no client can look up. The first label may be "*", a wildcard.
@@ -111,29 +122,49 @@ func issue(template *x509.Certificate, now time.Time, validity time.Duration, pa
 	if validity <= 0 {
 		return Pair{}, sheaf.Invalid.New("a certificate must be valid for at least a day").WithField("days")
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	keyPEM, err := NewKey()
 	if err != nil {
-		return Pair{}, fmt.Errorf("create a key: %w", err)
+		return Pair{}, err
 	}
-	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits)); err != nil {
-		return Pair{}, fmt.Errorf("create a serial number: %w", err)
+	key, err := ParseKey(keyPEM)
+	if err != nil {
+		return Pair{}, err
 	}
 	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(validity)
 	if parent == nil {
 		parent, parentKey = template, key
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), parentKey)
-	if err != nil {
-		return Pair{}, fmt.Errorf("sign the certificate: %w", err)
+	der, err := sign(template, key.Public(), parent, parentKey)
+	return Pair{Cert: EncodeCertificate(der), Key: keyPEM}, err
+}
+
+// sign gives the template a serial number, and returns the certificate in DER.
+func sign(template *x509.Certificate, public crypto.PublicKey, parent *x509.Certificate, parentKey crypto.Signer) (der []byte, err error) {
+	if template.SerialNumber, err = rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), serialBits)); err != nil {
+		return nil, fmt.Errorf("create a serial number: %w", err)
 	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return Pair{}, fmt.Errorf("encode the key: %w", err)
+	if der, err = x509.CreateCertificate(rand.Reader, template, parent, public, parentKey); err != nil {
+		return nil, fmt.Errorf("sign the certificate: %w", err)
 	}
-	return Pair{
-		Cert: pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: der}),
-		Key:  pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: keyDER}),
-	}, nil
+	return der, nil
+}
+
+// NewKey returns a new private key in PEM.
+func NewKey() ([]byte, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("create a key: %w", err)
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return nil, fmt.Errorf("encode the key: %w", err)
+	}
+	return pem.EncodeToMemory(&pem.Block{Type: keyBlock, Bytes: der}), nil
+}
+
+// EncodeCertificate converts a certificate from DER to PEM.
+func EncodeCertificate(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: certBlock, Bytes: der})
 }
 
 const (
@@ -151,30 +182,34 @@ func parseCA(p Pair) (*x509.Certificate, crypto.Signer, error) {
 		return nil, nil, sheaf.Invalid.New("the certificate is not a CA's").WithField("ca").
 			WithHint("create one with `agent tls init`")
 	}
-	block, _ := pem.Decode(p.Key)
-	if block == nil {
-		return nil, nil, sheaf.Invalid.New("the CA's key is not in PEM").WithField("ca key")
-	}
-	var key any
-	switch block.Type {
-	case keyBlock:
-		key, err = x509.ParsePKCS8PrivateKey(block.Bytes)
-	case "EC PRIVATE KEY":
-		key, err = x509.ParseECPrivateKey(block.Bytes)
-	default:
-		err = fmt.Errorf("a %s is not a private key", block.Type)
-	}
+	signer, err := ParseKey(p.Key)
 	if err != nil {
 		return nil, nil, sheaf.Invalid.New("the CA's key cannot be read").WithCause(err).WithField("ca key")
-	}
-	signer, ok := key.(crypto.Signer)
-	if !ok {
-		return nil, nil, sheaf.Invalid.New("the CA's key cannot sign").WithField("ca key")
 	}
 	if public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool }); !ok || !public.Equal(ca.PublicKey) {
 		return nil, nil, sheaf.Invalid.New("the key does not match the CA's certificate").WithField("ca key")
 	}
 	return ca, signer, nil
+}
+
+// ParseKey parses a private key in PEM.
+func ParseKey(data []byte) (_ crypto.Signer, err error) {
+	var key any
+	switch block, _ := pem.Decode(data); {
+	case block == nil:
+		err = errors.New("it is not in PEM")
+	case block.Type == keyBlock:
+		key, err = x509.ParsePKCS8PrivateKey(block.Bytes)
+	case block.Type == "EC PRIVATE KEY":
+		key, err = x509.ParseECPrivateKey(block.Bytes)
+	default:
+		err = fmt.Errorf("a %s is not a private key", block.Type)
+	}
+	signer, ok := key.(crypto.Signer)
+	if err == nil && !ok {
+		err = errors.New("it cannot sign")
+	}
+	return signer, err
 }
 
 // ReadCertificates parses PEM with at least one certificate and nothing else.

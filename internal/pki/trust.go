@@ -2,9 +2,7 @@ package pki
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"crypto/x509"
-	"encoding/hex"
 	"errors"
 	"slices"
 	"sync/atomic"
@@ -106,10 +104,7 @@ func (t *Trust) ForeignCAExpires() time.Time { return firstExpiry(t.foreign.Load
 // Keys returns this agent's own keys.
 func (t *Trust) Keys() *Keys { return t.own }
 
-func caID(c *x509.Certificate) string {
-	sum := sha256.Sum256(c.RawSubjectPublicKeyInfo)
-	return hex.EncodeToString(sum[:caIDLen])
-}
+func caID(c *x509.Certificate) string { return KeyDigest(c)[:2*caIDLen] }
 
 // verifyChains returns the chains from a certificate, the first of a list, to the trusted CAs.
 func verifyChains(list []*x509.Certificate, roots *x509.CertPool, now time.Time, usage x509.ExtKeyUsage) ([][]*x509.Certificate, error) {

@@ -12,12 +12,12 @@ const RaftByte byte = 'R'
 
 const grpcByte byte = 'P'
 
-// Mux is the RPC port: it splits the connections of a listener between raft, gRPC and transient clients.
+// Mux is the RPC port: it splits the connections of a listener between raft, gRPC, transient clients and machines that join.
 type Mux struct{ *Port }
 
 // The protocols of a Mux, in the order of its listeners.
 var muxProtocols = []Protocol{{Name: raftProtocol, First: RaftByte}, {Name: grpcProtocol, First: grpcByte, KeepFirst: true},
-	transientProtocol}
+	transientProtocol, joinProtocol}
 
 // NewMux returns a mux that takes ownership of l. It accepts connections once Run is called.
 func NewMux(l net.Listener) *Mux { return &Mux{NewPort(l, nil, nil, muxProtocols...)} }
@@ -36,3 +36,6 @@ func (m *Mux) GRPC() net.Listener { return m.Listener(1) }
 
 // Transient returns the listener for transient clients, which are not authenticated yet. Agents other than servers close it.
 func (m *Mux) Transient() net.Listener { return m.Listener(2) }
+
+// Join returns the listener for machines that join or renew, which are not authenticated yet. Only servers that sign keep it open.
+func (m *Mux) Join() net.Listener { return m.Listener(3) }

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
+	"slices"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -20,7 +21,7 @@ const (
 )
 
 // acceptTLS returns the server configuration of the RPC port. Callers need a certificate of the same region, and raft
-// accepts only servers. Transient clients authenticate later, with their tokens.
+// accepts only servers. Transient clients and machines that join authenticate later, and can negotiate only their own protocols.
 func acceptTLS(keys *pki.Keys) *tls.Config {
 	conf := AcceptTLS(keys, func(s tls.ConnectionState) error {
 		id, err := verifyRegion(keys, s)
@@ -29,7 +30,16 @@ func acceptTLS(keys *pki.Keys) *tls.Config {
 		}
 		return err
 	}, grpcProtocol, raftProtocol)
-	return acceptTransientTLS(conf, keys)
+	transient, join := acceptTransientTLS(keys), acceptJoinTLS(keys)
+	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		for _, other := range []*tls.Config{transient, join} {
+			if slices.Equal(hello.SupportedProtos, other.NextProtos) {
+				return other, nil
+			}
+		}
+		return nil, nil
+	}
+	return conf
 }
 
 // AcceptTLS returns the server configuration of a port for agents. Callers must present a certificate, which verify
@@ -138,6 +148,9 @@ func (muxCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.Auth
 		return conn, transientAuthInfo{peer: transient.Peer}, nil
 	}
 	secured, ok := conn.(*tls.Conn)
+	if watched, isWatched := conn.(*WatchedConn); isWatched {
+		secured, ok = watched.Conn.(*tls.Conn)
+	}
 	if !ok {
 		return conn, plainAuthInfo{credentials.CommonAuthInfo{SecurityLevel: credentials.NoSecurity}}, nil
 	}

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"slices"
 	"sync"
 
 	"google.golang.org/grpc/credentials"
@@ -26,9 +25,9 @@ const (
 	RelayedForHeader = "sheaf-relayed-for"
 )
 
-// acceptTransientTLS extends the configuration of the RPC port: transient clients need no certificate, and can negotiate only their own
-// protocol. A follower that forwards one presents its certificate.
-func acceptTransientTLS(conf *tls.Config, keys *pki.Keys) *tls.Config {
+// acceptTransientTLS returns the configuration for transient clients, which need no certificate. A follower that forwards one presents its
+// own.
+func acceptTransientTLS(keys *pki.Keys) *tls.Config {
 	transient := AcceptTLS(keys, func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
 			return nil
@@ -40,13 +39,7 @@ func acceptTransientTLS(conf *tls.Config, keys *pki.Keys) *tls.Config {
 		return err
 	}, transientProtocol.Name)
 	transient.ClientAuth = tls.RequestClientCert
-	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if slices.Equal(hello.SupportedProtos, transient.NextProtos) {
-			return transient, nil
-		}
-		return nil, nil
-	}
-	return conf
+	return transient
 }
 
 // NewTransientPort returns a port that accepts only transient clients, with TLS. Their listener has index 0.
