@@ -76,7 +76,11 @@ func (s *Server) peerStats(ctx context.Context, address string) (consensus.Stats
 
 // joinRejection returns why a new server cannot join the cluster, or "".
 func (s *Server) joinRejection(ctx context.Context, m consensus.Member) string {
-	current := s.store.Snapshot().Level()
+	snap := s.store.Snapshot()
+	if x := snap.Member(sheaf.MemberServer, m.Name); s.config.Signing != nil && (x == nil || x.Role != sheaf.MemberServer) {
+		return "it is no member of the cluster"
+	}
+	current := snap.Level()
 	if current == level.First {
 		return ""
 	}

@@ -81,6 +81,11 @@ func (c *RegionClaims) add(snap *state.Snapshot, r *state.Run, n *state.Node) {
 
 // RemoveRegion ends all claims of a region permanently. The region must not be reachable: it would register again.
 func (s *Server) RemoveRegion(ctx context.Context, region string) error {
+	if s.store.Snapshot().Member(sheaf.MemberRegion, region) != nil {
+		if err := s.deleteMember(ctx, sheaf.MemberRegion, region); err != nil {
+			return err
+		}
+	}
 	if _, known := s.RegionClaims(region); !known {
 		return nil
 	}

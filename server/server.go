@@ -64,6 +64,18 @@ type Config struct {
 	MaxLevel *int
 	// AuditJoin records that a transient client has joined or was rejected. It may be nil.
 	AuditJoin func(gateway.Attempt)
+	// Signing is nil in a cluster whose operator signs the certificates.
+	Signing *Signing
+}
+
+// Check returns the errors of New that do not depend on the content of the data directory.
+func (c Config) Check() error {
+	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
+		return sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
+			WithHint("write an absolute path, such as /var/lib/sheaf")
+	}
+	_, err := ownLevel(c.MaxLevel)
+	return err
 }
 
 // Heartbeat defines when a node counts as lost. Zero fields use the defaults.
@@ -130,9 +142,8 @@ func New(c Config) (*Server, error) {
 	r, h := &c.Retention, &c.Heartbeat
 	r.Runs, r.Age, r.MinAge = cmp.Or(r.Runs, defaultMaxRuns), cmp.Or(r.Age, defaultMaxAge), cmp.Or(r.MinAge, defaultMinAge)
 	h.Lease, h.Grace, h.Outputs = cmp.Or(h.Lease, liveness.Lease), cmp.Or(h.Grace, liveness.Grace), cmp.Or(h.Outputs, defaultOutputsGrace)
-	if c.DataDir != "" && !filepath.IsAbs(c.DataDir) {
-		return nil, sheaf.Invalid.Errorf("data directory %q is not absolute", c.DataDir).WithField("data_dir").
-			WithHint("write an absolute path, such as /var/lib/sheaf")
+	if err := c.Check(); err != nil {
+		return nil, err
 	}
 	s := &Server{config: c, nodes: rpc.NewNodes(c.Dialer), peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(),
 		requesters: newRequesters(), poster: notify.NewPoster(c.Notify), identityChanged: make(chan struct{}, 1),

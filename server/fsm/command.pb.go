@@ -124,7 +124,7 @@ func (x RetryRun_Which) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RetryRun_Which.Descriptor instead.
 func (RetryRun_Which) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22, 0}
+	return file_command_proto_rawDescGZIP(), []int{24, 0}
 }
 
 type WriteSecret_What int32
@@ -176,7 +176,7 @@ func (x WriteSecret_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WriteSecret_What.Descriptor instead.
 func (WriteSecret_What) EnumDescriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31, 0}
+	return file_command_proto_rawDescGZIP(), []int{33, 0}
 }
 
 // Command is one entry of the log.
@@ -226,6 +226,7 @@ type Command struct {
 	//	*Command_ConfirmNotices
 	//	*Command_WriteJoinToken
 	//	*Command_WriteUpload
+	//	*Command_WriteMember
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -626,6 +627,15 @@ func (x *Command) GetWriteUpload() *WriteUpload {
 	return nil
 }
 
+func (x *Command) GetWriteMember() *WriteMember {
+	if x != nil {
+		if x, ok := x.Body.(*Command_WriteMember); ok {
+			return x.WriteMember
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -786,6 +796,10 @@ type Command_WriteUpload struct {
 	WriteUpload *WriteUpload `protobuf:"bytes,53,opt,name=write_upload,json=writeUpload,proto3,oneof"`
 }
 
+type Command_WriteMember struct {
+	WriteMember *WriteMember `protobuf:"bytes,71,opt,name=write_member,json=writeMember,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -863,6 +877,8 @@ func (*Command_ConfirmNotices) isCommand_Body() {}
 func (*Command_WriteJoinToken) isCommand_Body() {}
 
 func (*Command_WriteUpload) isCommand_Body() {}
+
+func (*Command_WriteMember) isCommand_Body() {}
 
 // WriteUpload records a step of an upload, or deletes those that are no longer used. It may have up to 1 MiB.
 type WriteUpload struct {
@@ -1623,6 +1639,176 @@ func (x *WriteJoinToken) GetTtlMs() int64 {
 	return 0
 }
 
+// WriteMember adds a member, records what one has reported, or removes one. A member with that name and key is updated, and spends no token.
+type WriteMember struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	MemberJson    []byte                 `protobuf:"bytes,1,opt,name=member_json,json=memberJson,proto3" json:"member_json,omitempty"`       // state.Member; JoinedMs is ignored
+	Remove        bool                   `protobuf:"varint,2,opt,name=remove,proto3" json:"remove,omitempty"`                                // only the name and the role count
+	First         bool                   `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`                                  // the server that has bootstrapped the cluster, or its region; these need no token
+	Token         string                 `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`                                   // ID
+	SecretDigest  []byte                 `protobuf:"bytes,5,opt,name=secret_digest,json=secretDigest,proto3" json:"secret_digest,omitempty"` // SHA-256
+	ClusterToken  *WriteClusterToken     `protobuf:"bytes,6,opt,name=cluster_token,json=clusterToken,proto3" json:"cluster_token,omitempty"` // instead of all other fields
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteMember) Reset() {
+	*x = WriteMember{}
+	mi := &file_command_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteMember) ProtoMessage() {}
+
+func (x *WriteMember) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteMember.ProtoReflect.Descriptor instead.
+func (*WriteMember) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *WriteMember) GetMemberJson() []byte {
+	if x != nil {
+		return x.MemberJson
+	}
+	return nil
+}
+
+func (x *WriteMember) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
+func (x *WriteMember) GetFirst() bool {
+	if x != nil {
+		return x.First
+	}
+	return false
+}
+
+func (x *WriteMember) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *WriteMember) GetSecretDigest() []byte {
+	if x != nil {
+		return x.SecretDigest
+	}
+	return nil
+}
+
+func (x *WriteMember) GetClusterToken() *WriteClusterToken {
+	if x != nil {
+		return x.ClusterToken
+	}
+	return nil
+}
+
+// WriteClusterToken creates or revokes a token that admits members.
+type WriteClusterToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Revoke        bool                   `protobuf:"varint,2,opt,name=revoke,proto3" json:"revoke,omitempty"` // all further fields are ignored
+	Role          string                 `protobuf:"bytes,3,opt,name=role,proto3" json:"role,omitempty"`
+	SecretDigest  []byte                 `protobuf:"bytes,4,opt,name=secret_digest,json=secretDigest,proto3" json:"secret_digest,omitempty"` // SHA-256
+	TtlMs         int64                  `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	Uses          uint32                 `protobuf:"varint,6,opt,name=uses,proto3" json:"uses,omitempty"` // 0: any number
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WriteClusterToken) Reset() {
+	*x = WriteClusterToken{}
+	mi := &file_command_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WriteClusterToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WriteClusterToken) ProtoMessage() {}
+
+func (x *WriteClusterToken) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WriteClusterToken.ProtoReflect.Descriptor instead.
+func (*WriteClusterToken) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *WriteClusterToken) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *WriteClusterToken) GetRevoke() bool {
+	if x != nil {
+		return x.Revoke
+	}
+	return false
+}
+
+func (x *WriteClusterToken) GetRole() string {
+	if x != nil {
+		return x.Role
+	}
+	return ""
+}
+
+func (x *WriteClusterToken) GetSecretDigest() []byte {
+	if x != nil {
+		return x.SecretDigest
+	}
+	return nil
+}
+
+func (x *WriteClusterToken) GetTtlMs() int64 {
+	if x != nil {
+		return x.TtlMs
+	}
+	return 0
+}
+
+func (x *WriteClusterToken) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
 // WritePool stores or deletes a pool.
 type WritePool struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1635,7 +1821,7 @@ type WritePool struct {
 
 func (x *WritePool) Reset() {
 	*x = WritePool{}
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1833,7 @@ func (x *WritePool) String() string {
 func (*WritePool) ProtoMessage() {}
 
 func (x *WritePool) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[10]
+	mi := &file_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1846,7 @@ func (x *WritePool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WritePool.ProtoReflect.Descriptor instead.
 func (*WritePool) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{10}
+	return file_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WritePool) GetName() string {
@@ -1694,7 +1880,7 @@ type SetNodeEligibility struct {
 
 func (x *SetNodeEligibility) Reset() {
 	*x = SetNodeEligibility{}
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +1892,7 @@ func (x *SetNodeEligibility) String() string {
 func (*SetNodeEligibility) ProtoMessage() {}
 
 func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[11]
+	mi := &file_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,7 +1905,7 @@ func (x *SetNodeEligibility) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNodeEligibility.ProtoReflect.Descriptor instead.
 func (*SetNodeEligibility) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{11}
+	return file_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetNodeEligibility) GetNode() string {
@@ -1750,7 +1936,7 @@ type NodeLost struct {
 
 func (x *NodeLost) Reset() {
 	*x = NodeLost{}
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1762,7 +1948,7 @@ func (x *NodeLost) String() string {
 func (*NodeLost) ProtoMessage() {}
 
 func (x *NodeLost) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[12]
+	mi := &file_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1775,7 +1961,7 @@ func (x *NodeLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLost.ProtoReflect.Descriptor instead.
 func (*NodeLost) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{12}
+	return file_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeLost) GetNode() string {
@@ -1823,7 +2009,7 @@ type RegisterJob struct {
 
 func (x *RegisterJob) Reset() {
 	*x = RegisterJob{}
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1835,7 +2021,7 @@ func (x *RegisterJob) String() string {
 func (*RegisterJob) ProtoMessage() {}
 
 func (x *RegisterJob) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[13]
+	mi := &file_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1848,7 +2034,7 @@ func (x *RegisterJob) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterJob.ProtoReflect.Descriptor instead.
 func (*RegisterJob) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{13}
+	return file_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RegisterJob) GetRun() string {
@@ -1917,7 +2103,7 @@ type Share struct {
 
 func (x *Share) Reset() {
 	*x = Share{}
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2115,7 @@ func (x *Share) String() string {
 func (*Share) ProtoMessage() {}
 
 func (x *Share) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[14]
+	mi := &file_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2128,7 @@ func (x *Share) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Share.ProtoReflect.Descriptor instead.
 func (*Share) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{14}
+	return file_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Share) GetHome() string {
@@ -2010,7 +2196,7 @@ type PutChunk struct {
 
 func (x *PutChunk) Reset() {
 	*x = PutChunk{}
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2208,7 @@ func (x *PutChunk) String() string {
 func (*PutChunk) ProtoMessage() {}
 
 func (x *PutChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[15]
+	mi := &file_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2221,7 @@ func (x *PutChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutChunk.ProtoReflect.Descriptor instead.
 func (*PutChunk) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{15}
+	return file_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PutChunk) GetChunk() *wire.ManifestChunk {
@@ -2054,7 +2240,7 @@ type SealManifest struct {
 
 func (x *SealManifest) Reset() {
 	*x = SealManifest{}
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2066,7 +2252,7 @@ func (x *SealManifest) String() string {
 func (*SealManifest) ProtoMessage() {}
 
 func (x *SealManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[16]
+	mi := &file_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2079,7 +2265,7 @@ func (x *SealManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealManifest.ProtoReflect.Descriptor instead.
 func (*SealManifest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{16}
+	return file_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SealManifest) GetSeal() *wire.ManifestSeal {
@@ -2100,7 +2286,7 @@ type ApplyPlan struct {
 
 func (x *ApplyPlan) Reset() {
 	*x = ApplyPlan{}
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2298,7 @@ func (x *ApplyPlan) String() string {
 func (*ApplyPlan) ProtoMessage() {}
 
 func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[17]
+	mi := &file_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2311,7 @@ func (x *ApplyPlan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyPlan.ProtoReflect.Descriptor instead.
 func (*ApplyPlan) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{17}
+	return file_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ApplyPlan) GetPlacements() []*Placement {
@@ -2151,7 +2337,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2163,7 +2349,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[18]
+	mi := &file_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2176,7 +2362,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{18}
+	return file_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Placement) GetRun() string {
@@ -2238,7 +2424,7 @@ type CommitPartitions struct {
 
 func (x *CommitPartitions) Reset() {
 	*x = CommitPartitions{}
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2436,7 @@ func (x *CommitPartitions) String() string {
 func (*CommitPartitions) ProtoMessage() {}
 
 func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[19]
+	mi := &file_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2449,7 @@ func (x *CommitPartitions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitPartitions.ProtoReflect.Descriptor instead.
 func (*CommitPartitions) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{19}
+	return file_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *CommitPartitions) GetResults() []*wire.Results {
@@ -2287,7 +2473,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2485,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[20]
+	mi := &file_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2498,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{20}
+	return file_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Release) GetNode() string {
@@ -2360,7 +2546,7 @@ type CancelRun struct {
 
 func (x *CancelRun) Reset() {
 	*x = CancelRun{}
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2558,7 @@ func (x *CancelRun) String() string {
 func (*CancelRun) ProtoMessage() {}
 
 func (x *CancelRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[21]
+	mi := &file_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2571,7 @@ func (x *CancelRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRun.ProtoReflect.Descriptor instead.
 func (*CancelRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{21}
+	return file_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CancelRun) GetRun() string {
@@ -2409,7 +2595,7 @@ type RetryRun struct {
 
 func (x *RetryRun) Reset() {
 	*x = RetryRun{}
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2607,7 @@ func (x *RetryRun) String() string {
 func (*RetryRun) ProtoMessage() {}
 
 func (x *RetryRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[22]
+	mi := &file_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2620,7 @@ func (x *RetryRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetryRun.ProtoReflect.Descriptor instead.
 func (*RetryRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{22}
+	return file_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RetryRun) GetRun() string {
@@ -2486,7 +2672,7 @@ type InvalidateOutput struct {
 
 func (x *InvalidateOutput) Reset() {
 	*x = InvalidateOutput{}
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2498,7 +2684,7 @@ func (x *InvalidateOutput) String() string {
 func (*InvalidateOutput) ProtoMessage() {}
 
 func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[23]
+	mi := &file_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2511,7 +2697,7 @@ func (x *InvalidateOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InvalidateOutput.ProtoReflect.Descriptor instead.
 func (*InvalidateOutput) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{23}
+	return file_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *InvalidateOutput) GetOutputs() *wire.Executions {
@@ -2544,7 +2730,7 @@ type SealResult struct {
 
 func (x *SealResult) Reset() {
 	*x = SealResult{}
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2742,7 @@ func (x *SealResult) String() string {
 func (*SealResult) ProtoMessage() {}
 
 func (x *SealResult) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[24]
+	mi := &file_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2755,7 @@ func (x *SealResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResult.ProtoReflect.Descriptor instead.
 func (*SealResult) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{24}
+	return file_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SealResult) GetRequest() *wire.SealResultRequest {
@@ -2592,7 +2778,7 @@ type SetImageDigest struct {
 
 func (x *SetImageDigest) Reset() {
 	*x = SetImageDigest{}
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2604,7 +2790,7 @@ func (x *SetImageDigest) String() string {
 func (*SetImageDigest) ProtoMessage() {}
 
 func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[25]
+	mi := &file_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2617,7 +2803,7 @@ func (x *SetImageDigest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImageDigest.ProtoReflect.Descriptor instead.
 func (*SetImageDigest) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{25}
+	return file_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetImageDigest) GetRun() string {
@@ -2665,7 +2851,7 @@ type NodePrepareFailed struct {
 
 func (x *NodePrepareFailed) Reset() {
 	*x = NodePrepareFailed{}
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2863,7 @@ func (x *NodePrepareFailed) String() string {
 func (*NodePrepareFailed) ProtoMessage() {}
 
 func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[26]
+	mi := &file_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2876,7 @@ func (x *NodePrepareFailed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodePrepareFailed.ProtoReflect.Descriptor instead.
 func (*NodePrepareFailed) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{26}
+	return file_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NodePrepareFailed) GetRun() string {
@@ -2751,7 +2937,7 @@ type AdvanceTime struct {
 
 func (x *AdvanceTime) Reset() {
 	*x = AdvanceTime{}
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2763,7 +2949,7 @@ func (x *AdvanceTime) String() string {
 func (*AdvanceTime) ProtoMessage() {}
 
 func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[27]
+	mi := &file_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2962,7 @@ func (x *AdvanceTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceTime.ProtoReflect.Descriptor instead.
 func (*AdvanceTime) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{27}
+	return file_command_proto_rawDescGZIP(), []int{29}
 }
 
 // DeleteRun deletes a finished run and leaves a tombstone.
@@ -2793,7 +2979,7 @@ type DeleteRun struct {
 
 func (x *DeleteRun) Reset() {
 	*x = DeleteRun{}
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +2991,7 @@ func (x *DeleteRun) String() string {
 func (*DeleteRun) ProtoMessage() {}
 
 func (x *DeleteRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[28]
+	mi := &file_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2818,7 +3004,7 @@ func (x *DeleteRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRun.ProtoReflect.Descriptor instead.
 func (*DeleteRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{28}
+	return file_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeleteRun) GetRun() string {
@@ -2852,7 +3038,7 @@ type ReapRuns struct {
 
 func (x *ReapRuns) Reset() {
 	*x = ReapRuns{}
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2864,7 +3050,7 @@ func (x *ReapRuns) String() string {
 func (*ReapRuns) ProtoMessage() {}
 
 func (x *ReapRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[29]
+	mi := &file_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2877,7 +3063,7 @@ func (x *ReapRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReapRuns.ProtoReflect.Descriptor instead.
 func (*ReapRuns) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{29}
+	return file_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReapRuns) GetRuns() []string {
@@ -2902,7 +3088,7 @@ type ChangeRun struct {
 
 func (x *ChangeRun) Reset() {
 	*x = ChangeRun{}
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3100,7 @@ func (x *ChangeRun) String() string {
 func (*ChangeRun) ProtoMessage() {}
 
 func (x *ChangeRun) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[30]
+	mi := &file_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3113,7 @@ func (x *ChangeRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRun.ProtoReflect.Descriptor instead.
 func (*ChangeRun) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{30}
+	return file_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChangeRun) GetRun() string {
@@ -2981,7 +3167,7 @@ type WriteSecret struct {
 
 func (x *WriteSecret) Reset() {
 	*x = WriteSecret{}
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2993,7 +3179,7 @@ func (x *WriteSecret) String() string {
 func (*WriteSecret) ProtoMessage() {}
 
 func (x *WriteSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[31]
+	mi := &file_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3006,7 +3192,7 @@ func (x *WriteSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteSecret.ProtoReflect.Descriptor instead.
 func (*WriteSecret) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{31}
+	return file_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WriteSecret) GetWhat() WriteSecret_What {
@@ -3065,7 +3251,7 @@ type SetOperator struct {
 
 func (x *SetOperator) Reset() {
 	*x = SetOperator{}
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3077,7 +3263,7 @@ func (x *SetOperator) String() string {
 func (*SetOperator) ProtoMessage() {}
 
 func (x *SetOperator) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[32]
+	mi := &file_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3090,7 +3276,7 @@ func (x *SetOperator) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetOperator.ProtoReflect.Descriptor instead.
 func (*SetOperator) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{32}
+	return file_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetOperator) GetIfIndex() uint64 {
@@ -3133,7 +3319,7 @@ type WriteQuota struct {
 
 func (x *WriteQuota) Reset() {
 	*x = WriteQuota{}
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3331,7 @@ func (x *WriteQuota) String() string {
 func (*WriteQuota) ProtoMessage() {}
 
 func (x *WriteQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[33]
+	mi := &file_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3344,7 @@ func (x *WriteQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteQuota.ProtoReflect.Descriptor instead.
 func (*WriteQuota) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33}
+	return file_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WriteQuota) GetNamespace() string {
@@ -3196,7 +3382,7 @@ type Autopilot struct {
 
 func (x *Autopilot) Reset() {
 	*x = Autopilot{}
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3208,7 +3394,7 @@ func (x *Autopilot) String() string {
 func (*Autopilot) ProtoMessage() {}
 
 func (x *Autopilot) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[34]
+	mi := &file_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3221,7 +3407,7 @@ func (x *Autopilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Autopilot.ProtoReflect.Descriptor instead.
 func (*Autopilot) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{34}
+	return file_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Autopilot) GetCleanupDeadServers() bool {
@@ -3283,7 +3469,7 @@ type ChangeNode struct {
 
 func (x *ChangeNode) Reset() {
 	*x = ChangeNode{}
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3481,7 @@ func (x *ChangeNode) String() string {
 func (*ChangeNode) ProtoMessage() {}
 
 func (x *ChangeNode) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[35]
+	mi := &file_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3494,7 @@ func (x *ChangeNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode.ProtoReflect.Descriptor instead.
 func (*ChangeNode) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35}
+	return file_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeNode) GetNode() string {
@@ -3403,7 +3589,7 @@ type MoveOutputs struct {
 
 func (x *MoveOutputs) Reset() {
 	*x = MoveOutputs{}
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3601,7 @@ func (x *MoveOutputs) String() string {
 func (*MoveOutputs) ProtoMessage() {}
 
 func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[36]
+	mi := &file_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3614,7 @@ func (x *MoveOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveOutputs.ProtoReflect.Descriptor instead.
 func (*MoveOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{36}
+	return file_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MoveOutputs) GetOutputs() *wire.Executions {
@@ -3477,7 +3663,7 @@ type WriteACL struct {
 
 func (x *WriteACL) Reset() {
 	*x = WriteACL{}
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3675,7 @@ func (x *WriteACL) String() string {
 func (*WriteACL) ProtoMessage() {}
 
 func (x *WriteACL) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[37]
+	mi := &file_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3688,7 @@ func (x *WriteACL) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteACL.ProtoReflect.Descriptor instead.
 func (*WriteACL) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{37}
+	return file_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WriteACL) GetBootstrap() bool {
@@ -3565,7 +3751,7 @@ type ACLPolicy struct {
 
 func (x *ACLPolicy) Reset() {
 	*x = ACLPolicy{}
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3763,7 @@ func (x *ACLPolicy) String() string {
 func (*ACLPolicy) ProtoMessage() {}
 
 func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[38]
+	mi := &file_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3776,7 @@ func (x *ACLPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLPolicy.ProtoReflect.Descriptor instead.
 func (*ACLPolicy) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{38}
+	return file_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ACLPolicy) GetName() string {
@@ -3629,7 +3815,7 @@ type ACLToken struct {
 
 func (x *ACLToken) Reset() {
 	*x = ACLToken{}
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3641,7 +3827,7 @@ func (x *ACLToken) String() string {
 func (*ACLToken) ProtoMessage() {}
 
 func (x *ACLToken) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[39]
+	mi := &file_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3654,7 +3840,7 @@ func (x *ACLToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ACLToken.ProtoReflect.Descriptor instead.
 func (*ACLToken) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{39}
+	return file_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ACLToken) GetAccessor() string {
@@ -3719,7 +3905,7 @@ type WriteNamespace struct {
 
 func (x *WriteNamespace) Reset() {
 	*x = WriteNamespace{}
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3731,7 +3917,7 @@ func (x *WriteNamespace) String() string {
 func (*WriteNamespace) ProtoMessage() {}
 
 func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[40]
+	mi := &file_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3744,7 +3930,7 @@ func (x *WriteNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteNamespace.ProtoReflect.Descriptor instead.
 func (*WriteNamespace) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{40}
+	return file_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WriteNamespace) GetName() string {
@@ -3783,7 +3969,7 @@ type AdoptOutputs struct {
 
 func (x *AdoptOutputs) Reset() {
 	*x = AdoptOutputs{}
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3981,7 @@ func (x *AdoptOutputs) String() string {
 func (*AdoptOutputs) ProtoMessage() {}
 
 func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[41]
+	mi := &file_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3994,7 @@ func (x *AdoptOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41}
+	return file_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AdoptOutputs) GetRun() string {
@@ -3857,7 +4043,7 @@ type NoteConflict struct {
 
 func (x *NoteConflict) Reset() {
 	*x = NoteConflict{}
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +4055,7 @@ func (x *NoteConflict) String() string {
 func (*NoteConflict) ProtoMessage() {}
 
 func (x *NoteConflict) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[42]
+	mi := &file_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +4068,7 @@ func (x *NoteConflict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteConflict.ProtoReflect.Descriptor instead.
 func (*NoteConflict) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{42}
+	return file_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NoteConflict) GetRun() string {
@@ -3951,7 +4137,7 @@ type RaiseLevel struct {
 
 func (x *RaiseLevel) Reset() {
 	*x = RaiseLevel{}
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4149,7 @@ func (x *RaiseLevel) String() string {
 func (*RaiseLevel) ProtoMessage() {}
 
 func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[43]
+	mi := &file_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4162,7 @@ func (x *RaiseLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseLevel.ProtoReflect.Descriptor instead.
 func (*RaiseLevel) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{43}
+	return file_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RaiseLevel) GetLevel() uint32 {
@@ -4004,7 +4190,7 @@ type FollowAccess struct {
 
 func (x *FollowAccess) Reset() {
 	*x = FollowAccess{}
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4016,7 +4202,7 @@ func (x *FollowAccess) String() string {
 func (*FollowAccess) ProtoMessage() {}
 
 func (x *FollowAccess) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[44]
+	mi := &file_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4029,7 +4215,7 @@ func (x *FollowAccess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowAccess.ProtoReflect.Descriptor instead.
 func (*FollowAccess) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{44}
+	return file_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FollowAccess) GetCluster() string {
@@ -4077,7 +4263,7 @@ type ChangeShare struct {
 
 func (x *ChangeShare) Reset() {
 	*x = ChangeShare{}
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4275,7 @@ func (x *ChangeShare) String() string {
 func (*ChangeShare) ProtoMessage() {}
 
 func (x *ChangeShare) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[45]
+	mi := &file_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4288,7 @@ func (x *ChangeShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeShare.ProtoReflect.Descriptor instead.
 func (*ChangeShare) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{45}
+	return file_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ChangeShare) GetRun() string {
@@ -4168,7 +4354,7 @@ type RegionSilent struct {
 
 func (x *RegionSilent) Reset() {
 	*x = RegionSilent{}
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4180,7 +4366,7 @@ func (x *RegionSilent) String() string {
 func (*RegionSilent) ProtoMessage() {}
 
 func (x *RegionSilent) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[46]
+	mi := &file_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4193,7 +4379,7 @@ func (x *RegionSilent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegionSilent.ProtoReflect.Descriptor instead.
 func (*RegionSilent) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{46}
+	return file_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RegionSilent) GetRun() string {
@@ -4235,7 +4421,7 @@ type RemoveRegion struct {
 
 func (x *RemoveRegion) Reset() {
 	*x = RemoveRegion{}
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4247,7 +4433,7 @@ func (x *RemoveRegion) String() string {
 func (*RemoveRegion) ProtoMessage() {}
 
 func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[47]
+	mi := &file_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4260,7 +4446,7 @@ func (x *RemoveRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRegion.ProtoReflect.Descriptor instead.
 func (*RemoveRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{47}
+	return file_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RemoveRegion) GetRegion() string {
@@ -4282,7 +4468,7 @@ type AcceptRegion struct {
 
 func (x *AcceptRegion) Reset() {
 	*x = AcceptRegion{}
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4294,7 +4480,7 @@ func (x *AcceptRegion) String() string {
 func (*AcceptRegion) ProtoMessage() {}
 
 func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[48]
+	mi := &file_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4307,7 +4493,7 @@ func (x *AcceptRegion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptRegion.ProtoReflect.Descriptor instead.
 func (*AcceptRegion) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{48}
+	return file_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AcceptRegion) GetRegion() string {
@@ -4344,7 +4530,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4356,7 +4542,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[49]
+	mi := &file_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4412,7 +4598,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4424,7 +4610,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[50]
+	mi := &file_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4473,7 +4659,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4485,7 +4671,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4532,7 +4718,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4544,7 +4730,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4577,7 +4763,7 @@ type WriteQuota_Amount struct {
 
 func (x *WriteQuota_Amount) Reset() {
 	*x = WriteQuota_Amount{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4589,7 +4775,7 @@ func (x *WriteQuota_Amount) String() string {
 func (*WriteQuota_Amount) ProtoMessage() {}
 
 func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4602,7 +4788,7 @@ func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteQuota_Amount.ProtoReflect.Descriptor instead.
 func (*WriteQuota_Amount) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{33, 0}
+	return file_command_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *WriteQuota_Amount) GetResource() string {
@@ -4630,7 +4816,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4828,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4841,7 @@ func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Drain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Drain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35, 0}
+	return file_command_proto_rawDescGZIP(), []int{37, 0}
 }
 
 func (x *ChangeNode_Drain) GetDeadlineMs() int64 {
@@ -4675,7 +4861,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4687,7 +4873,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4700,7 +4886,7 @@ func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_EndDrain.ProtoReflect.Descriptor instead.
 func (*ChangeNode_EndDrain) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35, 1}
+	return file_command_proto_rawDescGZIP(), []int{37, 1}
 }
 
 func (x *ChangeNode_EndDrain) GetCancel() bool {
@@ -4720,7 +4906,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4732,7 +4918,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4745,7 +4931,7 @@ func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Purge.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Purge) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35, 2}
+	return file_command_proto_rawDescGZIP(), []int{37, 2}
 }
 
 func (x *ChangeNode_Purge) GetForce() bool {
@@ -4766,7 +4952,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4778,7 +4964,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4791,7 +4977,7 @@ func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeNode_Tell.ProtoReflect.Descriptor instead.
 func (*ChangeNode_Tell) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{35, 3}
+	return file_command_proto_rawDescGZIP(), []int{37, 3}
 }
 
 func (x *ChangeNode_Tell) GetAvoided() bool {
@@ -4822,7 +5008,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4834,7 +5020,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4847,7 +5033,7 @@ func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdoptOutputs_Source.ProtoReflect.Descriptor instead.
 func (*AdoptOutputs_Source) Descriptor() ([]byte, []int) {
-	return file_command_proto_rawDescGZIP(), []int{41, 0}
+	return file_command_proto_rawDescGZIP(), []int{43, 0}
 }
 
 func (x *AdoptOutputs_Source) GetRun() string {
@@ -4883,7 +5069,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\x99\x14\n" +
+	"wire.proto\"\xd9\x14\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -4932,7 +5118,8 @@ const file_command_proto_rawDesc = "" +
 	"\x0estart_standing\x183 \x01(\v2\x1b.sheaf.fsm.v1.StartStandingH\x00R\rstartStanding\x12G\n" +
 	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12H\n" +
 	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x12>\n" +
-	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUploadB\x06\n" +
+	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUpload\x12>\n" +
+	"\fwrite_member\x18G \x01(\v2\x19.sheaf.fsm.v1.WriteMemberH\x00R\vwriteMemberB\x06\n" +
 	"\x04body\"\xd1\x04\n" +
 	"\vWriteUpload\x12D\n" +
 	"\n" +
@@ -5021,7 +5208,22 @@ const file_command_proto_rawDesc = "" +
 	"namespaces\x18\x04 \x03(\tR\n" +
 	"namespaces\x12#\n" +
 	"\rsecret_digest\x18\x05 \x01(\fR\fsecretDigest\x12\x15\n" +
-	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\"T\n" +
+	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\"\xdd\x01\n" +
+	"\vWriteMember\x12\x1f\n" +
+	"\vmember_json\x18\x01 \x01(\fR\n" +
+	"memberJson\x12\x16\n" +
+	"\x06remove\x18\x02 \x01(\bR\x06remove\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\bR\x05first\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\tR\x05token\x12#\n" +
+	"\rsecret_digest\x18\x05 \x01(\fR\fsecretDigest\x12D\n" +
+	"\rcluster_token\x18\x06 \x01(\v2\x1f.sheaf.fsm.v1.WriteClusterTokenR\fclusterToken\"\x9f\x01\n" +
+	"\x11WriteClusterToken\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
+	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12\x12\n" +
+	"\x04role\x18\x03 \x01(\tR\x04role\x12#\n" +
+	"\rsecret_digest\x18\x04 \x01(\fR\fsecretDigest\x12\x15\n" +
+	"\x06ttl_ms\x18\x05 \x01(\x03R\x05ttlMs\x12\x12\n" +
+	"\x04uses\x18\x06 \x01(\rR\x04uses\"T\n" +
 	"\tWritePool\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12\x1b\n" +
@@ -5276,7 +5478,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 59)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -5291,147 +5493,151 @@ var file_command_proto_goTypes = []any{
 	(*Bootstrap)(nil),              // 10: sheaf.fsm.v1.Bootstrap
 	(*RegisterNode)(nil),           // 11: sheaf.fsm.v1.RegisterNode
 	(*WriteJoinToken)(nil),         // 12: sheaf.fsm.v1.WriteJoinToken
-	(*WritePool)(nil),              // 13: sheaf.fsm.v1.WritePool
-	(*SetNodeEligibility)(nil),     // 14: sheaf.fsm.v1.SetNodeEligibility
-	(*NodeLost)(nil),               // 15: sheaf.fsm.v1.NodeLost
-	(*RegisterJob)(nil),            // 16: sheaf.fsm.v1.RegisterJob
-	(*Share)(nil),                  // 17: sheaf.fsm.v1.Share
-	(*PutChunk)(nil),               // 18: sheaf.fsm.v1.PutChunk
-	(*SealManifest)(nil),           // 19: sheaf.fsm.v1.SealManifest
-	(*ApplyPlan)(nil),              // 20: sheaf.fsm.v1.ApplyPlan
-	(*Placement)(nil),              // 21: sheaf.fsm.v1.Placement
-	(*CommitPartitions)(nil),       // 22: sheaf.fsm.v1.CommitPartitions
-	(*Release)(nil),                // 23: sheaf.fsm.v1.Release
-	(*CancelRun)(nil),              // 24: sheaf.fsm.v1.CancelRun
-	(*RetryRun)(nil),               // 25: sheaf.fsm.v1.RetryRun
-	(*InvalidateOutput)(nil),       // 26: sheaf.fsm.v1.InvalidateOutput
-	(*SealResult)(nil),             // 27: sheaf.fsm.v1.SealResult
-	(*SetImageDigest)(nil),         // 28: sheaf.fsm.v1.SetImageDigest
-	(*NodePrepareFailed)(nil),      // 29: sheaf.fsm.v1.NodePrepareFailed
-	(*AdvanceTime)(nil),            // 30: sheaf.fsm.v1.AdvanceTime
-	(*DeleteRun)(nil),              // 31: sheaf.fsm.v1.DeleteRun
-	(*ReapRuns)(nil),               // 32: sheaf.fsm.v1.ReapRuns
-	(*ChangeRun)(nil),              // 33: sheaf.fsm.v1.ChangeRun
-	(*WriteSecret)(nil),            // 34: sheaf.fsm.v1.WriteSecret
-	(*SetOperator)(nil),            // 35: sheaf.fsm.v1.SetOperator
-	(*WriteQuota)(nil),             // 36: sheaf.fsm.v1.WriteQuota
-	(*Autopilot)(nil),              // 37: sheaf.fsm.v1.Autopilot
-	(*ChangeNode)(nil),             // 38: sheaf.fsm.v1.ChangeNode
-	(*MoveOutputs)(nil),            // 39: sheaf.fsm.v1.MoveOutputs
-	(*WriteACL)(nil),               // 40: sheaf.fsm.v1.WriteACL
-	(*ACLPolicy)(nil),              // 41: sheaf.fsm.v1.ACLPolicy
-	(*ACLToken)(nil),               // 42: sheaf.fsm.v1.ACLToken
-	(*WriteNamespace)(nil),         // 43: sheaf.fsm.v1.WriteNamespace
-	(*AdoptOutputs)(nil),           // 44: sheaf.fsm.v1.AdoptOutputs
-	(*NoteConflict)(nil),           // 45: sheaf.fsm.v1.NoteConflict
-	(*RaiseLevel)(nil),             // 46: sheaf.fsm.v1.RaiseLevel
-	(*FollowAccess)(nil),           // 47: sheaf.fsm.v1.FollowAccess
-	(*ChangeShare)(nil),            // 48: sheaf.fsm.v1.ChangeShare
-	(*RegionSilent)(nil),           // 49: sheaf.fsm.v1.RegionSilent
-	(*RemoveRegion)(nil),           // 50: sheaf.fsm.v1.RemoveRegion
-	(*AcceptRegion)(nil),           // 51: sheaf.fsm.v1.AcceptRegion
-	(*WriteUpload_BeginPack)(nil),  // 52: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 53: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 54: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 55: sheaf.fsm.v1.WriteUpload.Expire
-	(*WriteQuota_Amount)(nil),      // 56: sheaf.fsm.v1.WriteQuota.Amount
-	(*ChangeNode_Drain)(nil),       // 57: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 58: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 59: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 60: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 61: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 62: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 63: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 64: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 65: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 66: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 67: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 68: sheaf.wire.v1.AccessChanges
+	(*WriteMember)(nil),            // 13: sheaf.fsm.v1.WriteMember
+	(*WriteClusterToken)(nil),      // 14: sheaf.fsm.v1.WriteClusterToken
+	(*WritePool)(nil),              // 15: sheaf.fsm.v1.WritePool
+	(*SetNodeEligibility)(nil),     // 16: sheaf.fsm.v1.SetNodeEligibility
+	(*NodeLost)(nil),               // 17: sheaf.fsm.v1.NodeLost
+	(*RegisterJob)(nil),            // 18: sheaf.fsm.v1.RegisterJob
+	(*Share)(nil),                  // 19: sheaf.fsm.v1.Share
+	(*PutChunk)(nil),               // 20: sheaf.fsm.v1.PutChunk
+	(*SealManifest)(nil),           // 21: sheaf.fsm.v1.SealManifest
+	(*ApplyPlan)(nil),              // 22: sheaf.fsm.v1.ApplyPlan
+	(*Placement)(nil),              // 23: sheaf.fsm.v1.Placement
+	(*CommitPartitions)(nil),       // 24: sheaf.fsm.v1.CommitPartitions
+	(*Release)(nil),                // 25: sheaf.fsm.v1.Release
+	(*CancelRun)(nil),              // 26: sheaf.fsm.v1.CancelRun
+	(*RetryRun)(nil),               // 27: sheaf.fsm.v1.RetryRun
+	(*InvalidateOutput)(nil),       // 28: sheaf.fsm.v1.InvalidateOutput
+	(*SealResult)(nil),             // 29: sheaf.fsm.v1.SealResult
+	(*SetImageDigest)(nil),         // 30: sheaf.fsm.v1.SetImageDigest
+	(*NodePrepareFailed)(nil),      // 31: sheaf.fsm.v1.NodePrepareFailed
+	(*AdvanceTime)(nil),            // 32: sheaf.fsm.v1.AdvanceTime
+	(*DeleteRun)(nil),              // 33: sheaf.fsm.v1.DeleteRun
+	(*ReapRuns)(nil),               // 34: sheaf.fsm.v1.ReapRuns
+	(*ChangeRun)(nil),              // 35: sheaf.fsm.v1.ChangeRun
+	(*WriteSecret)(nil),            // 36: sheaf.fsm.v1.WriteSecret
+	(*SetOperator)(nil),            // 37: sheaf.fsm.v1.SetOperator
+	(*WriteQuota)(nil),             // 38: sheaf.fsm.v1.WriteQuota
+	(*Autopilot)(nil),              // 39: sheaf.fsm.v1.Autopilot
+	(*ChangeNode)(nil),             // 40: sheaf.fsm.v1.ChangeNode
+	(*MoveOutputs)(nil),            // 41: sheaf.fsm.v1.MoveOutputs
+	(*WriteACL)(nil),               // 42: sheaf.fsm.v1.WriteACL
+	(*ACLPolicy)(nil),              // 43: sheaf.fsm.v1.ACLPolicy
+	(*ACLToken)(nil),               // 44: sheaf.fsm.v1.ACLToken
+	(*WriteNamespace)(nil),         // 45: sheaf.fsm.v1.WriteNamespace
+	(*AdoptOutputs)(nil),           // 46: sheaf.fsm.v1.AdoptOutputs
+	(*NoteConflict)(nil),           // 47: sheaf.fsm.v1.NoteConflict
+	(*RaiseLevel)(nil),             // 48: sheaf.fsm.v1.RaiseLevel
+	(*FollowAccess)(nil),           // 49: sheaf.fsm.v1.FollowAccess
+	(*ChangeShare)(nil),            // 50: sheaf.fsm.v1.ChangeShare
+	(*RegionSilent)(nil),           // 51: sheaf.fsm.v1.RegionSilent
+	(*RemoveRegion)(nil),           // 52: sheaf.fsm.v1.RemoveRegion
+	(*AcceptRegion)(nil),           // 53: sheaf.fsm.v1.AcceptRegion
+	(*WriteUpload_BeginPack)(nil),  // 54: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 55: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 56: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 57: sheaf.fsm.v1.WriteUpload.Expire
+	(*WriteQuota_Amount)(nil),      // 58: sheaf.fsm.v1.WriteQuota.Amount
+	(*ChangeNode_Drain)(nil),       // 59: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 60: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 61: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 62: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 63: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 64: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 65: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 66: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 67: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 68: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 69: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 70: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
 	11, // 1: sheaf.fsm.v1.Command.register_node:type_name -> sheaf.fsm.v1.RegisterNode
-	14, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
-	15, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
-	16, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
-	18, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
-	19, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
-	20, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
-	22, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
-	23, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
-	24, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
-	25, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
-	26, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
-	27, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
-	28, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
-	29, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
-	30, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
-	31, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
-	32, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
-	33, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
-	34, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
-	35, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
-	38, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
-	39, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
-	40, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
-	43, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
-	44, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
-	45, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
-	46, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
-	47, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
-	48, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
-	49, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
-	50, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
-	51, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
+	16, // 2: sheaf.fsm.v1.Command.set_node_eligibility:type_name -> sheaf.fsm.v1.SetNodeEligibility
+	17, // 3: sheaf.fsm.v1.Command.node_lost:type_name -> sheaf.fsm.v1.NodeLost
+	18, // 4: sheaf.fsm.v1.Command.register_job:type_name -> sheaf.fsm.v1.RegisterJob
+	20, // 5: sheaf.fsm.v1.Command.put_chunk:type_name -> sheaf.fsm.v1.PutChunk
+	21, // 6: sheaf.fsm.v1.Command.seal_manifest:type_name -> sheaf.fsm.v1.SealManifest
+	22, // 7: sheaf.fsm.v1.Command.apply_plan:type_name -> sheaf.fsm.v1.ApplyPlan
+	24, // 8: sheaf.fsm.v1.Command.commit_partitions:type_name -> sheaf.fsm.v1.CommitPartitions
+	25, // 9: sheaf.fsm.v1.Command.release:type_name -> sheaf.fsm.v1.Release
+	26, // 10: sheaf.fsm.v1.Command.cancel_run:type_name -> sheaf.fsm.v1.CancelRun
+	27, // 11: sheaf.fsm.v1.Command.retry_run:type_name -> sheaf.fsm.v1.RetryRun
+	28, // 12: sheaf.fsm.v1.Command.invalidate_output:type_name -> sheaf.fsm.v1.InvalidateOutput
+	29, // 13: sheaf.fsm.v1.Command.seal_result:type_name -> sheaf.fsm.v1.SealResult
+	30, // 14: sheaf.fsm.v1.Command.set_image_digest:type_name -> sheaf.fsm.v1.SetImageDigest
+	31, // 15: sheaf.fsm.v1.Command.node_prepare_failed:type_name -> sheaf.fsm.v1.NodePrepareFailed
+	32, // 16: sheaf.fsm.v1.Command.advance_time:type_name -> sheaf.fsm.v1.AdvanceTime
+	33, // 17: sheaf.fsm.v1.Command.delete_run:type_name -> sheaf.fsm.v1.DeleteRun
+	34, // 18: sheaf.fsm.v1.Command.reap_runs:type_name -> sheaf.fsm.v1.ReapRuns
+	35, // 19: sheaf.fsm.v1.Command.change_run:type_name -> sheaf.fsm.v1.ChangeRun
+	36, // 20: sheaf.fsm.v1.Command.write_secret:type_name -> sheaf.fsm.v1.WriteSecret
+	37, // 21: sheaf.fsm.v1.Command.set_operator:type_name -> sheaf.fsm.v1.SetOperator
+	40, // 22: sheaf.fsm.v1.Command.change_node:type_name -> sheaf.fsm.v1.ChangeNode
+	41, // 23: sheaf.fsm.v1.Command.move_outputs:type_name -> sheaf.fsm.v1.MoveOutputs
+	42, // 24: sheaf.fsm.v1.Command.write_acl:type_name -> sheaf.fsm.v1.WriteACL
+	45, // 25: sheaf.fsm.v1.Command.write_namespace:type_name -> sheaf.fsm.v1.WriteNamespace
+	46, // 26: sheaf.fsm.v1.Command.adopt_outputs:type_name -> sheaf.fsm.v1.AdoptOutputs
+	47, // 27: sheaf.fsm.v1.Command.note_conflict:type_name -> sheaf.fsm.v1.NoteConflict
+	48, // 28: sheaf.fsm.v1.Command.raise_level:type_name -> sheaf.fsm.v1.RaiseLevel
+	49, // 29: sheaf.fsm.v1.Command.follow_access:type_name -> sheaf.fsm.v1.FollowAccess
+	50, // 30: sheaf.fsm.v1.Command.change_share:type_name -> sheaf.fsm.v1.ChangeShare
+	51, // 31: sheaf.fsm.v1.Command.region_silent:type_name -> sheaf.fsm.v1.RegionSilent
+	52, // 32: sheaf.fsm.v1.Command.remove_region:type_name -> sheaf.fsm.v1.RemoveRegion
+	53, // 33: sheaf.fsm.v1.Command.accept_region:type_name -> sheaf.fsm.v1.AcceptRegion
 	5,  // 34: sheaf.fsm.v1.Command.write_standing:type_name -> sheaf.fsm.v1.WriteStanding
 	6,  // 35: sheaf.fsm.v1.Command.start_standing:type_name -> sheaf.fsm.v1.StartStanding
 	8,  // 36: sheaf.fsm.v1.Command.confirm_notices:type_name -> sheaf.fsm.v1.ConfirmNotices
 	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
 	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
-	52, // 39: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	53, // 40: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	54, // 41: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	55, // 42: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 43: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 44: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	9,  // 45: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	17, // 46: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	62, // 47: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	63, // 48: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	21, // 49: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	64, // 50: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	65, // 51: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	66, // 52: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	66, // 53: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 54: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	66, // 55: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	67, // 56: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	64, // 57: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	64, // 58: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 59: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	37, // 60: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	13, // 61: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
-	36, // 62: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
-	56, // 63: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	56, // 64: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	57, // 65: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	58, // 66: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	59, // 67: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	60, // 68: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	66, // 69: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	41, // 70: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	42, // 71: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	61, // 72: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	68, // 73: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	66, // 74: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	66, // 75: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	62, // 76: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	63, // 77: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	78, // [78:78] is the sub-list for method output_type
-	78, // [78:78] is the sub-list for method input_type
-	78, // [78:78] is the sub-list for extension type_name
-	78, // [78:78] is the sub-list for extension extendee
-	0,  // [0:78] is the sub-list for field type_name
+	13, // 39: sheaf.fsm.v1.Command.write_member:type_name -> sheaf.fsm.v1.WriteMember
+	54, // 40: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	55, // 41: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	56, // 42: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	57, // 43: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 44: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	7,  // 45: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	9,  // 46: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	14, // 47: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
+	19, // 48: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	64, // 49: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	65, // 50: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	23, // 51: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	66, // 52: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	67, // 53: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	68, // 54: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	68, // 55: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 56: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	68, // 57: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	69, // 58: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	66, // 59: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	66, // 60: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 61: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	39, // 62: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	15, // 63: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
+	38, // 64: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
+	58, // 65: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	58, // 66: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	59, // 67: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	60, // 68: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	61, // 69: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	62, // 70: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	68, // 71: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	43, // 72: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	44, // 73: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	63, // 74: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	70, // 75: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	68, // 76: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	68, // 77: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	64, // 78: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	65, // 79: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	80, // [80:80] is the sub-list for method output_type
+	80, // [80:80] is the sub-list for method input_type
+	80, // [80:80] is the sub-list for extension type_name
+	80, // [80:80] is the sub-list for extension extendee
+	0,  // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5479,6 +5685,7 @@ func file_command_proto_init() {
 		(*Command_ConfirmNotices)(nil),
 		(*Command_WriteJoinToken)(nil),
 		(*Command_WriteUpload)(nil),
+		(*Command_WriteMember)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*WriteUpload_BeginPack_)(nil),
@@ -5486,8 +5693,8 @@ func file_command_proto_init() {
 		(*WriteUpload_Put_)(nil),
 		(*WriteUpload_Expire_)(nil),
 	}
-	file_command_proto_msgTypes[30].OneofWrappers = []any{}
-	file_command_proto_msgTypes[35].OneofWrappers = []any{
+	file_command_proto_msgTypes[32].OneofWrappers = []any{}
+	file_command_proto_msgTypes[37].OneofWrappers = []any{
 		(*ChangeNode_Drain_)(nil),
 		(*ChangeNode_EndDrain_)(nil),
 		(*ChangeNode_Purge_)(nil),
@@ -5499,7 +5706,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   59,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

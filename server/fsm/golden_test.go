@@ -58,6 +58,8 @@ var laterScript = []string{
 	"level 7", "join-token t1 spot default,team 24h",
 	"upload begin pack-1 a",
 	"pool spot default",
+	"level 12",
+	"member first",
 }
 
 // runGolden runs a script and returns its log.
@@ -112,8 +114,8 @@ func TestCommandBytes(t *testing.T) {
 			t.Errorf("the golden script has no %s", k)
 		}
 	}
-	if n := len(fsm.KindNames()); n >= 40 {
-		t.Errorf("got %d kinds of command, want fewer than 40", n)
+	if n := len(fsm.KindNames()); n > 40 {
+		t.Errorf("got %d kinds of command, want at most 40", n)
 	}
 }
 

@@ -68,6 +68,7 @@ var kinds = [...]kind{
 	newKind(52, (*step).confirmNotices, (*ConfirmNotices).level, noEffects),
 	newKind(70, (*step).writeJoinToken, (*WriteJoinToken).level, noEffects),
 	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
+	newKind(71, (*step).writeMember, (*WriteMember).level, noEffects),
 }
 
 // newKind returns the row for commands with a body of type T.
@@ -127,6 +128,7 @@ func (*SetOperator) isBody()        {}
 func (*StartStanding) isBody()      {}
 func (*WriteACL) isBody()           {}
 func (*WriteJoinToken) isBody()     {}
+func (*WriteMember) isBody()        {}
 func (*WriteNamespace) isBody()     {}
 func (*WriteSecret) isBody()        {}
 func (*WriteStanding) isBody()      {}

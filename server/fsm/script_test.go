@@ -243,6 +243,8 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return fsm.NewCommand(&fsm.WriteJoinToken{Id: arg(1), Revoke: arg(2) == "revoke", Pool: arg(2),
 			Namespaces:   strings.Split(arg(3), ","),
 			SecretDigest: make([]byte, 32), TtlMs: ttl.Milliseconds()})
+	case "member": // NAME
+		return fsm.NewCommand(&fsm.WriteMember{First: true, MemberJson: fmt.Appendf(nil, `{"name":%q,"role":"server","key":"k"}`, arg(1))})
 	case "pool": // NAME NAMESPACE, or NAME delete
 		return fsm.NewCommand(&fsm.SetOperator{Pool: &fsm.WritePool{Name: arg(1), Delete: arg(2) == "delete",
 			PoolJson: fmt.Appendf(nil, `{"name":%q,"max":1,"namespaces":[%q],"node":{"cores":1,"memory":"1GiB"}}`, arg(1), arg(2))}})

@@ -11,6 +11,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -161,10 +162,9 @@ func (g *Gateway) authenticate(hello *tunnel.Hello, nowMs int64) (*wire.Transien
 		return nil, nil, sheaf.Denied.Errorf("the client's key has %d bytes, not %d", len(hello.Key), tunnel.KeyLen)
 	}
 	name := token.Pool + "-" + string(id[:8])
-	for _, n := range snap.NodesNamed(name) { // permissions follow the name
-		if n.ID != id {
-			return nil, nil, sheaf.Denied.Errorf("another node is called %s", name).WithHint("start the client again")
-		}
+	if snap.Member(sheaf.MemberClient, name) != nil || // permissions follow the name
+		slices.ContainsFunc(snap.NodesNamed(name), func(n *state.Node) bool { return n.ID != id }) {
+		return nil, nil, sheaf.Denied.Errorf("another node is called %s", name).WithHint("start the client again")
 	}
 	return &wire.TransientPeer{Identity: pki.Identity{Role: pki.Transient, Region: g.Region, Name: name}, Node: string(id),
 		Token: token.ID, KeyDigest: hello.KeyDigest(), Address: hello.From}, token, nil

@@ -2,7 +2,6 @@ package state
 
 import (
 	"bufio"
-	"encoding/binary"
 	"fmt"
 	"io"
 
@@ -10,10 +9,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Adopt copies a snapshot that is to replace the present state. It keeps the present cluster, and raises the epoch, so that other regions
-// detect the rollback. It ends this region's shares of their runs, because it may have reported results since that the snapshot lacks;
-// their homes then assign the partitions again. It ends listings of inputs for runs over several regions, because the files may have
-// changed since. It rejects a snapshot of another region.
+// Adopt copies a snapshot that is to replace the present state. It keeps the present cluster with its members, and raises the epoch, so
+// that other regions detect the rollback. It ends this region's shares of their runs, because it may have reported results since that the
+// snapshot lacks; their homes then assign the partitions again. It ends listings of inputs for runs over several regions, because the files
+// may have changed since. It rejects a snapshot of another region.
 func Adopt(w io.Writer, r io.Reader, present *Snapshot) error {
 	c := present.Cluster()
 	in := &frameReader{r: bufio.NewReaderSize(r, 1<<20)}
@@ -25,7 +24,7 @@ func Adopt(w io.Writer, r io.Reader, present *Snapshot) error {
 	// The leader would raise an older snapshot to this level anyway, but might place attempts before that.
 	var minLevel uint32
 	if present.Level() >= level.Images {
-		minLevel = level.Images
+		minLevel = present.Level()
 	}
 	if err := out.header(max(in.version, snapshotVersion(minLevel))); err != nil {
 		return err
@@ -82,8 +81,9 @@ func Adopt(w io.Writer, r io.Reader, present *Snapshot) error {
 			if !ended[x.Run] {
 				err = out.section(kind, data)
 			}
+		case kindMember, kindClusterToken:
 		case kindEnd:
-			if err := out.section(kind, binary.LittleEndian.AppendUint64(nil, out.count)); err != nil {
+			if err := present.finishSections(out, memberTables); err != nil {
 				return fmt.Errorf("write the snapshot: %w", err)
 			}
 			return buf.Flush()

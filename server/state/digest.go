@@ -29,7 +29,7 @@ func (s *Snapshot) Digest() string {
 		binary.LittleEndian.PutUint64(b[:], r.hash())
 		_, _ = h.Write(b[:])
 	}
-	for _, t := range slices.Concat(workTables, accessTables, capacityTables) {
+	for _, t := range slices.Concat(workTables, accessTables, capacityTables, memberTables) {
 		for x := range scan[any](s, t.name, byID, nil) {
 			row(x)
 		}

@@ -41,6 +41,8 @@ const (
 	kindJoinToken    = 50
 	kindPool         = 55
 	kindUsage        = 60
+	kindMember       = 70
+	kindClusterToken = 71
 	kindEnd          = 255
 )
 

@@ -52,7 +52,11 @@ var (
 		{tableTokens, kindToken, newRow[Token]},
 		{tableNamespaces, kindNamespace, newRow[Namespace]},
 	}
-	plainTables = slices.Concat(workTables, capacityTables, accessTables)
+	memberTables = []plainTable{
+		{tableMembers, kindMember, newRow[Member]},
+		{tableClusterTokens, kindClusterToken, newRow[ClusterToken]},
+	}
+	plainTables = slices.Concat(workTables, capacityTables, accessTables, memberTables)
 )
 
 // Persist writes the snapshot with the chunks of the manifests. It needs only as much memory as the largest row. The
@@ -83,7 +87,12 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 			return fmt.Errorf("run %s: %w", r.ID, err)
 		}
 	}
-	for _, t := range plainTables {
+	return s.finishSections(f, plainTables)
+}
+
+// finishSections writes the rows of some tables, and the end of a snapshot.
+func (s *Snapshot) finishSections(f *frameWriter, tables []plainTable) error {
+	for _, t := range tables {
 		for row := range scan[any](s, t.name, byID, nil) {
 			if err := f.json(t.kind, row); err != nil {
 				return err

@@ -21,6 +21,8 @@ const (
 	tablePolicies      = "policies"
 	tableTokens        = "tokens"
 	tableJoinTokens    = "join_tokens"
+	tableMembers       = "members"
+	tableClusterTokens = "cluster_tokens"
 	tablePools         = "pools"
 	tableNamespaces    = "namespaces"
 	tableStanding      = "standing"
@@ -121,6 +123,12 @@ func newDB() *memdb.MemDB {
 		),
 		tableJoinTokens: table(tableJoinTokens,
 			index(byID, keyFunc[*JoinToken](func(t *JoinToken) ([]byte, bool) { return nameKey(t.ID), true }), false),
+		),
+		tableMembers: table(tableMembers,
+			index(byID, keyFunc[*Member](func(m *Member) ([]byte, bool) { return memberKey(m.Role, m.Name), true }), false),
+		),
+		tableClusterTokens: table(tableClusterTokens,
+			index(byID, keyFunc[*ClusterToken](func(t *ClusterToken) ([]byte, bool) { return nameKey(t.ID), true }), false),
 		),
 		tableNamespaces: table(tableNamespaces,
 			index(byID, keyFunc[*Namespace](func(n *Namespace) ([]byte, bool) { return nameKey(n.Name), true }), false),
