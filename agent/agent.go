@@ -86,10 +86,11 @@ type Agent struct {
 	diskUsage    *diskUsage // nil without a data directory
 	started      time.Time
 
-	ready     chan struct{}
-	readyOnce sync.Once
-	left      chan struct{} // closed when this agent has left its cluster and must stop
-	leftOnce  sync.Once
+	ready        chan struct{}
+	readyOnce    sync.Once
+	bootstrapped chan struct{} // closed once a new cluster has its first tokens
+	left         chan struct{} // closed when this agent has left its cluster and must stop
+	leftOnce     sync.Once
 }
 
 // New opens the listeners and builds the components; nothing runs before Run. If New fails, it leaves nothing open.
@@ -101,7 +102,7 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 		return nil, err
 	}
 	a := &Agent{conf: conf, opts: opts, started: time.Now(), ready: make(chan struct{}), left: make(chan struct{}),
-		registry: prometheus.NewRegistry()}
+		bootstrapped: make(chan struct{}), registry: prometheus.NewRegistry()}
 	a.monitor = monitor.New(opts.Logger.Handler())
 	a.log = slog.New(a.monitor)
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
@@ -187,44 +188,21 @@ func (a *Agent) buildComponents() error {
 			self.Federation = a.conf.Federation.Name
 		}
 	}
-	key, keyringFile, err := a.gossipKeys()
+	gossipConfig, err := a.gossipConfig(self)
 	if err != nil {
 		return err
 	}
-	port := strconv.Itoa(a.conf.Ports.Gossip)
-	pool, err := gossip.New(gossip.Config{
-		Self: self, Bind: net.JoinHostPort(a.conf.Bind, port), Advertise: net.JoinHostPort(a.conf.Advertise, port), Join: a.conf.Join,
-		Key: key, KeyringFile: keyringFile, Logger: a.log.With("part", "gossip"),
-	})
-	if err != nil {
+	if a.gossip, err = gossip.New(gossipConfig); err != nil {
 		return err
 	}
-	a.gossip = pool
-	wire.RegisterAgentsServer(a.grpc, agentsServer{pool: pool})
+	wire.RegisterAgentsServer(a.grpc, agentsServer{pool: a.gossip})
 	if a.conf.Server.Enabled {
-		heartbeat, err := a.conf.Server.Heartbeat.heartbeat()
+		conf, err := a.serverConfig()
 		if err != nil {
 			return err
 		}
-		retention, err := a.conf.Server.Retention.retention()
-		if err != nil {
-			return err
-		}
-		receivers, err := a.conf.Server.Notify.hosts()
-		if err != nil {
-			return err
-		}
-		keys, err := a.secretKeys()
-		if err != nil {
-			return err
-		}
-		if a.server, err = server.New(server.Config{
-			Heartbeat: heartbeat, Retention: retention, Notify: receivers,
-			ID: self.Server, Region: a.conf.Region, Address: rpc, Expect: self.Expect,
-			DataDir: cmp.Or(dataPath(a.conf.DataDir, "server"), a.opts.ServerDir), Temporary: a.conf.DataDir == "",
-			Raft: a.mux.Raft(), Dialer: a.dialer, Gossip: pool, Logger: a.log.With("part", "server"),
-			Keys: keys, AuditJoin: a.auditJoin, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
-		}); err != nil {
+		conf.ID, conf.Address, conf.Raft, conf.Gossip = self.Server, rpc, a.mux.Raft(), a.gossip
+		if a.server, err = server.New(conf); err != nil {
 			return err
 		}
 		a.server.Register(a.grpc)
@@ -240,6 +218,30 @@ func (a *Agent) buildComponents() error {
 	}
 	a.http, err = a.buildHTTP()
 	return err
+}
+
+func (a *Agent) gossipConfig(self gossip.Member) (gossip.Config, error) {
+	key, keyringFile, err := a.gossipKeys()
+	port := strconv.Itoa(a.conf.Ports.Gossip)
+	return gossip.Config{
+		Self: self, Bind: net.JoinHostPort(a.conf.Bind, port), Advertise: net.JoinHostPort(a.conf.Advertise, port), Join: a.conf.Join,
+		Key: key, KeyringFile: keyringFile, Logger: a.log.With("part", "gossip"),
+	}, err
+}
+
+// serverConfig returns the settings of the server, without its identity and its connections.
+func (a *Agent) serverConfig() (server.Config, error) {
+	heartbeat, heartbeatErr := a.conf.Server.Heartbeat.heartbeat()
+	retention, retentionErr := a.conf.Server.Retention.retention()
+	receivers, receiversErr := a.conf.Server.Notify.hosts()
+	keys, keysErr := a.secretKeys()
+	signing, signingErr := a.conf.signing()
+	return server.Config{
+		Heartbeat: heartbeat, Retention: retention, Notify: receivers, Region: a.conf.Region, Expect: a.conf.bootstrapExpect(),
+		DataDir: cmp.Or(dataPath(a.conf.DataDir, "server"), a.opts.ServerDir), Temporary: a.conf.DataDir == "",
+		Dialer: a.dialer, Logger: a.log.With("part", "server"), Signing: signing,
+		Keys: keys, AuditJoin: a.auditJoin, MaxLevel: a.conf.Server.MaxLevel, ACL: a.conf.ACL != nil && a.conf.ACL.Enabled,
+	}, cmp.Or(heartbeatErr, retentionErr, receiversErr, keysErr, signingErr)
 }
 
 // progressSource provides the leader's measurements of a run to the metrics.
@@ -380,7 +382,8 @@ func (a *Agent) runListeners(ctx context.Context) error {
 	if a.diskUsage != nil {
 		g.Go(func() error { return a.diskUsage.Run(ctx) })
 	}
-	g.Go(func() error { return serveGRPC(ctx, a.grpc, a.mux.GRPC()) })
+	calls := a.admitMembers(ctx, g)
+	g.Go(func() error { return serveGRPC(ctx, a.grpc, calls) })
 	if a.server != nil {
 		g.Go(func() error { a.server.AcceptTransient(ctx, a.mux.Transient()); return nil })
 	} else {
@@ -388,6 +391,7 @@ func (a *Agent) runListeners(ctx context.Context) error {
 	}
 	for _, s := range a.extraClients {
 		s.mux.Transient().Close()
+		s.mux.Join().Close()
 		g.Go(func() error { return s.mux.Run(ctx) })
 		g.Go(func() error { return serveGRPC(ctx, s.grpc, s.mux.GRPC()) })
 	}
@@ -423,7 +427,13 @@ const shutdownGrace = 500 * time.Millisecond
 
 // runAPI serves the API, to other regions also over the federation port.
 func (a *Agent) runAPI(ctx context.Context) error {
+	if err := a.bootstrapMembers(ctx); err != nil || ctx.Err() != nil { // before anybody else can take the first token
+		return err
+	}
 	g, ctx := errgroup.WithContext(ctx)
+	if a.conf.Cluster != nil {
+		g.Go(func() error { a.stayMember(ctx); return nil })
+	}
 	g.Go(func() error { return a.runHTTP(ctx) })
 	g.Go(func() error { return a.runFederation(ctx) })
 	return g.Wait()

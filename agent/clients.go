@@ -267,3 +267,17 @@ func AdoptNode(dataDir string) (sheaf.NodeID, error) {
 
 // Cores returns the number of cores that this process may use.
 func Cores() int { return fingerprint.Cores() }
+
+// checkClient returns the errors with which buildClients would reject the configuration.
+func (a *Agent) checkClient() error {
+	conf, err := a.clientConfig(0, a.conf.Name, "", a.dialer)
+	if err != nil {
+		return err
+	}
+	return conf.Check()
+}
+
+// ForgetCluster lets the client of a data directory join another cluster; see [client.ForgetCluster]. The agent must not be running.
+func ForgetCluster(dataDir string) error {
+	return client.ForgetCluster(filepath.Join(dataDir, "client"))
+}

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -54,8 +55,11 @@ type Config struct {
 	Audit  *AuditConfig  `hcl:"audit,block"`
 
 	Federation *FederationConfig `hcl:"federation,block"`
+	Cluster    *ClusterConfig    `hcl:"cluster,block"`
 
-	files []string // from which it was read
+	files    []string // from which it was read
+	warnings []string // about blocks that one file has replaced in another
+	isFinal  bool
 }
 
 // Ports are the ports of an agent. A port missing in a file gets its default; 0 in code picks any free port.
@@ -101,6 +105,9 @@ const maxExpect = 7
 
 // bootstrapExpect returns BootstrapExpect or its default.
 func (c Config) bootstrapExpect() int {
+	if c.Cluster != nil {
+		return c.Server.BootstrapExpect // see applyCluster
+	}
 	if c.Server.BootstrapExpect == 0 && len(c.Join) == 0 {
 		return 1
 	}
@@ -233,7 +240,8 @@ func LoadConfig(paths []string) (Config, error) {
 			bodies, conf.files = append(bodies, parsed.Body), append(conf.files, f)
 		}
 	}
-	for _, body := range bodies {
+	sources := blockSources{}
+	for i, body := range bodies {
 		var file Config
 		if diags := gohcl.DecodeBody(body, configContext, &file); diags.HasErrors() {
 			return Config{}, configError(parser, diags)
@@ -245,6 +253,7 @@ func LoadConfig(paths []string) (Config, error) {
 			return Config{}, err
 		}
 		conf = conf.merge(file)
+		conf.warnings = append(conf.warnings, sources.add(conf.files[i], file)...)
 	}
 	return conf, nil
 }
@@ -298,6 +307,7 @@ func (c Config) merge(o Config) Config {
 	c.Audit = cmp.Or(o.Audit, c.Audit)
 	c.Gossip = cmp.Or(o.Gossip, c.Gossip)
 	c.Federation = cmp.Or(o.Federation, c.Federation)
+	c.Cluster = cmp.Or(o.Cluster, c.Cluster)
 	if o.Client != nil {
 		if c.Client != nil {
 			o.Client.FileRoots = append(c.Client.FileRoots, o.Client.FileRoots...)
@@ -312,6 +322,24 @@ func (c Config) merge(o Config) Config {
 
 // Finalize sets the defaults of an agent and checks the whole configuration.
 func (c Config) Finalize() (Config, error) {
+	c, err := c.withDefaults()
+	if err != nil {
+		return c, err
+	}
+	if c.Cluster != nil && !c.isFinal {
+		if c, err = c.applyCluster(); err != nil {
+			return c, err
+		}
+	}
+	if c.isFinal = true; c.Client.Drivers == nil {
+		c.Client.Drivers = defaultDrivers()
+	}
+	return c, c.check()
+}
+
+func defaultDrivers() []string { return []string{"wasm", "containerd"} }
+
+func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -333,16 +361,22 @@ func (c Config) Finalize() (Config, error) {
 	if c.Client == nil {
 		c.Client = &ClientConfig{}
 	}
-	if c.Client.Drivers == nil {
-		c.Client.Drivers = []string{"wasm", "containerd"}
-	}
-	return c, c.check()
+	return c, nil
 }
 
 func (c Config) check() error {
 	for field, name := range map[string]string{"name": c.Name, "region": c.Region, "datacenter": c.Datacenter} {
 		if err := sheaf.CheckName(field, name); err != nil {
 			return err
+		}
+	}
+	ports := []int{c.Ports.HTTP, c.Ports.RPC, c.Ports.Gossip}
+	if c.Federation != nil {
+		ports = append(ports, c.Ports.Federation)
+	}
+	for i, port := range ports {
+		if port < 0 || port > math.MaxUint16 || port != 0 && slices.Contains(ports[:i], port) {
+			return sheaf.Invalid.Errorf("port %d is set twice, or out of range", port).WithField("ports").WithHint("give each its own port")
 		}
 	}
 	if _, err := c.HTTP.limits(); err != nil {

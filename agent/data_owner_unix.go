@@ -6,6 +6,8 @@ import (
 	"os"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -22,3 +24,6 @@ func checkDataOwner(dir string) error {
 	return sheaf.Invalid.Errorf("%s belongs to user %d, who could not read the files that this command writes", dir, owner).
 		WithField("-data-dir").WithHintf("run it as that user, with sudo -u '#%d'; if the agent runs as you, chown the directory", owner)
 }
+
+// checkWritable returns an error unless this process may create files in a directory.
+func checkWritable(dir string) error { return unix.Access(dir, unix.W_OK|unix.X_OK) }

@@ -1,7 +1,11 @@
 package agent
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
@@ -21,9 +25,30 @@ func checkDataDir(dir string) error {
 			err = os.Remove(f.Name())
 		}
 	}
-	if err != nil {
-		return sheaf.Invalid.Errorf("data directory %s cannot be used", dir).WithCause(err).WithField("data_dir").
-			WithHint("name a directory that the agent's user can write to")
+	return dataDirError(dir, err)
+}
+
+// checkUsableDir is like checkDataDir, but only asks the kernel whether it could write.
+func checkUsableDir(dir string) error {
+	existing := dir
+	info, err := os.Stat(existing)
+	for errors.Is(err, fs.ErrNotExist) && existing != filepath.Dir(existing) {
+		existing = filepath.Dir(existing)
+		info, err = os.Stat(existing)
 	}
-	return nil
+	if err == nil && !info.IsDir() {
+		err = fmt.Errorf("%s is not a directory", existing)
+	}
+	if err == nil {
+		err = checkWritable(existing)
+	}
+	return dataDirError(dir, err)
+}
+
+func dataDirError(dir string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return sheaf.Invalid.Errorf("data directory %s cannot be used", dir).WithCause(err).WithField("data_dir").
+		WithHint("name a directory that the agent's user can write to")
 }

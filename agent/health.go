@@ -71,6 +71,11 @@ func (a *Agent) announceReady(ctx context.Context) error {
 			return nil
 		}
 	}
+	select {
+	case <-a.bootstrapped:
+	case <-ctx.Done():
+		return nil
+	}
 	for _, c := range a.clients {
 		select {
 		case <-c.Ready():

@@ -24,3 +24,8 @@ func Cores() int { return runtime.NumCPU() }
 func TempDir() (path string, remove func() error, err error) {
 	return "", func() error { return nil }, nil
 }
+
+func (a *Agent) checkClient() error { return errNeedsLinux }
+
+// ForgetCluster needs a client's data directory, so it works only on Linux.
+func ForgetCluster(string) error { return errNeedsLinux }

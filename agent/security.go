@@ -202,7 +202,7 @@ func (a *Agent) setupTLS() error {
 }
 
 func (a *Agent) warnIfExpiring() {
-	if end := a.keys.Expires(); time.Until(end) < expiryWarningWindow {
+	if end := a.keys.Expires(); time.Until(end) < expiryWarningWindow && a.conf.Cluster == nil { // members report failed renewals
 		a.log.Warn("the certificate expires soon: replace the file; the agent loads it without a restart", "file", a.keys.Files().Cert,
 			"ends", end)
 	}

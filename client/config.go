@@ -191,3 +191,9 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	return c, c.checkUsers()
 }
+
+// Check returns the errors of [New] that do not depend on the content of the data directory.
+func (c Config) Check() error {
+	_, err := c.withDefaults()
+	return err
+}

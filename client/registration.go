@@ -117,6 +117,16 @@ func (c *Client) loadLastSession() error {
 // Adopt lets an older copy of a data directory replace the node that it was copied from, at the next start of
 // its agent. The directory must not be in use. Adopt returns the node's ID.
 func Adopt(dataDir string) (sheaf.NodeID, error) {
+	return editState(dataDir, map[string]string{adoptedKey: "yes"})
+}
+
+// ForgetCluster is like [Adopt], and lets the node take its outputs to a cluster that was restored from a snapshot of its own.
+func ForgetCluster(dataDir string) error {
+	_, err := editState(dataDir, map[string]string{adoptedKey: "yes", clusterKey: ""})
+	return err
+}
+
+func editState(dataDir string, values map[string]string) (sheaf.NodeID, error) {
 	path := filepath.Join(dataDir, stateName)
 	if _, err := os.Stat(path); err != nil {
 		return "", sheaf.NotFound.Errorf("there is no client in data directory %q", filepath.Dir(dataDir)).WithCause(err).
@@ -131,7 +141,7 @@ func Adopt(dataDir string) (sheaf.NodeID, error) {
 	}
 	id, err := file.Value(nodeKey)
 	if err == nil {
-		err = file.SetValue(adoptedKey, "yes")
+		err = file.SetValues(values)
 	}
 	return sheaf.NodeID(id), errors.Join(err, file.Close())
 }

@@ -297,7 +297,7 @@ func TestFlagsMeanTheSameWithJobspec(t *testing.T) {
 
 // TestEveryCommandRejectsSurplusArguments: a command without a check of its arguments would ignore them.
 func TestEveryCommandRejectsSurplusArguments(t *testing.T) {
-	takesAny := []string{"agent fmt", "agent run", "agent job run", "agent job stop", "agent help"}
+	takesAny := []string{"agent fmt", "agent config check", "agent run", "agent job run", "agent job stop", "agent help"}
 	var visit func(c *cobra.Command)
 	visit = func(c *cobra.Command) {
 		for _, sub := range c.Commands() {

@@ -24,7 +24,7 @@ func (g helpGroup) has(name string) bool { return slices.Contains(strings.Fields
 var commandGroups = []helpGroup{
 	{"Main commands:", "run job"},
 	{"Everyday commands:", "partition input state fmt top usage login version"},
-	{"Cluster commands:", "dev start node pool server region standing secret namespace quota events monitor eval"},
+	{"Cluster commands:", "dev cluster start config node pool server region standing secret namespace quota events monitor eval"},
 	{"Administration commands:", ""},
 }
 

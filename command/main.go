@@ -99,7 +99,7 @@ func (e *env) root() *cobra.Command {
 		newGroup("node", "Manage clients",
 			e.nodeList(), e.nodeStatus(), e.nodeDrain(), e.nodeEligibility(), e.nodePurge(), e.nodeAdopt()),
 		newGroup("region", "Manage the regions of the federation", e.regionList(), e.regionAccept(), e.regionRemove()),
-		poolCommands(e),
+		poolCommands(e), e.clusterCommands(), newGroup("config", "Check the configuration of an agent", e.configCheck()),
 		newGroup("server", "Manage servers", e.serverMembers(), e.serverLeave()),
 		newGroup("standing", "Manage jobs that the cluster runs on a schedule or when data change",
 			e.standingList(), e.standingStatus(), e.standingStart(), e.standingPause(), e.standingResume(), e.standingDelete()),

@@ -21,6 +21,7 @@ var (
 // regionlessCommands are the commands and groups that use no agent, or always the connected one.
 var regionlessCommands = []string{
 	"completion", "dev", "fmt", "gossip", "help", "manual", "start", "tls", "job convert", "job init", "node adopt",
+	"cluster init", "cluster join", "config",
 	"operator raft recover", "operator raft reset",
 	"operator snapshot inspect", "secret keygen", "server leave",
 }

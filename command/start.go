@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
 	"github.com/sheaf-run/agent/command/localagent"
@@ -80,42 +81,81 @@ func bindPortFlags(c *cobra.Command, p *agent.Ports) {
 func (e *env) start() *cobra.Command {
 	var files []string
 	var profile string
-	var server, client, insecure bool
+	var roles roleFlags
 	c := newCommand("start", "Run an agent",
 		"Runs an agent as a server, a client or both, depending on its configuration.",
 		func(c *cobra.Command, _ []string) error {
-			conf, err := agent.LoadConfig(files)
+			conf, err := roles.load(files)
 			if err != nil {
 				return err
 			}
-			if server {
-				conf.Server = cmp.Or(conf.Server, &agent.ServerConfig{})
-				conf.Server.Enabled = true
-			}
-			if client {
-				conf.Client = cmp.Or(conf.Client, &agent.ClientConfig{})
-				conf.Client.Enabled = true
-			}
-			conf.Insecure = conf.Insecure || insecure
-			if conf.DataDir == "" {
-				return exit.Usagef(
-					"the agent has no data directory: set data_dir in the configuration, for example \"/var/lib/sheaf\", or use " +
-						"`agent dev`")
-			}
-			if conf.Server != nil && conf.Server.Enabled {
-				paceCollector(serverGCPercent)
-			} else {
-				paceCollector(usualGCPercent)
-			}
-			return withCPUProfile(c.Context(), profile, func(ctx context.Context) error {
-				return e.runAgent(ctx, conf, agent.Options{})
-			})
+			return withCPUProfile(c.Context(), profile, func(ctx context.Context) error { return e.startAgent(ctx, conf) })
 		})
 	c.Flags().StringArrayVar(&files, "config", nil, "configuration `FILE`, or a folder with *.hcl files; may be repeated")
-	c.Flags().BoolVar(&server, "server", false, "run as a server")
-	c.Flags().BoolVar(&client, "client", false, "run as a client")
-	c.Flags().BoolVar(&insecure, "insecure", false, "allow addresses other than loopback without TLS and ACLs")
+	roles.bind(c)
 	bindProfileFlag(c.Flags(), &profile)
+	return c
+}
+
+func (e *env) startAgent(ctx context.Context, conf agent.Config) error {
+	if conf.Server != nil && conf.Server.Enabled || conf.Cluster != nil && conf.Cluster.Role == string(sheaf.MemberServer) {
+		paceCollector(serverGCPercent)
+	} else {
+		paceCollector(usualGCPercent)
+	}
+	return e.runAgent(ctx, conf, agent.Options{})
+}
+
+// roleFlags are the flags of `agent start` that change its configuration.
+type roleFlags struct{ server, client, insecure bool }
+
+func (f *roleFlags) bind(c *cobra.Command) {
+	c.Flags().BoolVar(&f.server, "server", false, "run as a server")
+	c.Flags().BoolVar(&f.client, "client", false, "run as a client")
+	c.Flags().BoolVar(&f.insecure, "insecure", false, "allow addresses other than loopback without TLS and ACLs")
+}
+
+// load returns the configuration of `agent start`.
+func (f *roleFlags) load(files []string) (agent.Config, error) {
+	conf, err := agent.LoadConfig(files)
+	if err != nil {
+		return conf, err
+	}
+	if f.server {
+		conf.Server = cmp.Or(conf.Server, &agent.ServerConfig{})
+		conf.Server.Enabled = true
+	}
+	if f.client {
+		conf.Client = cmp.Or(conf.Client, &agent.ClientConfig{})
+		conf.Client.Enabled = true
+	}
+	conf.Insecure = conf.Insecure || f.insecure
+	if conf.DataDir == "" {
+		return conf, exit.Usagef(
+			"the agent has no data directory: set data_dir in the configuration, for example \"/var/lib/sheaf\", or use `agent dev`")
+	}
+	_, err = newLogger(io.Discard, conf.LogLevel)
+	return conf, err
+}
+
+func (e *env) configCheck() *cobra.Command {
+	var roles roleFlags
+	c := newCommand("check PATH...", "Check the configuration of an agent",
+		"Reads files and folders as `agent start -config` does, with the keys that they name, and reports what that would reject.\n"+
+			"It writes nothing and opens no port, so it works beside the running agent. Run it as the agent's user.",
+		func(_ *cobra.Command, args []string) error {
+			conf, err := roles.load(args)
+			if err == nil {
+				var warnings []string
+				warnings, err = agent.Check(conf)
+				e.ui.Warn(warnings...)
+			}
+			if err != nil && exit.Code(err) != exit.Usage {
+				return exit.Usagef("%v", err)
+			}
+			return err
+		})
+	roles.bind(c)
 	return c
 }
 
@@ -137,6 +177,9 @@ func (e *env) runAgent(ctx context.Context, conf agent.Config, opts agent.Option
 		return err
 	}
 	opts.Logger, opts.Version = log, e.version
+	if err := agent.Renew(ctx, conf, log); err != nil || ctx.Err() != nil {
+		return err
+	}
 	a, err := agent.New(conf, opts)
 	if err != nil {
 		return err
@@ -182,7 +225,11 @@ func hintDev(ui *output.UI, conf agent.Config, opts agent.Options, a *agent.Agen
 	if conf.DataDir == "" {
 		fmt.Fprintf(&b, "the state and the results, in %s, are lost when this agent stops; use -data-dir to keep them\n", a.ClientDir())
 	}
-	if address != api.DefaultAddress {
+	saved, _ := connection.ReadSavedCluster() // commands report an error
+	if saved != nil {
+		fmt.Fprintf(&b, "commands use the cluster in %s, unless you run:\n", connection.SavedClusterFile())
+	}
+	if address != api.DefaultAddress || saved != nil {
 		fmt.Fprintf(&b, "export SHEAF_ADDR=%s\n", address)
 	}
 	b.WriteString("try in another terminal:\n" +
@@ -200,9 +247,16 @@ var (
 	adoptNode       = agent.AdoptNode
 	loadConfig      = agent.LoadConfig
 	joinPool        = agent.Join
+	forgetCluster   = agent.ForgetCluster
 )
 
-type joinOptions = agent.JoinOptions
+const defaultRPCPort = agent.DefaultRPCPort
+
+type (
+	joinOptions   = agent.JoinOptions
+	agentConfig   = agent.Config
+	clusterConfig = agent.ClusterConfig
+)
 
 const (
 	// largeTableBytes is the size of a table from which a local run keeps its server's state on disk. In memory, the log, the

@@ -139,7 +139,7 @@ func (s *testAgent) testEndpointACLs(t *testing.T) {
 	var open []string
 	for _, e := range httpapi.Table() {
 		path := strings.NewReplacer("{job}", "nope", "{n}", "0", "{pool}", "nope", "{node}", "nope", "{name}", "nope", "{accessor}", "nope",
-			"{join_token}",
+			"{cluster_token}", "nope", "{member}", "nope", "{join_token}",
 			"nope", "{namespace}",
 			"nope", "{secret}", "nope", "{profile}", "nope").Replace(e.Path)
 		if strings.Contains(path, "{") {

@@ -231,7 +231,7 @@ func (j *auditEntry) setChange(in, out any) {
 	case submitBody:
 		j.setObject("run", string(b.ID), j.Namespace)
 	case api.ChangeRequest, api.RetryRequest, api.DrainRequest, api.EligibilityRequest, api.AutopilotConfig, api.TokenRequest,
-		api.JoinTokenRequest, sheaf.Quota:
+		api.JoinTokenRequest, api.ClusterTokenRequest, sheaf.Quota:
 		change = b
 	case api.KeyringChange:
 		change = map[string]string{"operation": b.Operation}
@@ -250,6 +250,8 @@ func (j *auditEntry) setChange(in, out any) {
 		j.setObject("run", string(b.Run.ID), b.Run.Namespace)
 	case api.NewToken:
 		j.setObject("token", b.Accessor, "")
+	case api.NewClusterToken:
+		j.setObject("cluster_token", b.ID, "")
 	case api.NewJoinToken:
 		j.setObject("join_token", b.ID, "")
 	}

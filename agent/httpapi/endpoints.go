@@ -104,6 +104,13 @@ var endpoints = []endpoint{
 	jsonEndpoint("GET", "/v1/join-tokens", ReadNodes, scopeGlobal, "List join tokens, without their secrets", 0, (*API).listJoinTokens),
 	jsonEndpoint("DELETE", "/v1/join-token/{join_token}", WriteNodes, scopeGlobal, "Revoke a join token, and disconnect its clients",
 		0, (*API).revokeJoinToken),
+	jsonEndpoint("GET", "/v1/cluster", ReadNodes, scopeGlobal, "List the members and the tokens that admit them", 0, (*API).getMembership),
+	jsonEndpoint("POST", "/v1/cluster/tokens", ManageACL, scopeGlobal,
+		"Create a token that admits members; only this response contains its secret", maxSmallBody, (*API).createClusterToken),
+	jsonEndpoint("DELETE", "/v1/cluster/token/{cluster_token}", Operate, scopeGlobal, "Revoke a token that admits members",
+		0, (*API).revokeClusterToken),
+	jsonEndpoint("DELETE", "/v1/cluster/member/{member}", Operate, scopeGlobal, "Remove a machine, and end its sessions",
+		0, (*API).removeMember),
 	jsonEndpoint("GET", "/v1/pools", ReadNodes, scopeGlobal, "List pools with their demand", 0, (*API).listPools),
 	jsonEndpoint("GET", "/v1/pool/{pool}", ReadNodes, scopeGlobal, "Get a pool with its demand", 0, (*API).getPool),
 	// A pool's scripts run with the credentials of its launcher, and get its join tokens.

@@ -85,6 +85,7 @@ var operationNames = map[string]string{
 	"PUT /v1/jobs": "submitJob", "POST /v1/jobs/parse": "parseJob", "POST /v1/jobs/plan": "planJob",
 	"POST /v1/inputs/preview": "previewJob", "POST /v1/acl/login/device": "startLogin", "POST /v1/acl/login": "finishLogin",
 	"GET /v1/standing": "listStanding", "POST /v1/join-tokens": "createJoinToken", "POST /v1/acl/tokens": "createAclToken",
+	"GET /v1/cluster": "getMembership", "POST /v1/cluster/tokens": "createClusterToken",
 	"POST /v1/node/{node}/eligibility": "setNodeEligibility", "POST /v1/operator/keyring": "changeOperatorKeyring",
 	"POST /v1/agent/forget-region": "forgetRegion", "POST /v1/regions/accept": "acceptRegion", "POST /v1/regions/remove": "removeRegion",
 	"POST /v1/operator/raft/remove-peer": "removeRaftPeer", "POST /v1/operator/raft/transfer-leadership": "transferLeadership",

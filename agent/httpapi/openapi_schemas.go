@@ -35,7 +35,7 @@ var requiredFields = map[string]string{
 	"Pool": "name max node", "PoolNode": "cores memory", "PoolDevice": "kind count", "PoolLauncher": "kind", "JoinTokenRequest": "pool",
 	"UploadRequest": "packs indexes", "Pack": "sha256 size", "PolicyRequest": "rules", "TokenRequest": "type",
 	"RegionRequest": "region", "RegionRemoval": "region", "RemovePeer": "id", "KeyringChange": "operation key",
-	"EligibilityRequest": "eligible", "StandingChange": "paused",
+	"EligibilityRequest": "eligible", "StandingChange": "paused", "ClusterTokenRequest": "role",
 	"AutopilotConfig": "cleanup_dead_servers dead_server_after last_contact_threshold max_trailing_logs min_quorum " +
 		"server_stabilization_time modify_index",
 }

@@ -234,6 +234,8 @@ var samples = map[string]string{"job": "first", "n": "0", "node": "dev", "partit
 
 // expectedErrors are endpoints that a dev agent without ACLs, secrets or outputs rejects, with the status.
 var expectedErrors = map[string]int{
+	"/v1/cluster": http.StatusConflict, // the agent does not sign
+
 	"/v1/job/{job}/file":        http.StatusBadRequest, // the run has no outputs
 	"/v1/operator/keyring":      http.StatusConflict,   // gossip is not encrypted
 	"/v1/job/{job}/results.csv": http.StatusBadRequest, // the run has no rows

@@ -55,6 +55,9 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 // removeRegion ends all claims of a region permanently, and makes the servers of this one forget it.
 func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemoval }) (*Body[api.RegionClaims], error) {
 	x, err := a.otherRegion(in.Body.Region)
+	if sheaf.ClassOf(err) == sheaf.NotFound && a.Server.Snapshot().Member(sheaf.MemberRegion, in.Body.Region) != nil {
+		x.Name, err = in.Body.Region, nil // it has joined, and never started
+	}
 	if err != nil {
 		return nil, err
 	}

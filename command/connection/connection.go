@@ -33,6 +33,8 @@ type Settings struct {
 	Used atomic.Bool
 	// Notef, if set, reports a fact to the user.
 	Notef func(format string, args ...any)
+
+	hasRefreshed atomic.Bool // the addresses of the saved cluster
 }
 
 // Bind adds the connection flags.
@@ -85,6 +87,9 @@ func (s *Settings) RegionClient(region string) (*api.Client, error) {
 		if conf.Token, err = readTokenFile(); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.useSavedCluster(&conf); err != nil {
+		return nil, err
 	}
 	return api.New(conf)
 }

@@ -11,6 +11,9 @@ import (
 const (
 	guideFile   = "../../docs/operations.md"
 	regionsFile = "../../docs/regions.md"
+	// membersFile continues the first section of guideFile. TestMembers tests both.
+	membersFile    = "../../docs/members.md"
+	membersSection = "One command a machine"
 )
 
 // guideBlock is a block of commands in the guide.
@@ -82,6 +85,11 @@ func followGuide(s *site, file string, steps map[string]step) {
 			s.t.Fatalf("%s has no section %q, which the test checks", file, section)
 		}
 	}
+	followBlocks(s, slices.DeleteFunc(tasks, func(k guideBlock) bool { return k.section == membersSection }), steps)
+}
+
+func followBlocks(s *site, tasks []guideBlock, steps map[string]step) {
+	s.t.Helper()
 	for i, k := range tasks {
 		start := time.Now()
 		if i == 0 || tasks[i-1].section != k.section {
@@ -103,7 +111,8 @@ func followGuide(s *site, file string, steps map[string]step) {
 func (k guideBlock) run(s *site) {
 	s.t.Helper()
 	for _, name := range k.machines(s) {
-		out, err := s.output(name, k.text)
+		out, err := s.output(name, s.fillTokens(k.text))
+		s.noteTokens(out)
 		if err != nil {
 			s.t.Fatalf("%s:%d, %q, on %s: %v\n%s\n--- printed\n%s", k.page, k.line, k.section, name, err, k.text, out)
 		}

@@ -102,7 +102,8 @@ func TestPages(t *testing.T) {
 	files := slices.DeleteFunc(pages(t), func(f string) bool {
 		// The policy has no examples, and would share a machine with docs/security.md.
 		isPolicy := filepath.Base(f) == "SECURITY.md"
-		return isPolicy || f == guideFile || f == regionsFile || f == recipesFile || filepath.Base(f) == "python.md" // see e2e/python
+		return isPolicy || f == guideFile || f == regionsFile || f == membersFile || f == recipesFile ||
+			filepath.Base(f) == "python.md" // see e2e/python
 	})
 	var machines []machine
 	for i, f := range files {

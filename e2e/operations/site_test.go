@@ -32,6 +32,7 @@ type site struct {
 	pid      int    // the process that holds the switch
 	tools    string
 	registry *imageRegistry
+	tokens   map[string]string // the latest that admit members, by their placeholders in the manual
 }
 
 // newSite starts machines with only an operating system and containerd.
@@ -41,7 +42,7 @@ func newSite(t *testing.T, machines []machine) *site {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &site{t: t, tools: tools, dir: harness.TempDir(t)}
+	s := &site{t: t, tools: tools, dir: harness.TempDir(t), tokens: map[string]string{}}
 	group, mounts := newGroups(t, machines)
 	if err := os.Mkdir(filepath.Join(s.dir, "machines"), 0o755); err != nil {
 		t.Fatal(err)

@@ -1,0 +1,112 @@
+package command
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/internal/membership"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func (e *env) clusterCommands() *cobra.Command {
+	return newGroup("cluster", "Create a secure cluster with one command a machine",
+		e.clusterInit(), e.clusterJoin(), e.clusterToken(), e.clusterStatus(), e.clusterRevoke(), e.clusterRemove())
+}
+
+func (e *env) clusterToken() *cobra.Command {
+	var req api.ClusterTokenRequest
+	c := e.apiCommand("token ROLE", "Create a token that admits machines or a region",
+		"Prints the command with which a client, a server or a region joins; -q prints only the token. It cannot be shown again.\n"+
+			"Whoever has a server's token gets all keys of the cluster.",
+		func(ctx context.Context, client *api.Client, role string) error {
+			req.Role = sheaf.MemberRole(role)
+			if err := req.Role.Check(); err != nil {
+				return err
+			}
+			if req.TTL < 0 {
+				return exit.Usagef("-ttl %v: must be positive", req.TTL)
+			}
+			token, err := client.CreateClusterToken(ctx, req)
+			if err != nil {
+				return err
+			}
+			command := "join"
+			if req.Role == sheaf.MemberRegion {
+				command = "init -region NAME -federate"
+			}
+			return e.ui.Resultf(token, token.Token, "echo %s | agent cluster %s %s", token.Token, command, withoutRPCPort(token.Address))
+		})
+	c.Flags().DurationVar((*time.Duration)(&req.TTL), "ttl", 0, "how long it admits; default: 24h for clients, otherwise 1h")
+	c.Flags().Uint32Var(&req.Uses, "uses", 0, "admit at most `N`; default: any number of clients, two servers, one region")
+	return c
+}
+
+func (e *env) clusterStatus() *cobra.Command {
+	return e.apiCommand("status", "List the members, and the tokens that admit them",
+		"Lists the members with the expiry of their certificates, and the tokens without their secrets.",
+		func(ctx context.Context, client *api.Client, _ string) error {
+			cluster, _, err := client.Membership(ctx, api.Read{})
+			if err != nil {
+				return err
+			}
+			var names []string
+			table := [][]string{{"MEMBER", "ROLE", "ADDRESS", "CERTIFICATE EXPIRES"}}
+			for _, m := range cluster.Members {
+				names = append(names, m.Name)
+				table = append(table, []string{m.Name, string(m.Role), m.Address, m.Expires.Local().Format(time.DateTime)})
+				if m.Overdue {
+					e.ui.Warnf("the certificate of %s has not been renewed in time\nstart its agent, or see its log", m.Name)
+				}
+			}
+			if ok, err := e.ui.Encode(cluster, names...); ok {
+				return err
+			}
+			if err := e.ui.Table(table); err != nil || len(cluster.Tokens) == 0 {
+				return err
+			}
+			table = [][]string{{"TOKEN", "ROLE", "USED", "EXPIRES"}}
+			for _, t := range cluster.Tokens {
+				used := strconv.Itoa(t.Used)
+				if t.Uses > 0 {
+					used = fmt.Sprintf("%d of %d", t.Used, t.Uses)
+				}
+				table = append(table, []string{t.ID, string(t.Role), used, t.Expires.Local().Format(time.DateTime)})
+			}
+			e.ui.Println()
+			return e.ui.Table(table)
+		})
+}
+
+func (e *env) clusterRevoke() *cobra.Command {
+	return e.apiCommand("revoke TOKEN-ID", "Revoke a token that admits members", "Deletes a token. Those who have joined with it stay.",
+		func(ctx context.Context, client *api.Client, id string) error {
+			if token, err := membership.ParseToken(id); err == nil { // keep the secret out of URLs and the audit log
+				id = token.ID
+			}
+			if len(id) != membership.IDLen {
+				return exit.Usagef("the ID of a token has %d characters\n`agent cluster status` lists them", membership.IDLen)
+			}
+			return client.RevokeClusterToken(ctx, id)
+		})
+}
+
+func (e *env) clusterRemove() *cobra.Command {
+	return e.apiCommand("remove NAME", "Remove a machine from the cluster",
+		"Frees a machine's name. A client is disconnected and gets no more work, so drain it first if it keeps outputs. A server leaves\n"+
+			"raft, unless the others would have no quorum.",
+		func(ctx context.Context, client *api.Client, name string) error {
+			return duringElection(ctx, func() error {
+				removed, err := client.RemoveMember(ctx, name)
+				if err == nil && removed.Role == sheaf.MemberServer {
+					e.ui.Warnf("%s still knows the CA's key and the key of the secrets\nstop its agent, and delete its data directory", name)
+				}
+				return err
+			})
+		})
+}
