@@ -59,6 +59,9 @@ func (a *Agent) checkServer() error {
 // blockSources has the file that has set each top-level block last.
 type blockSources map[string]string
 
+// keptSettings names what Config.merge keeps of an earlier block.
+var keptSettings = map[string]string{"acl": ", except for oidc", "client": ", except for file_root, s3, https and exec"}
+
 // add records the blocks of a file, and returns a warning for each that replaces that of another.
 func (s blockSources) add(name string, file Config) (warnings []string) {
 	for field, value := range reflect.ValueOf(file).Fields() {
@@ -67,8 +70,8 @@ func (s blockSources) add(name string, file Config) (warnings []string) {
 			continue
 		}
 		if earlier := s[block]; earlier != "" {
-			warnings = append(warnings,
-				fmt.Sprintf("the %s block of %s replaces that of %s\nmerge them into one file", block, name, earlier))
+			warnings = append(warnings, fmt.Sprintf("the %s block of %s replaces that of %s%s\nmerge them into one file",
+				block, name, earlier, keptSettings[block]))
 		}
 		s[block] = name
 	}

@@ -126,7 +126,8 @@ func (c Config) Endpoints() membership.Endpoints {
 	c.Name = "any"
 	c, _ = c.withDefaults() // only finding a name can fail
 	at := func(port int) string { return net.JoinHostPort(c.Advertise, strconv.Itoa(port)) }
-	return membership.Endpoints{HTTP: at(c.Ports.HTTP), RPC: at(c.Ports.RPC), Gossip: at(c.Ports.Gossip), Federation: at(c.Ports.Federation)}
+	return membership.Endpoints{HTTP: at(c.Ports.HTTP), RPC: at(c.Ports.RPC), Gossip: at(c.Ports.Gossip),
+		Federation: at(c.Ports.Federation)}
 }
 
 // certificateRequest describes the certificate of a server.

@@ -104,7 +104,8 @@ func (e *env) clusterRemove() *cobra.Command {
 			return duringElection(ctx, func() error {
 				removed, err := client.RemoveMember(ctx, name)
 				if err == nil && removed.Role == sheaf.MemberServer {
-					e.ui.Warnf("%s still knows the CA's key and the key of the secrets\nstop its agent, and delete its data directory", name)
+					e.ui.Warnf("%s still knows the CA's key and the key of the secrets\n"+
+						"stop its agent, and delete its data directory", name)
 				}
 				return err
 			})

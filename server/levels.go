@@ -78,7 +78,7 @@ func (s *Server) peerStats(ctx context.Context, address string) (consensus.Stats
 func (s *Server) joinRejection(ctx context.Context, m consensus.Member) string {
 	snap := s.store.Snapshot()
 	if x := snap.Member(sheaf.MemberServer, m.Name); s.config.Signing != nil && (x == nil || x.Role != sheaf.MemberServer) {
-		return "it is no member of the cluster"
+		return "it is no member of the cluster: join it with `agent cluster join`"
 	}
 	current := snap.Level()
 	if current == level.First {
@@ -88,7 +88,7 @@ func (s *Server) joinRejection(ctx context.Context, m consensus.Member) string {
 	if err != nil || supported >= current {
 		return "" // a server that does not respond rejects the log by itself, if it has to
 	}
-	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d", current, m.Version, supported)
+	return fmt.Sprintf("the log is at level %d, and version %s supports levels up to %d: upgrade it", current, m.Version, supported)
 }
 
 // supportedLevel returns the highest level that all servers of the cluster support, and a channel that is closed when it may

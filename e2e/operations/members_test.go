@@ -105,6 +105,7 @@ func TestMembers(t *testing.T) {
 			s.want("server-1", "mkdir others; agent secret keygen > others/secrets.key; ! agent cluster init -keys others", "differs")
 			s.noteTokens(s.run("server-1", "agent cluster token region"))
 			s.want("us-1", "systemctl stop sheaf; echo REGION-TOKEN | agent cluster init -region us -federate 10.20.0.11 -client", "")
+			recoverFromTheft(s)
 		}},
 	})
 }
@@ -118,6 +119,9 @@ func checkMembersWork(s *site) {
 		"sheaf\n")
 	waitOutput(s, "agent operator raft list-peers -t '{{range .}}{{if .voter}}+{{end}}{{end}}'",
 		func(out string) bool { return out == "+++" })
+
+	s.want(desk, `saved=~/.config/sheaf/cluster; cp -p $saved direct; sed -i 's|^address.*|address = https://server-2:7610|' $saved
+		agent node list > /dev/null; head -n 1 $saved; mv direct $saved`, "address = https://server-2:7610\n")
 
 	s.run("server-1", "kill -KILL $(cat /run/units/sheaf.pid)")
 	s.run("client-1", "systemctl restart sheaf") // it has joined at the first server
@@ -154,8 +158,10 @@ func checkJoinsAreRejected(s *site) {
 	s.run(desk, fmt.Sprintf(`mkdir leaks; agent operator snapshot save leaks/snapshot
 		for m in server-1 server-2 server-3 client-1; do ssh $m cat /run/units/sheaf.log /var/lib/sheaf/audit/audit.log; done > leaks/logs
 		ssh server-1 'cd /var/lib/sheaf; cat server/raft/*.db' > leaks/raft
-		{ ssh server-1 'cd /var/lib/sheaf/keys; cat *.key; sed -n 2p ca-key.pem'; sed -n 's/^token = //p' ~/.config/sheaf/cluster; echo %s; } |
-			grep . > secrets
+		agent operator debug -duration 1s -o bundle.tar.gz; tar -xOf bundle.tar.gz > leaks/bundle
+		cat /proc/[0-9]*/cmdline 2> /dev/null | tr '\0' '\n' | grep -aA9 '/agent$' > leaks/arguments
+		{ ssh server-1 'cd /var/lib/sheaf/keys; cat *.key; sed -n 2p ca-key.pem'
+			sed -n 's/^token = //p' ~/.config/sheaf/cluster; echo %s; } | grep . > secrets
 		[ $(wc -l < secrets) = 6 ] && ! { cat leaks/*; zcat -f leaks/snapshot; } | grep -aFf secrets`, parts[3]))
 }
 
@@ -176,6 +182,19 @@ func loseAllMembers(s *site) {
 	for _, server := range []string{"server-1", "server-2", "server-3"} {
 		s.run(server, "systemctl stop sheaf; rm -r /var/lib/sheaf /etc/sheaf.d")
 	}
+}
+
+// recoverFromTheft restores with only the key of the secrets, at another address.
+func recoverFromTheft(s *site) {
+	s.run("server-1", "systemctl stop sheaf")
+	s.want("server-2", `mkdir keys; ssh server-1 cat backup/keys/secrets.key > keys/secrets.key
+		ssh server-1 cat backup/cluster.snap > cluster.snap
+		agent cluster init -region eu -keys keys > /dev/null; agent operator snapshot restore -force cluster.snap
+		sed -i "s/^token.*/$(ssh server-1 grep ^token .config/sheaf/cluster)/" ~/.config/sheaf/cluster
+		! ssh server-1 cat backup/keys/ca.pem | cmp -s - /var/lib/sheaf/keys/ca.pem`, "")
+	s.noteTokens(s.run("server-2", "agent cluster token client"))
+	s.want("client-1", "systemctl stop sheaf; echo CLIENT-TOKEN | agent cluster join -again 10.20.0.12", "")
+	s.want("server-2", secretJob, "6\n6\n6\n6\n")
 }
 
 // shortLived is a configuration that init and join keep.

@@ -108,7 +108,7 @@ func checkOldServerRejected(c *cluster) {
 	leader := c.Leader()
 	harness.WaitFor(c.T, "the leader rejects the old server", func() bool {
 		log := leader.Log()
-		return strings.Contains(log, "refusing a new server: upgrade it") &&
+		return strings.Contains(log, "refusing a new server") &&
 			strings.Contains(log, "server=server-late")
 	})
 	if byServer := c.findServer(func(p api.Server) bool { return p.Name == s.Name }); byServer != nil {

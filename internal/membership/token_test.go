@@ -16,7 +16,8 @@ func FuzzParseToken(f *testing.F) {
 	f.Add(valid.Encode()[:100])
 	f.Fuzz(func(t *testing.T, text string) {
 		token, err := ParseToken(text)
-		if again, _ := ParseToken(token.Encode()); err == nil && again != token || err != nil && strings.Contains(err.Error(), valid.Secret) {
+		again, _ := ParseToken(token.Encode())
+		if err == nil && again != token || err != nil && strings.Contains(err.Error(), valid.Secret) {
 			t.Errorf("got %+v and %v, want %+v, or an error without the secret", again, err, token)
 		}
 	})

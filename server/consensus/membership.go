@@ -203,7 +203,7 @@ func (n *Node) reconcileMembers(ctx context.Context, r *raft.Raft, members []Mem
 		if n.config.RejectReason != nil && peerAddress(peers, m.ID) == "" {
 			if reason := n.config.RejectReason(ctx, m); reason != "" {
 				if !warned[m.ID] {
-					n.config.Logger.Error("refusing a new server: upgrade it", "reason", reason, "server", m.Name, "address", m.Address)
+					n.config.Logger.Error("refusing a new server", "reason", reason, "server", m.Name, "address", m.Address)
 					warned[m.ID] = true
 				}
 				continue
