@@ -129,7 +129,8 @@ func TestOldServerSpendsNoToken(t *testing.T) {
 	key, err := dir.Key(membership.KeyFile)
 	must(t, err)
 	_, err = membership.Call(t.Context(), []string{c.server.conf.Endpoints().RPC}, c.serverToken.CA, key, membership.Hello{Name: "s2",
-		Role: sheaf.MemberServer, Level: level.Newest - 1, Token: c.serverToken.ID, Secret: c.serverToken.Secret, Endpoints: conf.Endpoints()})
+		Role: sheaf.MemberServer, Level: level.Newest - 1, Token: c.serverToken.ID, Secret: c.serverToken.Secret,
+		Endpoints: conf.Endpoints()})
 	if sheaf.ClassOf(err) != sheaf.Denied || !strings.Contains(err.Error(), "level") {
 		t.Errorf("got %v, want a rejection that names the level", err)
 	}

@@ -111,7 +111,8 @@ func bootstrapMachine(ctx context.Context, m *machine, region, keys string, fede
 		return err
 	case connection.SavedClusterFile() == "":
 		return exit.Usagef("there is no configuration directory to save the token in\nset HOME")
-	case m.Dir.Has("server") || m.Dir.Has(membership.NextKeyFile) && m.Dir.Has(membership.CAKeyFile) && !m.Dir.Has(membership.BootstrapFile):
+	case m.Dir.Has("server"),
+		m.Dir.Has(membership.NextKeyFile) && m.Dir.Has(membership.CAKeyFile) && !m.Dir.Has(membership.BootstrapFile):
 		return exit.Usagef("%s belongs to a server that has joined a cluster\nrepeat `agent cluster join`, or move it aside", m.Dir)
 	}
 	errOther := exit.Usagef("%s has the token of another cluster\nmove it aside", connection.SavedClusterFile())

@@ -141,7 +141,8 @@ func (d Dir) IsComplete() bool { return d.Has(CertFile) && !d.Has(NextKeyFile) }
 // replaces an earlier identity.
 func (m *Member) Join(ctx context.Context, address string, token Token, admitted func() error) (*Reply, error) {
 	if ca, err := m.Dir.Certificate(CAFile); m.Dir.Has(CAKeyFile) && (err != nil || pki.KeyDigest(ca) != token.CA) {
-		return nil, sheaf.Conflict.Errorf("%s has the keys of another cluster", m.Dir.Path("keys")).WithHint("move the data directory aside")
+		return nil, sheaf.Conflict.Errorf("%s has the keys of another cluster", m.Dir.Path("keys")).
+			WithHint("move the data directory aside")
 	}
 	key, err := m.nextKey()
 	if err != nil {
