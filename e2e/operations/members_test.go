@@ -120,8 +120,9 @@ func checkMembersWork(s *site) {
 	waitOutput(s, "agent operator raft list-peers -t '{{range .}}{{if .voter}}+{{end}}{{end}}'",
 		func(out string) bool { return out == "+++" })
 
-	s.want(desk, `saved=~/.config/sheaf/cluster; cp -p $saved direct; sed -i 's|^address.*|address = https://server-2:7610|' $saved
-		agent node list > /dev/null; head -n 1 $saved; mv direct $saved`, "address = https://server-2:7610\n")
+	s.want(desk, `saved=~/.config/sheaf/cluster; cp -p $saved direct
+		sed -i 's|^address.*|address = https://10.20.0.12:7610,https://tunnel:7610|' $saved
+		agent node list > /dev/null; head -n 1 $saved; mv direct $saved`, "12:7610,https://tunnel:7610\n")
 
 	s.run("server-1", "kill -KILL $(cat /run/units/sheaf.pid)")
 	s.run("client-1", "systemctl restart sheaf") // it has joined at the first server
