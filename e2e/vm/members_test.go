@@ -29,7 +29,7 @@ func TestClusterJoin(t *testing.T) {
 	n.waitFor("%s cluster token -q client > /root/token", asUser)
 	n.sh("agent cluster join -name client -advertise 127.0.0.3 127.0.0.2 < /root/token")
 	n.waitFor("%s node list | grep -q 'containerd, exec, wasm'", asUser)
-	got := n.sh("cd /home/user && %s job run -q -o out -exec -- id -u && cat out/stdout", asUser)
+	got := n.sh("cd /home/user && %s job run -q -o out -exec -- id -u > /dev/null && cat out/stdout", asUser)
 	if !strings.HasPrefix(got, "19000") {
 		t.Errorf("the task's user: got %q, want one of the free range", got)
 	}
