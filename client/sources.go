@@ -101,6 +101,7 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 		s.FollowLinks = true
 		s.FollowDirLinks = c.cfg.Shell.FollowDirLinks
 		s.Unfollowed = c.cfg.Shell.Unfollowed
+		s.OriginalPath, s.FormerDirs = c.cfg.Shell.OriginalPath, c.cfg.Shell.FormerDirs
 	}
 	for _, r := range o.roots {
 		s.Files = append(s.Files, source.Root{Path: r.Path, Except: o.except})

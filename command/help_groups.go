@@ -23,7 +23,7 @@ func (g helpGroup) has(name string) bool { return slices.Contains(strings.Fields
 // commandGroups groups the commands of the root. The last group takes all that the others do not name.
 var commandGroups = []helpGroup{
 	{"Main commands:", "run job"},
-	{"Everyday commands:", "partition input state fmt top usage login version"},
+	{"Everyday commands:", "partition input why state fmt top usage login version"},
 	{"Cluster commands:", "dev cluster start config node pool server region standing secret namespace quota events monitor eval"},
 	{"Administration commands:", ""},
 }

@@ -32,3 +32,10 @@ func (e *env) stateRemove() *cobra.Command {
 			"also those that their tasks have already edited.",
 		func(_ *cobra.Command, args []string) error { return statedir.Remove(args[0]) })
 }
+
+func (e *env) stateMove() *cobra.Command {
+	return newCommand("move OLD", "Take over the finished work of a directory that has moved here",
+		"Gives the state of the directory OLD, and of those below it, to the working directory. State follows most renames by itself. "+
+			"Run this after a move to another disk, on NFS or Windows, or if only 0.5.0 has run there.",
+		func(_ *cobra.Command, args []string) error { return statedir.Move(args[0]) })
+}

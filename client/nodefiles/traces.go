@@ -49,7 +49,8 @@ func (t *Traces) Add(encoded []byte) (traced bool) {
 func (t *Traces) Check(task Task, clientDir string) (first deps.Difference, err error) {
 	never := func(string) bool { return false }
 	run := deps.Run{Tasks: t.tasks, Sets: t.sets, Writers: &t.writers, Scope: task.Scope(clientDir), IsItem: never, IsOutput: never}
-	files := visibleFiles{Disk: deps.Disk{Path: task.SearchPath()}, resolver: deps.NewResolver("")}
+	files := visibleFiles{Disk: deps.Disk{Path: task.SearchPath()}, resolver: deps.NewResolver(""),
+		former: task.Sources.FormerDirs}
 	for _, dir := range task.Sources.Hidden {
 		files.hidden = append(files.hidden, deps.NewResolver("").ResolveDir(dir))
 	}
@@ -75,9 +76,13 @@ type visibleFiles struct {
 	deps.Disk
 	resolver *deps.Resolver
 	hidden   []string // without links
+	former   []string // paths of the project, at which tasks would no longer look
 }
 
 func (v visibleFiles) Stamp(name string, known deps.Stamp) deps.Stamp {
+	if deps.LongestAbove(name, v.former) > 0 {
+		return deps.Stamp{Kind: deps.Unknown}
+	}
 	if v.isHidden(path.Dir(name), path.Base(name)) {
 		return deps.Stamp{}
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
+	"net/url"
+	"slices"
 
 	"github.com/sheaf-run/agent/client/nodefiles"
 	"github.com/sheaf-run/agent/data/shard"
@@ -13,7 +15,7 @@ import (
 
 // Fingerprinter returns the fingerprinter of a job on this node. oldLeader means that the leader may compare only the manifests.
 func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config, oldLeader bool) (*shard.Fingerprinter, error) {
-	f := shard.NewFingerprinter(job)
+	f := shard.NewFingerprinter(withOriginalSources(job, sources))
 	if job.Task.Driver != "exec" {
 		return f, nil
 	}
@@ -25,4 +27,19 @@ func Fingerprinter(ctx context.Context, job *sheaf.Job, sources source.Config, o
 		f.Programs = sha256.Sum256(binary.BigEndian.AppendUint64(c.Digest[:], uint64(c.ArgumentsChangedMs)))
 	}
 	return f, err
+}
+
+// withOriginalSources returns a job whose local inputs have the paths that earlier runs had.
+func withOriginalSources(job *sheaf.Job, sources source.Config) *sheaf.Job {
+	if sources.OriginalPath == nil {
+		return job
+	}
+	original := *job
+	original.Inputs = slices.Clone(job.Inputs)
+	for i, in := range job.Inputs {
+		if u, err := url.Parse(in.Source); err == nil && u.Scheme == "file" && sources.OriginalPath(u.Path) != u.Path {
+			original.Inputs[i].Source = sheaf.FileURL(sources.OriginalPath(u.Path))
+		}
+	}
+	return &original
 }

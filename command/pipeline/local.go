@@ -110,11 +110,11 @@ func (l *Local) Plan(ctx context.Context) error {
 
 // open locks the state of the file, and runs its agent while use runs. A corrupt state is discarded.
 func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
-	file, err := hostpath.Abs(l.file)
+	origin, err := statedir.Locate()
 	if err != nil {
 		return err
 	}
-	state, err := statedir.Open("pipeline", file)
+	state, err := statedir.OpenPipeline(l.file)
 	if err != nil {
 		return err
 	}
@@ -124,6 +124,7 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		job.Namespace = sheaf.DefaultNamespace // a local agent has no other
 	}
 	opts := l.agentOptions(state)
+	opts.Shell.OriginalPath, opts.Shell.FormerDirs = origin.Translate, origin.Former
 	_, err = os.Stat(opts.DataDir)
 	hadState := err == nil
 

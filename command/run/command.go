@@ -28,8 +28,8 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 		return err
 	}
 	earlier, bucket := resume.None(ui, req), place.OpenBucket(ctx, req)
-	if source.HasItems() {
-		if earlier, err = resume.Open(ui, req, tools, bucket); err != nil {
+	if source.HasItems() || req.Resume.SkipsItems() {
+		if earlier, err = resume.Open(ctx, ui, req, tools, bucket, !source.HasItems()); err != nil {
 			return err
 		}
 	}
@@ -64,16 +64,22 @@ func runCommand(ctx context.Context, env target.Env, req *request.Request, tools
 	if err := w.CheckProgram(ui); err != nil {
 		return err
 	}
-	return execute(ctx, env, w, earlier, bucket, t)
+	if bucket != nil || req.Resume.Portable { // what has finished is still uploaded and recorded
+		defer env.Linger(ctx)()
+	}
+	err = execute(ctx, env, w, earlier, bucket, t)
+	if saveErr := earlier.Finish(ctx); saveErr != nil && err != nil {
+		ui.Warn(output.WithHint(saveErr)) // the exit code is that of the run
+	} else if saveErr != nil {
+		return saveErr
+	}
+	return err
 }
 
 // execute plans the work that is pending, runs it on the target, and returns the outcome.
 func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *resume.Earlier, bucket *outbucket.Bucket,
 	t target.Target) error {
 	ui := env.UI
-	if bucket != nil { // what has finished is still uploaded
-		defer env.Linger(ctx)()
-	}
 	dir, err := place.OpenDir(ui, w)
 	if err != nil {
 		return err

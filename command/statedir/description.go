@@ -23,9 +23,10 @@ const (
 
 // Description says whose a state is. That of 0.5.0 and before has none until its next run.
 type Description struct {
-	Dir     []byte `json:"dir"` // Describe sets it. JSON would change a string that is not UTF-8
-	Command string `json:"command"`
-	Out     string `json:"out,omitempty"`
+	Dir     []byte   `json:"dir"` // Describe sets it. JSON would change a string that is not UTF-8
+	Command string   `json:"command"`
+	Out     string   `json:"out,omitempty"`
+	Ignore  []string `json:"ignore,omitempty"` // the globs of -ignore
 	// IsLasting means that the state records finished work, and stays as long as Dir does. Once set, it stays set.
 	IsLasting bool `json:"lasting,omitempty"`
 	// PythonStore is the name of the file in which the Python package keeps the results, or "".
@@ -42,12 +43,17 @@ func (d *Dir) Describe(ui *output.UI, now Description) {
 	}
 	now.Dir, now.Command = []byte(userfile.RealPath(".")), output.Shorten(now.Command, maxCommandBytes)
 	now.IsLasting = now.IsLasting || readDescription(d.Path).IsLasting
-	data, _ := json.Marshal(now) // strings and booleans
-	name := filepath.Join(d.Path, descriptionFile)
+	now.write(d.Path)
+}
+
+// write replaces the description of the state at a path, whose directory exists.
+func (d Description) write(path string) {
+	data, _ := json.Marshal(d) // strings and booleans
+	name := filepath.Join(path, descriptionFile)
 	if old, _ := os.ReadFile(name); string(old) != string(data) && os.WriteFile(name+".new", data, 0o600) == nil {
 		_ = os.Rename(name+".new", name) // without it, the content of the state decides
 	}
-	_ = os.Remove(filepath.Join(d.Path, missingFile)) // mostly there is none
+	_ = os.Remove(filepath.Join(path, missingFile)) // mostly there is none
 }
 
 // readDescription returns the description of a state. If it has none, its content shows whether it lasts.

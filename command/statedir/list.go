@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -96,4 +97,22 @@ func Remove(prefix string) error {
 		_ = os.Remove(filepath.Join(root, runsDir, prunedFile)) // so that the next command measures again
 	}
 	return err
+}
+
+// Commands returns the descriptions of the states of `agent run -- COMMAND` by their paths.
+func Commands() map[string]Description {
+	commands := map[string]Description{}
+	for _, root := range OwnRoots() {
+		runs := filepath.Join(root, runsDir)
+		for _, lock := range listLocks(runs) {
+			path := filepath.Join(runs, strings.TrimSuffix(lock.Name(), lockSuffix))
+			if _, err := os.Stat(filepath.Join(path, journal.FileName)); err != nil {
+				continue
+			}
+			if d := readDescription(path); len(d.Dir) > 0 && d.PythonStore == "" {
+				commands[path] = d
+			}
+		}
+	}
+	return commands
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -54,17 +55,29 @@ func Open(key ...string) (*Dir, error) {
 	return create(name)
 }
 
-// hashKey returns a hash of some strings and the working directory.
+// hashKey returns a hash of some strings and the origin of the working directory.
 func hashKey(key []string) (string, error) {
-	cwd, err := os.Getwd()
-	if err == nil {
-		cwd, err = filepath.EvalSymlinks(cwd)
-	}
+	origin, err := Locate()
+	return Hash(origin.Path, key), err
+}
+
+// Hash returns the name of the state with a key in a directory.
+func Hash(dir string, key []string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", dir, key))
+	return hex.EncodeToString(sum[:12])
+}
+
+// OpenPipeline is Open for the jobs of a file.
+func OpenPipeline(jobspec string, key ...string) (*Dir, error) {
+	file, err := hostpath.Abs(jobspec)
 	if err != nil {
-		return "", fmt.Errorf("find the working directory: %w", err)
+		return nil, err
 	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q", cwd, key))
-	return hex.EncodeToString(sum[:12]), nil
+	origin, err := Locate()
+	if err != nil {
+		return nil, err
+	}
+	return create(Hash(origin.Path, append([]string{"pipeline", origin.Translate(file)}, key...)))
 }
 
 // OpenShared is like Open, for state that belongs to no working directory. name is a valid file name.
@@ -175,10 +188,30 @@ func open(path string, timeout time.Duration) (*Dir, error) {
 	return &Dir{Path: path, lock: lock}, nil
 }
 
+// Lock locks a file that other users may lock too, until it is closed. Its holder may remove it.
+func Lock(path string) (*os.File, error) {
+	return acquireWith(path, lockTimeout, func() (*os.File, error) {
+		if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+			return nil, fmt.Errorf("%s is no regular file", path)
+		}
+		f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
+		if errors.Is(err, fs.ErrPermission) { // it is another user's
+			if f, readErr := os.Open(path); readErr == nil {
+				return f, nil
+			}
+		}
+		return f, err
+	})
+}
+
 // acquire opens and locks a file.
 func acquire(path string, timeout time.Duration) (*os.File, error) {
+	return acquireWith(path, timeout, func() (*os.File, error) { return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) })
+}
+
+func acquireWith(path string, timeout time.Duration, open func() (*os.File, error)) (*os.File, error) {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(lockPoll) {
-		f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+		f, err := open()
 		if err != nil {
 			return nil, err
 		}

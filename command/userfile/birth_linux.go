@@ -1,4 +1,4 @@
-package outdir
+package userfile
 
 import "golang.org/x/sys/unix"
 

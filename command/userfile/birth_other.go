@@ -1,6 +1,6 @@
-//go:build !linux
+//go:build !linux && !darwin
 
-package outdir
+package userfile
 
 // Birth returns when a file was created, which is unknown on this system.
 func Birth(string) (nanos int64, linked bool) { return 0, false }

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/internal/wait"
 )
@@ -47,7 +48,11 @@ func newCommand(ui *output.UI, c *cobra.Command, value string) (_ *command, err 
 	if cmd.dir, err = workingDir(); err != nil {
 		return nil, err
 	}
-	if cmd.name, err = mirrorName(cmd.dir); err != nil {
+	origin, err := statedir.Locate()
+	if err != nil {
+		return nil, err
+	}
+	if cmd.name, err = mirrorName(origin.Path); err != nil {
 		return nil, err
 	}
 	if cmd.connector.Binaries, err = launch.OpenBinaries(cmd.line.values(binaryFlag)); err != nil {

@@ -71,7 +71,7 @@ func checkDir(dir string) error {
 
 var unusualInName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
 
-// mirrorName returns the name of the mirror of a directory of this machine.
+// mirrorName returns the name of the mirror of a directory of this machine, given its origin.
 func mirrorName(dir string) (string, error) {
 	machine, err := machineID()
 	if err != nil {

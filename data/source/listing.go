@@ -27,7 +27,7 @@ func (l *dirListing) name(i int) string {
 // dropAside leaves out the directories in which `agent run` keeps earlier versions of files. A glob would match those twice.
 func (l *dirListing) dropAside() {
 	l.items = slices.DeleteFunc(l.items, func(e dirEntry) bool {
-		return e.kind == sheaf.EntryDir && workdir.IsAside(l.names[e.off:e.off+e.len])
+		return e.kind == sheaf.EntryDir && workdir.IsSkipped(l.names[e.off:e.off+e.len])
 	})
 }
 

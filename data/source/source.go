@@ -117,6 +117,11 @@ type Config struct {
 	// TaskEnv has the variables that exec tasks inherit on this node, as NAME=value. They say where a task's programs are.
 	TaskEnv []string
 
+	// OriginalPath, if it is set, returns the path that a file had before the directory of a local pipeline was renamed. FormerDirs has
+	// the earlier paths of that directory.
+	OriginalPath func(path string) string
+	FormerDirs   []string
+
 	// FollowLinks has a link to a file outside its source stand for that file, if Files allows it. It is for a node without User, whose
 	// jobs are the caller's own.
 	FollowLinks bool

@@ -73,6 +73,8 @@ type Run struct {
 	Scope   *Scope
 	// Accept leaves only the differences that new stamps would not mend: outputs that are gone, or will be written again.
 	Accept bool
+	// Contents are those of the Files, or nil. With them, the directory may be a clone without the untracked files.
+	Contents *Contents
 	// IsItem reports whether a path is or was an item.
 	IsItem func(path string) bool
 	// IsOutput reports whether a task without a trace is known to have written a path.
@@ -89,9 +91,7 @@ type Verdict struct {
 
 // Check compares the record of a run with the present files.
 func Check(run Run, files Files) Verdict {
-	c := checker{Run: run, files: files, stamps: map[stampKey]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
-		listings: map[listingKey]*listingChanges{}, names: map[string][]Access{}, readers: map[int][]reader{},
-		openedItems: map[listingKey][]string{}}
+	c := newChecker(run, files)
 	differences, shared := map[int]Difference{}, map[string][]int{}
 	var repeated []int
 	for task := range run.Tasks {
@@ -116,6 +116,28 @@ func Check(run Run, files Files) Verdict {
 		return !slices.ContainsFunc(tasks, func(task int) bool { return differences[task].Cause == 0 })
 	})
 	return Verdict{differences, slices.Sorted(maps.Keys(shared))}
+}
+
+// Explain returns the inputs that one task of a run has opened, and all its differences.
+func Explain(run Run, files Files, task Task) (inputs []string, differences []Difference) {
+	c := newChecker(run, files)
+	for a := range task.Trace.All(run.Sets) {
+		role := c.findRole(task, a, c.Writers.find(a.Path))
+		if a.Use&(Opened|Executed) != 0 && a.Stamp.Kind.IsFile() && (role == InputRole || role == OutputRole && !a.IsWritten()) {
+			inputs = append(inputs, a.Path)
+		}
+		differences = append(differences, c.compareAccesses(task, []Access{a}))
+	}
+	for _, l := range task.Trace.Listings {
+		differences = append(differences, c.compareListing(task, l))
+	}
+	return inputs, slices.DeleteFunc(differences, func(d Difference) bool { return d.Cause == 0 })
+}
+
+func newChecker(run Run, files Files) *checker {
+	return &checker{Run: run, files: files, stamps: map[stampKey]Stamp{}, programs: map[string]string{}, sets: map[SetID]*setState{},
+		listings: map[listingKey]*listingChanges{}, names: map[string][]Access{}, readers: map[int][]reader{},
+		openedItems: map[listingKey][]string{}}
 }
 
 // checker compares each shared set and each listing once.
@@ -209,6 +231,9 @@ func (c *checker) compareAccesses(task Task, list []Access) Difference {
 			if d := c.compareAccess(a); d.Cause != 0 && (!c.Accept || task.Held || d.Cause == Gone) {
 				return d
 			}
+			if isOwn && c.Contents.HasOtherMode(a.Path) { // the stamp of an output has no permissions
+				return Difference{Path: a.Path, Cause: Modified}
+			}
 		}
 		switch {
 		case isOwn, a.Stamp.Kind == Absent, a.Stamp.Kind == Dir:
@@ -241,6 +266,8 @@ func (c *checker) compareAccess(a Access) Difference {
 			return Difference{}
 		}
 		d.Cause = OtherProgram
+	case now.Kind == Absent && a.Use&Optional != 0:
+		return Difference{}
 	case now.Kind == Absent:
 		d.Cause = Gone
 	case a.Stamp.Kind != Absent:

@@ -76,7 +76,7 @@ func (u usage) trace(files memory, sets Sets) *Trace {
 				names = append(names, Access{Path: n})
 			}
 			sets[NewSetID(names)] = names
-			t.Listings = append(t.Listings, Listing{name, NewSetID(names), verb == "import", []string{".csv"}})
+			t.Listings = append(t.Listings, Listing{name, NewSetID(names), verb == "import", []string{".csv"}, false})
 		case strings.HasPrefix(verb, "all-"):
 			sets[NewSetID([]Access{a})], t.Shared = []Access{a}, append(t.Shared, NewSetID([]Access{a}))
 		default:

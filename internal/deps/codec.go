@@ -24,6 +24,9 @@ const (
 	flagUsed // the accesses have the fact Used
 )
 
+// flagOptional shares a byte of a listing with Python.
+const flagOptional = 2
+
 // The parts of the first byte of a stamp.
 const (
 	kindMask  = 0x0f
@@ -58,7 +61,7 @@ func (t *Trace) encode(verdicts bool) []byte {
 	b = binary.AppendUvarint(b, uint64(len(t.Listings)))
 	for _, l := range t.Listings {
 		b = binary.LittleEndian.AppendUint64(appendString(b, l.Dir), uint64(l.Names))
-		b = binary.AppendUvarint(append(b, boolByte(l.Python)), uint64(len(l.Extensions)))
+		b = binary.AppendUvarint(append(b, boolByte(l.Python)|boolByte(l.Optional)*flagOptional), uint64(len(l.Extensions)))
 		for _, ext := range l.Extensions {
 			b = appendString(b, ext)
 		}
@@ -162,7 +165,8 @@ func (d *decoder) trace() *Trace {
 		t.Shared = append(t.Shared, SetID(d.hash()))
 	}
 	for range d.length() {
-		l := Listing{Dir: d.string(), Names: SetID(d.hash()), Python: d.byte() != 0}
+		l, flags := Listing{Dir: d.string(), Names: SetID(d.hash())}, d.byte()
+		l.Python, l.Optional = flags&^flagOptional != 0, flags&flagOptional != 0
 		for range d.length() {
 			l.Extensions = append(l.Extensions, d.string())
 		}

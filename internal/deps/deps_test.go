@@ -133,7 +133,7 @@ func TestTruncations(t *testing.T) {
 func FuzzDecode(f *testing.F) {
 	files := []Access{{Path: "a/b", Use: Opened, Stamp: Stamp{File, hasMode, 1, 2}},
 		{"a/c\xff", Removed | Changed, Stamp{}, Stamp{UnreadFile, 0, 3, 4}}}
-	listings := []Listing{{".", 8, true, []string{".csv"}}}
+	listings := []Listing{{".", 8, true, []string{".csv"}, true}}
 	seed := &Trace{Accesses: files, Shared: []SetID{7}, Listings: listings, Sets: Sets{7: files}, Gap: "x", Host: "h"}
 	seed.Calls = []*Trace{{Accesses: files, Shared: seed.Shared, Listings: seed.Listings}, {Gap: "y", Minor: true}}
 	if got, err := Decode(seed.Encode()); err != nil || !reflect.DeepEqual(got, seed) {

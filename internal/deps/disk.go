@@ -25,6 +25,8 @@ type Disk struct {
 	Uncached bool
 	// Settled says that the last writer of the files has just exited, so that no second write follows within a fine tick.
 	Settled bool
+	// Contents may be nil.
+	Contents *Contents
 }
 
 // Method says how much of a file a stamp covers.
@@ -95,6 +97,7 @@ func (d Disk) stamp(path string, method Method, known Stamp) Stamp {
 	}
 	switch kind := KindOf(info.Mode()); kind {
 	case File:
+		info = d.Contents.Observe(path, info)
 		s := d.stampFile(path, info, method.kind(info.Size()), known)
 		s.Mode = findMode(path, info.Mode())
 		return s
@@ -160,12 +163,13 @@ func findMode(path string, mode fs.FileMode) Mode {
 }
 
 // IsRecent reports whether a file with this change time, in nanoseconds since 1970, could be written again and keep that time.
-func IsRecent(changed int64) bool {
-	tick := FineTick
+func IsRecent(changed int64) bool { return time.Since(time.Unix(0, changed)) < tickOf(changed) }
+
+func tickOf(changed int64) time.Duration {
 	if changed%int64(time.Second) == 0 {
-		tick = CoarseTick
+		return CoarseTick
 	}
-	return time.Since(time.Unix(0, changed)) < tick
+	return FineTick
 }
 
 // KindOf returns the kind of a file mode. It does not tell large files from others.

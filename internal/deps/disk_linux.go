@@ -12,8 +12,7 @@ import (
 // noPoll saves the system calls with which Go detects that it cannot poll a file.
 const noPoll = syscall.O_NONBLOCK
 
-// InodeState returns the inode number and the change time of a file, which users cannot set.
-func InodeState(info fs.FileInfo) (number uint64, changed int64) {
+func inodeState(info fs.FileInfo) (number uint64, changed int64) {
 	st, _ := info.Sys().(*syscall.Stat_t)
 	return st.Ino, st.Ctim.Nano()
 }

@@ -25,15 +25,17 @@ type nameChanges struct {
 	added map[string]Difference // by extension
 }
 
-func (n *nameChanges) add(d Difference) {
+// add adds a change. In a clone, a name that is gone counts like a new one: untracked files are missing there.
+func (n *nameChanges) add(d Difference, mayBeClone bool) {
 	if n.first.Cause == 0 {
 		n.first, n.added = d, map[string]Difference{}
 	}
+	isLikeNew := d.Cause == Appeared || d.Cause == Gone && mayBeClone
 	switch ext := path.Ext(d.Path); {
 	case IsModule(d.Path):
-	case d.Cause != Appeared && n.gone.Cause == 0:
+	case !isLikeNew && n.gone.Cause == 0:
 		n.gone = d
-	case d.Cause == Appeared && n.added[ext].Cause == 0:
+	case isLikeNew && n.added[ext].Cause == 0:
 		n.added[ext] = d
 	}
 }
@@ -55,7 +57,7 @@ func (c *checker) compareListing(task Task, l Listing) Difference {
 	if _, known := c.Sets[l.Names]; !known {
 		return Difference{Cause: Incomplete}
 	}
-	if c.Accept {
+	if c.Accept || l.Optional && c.stamp(Access{Path: l.Dir}).Kind == Absent {
 		return Difference{}
 	}
 	changes := c.listingChanges(l)
@@ -112,12 +114,12 @@ func (c *checker) addChange(changes *listingChanges, d Difference) {
 	switch {
 	case c.Writers.Has(d.Path), !c.Scope.Counts(d.Path, 0):
 	case c.IsItem(d.Path):
-		changes.items.add(d)
+		changes.items.add(d, c.Contents != nil)
 	case isUnlisted(path.Base(d.Path)), d.Cause == Gone && c.Scope.isCache(d.Path):
 	case d.Cause == Appeared && c.Scope.omits(d.Path, c.stamp(Access{Path: d.Path})):
 	case d.Cause == Gone && c.stamp(Access{Path: d.Path}).Kind == Special: // the listings of 0.4.0 have pipes and sockets
 	case !c.IsOutput(d.Path):
-		changes.others.add(d)
+		changes.others.add(d, c.Contents != nil)
 	}
 }
 

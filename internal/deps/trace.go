@@ -33,6 +33,7 @@ const (
 	Used
 	Intact        // it has changed, but has the same bytes
 	InEnvironment // it is in an environment from which the task has executed a program, so it counts even in a cache
+	Optional      // it is one of several paths that the task's may stand for after a [Move], so it need not exist
 	// MayWrite has the uses after which a path is stamped again at the end of the task.
 	MayWrite = Updated | Appended | Truncated | Created | Removed | Replaced
 )
@@ -96,6 +97,7 @@ type Listing struct {
 	Python bool // only Python has listed it, and searches it for modules
 	// Extensions has those of the files there that the task has opened, other than modules. It is set only with Python.
 	Extensions []string
+	Optional   bool // as for a Use
 }
 
 // CallMark begins the path that a worker probes at the end of each call of a request. The values of the call's items follow, each after a

@@ -59,6 +59,9 @@ func IsCredential(name string) bool {
 	return credential().MatchString(name) || installerCredential().MatchString(name)
 }
 
+// IsUncompared reports whether a variable is one of the credentials that Compared leaves out.
+func IsUncompared(name string) bool { return credential().MatchString(name) }
+
 // Compared returns the variables that a script spells out, except for volatile ones and credentials.
 func Compared(script string) []string {
 	return slices.DeleteFunc(Spelled(script), credential().MatchString)
@@ -93,8 +96,9 @@ func Spelled(script string) (names []string) {
 
 // Snapshot has a salted hash of each variable of an environment.
 type Snapshot struct {
-	Salt   string
-	Hashes map[string]string
+	Salt     string
+	Hashes   map[string]string
+	IsShared bool `json:",omitempty"` // see Shared
 }
 
 // Take returns the snapshot of NAME=VALUE assignments.
@@ -117,6 +121,9 @@ func (s *Snapshot) Changed(env []string, own map[string]string) (names []string)
 		return nil
 	}
 	now := take(env, s.Salt)
+	if s.IsShared {
+		now = now.Shared()
+	}
 	for _, hashes := range []map[string]string{s.Hashes, now.Hashes} {
 		for name := range hashes {
 			_, set := own[name]

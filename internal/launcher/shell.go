@@ -33,6 +33,9 @@ type Shell struct {
 	FollowDirLinks bool
 	// Unfollowed has the absolute paths of results and state, which no link in an input may lead into or above.
 	Unfollowed []string
+	// OriginalPath and FormerDirs are as in source.Config.
+	OriginalPath func(path string) string
+	FormerDirs   []string
 	// Environments has the absolute paths of directories that exec tasks find in their own working directory, as links.
 	Environments []string
 	// Stdin, if set, is the stdin of tasks. They then stay in the caller's process group, so that they can use its terminal.

@@ -29,3 +29,9 @@ const (
 func IsAside(name string) bool {
 	return strings.HasPrefix(name, ReplacedPrefix) || strings.HasPrefix(name, KeptPrefix)
 }
+
+// StateDir has the records of -portable. It is in -o, or else in the working directory.
+const StateDir = ReservedPrefix + "state"
+
+// IsSkipped reports whether globs and lists leave out a directory with a name.
+func IsSkipped(name string) bool { return name == StateDir || IsAside(name) }

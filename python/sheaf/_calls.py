@@ -18,8 +18,14 @@ _MAX_ITEM_PARTS = 100  # that are searched for names
 _MAX_ABSENT_VARIABLES = 1000
 
 
-def mark_start() -> None:
-    """Tells the tracer that what the imports and __init__ have written is the output of no call."""
+def mark_start(script: str = "", lines: Iterable[str] = ()) -> None:
+    """Tells the tracer that what the imports and __init__ have written is the output of no call.
+
+    Tracebacks and warnings then quote the script from its lines. If they read the file, a call would depend on all of it.
+    """
+    if script:
+        import linecache
+        linecache.cache[script] = 0, None, list(lines), script  # without a time, it is never compared with the file
     os.access(_START_MARK, os.F_OK)
 
 

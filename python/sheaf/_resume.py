@@ -55,10 +55,12 @@ class Resumer:
         self._session, self._items, self._usable = session, items, usable
         self._calls = CallList()
         self._named: dict[int, list[str]] = {}  # the files that items name
-        key = digest(ascii([os.getcwd(), sys.version_info[:2], identity]).encode()).hex()
+        origin = os.fsdecode(base64.b64decode(session.ask(origin=True)["data"]))
+        key = digest(ascii([origin, sys.version_info[:2], identity]).encode()).hex()
         path = os.path.join(_store.directory(), key)
         self._store = _store.Store(f"{path}.{session.ask(open=key).get('copy', 0)}")
         try:
+            self._store.note_directory(os.path.realpath(os.getcwd()), origin)
             self._list_calls()
             states = bytearray(map(self._state, range(len(self._calls))))
             changes = self._store.changes(parts, usable)
@@ -71,6 +73,7 @@ class Resumer:
                 self._compare(states, changes, {})
             if accept:
                 self._store.accept_used(usable)
+                self._store.forget_mentions(map(self._calls.unique_name, range(len(self._calls))))
             outdated = bool(changes) and not accept
             self._update_store(states, outdated)
             self._store.replace_code(parts, forget_used=outdated)
@@ -125,10 +128,12 @@ class Resumer:
             self._session.ask(names=part)
         named = {index: encode_names(map(os.fsencode, files)) for index, files in self._named.items()}
         causes = [name for name in changes if name] or ["the function"]
+        mentions = self._store.mentions
         reply = self._session.ask(resume={
             "states": base64.b64encode(states).decode(),
             "named": {} if self._items.kind == "files" else named, "files": self._items.kind == "files",
             "changed": {index: encode_names(files) for index, files in changed_files.items()},
+            "mentions": [index for index in range(len(states)) if mentions and self._calls.unique_name(index) in mentions],
             "outdated": f"{causes[0]} changed" if changes else ""})
         if (_RESULT in states or _HELD_RESULT in states) and not self._session.quiet:
             show("stderr", advice(reply["note"]) + "\n")

@@ -3,6 +3,7 @@
 import contextlib
 import glob
 import json
+import linecache
 import multiprocessing
 import os
 import shutil
@@ -70,6 +71,9 @@ class Scratch:
                     if not is_installed(entry) and not is_of_interpreter(entry)]
         task.update(version="%d.%d" % sys.version_info[:2], path=path, main_classes=main_classes(), results=self.name + "/results")
         task.update(argv=sys.argv, local=self._local, in_place=self._in_place)
+        script = getattr(sys.modules["__main__"], "__file__", None)
+        if task["resume"] and isinstance(script, str):  # it may have secrets, so it stays on this file system
+            task["script"] = script, linecache.getlines(script) if self._in_place else []
         task["authkey"] = multiprocessing.current_process().authkey.hex() if self._local else ""  # only there the directory is private
         self.write("lib/task.json", json.dumps(task).encode())
 

@@ -3,11 +3,13 @@
 import contextlib
 import errno
 import os
+import re
 import sqlite3
 import sys
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
+from . import _variables
 from ._errors import SheafError
 from ._worker import RETURNED, Record
 
@@ -18,6 +20,8 @@ _TABLES = (
     "results (name, digest, payload, stdout, stderr)",  # every commit would rewrite an index of random names, so that is kept in memory
     "parts (name PRIMARY KEY, digest)",  # of the code
     "used (name PRIMARY KEY, digest)",  # by workers: the settings of packages, and environment variables
+    "directory (path)",  # of the last run
+    "mentions (name PRIMARY KEY)",  # the results that spell out a former one
 )
 HELD = b"held:"  # precedes the digest of an item whose call is due to run again
 UNSET = b"none"  # the digest of what workers have used, if it has no value
@@ -52,13 +56,36 @@ class Store:
         # By the name of each call of an earlier run: its row, and the digest of its item.
         self.rows: dict[bytes, tuple[int, bytes]] = {name: (row, digest) for name, row, digest in db.execute(
             "SELECT name, rowid, digest FROM results")}
+        self.mentions: set[bytes] = {name for name, in db.execute("SELECT name FROM mentions")}
+
+    def note_directory(self, present: str, origin: str) -> None:
+        """Finds the results that spell out the former path of a working directory that has been renamed."""
+        row = self._db.execute("SELECT path FROM directory").fetchone()
+        former, path = row[0] if row else os.fsencode(origin), os.fsencode(present)
+        if row and former == path:
+            return
+        if former != path:
+            spells = _spelling_of(former)
+            results = self._db.execute("SELECT name, payload, stdout FROM results")
+            self.mentions |= {name for name, payload, stdout in results if spells(payload) or spells(stdout)}
+        with self._db:
+            self._db.executemany("REPLACE INTO mentions VALUES (?)", zip(self.mentions))
+            self._db.execute("DELETE FROM directory")
+            self._db.execute("INSERT INTO directory VALUES (?)", (path,))
+
+    def forget_mentions(self, names: Iterable[bytes]) -> None:
+        forgotten = self.mentions.intersection(names)
+        with self._db:
+            self._db.executemany("DELETE FROM mentions WHERE name = ?", zip(forgotten))
+        self.mentions -= forgotten
 
     def changes(self, parts: dict[str, bytes], usable: dict[str, bytes]) -> list[str]:
         """Returns the names of the parts of the code that have changed, and of what workers have used that has."""
         old = {os.fsdecode(name): digest for name, digest in self._db.execute("SELECT * FROM parts")}
         changed = {name for name, _ in old.items() ^ parts.items()} if old else set()
         used = {os.fsdecode(name): digest for name, digest in self._db.execute("SELECT * FROM used")}
-        return sorted(changed | {name for name, digest in used.items() if usable.get(name, UNSET) != digest})
+        changed |= {name for name, digest in used.items() if usable.get(name, UNSET) != digest}
+        return sorted(name for name in changed if not (name.startswith("$") and _variables.is_tuning(name[1:])))
 
     def replace_code(self, parts: dict[str, bytes], forget_used: bool) -> None:
         with self._db:
@@ -94,6 +121,8 @@ class Store:
         rows = {}
         with self._db:
             for name, digest, record in results:
+                if name in self.mentions:
+                    self._db.execute("DELETE FROM mentions WHERE name = ?", (name,))
                 if name in self.rows:  # it was held
                     self._db.execute("DELETE FROM results WHERE rowid = ?", self.rows.pop(name)[:1])
                 with contextlib.suppress(sqlite3.DataError, OverflowError):  # beyond 1 GB; it runs again
@@ -104,6 +133,13 @@ class Store:
 
     def close(self) -> None:
         self._db.close()
+
+
+def _spelling_of(directory: bytes) -> Callable[[bytes], bool]:
+    """Returns a test for data that has a directory. A pickle may hold a Path in parts, and any byte may follow a string in it."""
+    whole = re.compile(re.escape(directory) + rb"(?![\w.-]{2}[\w./-])")
+    parts = directory.split(os.fsencode(os.sep))
+    return lambda data: bool(whole.search(data)) or b"pathlib" in data and all(part in data for part in parts)
 
 
 def _require_locks(directory: str) -> None:

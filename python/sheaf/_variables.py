@@ -16,6 +16,8 @@ _OF_THE_LOGIN = re.compile(r"(SSH|DBUS|SLURM|SUDO|TERM|TMUX|VSCODE|CONDA|WAYLAND
 # A rotated credential must repeat no work. `agent run` has the same rule.
 _SECRET = "(TOKEN|SECRET|PASSWORD|API_KEY|ACCESS_KEY)"
 _CREDENTIAL = re.compile(f"(^|_){_SECRET}(_|$)|{_SECRET}$|^AWS_CREDENTIAL_EXPIRATION$")
+# Importing scikit-learn sets these, which tune OpenMP's threads. Workers get them, but no result depends on them.
+_TUNING = "KMP_"
 _ALWAYS_SENT = re.compile("LANG|LC_.*|TZ|PYTHONHASHSEED")
 
 
@@ -44,6 +46,10 @@ def changed(options: Mapping[str, Any]) -> dict[str, str | None]:
 def compared(options: Mapping[str, Any]) -> dict[str, str]:
     """Returns the variables on which results depend if calls read them."""
     return {name: os.environ[name] for name in _others(os.environ, options) if not (is_of_login(name) or is_credential(name))}
+
+
+def is_tuning(name: str) -> bool:
+    return name.startswith(_TUNING)
 
 
 def is_credential(name: str) -> bool:

@@ -298,7 +298,7 @@ class Worker:
         except BaseException as error:
             self.fatal = self.failure(FATAL, error)
         if self.task["resume"]:
-            calls.mark_start()
+            calls.mark_start(*self.task.get("script", ()))
 
     def load(self) -> Any:
         ours, theirs = self.version, self.task["version"]

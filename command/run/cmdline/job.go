@@ -173,7 +173,8 @@ func (c *Command) Split(plan *items.Plan, outDir func(partition int) string) (*s
 			mayBeTooLong := len(row)+len(`\x00`)*size > sheaf.MaxRowKey // if every byte is escaped
 			if mayBeTooLong && len(sheaf.RowKey(row)) > sheaf.MaxRowKey {
 				return nil, sheaf.TooLarge.Errorf("the placeholders of %.60q are too long", plan.Name(partition)).
-					WithLimitf("%d bytes", sheaf.MaxRowKey).WithHint("put long values into files, and list their names")
+					WithLimitf("%d bytes", sheaf.MaxRowKey).
+					WithHint("put long values into files, and list their names; for requests, see docs/scripts.md#large-rows")
 			}
 			split.Rows.Append(row)
 			first = false

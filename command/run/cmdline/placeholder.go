@@ -108,8 +108,19 @@ func newScanner(l *items.List, command string) *scanner {
 
 // HasPlaceholder reports whether a command would use lines of stdin as items.
 func HasPlaceholder(args ...string) bool {
+	return hasSource(args, func(s source) bool { return s != literal })
+}
+
+// HasItemPlaceholder is HasPlaceholder without {out}, which a command without items has too.
+func HasItemPlaceholder(args ...string) bool {
+	return hasSource(args, func(s source) bool { return s != literal && s != fromOut })
+}
+
+func hasSource(args []string, counts func(source) bool) bool {
 	s := &scanner{columns: []string{"1"}, grouped: true, hasCode: braceLanguages.MatchString(strings.Join(args, " "))}
-	return slices.ContainsFunc(args, func(arg string) bool { return s.scan(arg).hasPlaceholder() }) || s.checkUnfilled(args) != nil
+	return slices.ContainsFunc(args, func(arg string) bool {
+		return slices.ContainsFunc(s.scan(arg), func(p part) bool { return counts(p.source) })
+	}) || s.checkUnfilled(args) != nil
 }
 
 // scan splits an argument into literals and placeholders.

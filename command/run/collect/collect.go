@@ -154,8 +154,10 @@ func (c *Collector) ended(s target.Submission, e api.Ended, stdout func(io.Write
 	record := func() {}
 	if state.CanResume() && !receipt.Stale {
 		result := resume.NewResult(e, w.Plan.Items(e.Partition), trace, stdout)
-		result.Outputs, result.Continued = receipt.Outputs, continued
-		record = state.Recorder.Prepare(result)
+		result.Outputs, result.Unsent, result.Continued = receipt.Outputs, c.in.Out.Unsent(), continued
+		if record = state.Recorder.Prepare(result); state.Recorder.Err() != nil {
+			stop(state.Recorder.Err())
+		}
 	}
 	if c.in.Out.Uploads != nil {
 		c.upload(e, record, stop)

@@ -37,6 +37,9 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	if !ending.Interrupted {
 		ending.Err = runErr
 	}
+	if state.CanResume() && state.Recorder.Err() != nil {
+		ending.Err = state.Recorder.Err()
+	}
 	hasResults := tally.Ended() > 0 || c.in.Checkpoints.HasAny() || c.table.WasSaved()
 	if ending.Err != nil && !hasResults { // there is nothing to summarize or to continue
 		return ending.Err

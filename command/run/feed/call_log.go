@@ -84,7 +84,11 @@ func (c *CallLog) start(tools *software.Environment, req *resumeRequest, done *e
 	command := tools.Code(nil, slices.DeleteFunc(slices.Clone(c.req.Resume.With), isReserved))
 	command.Matched, command.Ignore, command.Outdated = c.req.Resume.Matched, c.req.Resume.Ignore, req.Outdated
 	command.Changed = splitNames(req.Changed[allCalls])
-	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command,
+	origin, err := statedir.Locate()
+	if err != nil {
+		return err
+	}
+	earlier, err := uptodate.Open(c.state.Path, uptodate.Options{Mode: uptodate.Resume, Command: command, Origin: origin.Path,
 		Accept: c.req.Resume.Accept, Rerun: c.req.Resume.Rerun, Warn: c.ui.WarnLines,
 		Notify: func(message string) { done.Note = strings.TrimPrefix(done.Note+"; "+output.Escape(message), "; ") }})
 	if err != nil {
@@ -138,6 +142,10 @@ func (c *CallLog) plan(req *resumeRequest) uptodate.Plan {
 		IsFile:  func(i int) bool { return i < len(isFile) && isFile[i] },
 		IsLost:  func(i int, held bool) bool { return !callState(req.States[i]).matches(held) },
 		Changed: func(i int) []string { return splitNames(req.Changed[i]) },
+		Mentions: func(i int) bool {
+			_, found := slices.BinarySearch(req.Mentions, i)
+			return found
+		},
 		Named: func(i int) (globs []string) {
 			for _, path := range splitNames(req.Named[i]) {
 				globs = append(globs, pattern.QuoteMeta(path, 0))

@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 
@@ -78,6 +79,10 @@ func (f *feed) handle(ctx context.Context, m message, done *event) (err error) {
 	switch {
 	case m.Code != nil:
 		done.Data, done.Files = uptodate.Digest(f.software.Code(m.Code, m.Code))
+	case m.Origin:
+		var origin statedir.Origin
+		origin, err = statedir.Locate()
+		done.Data = []byte(origin.Path)
 	case m.Open != "":
 		done.Copy, err = f.calls.open(m.Open)
 	case m.Names != nil:

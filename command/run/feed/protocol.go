@@ -22,6 +22,7 @@ type message struct {
 	Code  []string `json:"code"`
 	Stop  bool     `json:"stop"`
 
+	Origin bool           `json:"origin"`
 	Open   string         `json:"open"`
 	Names  []byte         `json:"names"` // of calls; each ends with NUL
 	Resume *resumeRequest `json:"resume"`
@@ -53,9 +54,10 @@ type event struct {
 
 // resumeRequest describes the calls of a program that keeps their results itself. See "Resuming calls" in PROTOCOL.md.
 type resumeRequest struct {
-	States   []byte         `json:"states"`  // a callState for each name
-	Named    map[int][]byte `json:"named"`   // by call: the paths that its values name, in the form of message.Names
-	Changed  map[int][]byte `json:"changed"` // likewise, files that have changed since a call without a trace, or allCalls, read them
+	States   []byte         `json:"states"`   // a callState for each name
+	Named    map[int][]byte `json:"named"`    // by call: the paths that its values name, in the form of message.Names
+	Changed  map[int][]byte `json:"changed"`  // likewise, files that have changed since a call without a trace, or allCalls, read them
+	Mentions []int          `json:"mentions"` // sorted: the calls whose results spell out a former path of the working directory
 	Files    bool           `json:"files"`
 	Outdated string         `json:"outdated"`
 }

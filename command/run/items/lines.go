@@ -84,7 +84,7 @@ func isSetAside(line string) bool {
 	if !strings.Contains(line, workdir.ReservedPrefix) {
 		return false
 	}
-	return slices.ContainsFunc(strings.Split(filepath.ToSlash(line), "/"), workdir.IsAside) && exists(line)
+	return slices.ContainsFunc(strings.Split(filepath.ToSlash(line), "/"), workdir.IsSkipped) && exists(line)
 }
 
 // trimCarriageReturns drops what precedes the newline in the line ends of Windows, unless it is part of a file's name.

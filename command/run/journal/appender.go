@@ -82,7 +82,10 @@ func (a *Appender) End(at time.Time) {
 // awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
 func awaitFileClock(t time.Time, probe string) {
 	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {
-		if os.Chtimes(probe, now, now) != nil || stamp.StatFile(probe).Changed > t.UnixNano() {
+		if os.Chtimes(probe, now, now) != nil {
+			return
+		}
+		if info, err := os.Stat(probe); err != nil || stamp.ChangeTime(info) > t.UnixNano() {
 			return
 		}
 		time.Sleep(time.Millisecond) // nothing signals a tick of that clock

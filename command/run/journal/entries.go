@@ -16,6 +16,17 @@ type Header struct {
 	Traced     bool     // the last run had its tasks traced
 	// KnowsOriginals says that successes have OnlyCopies, and members Pinned. A run of 0.5.0 or before drops all three.
 	KnowsOriginals bool
+
+	// Place is where the last run was, and so where the paths of all entries belong. It is zero in journals of 0.5.0 and before.
+	Place Place
+	// ByContent says that stamps have the attributes of the command's deps.Contents. IsMoved says that it has had another Place.
+	ByContent, IsMoved bool
+}
+
+// Place has the directories of a run.
+type Place struct {
+	deps.Place
+	Out, RealOut string // -o as the user spelled it, and in the form of traces; "" without one, and for a bucket
 }
 
 // Period is a time span in nanoseconds since 1970.
@@ -54,6 +65,11 @@ type Success struct {
 	OnlyCopies bool
 	// Digests has a hash of the content that the task gave each output, or 0 for one that was not read. It may be empty.
 	Digests []uint64
+
+	// Reason, unless it is "", says why the task has to run again even if its files are the same.
+	Reason string
+	// MentionsDir and MentionsHome say that outputs in a bucket spell out these directories of its Place.
+	MentionsDir, MentionsHome bool
 }
 
 // StoredSet is a set that traces refer to.

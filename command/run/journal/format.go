@@ -10,6 +10,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,9 +24,12 @@ import (
 // leave nothing worse than an incomplete last entry.
 const (
 	magic        = "sheaf journal 4\n"
+	newestMagic  = "sheaf journal 5\n" // if it is ByContent or IsMoved, which 0.5.0 would misread
 	earlierMagic = "sheaf journal 3\n" // of 0.3.0 and 0.4.0, which would count held successes
 	frameBytes   = 12
 	bufferBytes  = 256 << 10
+	// maxEntryBytes bounds the memory that a forged length can take. The largest entries have the batches of ten million items.
+	maxEntryBytes = 128 << 20
 )
 
 // Kinds of entries.
@@ -124,16 +128,24 @@ func (c *codec) atEnd() bool { return c.decoding && len(c.buf) == 0 }
 func list[T any](c *codec, v *[]T, element func(*T)) {
 	n := int64(len(*v))
 	c.int(&n)
-	if c.decoding {
-		if n < 0 || n > int64(len(c.buf)) {
-			c.invalid, n = true, 0
+	if !c.decoding {
+		for i := range *v {
+			element(&(*v)[i])
 		}
-		*v = make([]T, n)
+		return
 	}
-	for i := range *v {
-		element(&(*v)[i])
+	if n < 0 || n > int64(len(c.buf)) {
+		c.invalid, n = true, 0
+	}
+	*v = make([]T, 0, min(n, maxPreallocated))
+	for ; n > 0 && !c.invalid; n-- {
+		*v = append(*v, *new(T))
+		element(&(*v)[len(*v)-1])
 	}
 }
+
+// maxPreallocated keeps the length of a list from taking more memory than its elements prove.
+const maxPreallocated = 1024
 
 // Entry is the content of an entry.
 type Entry interface {
@@ -185,9 +197,15 @@ func (h *Header) fields(c *codec) {
 	if c.atEnd() {
 		return
 	}
-	c.bools(&h.Traced, &h.KnowsOriginals)
+	c.bools(&h.Traced, &h.KnowsOriginals, &h.ByContent, &h.IsMoved)
 	for i := range h.Runs {
 		c.bool(&h.Runs[i].OnCopies)
+	}
+	if c.atEnd() {
+		return
+	}
+	for _, dir := range []*string{&h.Place.Dir, &h.Place.Home, &h.Place.Out, &h.Place.RealOut} {
+		c.string(dir)
 	}
 }
 
@@ -206,7 +224,9 @@ func (f *Part) fields(c *codec) {
 func (s *Success) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due, &s.OnlyCopies)
+	hasReason := s.Reason != ""
+	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due, &s.OnlyCopies,
+		&hasReason, &s.MentionsDir, &s.MentionsHome)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -247,6 +267,9 @@ func (s *Success) fields(c *codec) {
 			})
 		}
 	}
+	if hasReason {
+		c.string(&s.Reason)
+	}
 }
 
 func (c *codec) stamp(s *stamp.Stamp) {
@@ -271,7 +294,7 @@ func appendEntry(buf []byte, e Entry) []byte {
 func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, err error) {
 	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, size), bufferBytes)
 	body := make([]byte, len(magic))
-	if _, err := io.ReadFull(r, body); err != nil || string(body) != magic && string(body) != earlierMagic {
+	if _, err := io.ReadFull(r, body); err != nil || !slices.Contains([]string{magic, newestMagic, earlierMagic}, string(body)) {
 		if isNewer(string(body)) {
 			return 0, level.ErrNewer
 		}
@@ -289,6 +312,9 @@ func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, 
 		if length > size-valid-frameBytes {
 			break
 		}
+		if length > maxEntryBytes {
+			return valid, errCorrupt
+		}
 		body = append(body[:0], make([]byte, length)...)
 		if _, err := io.ReadFull(r, body); err != nil {
 			return valid, err
@@ -302,13 +328,13 @@ func readEntries(file io.ReaderAt, size int64, visit func(Entry)) (valid int64, 
 	return valid, nil
 }
 
-// isNewer reports whether the first bytes of a journal have a higher number than magic.
+// isNewer reports whether the first bytes of a journal have a higher number than newestMagic.
 func isNewer(head string) bool {
 	number := func(s string) int {
 		n, _ := strconv.Atoi(strings.TrimSuffix(strings.TrimPrefix(s, "sheaf journal "), "\n")) // otherwise 0
 		return n
 	}
-	return number(head) > number(magic)
+	return number(head) > number(newestMagic)
 }
 
 // decodeEntry returns nil if the bytes are invalid.

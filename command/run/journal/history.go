@@ -34,6 +34,7 @@ type History struct {
 
 	replaced map[int]bool // the numbers of the held successes that others have replaced
 
+	Finished  int // the successes that count for items of the list
 	HasHeld   bool
 	Ended     bool // it was not killed
 	HasTraces bool
@@ -89,6 +90,9 @@ func (h *History) Load(dir string) error {
 
 func (h *History) countSuccess(s *Success) {
 	h.StdoutBytes += max(s.Stdout.Size, 0)
+	if !s.Void && !s.Held && !s.Failed && !s.Unlisted {
+		h.Finished++
+	}
 	switch {
 	case s.Failed:
 	case len(s.Trace) > 0:
@@ -184,6 +188,7 @@ func (h *History) ChangedDuringRun(path string) bool {
 	if err != nil {
 		return false
 	}
+	info = stamp.Contents().Peek(path, info)
 	changed := stamp.ChangeTime(info)
 	return slices.ContainsFunc(h.Runs, func(p Period) bool {
 		return p.MayHaveWritten(changed) || p.MayHaveWritten(info.ModTime().UnixNano())

@@ -17,6 +17,11 @@ const (
 	RoleProduct  Role = 9 // no part of the command; its key has an item and a path
 )
 
+// IsFile reports whether the key of a part is a path.
+func (r Role) IsFile() bool {
+	return r == RoleData || r == RoleProgram || r == RoleWith || r == RoleListed
+}
+
 // Keys that are no paths.
 const (
 	ColumnsKey      = "\x00columns"

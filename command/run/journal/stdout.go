@@ -14,6 +14,8 @@ const (
 	stdoutPrefix = "stdout-"
 	// MaxStdoutBytes bounds the stdout that a run keeps. The items whose stdout does not fit run again.
 	MaxStdoutBytes = 1 << 30
+	// MaxStdoutFileBytes bounds the file, which also has the stdout of held and void successes.
+	MaxStdoutFileBytes = 8 * MaxStdoutBytes
 	// minGarbageBytes is how much stdout of void successes is not worth copying the rest.
 	minGarbageBytes = 16 << 20
 )

@@ -4,19 +4,31 @@
 package ledger
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"syscall"
 
 	"github.com/zeebo/xxh3"
 )
 
-const recordBytes = 16
+const (
+	recordBytes = 16
+	maxBytes    = 1 << 30
+)
 
 // Ledger is the content of one file. It is read at its first use.
 type Ledger struct {
+	// Dir, unless it is "", has absolute paths kept also relative to this directory, so that they are found after both have moved.
+	Dir string
+	// Mode is that of a new file, or 0 for a private one.
+	Mode fs.FileMode
+
 	path    string
 	values  map[uint64]uint64
 	size    int64 // of what was read
@@ -41,7 +53,14 @@ func (l *Ledger) Refresh() error {
 }
 
 func readFrom(path string, offset int64) ([]byte, error) {
-	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() <= offset {
+	switch info, err := os.Lstat(path); {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular() || info.Size() > maxBytes: // others may have written it
+		return nil, fmt.Errorf("%s is no regular file of at most 1 GiB", path)
+	case info.Size() <= offset:
 		return nil, nil
 	}
 	f, err := os.Open(path)
@@ -78,15 +97,45 @@ func (l *Ledger) IsEmpty() bool {
 // Get returns the number of a path, or 0.
 func (l *Ledger) Get(path string) uint64 {
 	l.load()
-	return l.values[xxh3.HashString(path)]
+	value := l.values[xxh3.HashString(path)]
+	if relative := l.relative(path); value == 0 && relative != "" {
+		return l.values[xxh3.HashString(relative)]
+	}
+	return value
+}
+
+// relative returns the second key of a path, or "".
+func (l *Ledger) relative(path string) string {
+	if l.Dir == "" || !filepath.IsAbs(path) {
+		return ""
+	}
+	relative, _ := filepath.Rel(l.Dir, path) // "" on another volume
+	return relative
 }
 
 // Set gives a path a number. Only Flush stores it.
 func (l *Ledger) Set(path string, value uint64) {
-	if key := xxh3.HashString(path); l.Get(path) != value {
+	l.load()
+	l.set(xxh3.HashString(path), value)
+	if relative := l.relative(path); relative != "" {
+		l.set(xxh3.HashString(relative), value)
+	}
+}
+
+func (l *Ledger) set(key, value uint64) {
+	if l.values[key] != value {
 		l.put(key, value)
 		l.pending = appendRecord(l.pending, key, value)
 	}
+}
+
+// Merge is Set for all paths of another ledger.
+func (l *Ledger) Merge(other *Ledger) error {
+	err := errors.Join(l.Refresh(), other.Refresh())
+	for key, value := range other.values {
+		l.set(key, value)
+	}
+	return err
 }
 
 func appendRecord(b []byte, key, value uint64) []byte {
@@ -95,10 +144,10 @@ func appendRecord(b []byte, key, value uint64) []byte {
 
 // Flush appends the changes to the file. Other processes may append to it too.
 func (l *Ledger) Flush() error {
-	if len(l.pending) == 0 {
+	if len(l.pending) == 0 || l.readErr != nil {
 		return l.readErr
 	}
-	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, cmp.Or(l.Mode, 0o600))
 	if err != nil {
 		return err
 	}

@@ -53,7 +53,11 @@ func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *req
 		return nil, err
 	}
 	words := slices.AppendSeq(slices.Clone(req.Command), maps.Values(req.Tasks.Env))
-	usesItems := f.AreRequired() || req.Worker || cmdline.HasPlaceholder(words...)
+	hasPlaceholder := cmdline.HasPlaceholder
+	if isNull(ui.Stdin) { // as under cron, where the command should do what it does in a terminal
+		hasPlaceholder = cmdline.HasItemPlaceholder
+	}
+	usesItems := f.AreRequired() || req.Worker || hasPlaceholder(words...)
 	switch {
 	case f.Rows != "":
 		return s, s.readRows(ctx, builder, cmdline.Names(words...))
@@ -62,8 +66,9 @@ func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *req
 		s.fromStdin, o.Stdin = true, ui.Stdin
 	case req.Resume.Mode == uptodate.OnlyFailed: // the journal has the list that was piped into the earlier run
 		s.fromStdin, o.Stdin = true, strings.NewReader("")
-	case req.Resume.Mode == uptodate.Resume:
-		return nil, exit.Usagef("-resume needs items, but this command runs once\nomit the flag, or name files before --")
+	case req.Resume.Mode == uptodate.Resume && workload.DataOnStdin(ui) != nil:
+		return nil, exit.Usagef("-resume cannot compare the standard input of a command without items\n" +
+			"give the command a file to open, and redirect stdin from /dev/null")
 	}
 	return s, nil
 }
@@ -103,4 +108,14 @@ func (s *Source) List(ctx context.Context, earlier *uptodate.Earlier, concurrenc
 func isTerminal(stdin io.Reader) bool {
 	f, ok := stdin.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
+}
+
+func isNull(stdin io.Reader) bool {
+	f, ok := stdin.(*os.File)
+	if !ok {
+		return false
+	}
+	info, _ := f.Stat() // SameFile accepts nil
+	null, _ := os.Stat(os.DevNull)
+	return os.SameFile(info, null)
 }

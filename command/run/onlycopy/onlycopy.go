@@ -1,6 +1,7 @@
 // Package onlycopy remembers which outputs may be the only copies of something, because their tasks have consumed an original.
 //
-// The marks belong to the paths, not to a command: every command that writes or prunes there obeys them. They never expire.
+// The marks belong to the paths, not to a command: every command that writes or prunes there obeys them. They never expire. They are in the
+// user's state, and also in a directory that has the records of -portable.
 package onlycopy
 
 import (
@@ -9,45 +10,74 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/sheaf-run/agent/command/run/ledger"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
-
-// stateName is the directory of the user's state that has a ledger for each -o with marks.
-const stateName = "only-copies"
 
 // Marks are those of the files below one -o. A nil value has none. Its methods must not be called concurrently.
 type Marks struct {
 	out  string
 	warn func(string) // nil once it was called
 	dir  string
-	// ledgers has those of all -o by their file names, because one may be within another.
-	ledgers map[string]*ledger.Ledger
-	own     *ledger.Ledger
+
+	private map[string]bool // the names of the ledgers in dir
+	// ledgers has those of each directory that was an -o, because one may be within another.
+	ledgers map[string][]*ledger.Ledger
 }
 
 // Open returns the marks of an absolute directory without links, or of a URL. It returns nil if the user can have no state.
 func Open(out string, warn func(string)) *Marks {
-	dir, err := statedir.Subdir(stateName)
+	dir, err := statedir.Subdir(statedir.MarksDir)
 	if err != nil {
 		return nil
 	}
-	m := &Marks{out: strings.TrimSuffix(filepath.ToSlash(out), "/"), warn: warn, dir: dir, ledgers: map[string]*ledger.Ledger{}}
+	m := &Marks{out: strings.TrimSuffix(filepath.ToSlash(out), "/"), warn: warn, dir: dir, ledgers: map[string][]*ledger.Ledger{}}
+	m.private = map[string]bool{statedir.MarksName(m.out): true}
 	entries, _ := os.ReadDir(dir) // then the own ledger reports the error
 	for _, e := range entries {
-		m.addLedger(e.Name())
+		m.private[e.Name()] = true
 	}
-	m.own = m.addLedger(ledgerName(m.out))
 	return m
 }
 
-func ledgerName(dir string) string { return fmt.Sprintf("%016x", xxh3.HashString(dir)) }
+// find returns the ledgers of a directory, the private one first.
+func (m *Marks) find(dir string) []*ledger.Ledger {
+	list, known := m.ledgers[dir]
+	if known {
+		return list
+	}
+	if name := statedir.MarksName(dir); m.private[name] {
+		list = append(list, ledger.New(filepath.Join(m.dir, name)))
+	}
+	if info, err := os.Stat(dir + "/" + workdir.StateDir); err == nil && info.IsDir() {
+		shared := ledger.New(dir + "/" + workdir.StateDir + "/" + statedir.MarksDir)
+		shared.Mode, list = 0o666, append(list, shared)
+	}
+	if len(m.ledgers) == maxCachedDirs {
+		clear(m.ledgers)
+	}
+	m.ledgers[dir] = list
+	return list
+}
 
-func (m *Marks) addLedger(name string) *ledger.Ledger {
-	m.ledgers[name] = ledger.New(filepath.Join(m.dir, name))
-	return m.ledgers[name]
+// maxCachedDirs bounds the memory for a run in which each task has a directory of its own.
+const maxCachedDirs = 1 << 16
+
+// Share copies the user's marks of -o to its directory of records.
+func (m *Marks) Share() error {
+	if m == nil {
+		return nil
+	}
+	delete(m.ledgers, m.out)
+	list := m.find(m.out)
+	if len(list) == 1 {
+		return nil
+	}
+	if err := list[1].Merge(list[0]); err != nil {
+		return err
+	}
+	return list[1].Flush()
 }
 
 // visit calls f with each ledger that may have an output, and with the output's name in it.
@@ -60,7 +90,7 @@ func (m *Marks) visit(name string, f func(l *ledger.Ledger, name string)) {
 		if path[i] != '/' {
 			continue
 		}
-		if l := m.ledgers[ledgerName(path[:i])]; l != nil {
+		for _, l := range m.find(path[:i]) {
 			f(l, path[i+1:])
 		}
 	}
@@ -81,11 +111,17 @@ func (m *Marks) Add(names ...string) {
 	if m == nil || len(names) == 0 {
 		return
 	}
-	m.check(m.own.Refresh()) // another command may have removed a mark
-	for _, name := range names {
-		m.own.Set(name, 1)
+	if name := statedir.MarksName(m.out) + statedir.MarksPathSuffix; !m.private[name] {
+		m.private[name] = true
+		m.check(os.WriteFile(filepath.Join(m.dir, name), []byte(m.out), 0o600))
 	}
-	m.check(m.own.Flush())
+	for _, l := range m.find(m.out) {
+		m.check(l.Refresh()) // another command may have removed a mark
+		for _, name := range names {
+			l.Set(name, 1)
+		}
+		m.check(l.Flush())
+	}
 }
 
 // Remove removes the mark of a path that no longer has the marked file.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -141,7 +142,7 @@ func (f *file) stat(ctx context.Context) (err error) {
 	if f.info.IsDir() {
 		return sheaf.Invalid.New("it is a directory").WithHint("match only files; 'DIR/**' matches those in a directory")
 	}
-	f.digest = sheaf.StatIdentity(f.info.Size(), f.info.ModTime().UnixNano())
+	f.digest = sheaf.StatIdentity(f.info.Size(), stamp.Contents().Observe(f.name, f.info).ModTime().UnixNano())
 	f.size = f.info.Size()
 	if f.info.Mode().IsRegular() && f.size > 0 { // files in /proc have content, but no size
 		return nil

@@ -134,6 +134,14 @@ func (o *Out) commit(partition int) (files []string, err error) {
 	return o.Dir.Commit(partition, name)
 }
 
+// Unsent returns the paths of the files of the last Commit, if they have to be uploaded.
+func (o *Out) Unsent() (paths []string) {
+	for _, f := range o.sealed.Files {
+		paths = append(paths, filepath.Join(o.sealed.Root, filepath.FromSlash(f.Name)))
+	}
+	return paths
+}
+
 // Upload uploads the files of the last Commit in the background, and calls done with the outcome.
 func (o *Out) Upload(done func(uploaded []string, err error)) { o.Uploads.Add(o.sealed, done) }
 

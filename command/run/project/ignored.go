@@ -100,7 +100,7 @@ func (w *walker) searchIgnored() {
 		budget -= len(list)
 		for _, e := range list {
 			p := path.Join(dir, e.Name())
-			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsAside(e.Name()) {
+			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsSkipped(e.Name()) {
 				continue
 			}
 			if info, err := e.Info(); err == nil {

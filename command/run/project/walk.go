@@ -110,7 +110,7 @@ func (w *walker) add(p string, info fs.FileInfo, followed bool) error {
 
 func (w *walker) addChild(p string, e fs.DirEntry) error {
 	known, isKnown := w.tree.entries[p]
-	if strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsAside(e.Name()) {
+	if strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsSkipped(e.Name()) {
 		return nil
 	}
 	isItem := isKnown && known.Layer == Own

@@ -11,7 +11,7 @@ import (
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.
 func PrintCommands(ui *output.UI, w *workload.Work, progress *uptodate.Progress) error {
-	if w.Request.Resume.Mode == uptodate.Resume {
+	if w.Request.Resume.Mode == uptodate.Resume && !w.Once() {
 		for partition := range w.Plan.Len() {
 			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(progress.Reason(w.Plan.Items(partition))))
 		}

@@ -15,7 +15,7 @@ import (
 
 // feedConflicts are the flags that name items, or that concern the command's own outputs and outcome.
 var feedConflicts = []string{"n", "max-bytes", "group-by", "uneven", "0", "rows", "sweep", "pipe", "records", "o", "unordered", "tag",
-	"dry-run", "resume", "only-failed", "tolerate", "stop-after", "detach", "checkpoint", "json", "t", "ui"}
+	"dry-run", "resume", "portable", "only-failed", "tolerate", "stop-after", "detach", "checkpoint", "json", "t", "ui"}
 
 // Flags receives the values of the flags that all targets have.
 type Flags struct{ values Request }

@@ -30,7 +30,7 @@ func (r *Request) WarnIgnoredForItems(ui *output.UI, c *cobra.Command, once, fro
 	}
 	if once {
 		ignored.NoItems.Warn(ui, c)
-		if !r.Software.IsSet() && !r.OnCopies() { // -with may name the installer, or a file to send
+		if !r.Software.IsSet() && !r.OnCopies() && !r.Resume.SkipsItems() { // -with may name the installer, or a file to send
 			ignored.NoItems.Warn(ui, c, "with", "ignore")
 		}
 	}

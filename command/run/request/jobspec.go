@@ -30,6 +30,10 @@ func (f *Jobspec) bind(flags *pflag.FlagSet) {
 
 // check rejects the flags that apply only to a command.
 func (f *Jobspec) check(c *cobra.Command, targetFlags []string) (err error) {
+	if c.Flags().Changed("portable") {
+		return exit.Usagef("-portable does not work with a jobspec, whose state has secrets and jobs that run\n" +
+			"write the pipeline as a script: see docs/scripts.md")
+	}
 	allowed := slices.Concat(jobspecFlags, sharedFlags, targetFlags)
 	c.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && !slices.Contains(allowed, flag.Name) {

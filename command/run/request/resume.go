@@ -19,6 +19,7 @@ type Resume struct {
 	Mode           uptodate.Mode
 	NoTrace, Prune bool
 	Accept, Rerun  bool
+	Portable       bool
 	With           []string // the values of -with that are paths
 	Matched        []string // the matches of those that are globs
 	Ignore         []string
@@ -29,6 +30,7 @@ type Resume struct {
 func (f *Resume) bind(flags *pflag.FlagSet) {
 	flags.BoolVar(&f.resume, "resume", false, "run only items that are new or unfinished, or whose files or command have changed")
 	flags.BoolVar(&f.onlyFailed, "only-failed", false, "run only the items that the previous run of this command did not finish")
+	flags.BoolVar(&f.Portable, "portable", false, "with -resume: keep the record with the outputs, and compare files by content")
 	flags.BoolVar(&f.Accept, "accept", false, "with -resume: count finished items as up to date with the present files and variables")
 	flags.BoolVar(&f.Rerun, "rerun", false, "with -resume or a jobspec: run finished items again")
 	flags.StringArrayVar(&f.With, "with", nil,
@@ -51,6 +53,9 @@ func (f *Resume) check(isFeed bool) error {
 	}
 	if f.Prune && !f.resume {
 		return exit.Usagef("-prune needs -resume\nadd -resume")
+	}
+	if f.Portable && !f.resume {
+		return exit.Usagef("-portable needs -resume\nadd -resume")
 	}
 	if f.Accept && f.Rerun {
 		return exit.Usagef("-accept and -rerun cannot be combined\n-accept keeps finished items, and -rerun repeats them")

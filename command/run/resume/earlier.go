@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/onlycopy"
 	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
+	"github.com/sheaf-run/agent/command/run/portable"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/software"
@@ -31,15 +32,21 @@ type Earlier struct {
 	Dir     *statedir.Dir
 	Journal *uptodate.Earlier
 	// Guard protects the files in -o, also in a run that cannot be resumed. It lacks FindOutput.
-	Guard    outdir.Guard
-	ui       *output.UI
-	req      *request.Request
-	recorder *uptodate.Recorder // for Close, once Plan has started it
+	Guard  outdir.Guard
+	ui     *output.UI
+	req    *request.Request
+	origin statedir.Origin
+	state  State // once Plan has started its recorder
+
+	record         *portable.Record // nil without -portable
+	hasRecordedAll bool             // it had all results when this run began
+	stopSaving     func()           // nil unless this run saves it
 }
 
 // None stands for the earlier runs of a command that cannot be resumed.
 func None(ui *output.UI, req *request.Request) *Earlier {
 	e := &Earlier{ui: ui, req: req}
+	e.origin, _ = statedir.Locate() // it moves the marks of a renamed directory. Opening the state reports an error
 	e.Guard.Removals = req.Removals
 	switch out := req.Output; {
 	case out.Bucket != nil:
@@ -51,13 +58,14 @@ func None(ui *output.UI, req *request.Request) *Earlier {
 }
 
 // Open locks the state of a command and reads its journal. A run of everything continues without one if it has to. bucket is
-// nil unless -o is one.
-func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket *outbucket.Bucket) (*Earlier, error) {
+// nil unless -o is one. isSingle says that there are no items.
+func Open(ctx context.Context, ui *output.UI, req *request.Request, env *software.Environment, bucket *outbucket.Bucket,
+	isSingle bool) (*Earlier, error) {
 	e := None(ui, req)
 	if req.Output.DryRun && !req.Resume.SkipsItems() {
 		return e, nil
 	}
-	key, namesItems := stateKey(req)
+	key, namesItems := stateKey(req, isSingle)
 	dir, err := statedir.Open(key...)
 	if err != nil {
 		isRunningTwice := namesItems && errors.Is(err, statedir.ErrLocked)
@@ -84,6 +92,16 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket
 		OnlyCopies: e.Guard.OnlyCopies,
 		Removals:   req.Removals,
 		OnCopied:   ui.Counter("copied %s edited files aside"),
+		Origin:     e.origin.Path,
+		Context:    ctx,
+		OnRead:     ui.Counter("compared %s files with the record"),
+	}
+	if req.Resume.Portable {
+		if err := e.openRecord(key); err != nil {
+			e.Close()
+			return nil, err
+		}
+		opts.Fetch = func(dir string, check func() error) (bool, error) { return e.record.Fetch(ctx, dir, check) }
 	}
 	if bucket != nil {
 		opts.Bucket = bucket
@@ -92,8 +110,9 @@ func Open(ui *output.UI, req *request.Request, env *software.Environment, bucket
 		e.Close()
 		return nil, err
 	}
+	e.hasRecordedAll = e.record != nil && e.record.HasRun(e.Journal.LastStart())
 	dir.Describe(ui, statedir.Description{Command: cmdline.Retype(slices.Concat(globs(req), []string{"--"}, req.Command)),
-		Out: req.Output.Name(), IsLasting: req.Resume.SkipsItems() && !req.Output.DryRun})
+		Out: req.Output.Name(), Ignore: req.Resume.Ignore, IsLasting: req.Resume.SkipsItems() && !req.Output.DryRun})
 	return e, nil
 }
 
@@ -102,25 +121,43 @@ func (e *Earlier) HasRun() bool { return e.Journal != nil && e.Journal.Exists() 
 
 // Close ends the journal and unlocks the directory. No task may be running any more.
 func (e *Earlier) Close() {
-	if e.recorder != nil {
-		e.recorder.Close()
-	}
+	e.endJournal()
 	if e.Journal != nil {
 		e.Journal.Close()
+		e.Journal.Release()
+	}
+	if e.record != nil {
+		e.record.Close()
 	}
 	if e.Dir != nil {
 		e.Dir.Close()
 	}
-	e.recorder, e.Journal, e.Dir = nil, nil, nil
+	e.record, e.Journal, e.Dir = nil, nil, nil
 }
+
+func (e *Earlier) endJournal() {
+	if e.stopSaving != nil {
+		e.stopSaving()
+	}
+	if e.state.CanResume() {
+		e.state.Recorder.Close()
+	}
+	e.stopSaving, e.state = nil, State{}
+}
+
+// outKeyIndex is the position of -o in a stateKey.
+const outKeyIndex = 3
 
 // stateKey returns what identifies a command among the runs in this directory. It leaves out paths and values, because the next run may
 // have others, and flags that do not change results. namesItems reports whether it identifies the items too.
-func stateKey(req *request.Request) (key []string, namesItems bool) {
+func stateKey(req *request.Request, isSingle bool) (key []string, namesItems bool) {
 	f, globs := &req.Items, globs(req)
 	isBatched := f.BatchSize > 1 || f.MaxBytes > 0
 	key = []string{"run", strings.Join(req.Command, "\x00"), strings.Join(globs, "\x00"), filepath.Clean(req.Output.Dir), f.GroupBy, f.Rows,
 		strconv.FormatBool(isBatched)}
+	if isSingle { // the same command may also run on paths or lines
+		key[0] = "single"
+	}
 	for _, sweep := range f.Sweeps {
 		name, _, _ := strings.Cut(sweep, "=")
 		key = append(key, name)
@@ -149,7 +186,7 @@ func isPath(arg string) bool {
 // describeCommand returns what all tasks depend on.
 func describeCommand(req *request.Request, env *software.Environment) uptodate.Command {
 	c := env.Code(req.Command, req.Resume.With)
-	c.OutDir, c.Matched, c.Ignore = req.Output.Dir, req.Resume.Matched, req.Resume.Ignore
+	c.OutDir, c.Matched, c.Ignore, c.Inherits = req.Output.Dir, req.Resume.Matched, req.Resume.Ignore, req.InheritsVariables()
 	for _, name := range req.Tasks.EnvArgs { // no variable has the name NAME=VALUE
 		if value, set := os.LookupEnv(name); set {
 			// As a digest, so that its value names no file. Under another name, because words of the command may expand the variable.

@@ -18,7 +18,7 @@ func TestStateKey(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, _ := stateKey(req); !slices.Equal(got, want) {
+		if got, _ := stateKey(req, false); !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}

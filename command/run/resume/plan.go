@@ -95,6 +95,10 @@ func (e *Earlier) start(ctx context.Context, w *workload.Work, traced bool, out 
 			out.Reserve(name, outdir.Earlier)
 		}
 	}
+	var err error
+	if plan.SharesOut, err = e.checkSharedOut(w); err != nil {
+		return State{}, err
+	}
 	progress, recorder, err := e.Journal.Start(plan)
 	if err != nil {
 		if e.req.Resume.SkipsItems() {
@@ -103,12 +107,14 @@ func (e *Earlier) start(ctx context.Context, w *workload.Work, traced bool, out 
 		e.ui.Warnf("this run cannot be resumed: %v", err)
 		return State{}, nil
 	}
-	e.recorder = recorder
 	if out != nil {
 		out.Guard.FindOutput = recorder.FindOutput
 	}
 	s := State{Dir: e.Dir, Progress: progress, Recorder: recorder}
 	s.noteChangedVariables(e.ui, e.req)
+	if e.state = s; e.record != nil && !e.req.Output.DryRun {
+		e.stopSaving = e.startSaving(ctx, s)
+	}
 	return s, nil
 }
 func planPending(w *workload.Work, progress *uptodate.Progress) *items.Plan {
@@ -138,6 +144,7 @@ func describeList(w *workload.Work, readsIndex bool) uptodate.Plan {
 		Paths:     l.Values,
 		Files:     l.Kind == items.Files,
 		Sweep:     l.Kind == items.Sweep,
+		Single:    w.Once(),
 		Groups:    l.Grouped() || l.Numbered(),
 		Batches:   l.Batched() && !l.Numbered(),
 		BatchSize: fmt.Sprint(req.Items.BatchSize, int64(req.Items.MaxBytes)),

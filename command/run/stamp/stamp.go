@@ -4,7 +4,11 @@ package stamp
 import (
 	"cmp"
 	"io/fs"
+	"math"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -12,8 +16,8 @@ import (
 )
 
 const (
-	// maxHashedBytes is the size of the largest file that is always read. A larger one is identified by its inode and change time.
-	maxHashedBytes = 1 << 20
+	// earlierHashedBytes took the place of deps.MaxHashedBytes in the stamps of 0.5.0 and before.
+	earlierHashedBytes = 1 << 20
 	// sqlitePage divides the size of every SQLite database.
 	sqlitePage = 512
 )
@@ -33,7 +37,34 @@ type Set struct {
 	Modes   uint64 // a hash of the permissions
 	names   uint64 // a hash of the subdirectories, and of where links lead
 
-	skip func(path string) bool // the files below a directory that do not count; may be nil
+	options Options
+}
+
+// Options select the files of a set.
+type Options struct {
+	// Trees includes the files in directories.
+	Trees bool
+	// Skip reports whether a file below a directory does not count. It may be nil.
+	Skip func(path string) bool
+	// Peek adds no file to the Contents, which would read all of it.
+	Peek bool
+	// Dir and FormerDir make the stamp that the files at and below Dir had at the other path.
+	Dir, FormerDir string
+}
+
+// name returns the path of a file in stamps.
+func (s *Set) name(path string) string {
+	switch o := &s.options; o.Dir {
+	case o.FormerDir:
+		return path
+	case ".":
+		return filepath.Join(o.FormerDir, path)
+	default:
+		if rest, found := strings.CutPrefix(path, o.Dir); found {
+			return filepath.Join(o.FormerDir, rest)
+		}
+		return path
+	}
 }
 
 // File is a file of a set.
@@ -59,19 +90,20 @@ func ChangeTime(info fs.FileInfo) int64 {
 }
 
 // Stat finds the regular files among paths and, with trees, in the directories among them.
-func Stat(paths []string, trees bool) Set { return StatExcept(paths, trees, nil) }
+func Stat(paths []string, trees bool) Set { return Options{Trees: trees}.Stat(paths...) }
 
-// StatExcept is Stat without the files below a directory for which skip is true.
-func StatExcept(paths []string, trees bool, skip func(path string) bool) Set {
-	s := Set{skip: skip}
+// Stat finds the files among paths.
+func (o Options) Stat(paths ...string) Set {
+	s := Set{options: o}
 	for _, path := range paths {
 		switch info, target, err := StatTarget(path); {
 		case err != nil:
 		case info.Mode().IsRegular():
 			s.AddFile(path, target, info)
-		case info.IsDir() && trees:
+		case info.IsDir() && o.Trees:
 			s.addLink(path, target)
-			s.Stamp.Visible, s.Modes = deps.Mix(s.Stamp.Visible), deps.Mix(s.Modes, uint64(info.Mode())) // an empty directory exists too
+			s.Stamp.Visible = deps.Mix(s.Stamp.Visible) // an empty directory exists too
+			s.Modes = deps.Mix(s.Modes, uint64(Contents().Observe(path, info).Mode()))
 			s.addTree(path)
 		}
 	}
@@ -82,10 +114,15 @@ func StatExcept(paths []string, trees bool, skip func(path string) bool) Set {
 }
 
 func (s *Set) add(path string, info fs.FileInfo) {
+	if s.options.Peek {
+		info = Contents().Peek(path, info)
+	} else {
+		info = Contents().Observe(path, info)
+	}
 	number, changed := deps.InodeState(info)
 	inode := deps.Mix(number, uint64(changed))
 	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed, 0}), max(s.Changed, changed)
-	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(path), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
+	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(s.name(path)), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
 }
 
@@ -107,8 +144,25 @@ func (s *Set) AddFile(path, target string, info fs.FileInfo) {
 
 // Read returns the complete stamp of items or outputs. It reads large files only with whole, and none that are provably as in known.
 func (s *Set) Read(known Stamp, whole bool) Stamp {
+	if whole {
+		return s.readUpTo(known, math.MaxInt64)
+	}
+	isReadSince := func(f File) bool { return earlierHashedBytes < f.size && f.size <= deps.MaxHashedBytes }
+	if known.Content != 0 && slices.ContainsFunc(s.Files, isReadSince) {
+		if earlier := s.ReadAsEarlier(known); earlier.Content == known.Content {
+			return earlier
+		}
+	}
+	return s.readUpTo(known, deps.MaxHashedBytes)
+}
+
+// ReadAsEarlier returns the stamp that Read of 0.5.0 and before would.
+func (s *Set) ReadAsEarlier(known Stamp) Stamp { return s.readUpTo(known, earlierHashedBytes) }
+
+// readUpTo identifies the files above a size by their inodes and change times.
+func (s *Set) readUpTo(known Stamp, size int64) Stamp {
 	return s.read(known, func(f *File) (_ uint64, err error) {
-		if whole || f.size <= maxHashedBytes {
+		if f.size <= size {
 			f.Digest, err = deps.HashFile(f.Path, f.size)
 			return f.Digest, err
 		}
@@ -143,7 +197,7 @@ func (s *Set) read(known Stamp, hash func(*File) (uint64, error)) Stamp {
 		if err != nil {
 			sum = f.Inode
 		}
-		result.Content = deps.Mix(result.Content, xxh3.HashString(f.Path), sum)
+		result.Content = deps.Mix(result.Content, xxh3.HashString(s.name(f.Path)), sum)
 	}
 	return result
 }
@@ -155,5 +209,5 @@ func (s *Set) HasEarlierStamp(known Stamp) bool {
 	for _, f := range s.Files {
 		size += f.size
 	}
-	return s.Read(known, false).Content == known.Content || size <= deps.MaxHashedBytes && s.Read(known, true).Content == known.Content
+	return s.ReadAsEarlier(known).Content == known.Content || size <= deps.MaxHashedBytes && s.Read(known, true).Content == known.Content
 }

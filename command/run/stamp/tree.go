@@ -31,7 +31,7 @@ func StatTarget(path string) (info fs.FileInfo, target string, err error) {
 // addLink adds where a path leads, unless it is no link. Even an identical copy has another real path, and other files beside it.
 func (s *Set) addLink(path, target string) {
 	if target != "" {
-		s.addName(path + "\x00" + target)
+		s.addName(s.name(path) + "\x00" + target)
 	}
 }
 
@@ -43,7 +43,7 @@ func (s *Set) addTree(root string) {
 		if err != nil {
 			return nil //nolint:nilerr // tasks cannot read it either
 		}
-		if s.skip != nil && s.skip(name) {
+		if s.options.Skip != nil && s.options.Skip(name) {
 			return nil
 		}
 		if e.IsDir() {
@@ -73,7 +73,9 @@ func (s *Set) addTree(root string) {
 // cacheDirs are written by programs that only read the files beside them. Another name here would change the stamps of finished items.
 var cacheDirs = []string{"__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache"}
 
-func isSkippedDir(name string) bool { return slices.Contains(cacheDirs, name) || workdir.IsAside(name) }
+func isSkippedDir(name string) bool {
+	return slices.Contains(cacheDirs, name) || workdir.IsSkipped(name)
+}
 
 // addSubdir adds the name of a directory, which may be empty, or returns fs.SkipDir for a cache.
 func (s *Set) addSubdir(path string, isRoot bool) error {
@@ -83,14 +85,14 @@ func (s *Set) addSubdir(path string, isRoot bool) error {
 	if isSkippedDir(filepath.Base(path)) {
 		return fs.SkipDir
 	}
-	s.addName(path)
+	s.addName(s.name(path))
 	return nil
 }
 
 // AddTarget adds where a link points, for those that lead to no file.
 func (s *Set) AddTarget(path string) {
 	if target, err := os.Readlink(path); err == nil {
-		s.addName(path + "\x00" + target)
+		s.addName(s.name(path) + "\x00" + target)
 	}
 }
 
@@ -108,7 +110,7 @@ func (s *Set) addLinked(path string) {
 	} else if err != nil {
 		s.AddTarget(path)
 	} else if link, err := os.Lstat(path); err == nil && link.IsDir() {
-		s.addName(path)
+		s.addName(s.name(path))
 	} else if err == nil && info.IsDir() {
 		s.add(path, link)
 	}

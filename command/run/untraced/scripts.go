@@ -37,8 +37,8 @@ func (c *Fallback) findChanges() changes {
 	var outputs []string // scripts that tasks seem to have written
 	var lastOutput Change
 	for path, info := range WalkProject(c.paths, c.modules) {
-		changed := stamp.ChangeTime(info)
-		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed)
+		changed := stamp.ChangeTime(observeScript(path, info))
+		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.ByContent // all are new in a copy
 		if changed <= last.script.time && !mayBeOther {
 			continue
 		}
@@ -62,6 +62,21 @@ func (c *Fallback) findChanges() changes {
 		last.script = lastOutput
 	}
 	return last
+}
+
+// observeScript returns the recorded attributes of a script, and the real ones of any other file.
+func observeScript(path string, info fs.FileInfo) fs.FileInfo {
+	if contents := stamp.Contents(); contents != nil && runpath.IsScript(path) {
+		return contents.Observe(path, info)
+	}
+	return info
+}
+
+// ObserveScripts adds the scripts on which results without a trace depend to the contents.
+func ObserveScripts(p *runpath.Paths, modules []string) {
+	for path, info := range WalkProject(p, modules) {
+		observeScript(path, info)
+	}
 }
 
 // WalkProject returns the regular files below the working directory and some others, outside hidden directories, environments, the

@@ -12,7 +12,7 @@ import (
 
 // accept makes a success up to date with the present files.
 func (r *revision) accept(c *candidate) {
-	c.Outdated, c.Accepted = false, r.run.started
+	c.Outdated, c.Reason, c.Accepted = false, "", r.run.started
 	if c.decoded != nil {
 		r.restamper.Restamp(c.decoded)
 		c.Trace = c.decoded.Encode()

@@ -27,6 +27,8 @@ type Command struct {
 	Modules []string // directories from which the environment of the tasks imports
 	Env     []string // NAME=VALUE of the variables that flags set; only hashes are stored
 	OutDir  string   // -o
+	// Inherits says that tasks have the variables of this process.
+	Inherits bool
 	// Outdated, unless it is "", says how something else has changed that the caller compares.
 	Outdated string
 	// Changed has files that all results without a trace depend on, and that the caller has found changed.
@@ -74,6 +76,9 @@ func compareCommand(r *run, e *Earlier) *commandState {
 	c.findRemovedFiles()
 	c.compareFlagVariables()
 	c.compareInheritedVariables()
+	if stamp.Contents() != nil && r.opts.Command.Inherits {
+		c.compareSettings()
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.words.bodies)) {
 		if c.addValue(name+"()", journal.RoleFunction, xxh3.HashString(r.words.bodies[name])) != sameValue {
 			c.change.add(name+"()", journal.RoleFunction, "the function %s() changed", name)
@@ -120,7 +125,7 @@ func (c *commandState) compareFiles() {
 	for _, path := range slices.Sorted(maps.Keys(roles)) {
 		role := roles[path]
 		old := cmp.Or(c.earlier.history.Parts[path], &journal.Part{})
-		files := stamp.StatExcept([]string{path}, role == journal.RoleWith, c.run.paths.IsIgnored)
+		files := partOptions(role, c.run.paths).Stat(path)
 		now := &journal.Part{Key: path, Role: role, Generated: old.Generated}
 		if isSame := stampPart(now, old, &files); !isSame && c.earlier.history.Exists() {
 			c.compareFile(old, now, files.Changed)
@@ -130,6 +135,11 @@ func (c *commandState) compareFiles() {
 			c.watched = append(c.watched, now)
 		}
 	}
+}
+
+// partOptions returns how the files of a part are found. Traced tasks may read little of a directory that the command names.
+func partOptions(role journal.Role, paths *runpath.Paths) stamp.Options {
+	return stamp.Options{Trees: role == journal.RoleWith, Skip: paths.IsIgnored, Peek: role == journal.RoleListed}
 }
 
 // stampPart gives a part the stamp of its files, and reports whether they are as in an earlier part, by the method that has stamped that.
@@ -176,9 +186,8 @@ func (c *commandState) findRemovedFiles() {
 	for _, path := range slices.Sorted(maps.Keys(e.history.Parts)) {
 		old := e.history.Parts[path]
 		_, isStillPart := c.run.words.roles[path]
-		isFile := slices.Contains([]journal.Role{journal.RoleData, journal.RoleProgram, journal.RoleWith, journal.RoleListed}, old.Role)
 		switch {
-		case isStillPart, !isFile, old.Generated:
+		case isStillPart, !old.Role.IsFile(), old.Generated:
 		case e.writers.Has(e.paths.Resolve(path)):
 		case e.paths.IsIgnored(path):
 			c.carryIgnored(old)
@@ -204,7 +213,9 @@ func (c *commandState) compareFlagVariables() {
 	values := map[string]string{}
 	for _, assignment := range c.run.opts.Command.Env {
 		name, value, _ := strings.Cut(assignment, "=")
-		values[name] = value
+		if !isUnrecorded(name) {
+			values[name] = value
+		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if c.addValue("$"+name, journal.RoleVariable, xxh3.HashString(values[name])) != sameValue {
@@ -215,11 +226,32 @@ func (c *commandState) compareFlagVariables() {
 	for _, key := range slices.Sorted(maps.Keys(earlier)) {
 		name, hasPrefix := strings.CutPrefix(key, "$")
 		_, isSet := values[name]
-		if hasPrefix && earlier[key].Role == journal.RoleVariable && !isSet {
+		if hasPrefix && earlier[key].Role == journal.RoleVariable && !isSet && !isUnrecorded(name) {
 			c.change.add(key, journal.RoleVariable, "-env %s is no longer set", name)
 		}
 	}
 }
+
+// isUnrecorded reports whether a variable of -env stays out of the journal, because others may read that and it is a credential.
+func isUnrecorded(name string) bool {
+	name, _, _ = strings.Cut(name, " ")
+	return stamp.Contents() != nil && envvar.IsUncompared(name)
+}
+
+// compareSettings compares what often differs between machines and users, and changes results.
+func (c *commandState) compareSettings() {
+	scope := c.run.paths.Scope
+	dirs := strings.NewReplacer(scope.Dir, "$PWD", cmp.Or(c.run.paths.Cwd, scope.Dir), "$PWD",
+		cmp.Or(strings.TrimSuffix(scope.Home, "/"), "$HOME"), "$HOME", cmp.Or(strings.TrimSuffix(os.Getenv("HOME"), "/"), "$HOME"), "$HOME")
+	for _, s := range envvar.Settings(c.run.words.getenv) {
+		if key := settingPrefix + s.Name; c.addValue(key, journal.RoleSetting, xxh3.HashString(dirs.Replace(s.Value))) == otherValue {
+			c.change.add(key, journal.RoleSetting, "%s changed", s.Name)
+		}
+	}
+}
+
+// settingPrefix begins the key of a part for an envvar.Setting.
+const settingPrefix = "\x00setting "
 
 // compareInheritedVariables compares the variables that the command spells out, and the number of tasks if they read it.
 func (c *commandState) compareInheritedVariables() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -61,8 +62,8 @@ func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason str
 		return "-rerun is set"
 	case c.run.opts.Accept:
 		return ""
-	case reason != "":
-		return reason
+	case reason != "", s.Reason != "":
+		return cmp.Or(reason, s.Reason)
 	case s.Outdated:
 		return cmp.Or(c.change.untraced, h.Changed, "the command changed")
 	case !s.NeedsFallback(t):
@@ -89,7 +90,7 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 				s.Versions = nil
 			}
 			s.Written = now
-			return ""
+			return c.compareOutputModes(s)
 		}
 	}
 	versions, anyIgnored := outputVersions(out, s), false
@@ -112,6 +113,16 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 	}
 	// The stamp of all outputs differs, but their versions do not show which one has changed.
 	return fmt.Sprintf("%q changed", out.label(s.Outputs[0]))
+}
+
+// compareOutputModes compares the executable bits of outputs that have just been stamped.
+func (c *comparer) compareOutputModes(s *journal.Success) (reason string) {
+	for i := 0; stamp.Contents() != nil && i < len(s.Outputs); i++ {
+		if path := c.run.out.label(s.Outputs[i]); stamp.Contents().HasOtherMode(path) && !c.run.isIgnoredOutput(s.Outputs[i]) {
+			return fmt.Sprintf("%q changed", path)
+		}
+	}
+	return ""
 }
 
 // revalidateMember compares an item with its state after its task. It also sets m.otherModes.

@@ -15,10 +15,15 @@ import (
 
 // checkTraces compares the traces of the earlier run with the present files.
 func (c *comparer) checkTraces() deps.Verdict {
-	e, scope := c.earlier, c.run.paths.Scope
-	if e.opts.Mode == All || !e.history.HasTraces {
+	if c.earlier.opts.Mode == All || !c.earlier.history.HasTraces {
 		return deps.Verdict{}
 	}
+	return deps.Check(c.describeRun())
+}
+
+// describeRun returns the record of the earlier run, and the files to compare it with.
+func (c *comparer) describeRun() (deps.Run, deps.Files) {
+	e, scope := c.earlier, c.run.paths.Scope
 	items := sync.OnceValue(c.resolvedItems)
 	tasks := func(yield func(deps.Task) bool) {
 		more := true
@@ -30,11 +35,11 @@ func (c *comparer) checkTraces() deps.Verdict {
 	}
 	disk := c.run.disk()
 	disk.Uncached = disk.Uncached && deps.IsOnNetwork(scope.Dir)
-	return deps.Check(deps.Run{
-		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope, Accept: e.opts.Accept,
+	return deps.Run{
+		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope, Accept: e.opts.Accept, Contents: disk.Contents,
 		IsItem:   func(name string) bool { return items()[xxh3.HashString(name)] },
 		IsOutput: e.fallback.Origins.IsUntracedOutput,
-	}, disk)
+	}, disk
 }
 
 // resolvedItems returns hashes of the paths of the present and the earlier items.

@@ -89,12 +89,12 @@ func (c *copies) submittedAccesses(a deps.Access) (list []deps.Access) {
 
 // outputStamp returns the state of a file whose writer has just finished.
 func outputStamp(name string) deps.Stamp {
-	return deps.Disk{Settled: true}.Take(name, deps.AsOutput, deps.Stamp{})
+	return deps.Disk{Settled: true, Contents: stamp.Contents()}.Take(name, deps.AsOutput, deps.Stamp{})
 }
 
 // submittedStamp returns the state of the user's file at the submission. onNode is that of its copy.
 func (c *copies) submittedStamp(name string, use deps.Use, onNode deps.Stamp) deps.Stamp {
-	now := deps.Disk{}.Take(name, deps.InputMethod(use), deps.Stamp{})
+	now := stamp.Disk().Take(name, deps.InputMethod(use), deps.Stamp{})
 	wasDeleted := now.Kind == deps.Absent && onNode.Kind.IsFile()
 	if wasDeleted || (now.Kind != deps.Dir && c.changedSinceStart(name)) {
 		return deps.Stamp{Kind: deps.Unknown}

@@ -28,7 +28,7 @@ func Digest(c Command) (all []byte, each map[string]uint64) {
 	}
 	for _, path := range c.With {
 		files := stamp.Stat([]string{p.Clean(path)}, true)
-		each[p.Clean(path)] = files.Read(stamp.Stamp{}, false).Content
+		each[p.Clean(path)] = files.ReadAsEarlier(stamp.Stamp{}).Content
 	}
 	var sum uint64
 	for _, path := range slices.Sorted(maps.Keys(each)) {

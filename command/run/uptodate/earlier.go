@@ -7,6 +7,8 @@
 package uptodate
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -51,6 +53,14 @@ type Options struct {
 	Removals   *removals.Log
 	// OnCopied gets the number of edited files that have been copied aside so far. It may be nil.
 	OnCopied func(count int)
+	// Origin is that of the working directory, or "".
+	Origin string
+	// Fetch, if it is set, has files compared by their content. If the command's record is not the one that is known here, Fetch writes its
+	// files to a directory, calls check, and reports true.
+	Fetch func(dir string, check func() error) (bool, error)
+	// Context interrupts the reading of a copy's files, and OnRead gets how many have been read. Both may be nil.
+	Context context.Context
+	OnRead  func(count int)
 	// Order returns a function that compares these paths as globs do. If it is nil, bytes decide.
 	Order func(paths []string) func(a, b string) int
 	// Notify prints a line about what runs and why, and Warn one about a result that may not be what the user expects.
@@ -72,9 +82,11 @@ func (o *Options) warnAll(warnings []string) {
 
 // Earlier is what the earlier runs of one command have left.
 type Earlier struct {
-	opts  *Options
-	dir   string
-	paths *runpath.Paths
+	opts     *Options
+	dir      string
+	draft    string         // see arrive
+	contents *deps.Contents // nil unless files are compared by their content
+	paths    *runpath.Paths
 
 	history  journal.History
 	writers  *deps.Writers // which tasks have written which files
@@ -90,6 +102,33 @@ type Earlier struct {
 
 // Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
 func Open(dir string, opts Options) (*Earlier, error) {
+	opts.Context = cmp.Or(opts.Context, context.Background())
+	if opts.OnRead == nil {
+		opts.OnRead = func(int) {}
+	}
+	if !opts.DryRun {
+		if err := finishArrival(dir); err != nil {
+			return nil, err
+		}
+	}
+	e, err := load(dir, opts)
+	if err != nil {
+		return nil, err
+	}
+	if err = e.arrive(); err == nil && !e.history.Exists() && opts.Mode == OnlyFailed {
+		err = noEarlierRun()
+	}
+	if err != nil {
+		e.Close()
+		e.Release()
+		return nil, err
+	}
+	e.indexWriters()
+	return e, nil
+}
+
+// load reads the journal as it is.
+func load(dir string, opts Options) (*Earlier, error) {
 	e := &Earlier{opts: &opts, dir: dir, paths: runpath.New(opts.Command.Ignore, opts.Command.OutDir, dir),
 		stdoutLimit: journal.MaxStdoutBytes}
 	path := filepath.Join(dir, journal.FileName)
@@ -102,10 +141,6 @@ func Open(dir string, opts Options) (*Earlier, error) {
 	default:
 		opts.Warn(fmt.Sprintf("discarded the state of the earlier run: %s is corrupt or unreadable: %v", path, err))
 	}
-	if !e.history.Exists() && opts.Mode == OnlyFailed {
-		return nil, noEarlierRun()
-	}
-	e.indexWriters()
 	return e, nil
 }
 
@@ -122,6 +157,14 @@ func (e *Earlier) Close() {
 
 // Exists reports whether the command has run before.
 func (e *Earlier) Exists() bool { return e.history.Exists() }
+
+// LastStart returns when the earlier run began, or 0.
+func (e *Earlier) LastStart() int64 {
+	if !e.history.Exists() {
+		return 0
+	}
+	return e.history.LastRun().Start
+}
 
 // WasTraced reports whether the earlier run had its tasks traced.
 func (e *Earlier) WasTraced() bool { return e.history.Traced }

@@ -3,13 +3,13 @@ package uptodate
 import (
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/ledger"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -28,7 +28,7 @@ const copySuffix = "\x00copy"
 
 // add notes a file that a task has just edited, and the roots that lead to it. wasChecked says that findUnsaved has preceded the task.
 func (l editLedger) add(path string, wasChecked bool, roots ...string) {
-	info, err := os.Lstat(path)
+	info, err := stamp.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return
 	}
@@ -65,7 +65,7 @@ func (l editLedger) findUnsaved(root string) (paths, links []string, bytes int64
 		if l.Get(path) == 0 {
 			return nil
 		}
-		switch info, err := os.Lstat(path); {
+		switch info, err := stamp.Lstat(path); {
 		case err != nil, !info.Mode().IsRegular():
 		case l.matches(path+copySuffix, info), // the user may have moved the copy back
 			l.matches(path, info) && l.Get(path)&savedBit == 0:
@@ -111,8 +111,12 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		warnings = append(warnings, aside.Reminders(".")...)
 	}
 	if s.firstErr != nil {
+		remedy := "touch those files"
+		if stamp.Contents() != nil {
+			remedy = "run without -resume"
+		}
 		warnings = s.unsaved.appendTo(warnings, "skipping the items of %s that tasks have edited, and that cannot be copied aside first\n"+
-			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, touch those files", "file")
+			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+remedy, "file")
 	}
 	return warnings
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/ledger"
 	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
@@ -30,12 +31,14 @@ type originals struct {
 }
 
 func newOriginals(r *run) *originals {
-	return &originals{run: r, generated: ledger.New(filepath.Join(r.dir, generatedFile)),
+	o := &originals{run: r, generated: ledger.New(filepath.Join(r.dir, generatedFile)),
 		edits: editLedger{ledger.New(filepath.Join(r.dir, editedFile))}}
+	o.generated.Dir, o.edits.Dir = r.paths.Scope.Dir, r.paths.Scope.Dir
+	return o
 }
 
 func (o *originals) wasGenerated(a deps.Access) bool {
-	return a.Before.Kind == deps.UnreadFile && o.generated.Get(a.Path) == a.Before.Content
+	return a.Before.Kind == deps.UnreadFile && o.generated.Get(a.Path) == stamp.Contents().SizeAndTimeBefore(a)
 }
 
 // findChanged returns the originals that a task has edited or consumed, sorted. t may be nil.
@@ -103,6 +106,9 @@ func (o *originals) resolve(paths []string) (roots []string) {
 
 // editRoots returns where the edited originals of an item may be. Those of a row include the paths that the command derives from it.
 func (o *originals) editRoots(item int) []string {
+	if o.run.plan.Single {
+		return []string{"."}
+	}
 	paths := slices.Clone(o.run.plan.Paths(item))
 	if o.run.plan.hasRows() {
 		for _, glob := range o.run.plan.namedGlobs(item) {
@@ -164,7 +170,7 @@ func (o *originals) noteGenerated(t *deps.Trace) {
 		if !a.IsWritten() || !a.Stamp.Kind.IsFile() || a.Before.Kind != deps.Absent && !a.IsFromNothing() && !o.wasGenerated(a) {
 			continue
 		}
-		now := deps.Disk{}.Take(a.Path, deps.AttributesOnly, deps.Stamp{})
+		now := stamp.Disk().Take(a.Path, deps.AttributesOnly, deps.Stamp{})
 		if isAsLeft := now.Version == a.Stamp.Version || a.Stamp.Version == 0; isAsLeft && now.Kind.IsFile() {
 			o.generated.Set(a.Path, now.Content)
 		}
@@ -176,7 +182,7 @@ func (o *originals) flush() {
 	if o.run.opts.DryRun {
 		return
 	}
-	if err := errors.Join(o.edits.Flush(), o.generated.Flush()); err != nil && !o.hasWarned {
+	if err := errors.Join(stamp.Contents().Flush(), o.edits.Flush(), o.generated.Flush()); err != nil && !o.hasWarned {
 		o.hasWarned = true
 		o.run.opts.Warn(fmt.Sprintf("cannot record which files tasks have edited: %v\ncopy them elsewhere before the next -resume", err))
 	}

@@ -32,10 +32,11 @@ func (e *Earlier) OpenOrphan(end time.Time) (*Orphan, error) {
 	if !e.history.Exists() {
 		return nil, errors.New("its journal is gone")
 	}
-	own, err := Open(e.dir, *e.opts) // the orphan has other items than the present run
+	own, err := load(e.dir, *e.opts) // the orphan has other items than the present run
 	if err != nil {
 		return nil, err
 	}
+	own.indexWriters()
 	h := &own.history
 	saved, err := readSavedRun(e.dir, h)
 	if err != nil {

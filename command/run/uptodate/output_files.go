@@ -1,11 +1,14 @@
 package uptodate
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
@@ -17,18 +20,21 @@ import (
 type outputFiles struct {
 	paths    *runpath.Paths
 	removals *removals.Log
+	warn     func(string)
 }
 
 func (p outputFiles) label(name string) string { return p.paths.OutputPath(name) }
 
 func (p outputFiles) isItem(name string) bool { return p.paths.IsItem(p.paths.OutputPath(name)) }
 
-func (p outputFiles) stat(names []string) stamp.Set {
+func (p outputFiles) stat(names []string) stamp.Set { return p.statWith(stamp.Options{}, names) }
+
+func (p outputFiles) statWith(options stamp.Options, names []string) stamp.Set {
 	paths := make([]string, len(names))
 	for i, name := range names {
 		paths[i] = p.paths.OutputPath(name)
 	}
-	files := stamp.Stat(paths, false)
+	files := options.Stat(paths...)
 	if len(files.Files) < len(paths) { // some may be links that lead to no file
 		for _, path := range paths {
 			files.AddTarget(path)
@@ -39,7 +45,7 @@ func (p outputFiles) stat(names []string) stamp.Set {
 
 // version hashes the size and the modification time.
 func (p outputFiles) version(name string) uint64 {
-	info, err := os.Lstat(p.paths.OutputPath(name))
+	info, err := stamp.Lstat(p.paths.OutputPath(name))
 	if err != nil || info.IsDir() { // outputs are files and links
 		return 0
 	}
@@ -49,7 +55,7 @@ func (p outputFiles) version(name string) uint64 {
 // isFromRuns reports whether a file last changed during one of some runs. A size and a modification time are not enough: another command
 // may have moved the only copy of an item to that name.
 func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
-	info, err := os.Lstat(p.paths.OutputPath(name))
+	info, err := stamp.Lstat(p.paths.OutputPath(name))
 	if err != nil {
 		return false
 	}
@@ -60,10 +66,21 @@ func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
 	return slices.ContainsFunc(runs, func(p journal.Period) bool { return p.Start-precision < changed && changed <= p.End })
 }
 
-// remove also removes the directories below -o that are empty then.
+// remove also removes the directories below -o that are empty then. It moves a file aside if only its content shows that it is the task's.
 func (p outputFiles) remove(names []string) (kept []string, _ error) {
+	copies := aside.New(p.paths.OutputPath("."), aside.Pruned)
+	defer func() {
+		for _, warning := range copies.Report() {
+			p.warn(warning)
+		}
+	}()
 	for _, name := range names {
-		if os.Remove(p.paths.OutputPath(name)) != nil {
+		path := p.paths.OutputPath(name)
+		if info, err := stamp.Lstat(path); err == nil && deps.IsCopy(info) && copies.Move(path, name) != nil {
+			kept = append(kept, name)
+			continue
+		}
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			kept = append(kept, name)
 			continue
 		}

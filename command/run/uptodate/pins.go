@@ -1,7 +1,6 @@
 package uptodate
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -88,7 +87,7 @@ func (o *originals) isOwnDir(value string) bool {
 
 // statPinnedDir leaves out what appears when the user merely looks at the files.
 func statPinnedDir(dir string) stamp.Set {
-	return stamp.StatExcept([]string{dir}, true, func(path string) bool { return deps.IsNoise(filepath.Base(path)) })
+	return stamp.Options{Trees: true, Skip: func(path string) bool { return deps.IsNoise(filepath.Base(path)) }}.Stat(dir)
 }
 
 // hasPinnedChanged reports whether a pinned item has changed. files are its present ones, and differs says that their stamp is another.
@@ -112,7 +111,7 @@ func (o *originals) hasPinnedChanged(s *journal.Success, m *journal.Member, file
 func (o *originals) areAsTasksLeft(files []stamp.File) bool {
 	return len(files) > 0 && !slices.ContainsFunc(files, func(f stamp.File) bool {
 		path := o.run.paths.ResolveDir(f.Path)
-		info, err := os.Lstat(path)
+		info, err := stamp.Lstat(path)
 		return err != nil || !o.edits.matches(path, info) && o.generated.Get(path) != deps.SizeAndTime(info)
 	})
 }

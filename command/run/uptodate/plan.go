@@ -51,6 +51,10 @@ type Plan struct {
 	Remote bool
 	// Traced says that tasks are traced, if they can be.
 	Traced bool
+	// SharesOut says that other checkouts, with their own copies of the items, may write to this -o. An item that is gone may be there.
+	SharesOut bool
+	// Mentions reports whether the caller's result of an item spells out a former path of the working directory. It may be nil.
+	Mentions func(item int) bool
 	// KeepOutput is called with the name of each output of a finished item. It may be nil if tasks have no {out}.
 	KeepOutput func(name string)
 	// TempDir, unless it is "", has the pieces.
@@ -60,6 +64,7 @@ type Plan struct {
 	Objects  bool // the items are objects, and their names are their URLs
 	Groups   bool // the units are groups
 	Sweep    bool // the items are combinations, and {out} is named after their values
+	Single   bool // the only item has no name and no files: the command runs once
 	Commands bool // the items are scripts
 	Numbered bool // the command line has the number of the unit
 	// IgnoresKey says that the units are single rows whose command lines do not depend on Key after all. Signatures still have it, so
@@ -164,7 +169,7 @@ func (p *Plan) statItem(item int) stamp.Set {
 // isOmitted reports whether an item that the list lacks is only left out of this run, so that its outputs are still good. Those of a row
 // are not, because they have its number.
 func (p *Plan) isOmitted(name string) bool {
-	return p.Sweep || (p.Files && !runpath.IsGone(name)) || (p.IsOmitted != nil && p.IsOmitted(name))
+	return p.Sweep || p.SharesOut || (p.Files && !runpath.IsGone(name)) || (p.IsOmitted != nil && p.IsOmitted(name))
 }
 
 // newExistenceCheck returns a function that reports whether a file or an object may exist, whether the list has it or not.

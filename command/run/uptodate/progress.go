@@ -35,6 +35,7 @@ type Progress struct {
 	stdout  *journal.StdoutStore
 	replays []replay // by item
 
+	isUnchanged bool
 	startsOver  bool
 	since       int64 // see journal.Header
 	earlierRuns []journal.Period
@@ -51,6 +52,12 @@ func (p *Progress) State(unit int) State {
 	first, _ := p.run.plan.Range(unit)
 	return p.states[first]
 }
+
+// IsUnchanged reports whether nothing has to run, and the same results count as after the earlier run.
+func (p *Progress) IsUnchanged() bool { return p.isUnchanged }
+
+// Started returns when this run began.
+func (p *Progress) Started() int64 { return p.run.started }
 
 // FinishedTasks returns the number of tasks that the items which are done have had.
 func (p *Progress) FinishedTasks() int { return p.finished }

@@ -1,6 +1,7 @@
 package uptodate
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -8,11 +9,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Recorder appends the successes of a run to its journal. If that cannot be written, the run continues with a warning.
@@ -28,6 +31,9 @@ type Recorder struct {
 	products  *untraced.ProductSearch
 	named     *untraced.NamedFinder
 	watched   []*journal.Part // see commandState
+
+	hasUntraced bool  // a result that counts is compared without a trace
+	err         error // see Err
 }
 
 // newRecorder returns a recorder whose journal and stdout are not open yet.
@@ -60,9 +66,25 @@ func (r *Recorder) Close() {
 	r.outputs.warnReplaced()
 	r.traces.warnOverwritten()
 	r.watchFiles(true)
+	r.observeUntraced()
+	r.originals.flush()
 	r.log.End(now)
 	r.stdout.Close()
 }
+
+// observeUntraced adds the files on which results without a trace depend to the contents.
+func (r *Recorder) observeUntraced() {
+	if !r.hasUntraced || stamp.Contents() == nil || !r.log.IsOpen() {
+		return
+	}
+	untraced.ObserveScripts(r.run.paths, r.run.opts.Command.Modules)
+	for path := range r.run.words.roles {
+		stamp.StatFile(path)
+	}
+}
+
+// Err returns why no further task should start, or nil.
+func (r *Recorder) Err() error { return r.err }
 
 // NoteTrace stores what a trace has for other tasks. Call it for each task that ends, before its files are moved into place.
 func (r *Recorder) NoteTrace(t *deps.Trace) {
@@ -111,6 +133,7 @@ func (r *Recorder) HandleLeftovers() {
 type Result struct {
 	Units     []int32
 	Outputs   []string              // the names of its files below Command.OutDir
+	Unsent    []string              // their paths, if they are on their way to a bucket
 	Stdout    func(io.Writer) error // may be nil
 	Edited    bool                  // it has changed its item before this run
 	Continued bool                  // it has started from a checkpoint
@@ -137,12 +160,13 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	defer r.originals.flush()
 	pinned := r.noteOriginals(result.Units, trace) // before the items are cut from the trace
 	for item := range plan.items(result.Units) {
-		m, overtaken := r.newMember(item, &result, trace)
+		dirs, isPinned := pinned[item]
+		m, overtaken := r.newMember(item, &result, trace, isPinned)
 		if overtaken {
 			return func() {}
 		}
 		if !m.IsConsumed() {
-			m.Dirs, m.Pinned = pinned[item]
+			m.Dirs, m.Pinned = dirs, isPinned
 		}
 		isEditedFile := m.IsEdited() && (m.Pinned || plan.OnCopies || !result.isTraced()) && !runpath.IsDir(m.Name)
 		if isEditedFile {
@@ -157,20 +181,41 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 		s.OnlyCopies = marks.Has(s.Outputs[0])
 	}
 	if trace != nil {
-		s.Trace = trace.Encode()
+		s.Trace, s.Reason = trace.Encode(), r.checkAppends(trace)
 		r.traces.truncations.Add(trace, result.Started, result.Duration)
 	} else {
 		r.products.Needed = true
 	}
+	r.hasUntraced = r.hasUntraced || s.NeedsFallback(trace)
 	if result.Stdout != nil {
 		s.Stdout = r.stdout.Add(result.Stdout)
+	}
+	noteMentions(s, r.run.paths.Scope, result.Unsent)
+	if plan.SharesOut && s.ModifiedItems() && r.err == nil {
+		r.err = sheaf.Conflict.Errorf("stopped because the task of %q has changed its item, and each checkout that shares this -o "+
+			"would change it again", s.Members[0].Name).WithHint("write only to {out}, or name an -o below the working directory")
 	}
 	return func() {
 		describeOutputs(out, s)
 		r.outputs.addSuccess(s)
 		r.watchFiles(false)
+		r.originals.flush()
 		r.log.Append(s)
 	}
+}
+
+// checkAppends returns a reason to repeat the only task of a command if it has appended to a file. Another command may write that file
+// anew, and nothing would show that this task's part is missing.
+func (r *Recorder) checkAppends(t *deps.Trace) (reason string) {
+	for _, a := range t.Accesses {
+		isAppended := a.Use&deps.Appended != 0 && a.IsWritten() && !a.IsTemporary() && a.Stamp.Kind.IsFile()
+		if r.run.plan.Single && isAppended && r.run.paths.Scope.IsWorthWarning(a.Path) {
+			r.run.opts.Warn(fmt.Sprintf("the command appends to %q, so -resume runs it every time\n"+
+				"write a file of its own, or add -ignore %s", a.Path, output.ShellQuote(runpath.EscapeGlob(a.Path))))
+			return fmt.Sprintf("it appends to %q", a.Path)
+		}
+	}
+	return ""
 }
 
 // noteOriginals notes what a task has done to originals, and returns the items that it pins. t is its local trace, or nil.
@@ -247,7 +292,7 @@ func (r *Recorder) RecordCalls(units []int32, t *deps.Trace, started time.Time, 
 
 // newMember returns the state of an item after its task, and cuts its files from the local trace, which may be nil. overtaken means that
 // the task ran on copies, and that the user has changed their originals since.
-func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace) (m journal.Member, overtaken bool) {
+func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace, isPinned bool) (m journal.Member, overtaken bool) {
 	plan := r.run.plan
 	files := plan.statItem(item)
 	m = journal.Member{Name: plan.Name(item), Repeat: r.run.repeats[int32(item)], Modes: files.Modes, Modified: result.Edited}
@@ -272,6 +317,11 @@ func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace) (m jou
 	}
 	m.Emptied = m.Modified && r.wasEmptied(m.Name, result.isTraced())
 	m.Stamp = files.Read(stamp.Stamp{}, m.Modified)
+	if m.Modified || isPinned { // without their digests, the task would edit a copy of them again
+		for _, f := range files.Files {
+			stamp.Contents().Complete(f.Path)
+		}
+	}
 	return m, false
 }
 

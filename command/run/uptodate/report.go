@@ -98,8 +98,11 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
 		"to get their part back, run without -resume; if it does not matter, add -ignore PATH", "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
-	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\n"+
-		"to repeat them anyway, touch these files or run without -resume", "item")
+	remedy := "touch these files or run without -resume"
+	if c.earlier.contents != nil {
+		remedy = "run without -resume"
+	}
+	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\nto repeat them anyway, "+remedy, "item")
 	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
 	w = f.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
@@ -120,7 +123,11 @@ func (f *findings) countLine(states []State, c *comparer) string {
 	for _, state := range states {
 		counts[state]++
 	}
-	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(len(states)-counts[Skipped], "item"),
+	noun := "item"
+	if f.run.plan.Single {
+		noun = "task"
+	}
+	line := fmt.Sprintf("%s of %s done, %s to run", output.Comma(counts[Done]), output.Count(len(states)-counts[Skipped], noun),
 		output.Comma(counts[Pending]))
 	switch {
 	case !c.earlier.history.Exists():

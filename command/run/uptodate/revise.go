@@ -84,6 +84,9 @@ func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 	hasOtherParts := r.compare.compareParts(s) != ""
 	c := &candidate{Success: s, decoded: t, items: r.findMembers(s)}
 	r.migrateEdits(c)
+	if mentions := r.run.plan.Mentions; mentions != nil && !s.ModifiedItems() && len(c.items) == 1 && mentions(c.items[0]) {
+		s.Reason = "its result mentions the former directory"
+	}
 	switch {
 	case len(c.items) == 0 || slices.Max(c.items) < 0:
 		if s.Held {

@@ -45,7 +45,7 @@ func beginRewrite(c *comparer, rec *Recorder, head journal.Header, states []Stat
 		return nil, err
 	}
 	if !r.opts.DryRun {
-		if err := w.draft.Create(r.dir); err != nil {
+		if err := w.draft.Create(r.dir, &head); err != nil {
 			return nil, err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 )
@@ -36,7 +37,8 @@ func (e *Earlier) newRun(plan Plan) *run {
 		}
 		e.words = findWords(e.opts.Command, plan.WorkDir, e.paths, e.isOwnOutput)
 	}
-	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals}, words: e.words, plan: &plan}
+	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals, e.opts.Warn}, words: e.words,
+		plan: &plan}
 	if e.opts.Bucket != nil {
 		r.out = outputObjects{e.opts.Bucket}
 	}
@@ -62,7 +64,7 @@ func (e *Earlier) isOwnOutput(path string) bool {
 func (r *run) isIgnoredOutput(name string) bool { return r.paths.IsIgnored(r.paths.OutputPath(name)) }
 
 func (r *run) disk() deps.Disk {
-	return deps.Disk{Dir: r.paths.Scope.Dir, Path: r.words.getenv("PATH"), Uncached: r.plan.Remote}
+	return deps.Disk{Dir: r.paths.Scope.Dir, Path: r.words.getenv("PATH"), Uncached: r.plan.Remote, Contents: stamp.Contents()}
 }
 
 // commandTexts returns the arguments of the command, the functions that it calls, and its items if they are commands.

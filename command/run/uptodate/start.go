@@ -37,13 +37,21 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	rec := newRecorder(r, c.originals, command.watched, e.stdoutLimit)
 	rec.products.Follow(e.fallback)
 	p.stdout = rec.stdout
-	next, err := beginRewrite(c, rec, nextHeader(h, p, command.change), p.states, slices.Concat(command.parts, command.ignored))
+	head := nextHeader(h, p, command.change)
+	head.Place, head.ByContent = e.place(), e.contents != nil
+	next, err := beginRewrite(c, rec, head, p.states, slices.Concat(command.parts, command.ignored))
 	if err == nil {
 		v := &revision{run: r, earlier: e, list: list, compare: c, next: next, progress: p, found: found, resized: command.resized}
 		v.reviseAll(verdict)
+		rec.hasUntraced = found.reusesUntraced
 		found.report(p.states, c, verdict)
+		p.isUnchanged = h.Exists() && p.finished == h.Finished && !e.opts.Accept && !slices.Contains(p.states, Pending) &&
+			len(command.change.keys) == 0
 		h.Close() // Windows cannot replace an open file
-		err = next.commit()
+		if err = e.contents.Flush(); err == nil {
+			err = next.commit()
+		}
+		e.contents.Begin(r.started)
 	}
 	if err != nil {
 		rec.stdout.Close()
@@ -68,6 +76,7 @@ func nextHeader(h *journal.History, p *Progress, change commandChange) journal.H
 		PieceBytes: plan.PieceBytes,
 		Since:      p.since,
 		Traced:     plan.Traced,
+		IsMoved:    h.IsMoved,
 
 		KnowsOriginals: true,
 	}

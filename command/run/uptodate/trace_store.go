@@ -9,6 +9,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -130,7 +131,7 @@ func (s *traceStore) localAccesses(list []deps.Access) (local []deps.Access) {
 			if s.run.plan.Remote && a.Stamp.Mode != 0 { // the task may have had another user
 				a.Stamp.Mode = deps.Disk{}.Take(a.Path, deps.AttributesOnly, deps.Stamp{}).Mode
 			}
-			local = append(local, a)
+			local = append(local, stamp.Contents().Translate(a))
 		}
 	}
 	return local

@@ -2,6 +2,7 @@ package uptodate
 
 import (
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -81,6 +82,6 @@ func (e *Earlier) addWriter(number int, s *journal.Success) {
 
 // isAsLeft reports whether an output still exists, and nobody has changed it.
 func isAsLeft(a deps.Access) bool {
-	now := deps.Disk{}.Stamp(a.Path, a.Stamp)
+	now := stamp.Disk().Stamp(a.Path, a.Stamp)
 	return now.Kind != deps.Absent && (now.Equal(a.Stamp) || a.Use&(deps.Appended|deps.Shared) != 0)
 }

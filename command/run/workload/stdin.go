@@ -23,13 +23,24 @@ func statStdin(ui *output.UI) (*os.File, fs.FileInfo) {
 	return in, info
 }
 
-// StdinData returns the caller's stdin if the only task gets it, and if it is neither a terminal nor /dev/null. Otherwise it returns nil.
-func (w *Work) StdinData(ui *output.UI) *os.File {
+// DataOnStdin returns the caller's stdin if it is neither a terminal nor /dev/null. Otherwise it returns nil.
+func DataOnStdin(ui *output.UI) *os.File {
 	in, info := statStdin(ui)
-	if in == nil || !w.Once() || info.Mode()&fs.ModeCharDevice != 0 {
+	if in == nil || info.Mode()&fs.ModeCharDevice != 0 {
 		return nil
 	}
 	return in
+}
+
+// GetsStdin reports whether the only task gets the caller's stdin. One that is resumed must not depend on it.
+func (w *Work) GetsStdin() bool { return w.Once() && !w.Request.Resume.SkipsItems() }
+
+// StdinData is DataOnStdin if the only task gets it.
+func (w *Work) StdinData(ui *output.UI) *os.File {
+	if !w.GetsStdin() {
+		return nil
+	}
+	return DataOnStdin(ui)
 }
 
 // CheckStdinForRetries rejects -retries and -max-memory for a task that reads the caller's data: its next attempt would get only the rest.

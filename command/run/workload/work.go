@@ -74,6 +74,9 @@ func (w *Work) FirstMember(partition int) int {
 
 // Label names the items of a partition.
 func (w *Work) Label(partition int) string {
+	if w.Once() {
+		return w.Request.Command[0]
+	}
 	if w.Plan != nil {
 		return w.Plan.Name(partition)
 	}

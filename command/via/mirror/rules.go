@@ -72,7 +72,7 @@ func (c *classifier) classify(p string, isDir bool) Class {
 	switch {
 	case above == Travels && isDir && workdir.IsAside(name):
 		return OnlyFetched
-	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix):
+	case above == Stays, strings.HasPrefix(name, workdir.ReservedPrefix) && name != workdir.StateDir:
 		return Stays
 	case project.HasToolName(name), project.HasSecretName(name), isDir && project.IsToolDir(filepath.Join(c.root, p)):
 		if !leadsToWith {

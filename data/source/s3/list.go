@@ -13,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -224,6 +225,9 @@ func (l *listing) emit(n int) error {
 		path := strings.TrimPrefix(o.key, l.s.prefix)
 		if o.key == l.root { // the directory marker of the root
 			l.lastPath = cmp.Or(l.lastPath, l.scope.Below)
+			continue
+		}
+		if strings.Contains("/"+path, "/"+workdir.StateDir+"/") { // it changes with each run that writes there
 			continue
 		}
 		marker := strings.HasSuffix(path, "/")

@@ -69,14 +69,14 @@ func (r *rescuer) isOwnLoss(partition int, gone map[string]identity) bool {
 
 // isOlder reports whether a staged file existed before the run, and has no other name. A task has then moved it there.
 func (r *rescuer) isOlder(path string) bool {
-	born, linked := Birth(path)
+	born, linked := userfile.Birth(path)
 	return born != 0 && born < r.birth() && !linked
 }
 
 // birth returns when the run began, by the clock of the file system, or 0.
 func (r *rescuer) birth() int64 {
 	if r.born == 0 {
-		r.born, _ = Birth(r.staging)
+		r.born, _ = userfile.Birth(r.staging)
 	}
 	return r.born
 }
@@ -113,7 +113,7 @@ func (r *rescuer) mayHaveLostContent(partition int) bool {
 		if err != nil || identify(info) == f.id {
 			return false
 		}
-		born, _ := Birth(f.path)
+		born, _ := userfile.Birth(f.path)
 		return trace.HasEdits || info.IsDir() || info.Size() < f.id.size || userfile.Inode(info) != f.id.inode || born > r.birth()
 	}
 	return err != nil || slices.ContainsFunc(files.Items, isRewritten) || slices.ContainsFunc(files.Others, hasLost)

@@ -111,7 +111,7 @@ func (r *run) newShell(ctx context.Context) *localagent.Shell {
 		OnSetup:       func() { ui.Progressf("building the environment; later runs reuse it") },
 		BeforeAttempt: func(partition int) error { return r.prepareAttempt(ctx, partition) },
 	}
-	if w.Once() {
+	if w.GetsStdin() {
 		s.Stdin, _ = ui.Stdin.(*os.File)
 	}
 	if w.Pieces != nil && r.req.Pieces.Pipe {

@@ -11,7 +11,6 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/pipeline"
 	"github.com/sheaf-run/agent/command/statedir"
-	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -19,10 +18,8 @@ import (
 // KeepResults makes the cluster keep its data for the next command with this jobspec on this kind of target, which then reuses finished
 // partitions. It must precede Start, and Close must follow.
 func (c *Cluster) KeepResults(jobspec, kind string) {
-	file, err := hostpath.Abs(jobspec)
-	if err == nil {
-		c.state, err = statedir.Open("pipeline", file, kind)
-	}
+	var err error
+	c.state, err = statedir.OpenPipeline(jobspec, kind)
 	c.isKept = err == nil
 	if !c.isKept {
 		c.env.UI.Warnf("this run reuses and keeps no results: %s", output.WithHint(err))

@@ -1,0 +1,127 @@
+package resume
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/portable"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/uptodate"
+	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/wait"
+)
+
+const (
+	// saveInterval is how much finished work the record of a killed run may lack.
+	saveInterval = time.Minute
+	// digestGrace is how long an interrupted command still reads files for their digests.
+	digestGrace = 3 * time.Second
+)
+
+// openRecord locks the record of -portable. key is that of stateKey.
+func (e *Earlier) openRecord(key []string) (err error) {
+	key = slices.Delete(slices.Clone(key), outKeyIndex, outKeyIndex+1)
+	out := e.req.Output
+	e.record, err = portable.Open(portable.Options{Name: statedir.Hash("", key), State: e.Dir.Path, Dir: out.Dir, Bucket: out.Bucket,
+		ReadOnly: out.DryRun, IsKnown: func(name string) bool { return name == conditionsFile || uptodate.IsPortableFile(name) }})
+	if err != nil || out.DryRun {
+		return err
+	}
+	return e.Guard.OnlyCopies.Share()
+}
+
+// checkSharedOut reports whether other checkouts, with their own copies of the items, may write to the -o of a command.
+func (e *Earlier) checkSharedOut(w *workload.Work) (isShared bool, err error) {
+	out := e.req.Output
+	if e.Journal.Contents() == nil || w.List.Kind != items.Files || out.Dir == "" {
+		return false, nil
+	}
+	paths := runpath.New(nil, "", "/")
+	if out.Bucket == nil && filepath.IsLocal(paths.Clean(out.Dir)) {
+		return false, nil
+	}
+	for item := 0; item < w.List.Len() && !isShared; item++ {
+		isShared = slices.ContainsFunc(w.List.Files(item), func(path string) bool { return !filepath.IsAbs(paths.Clean(path)) })
+	}
+	if isShared && e.req.Resume.Prune {
+		return false, exit.Usagef("-prune cannot tell a deleted item from one that only another checkout has, because -o is outside " +
+			"the working directory\nomit -prune, or name an -o below the working directory")
+	}
+	return isShared, nil
+}
+
+// export is a portable.Exporter.
+func (s State) export(add func(journal.File) error) error {
+	if err := s.Recorder.Export(add); err != nil {
+		return err
+	}
+	c := s.readConditions()
+	c.Inherited = c.Inherited.Shared()
+	data, _ := json.Marshal(c) // strings and bytes
+	return add(journal.File{Name: conditionsFile, Size: int64(len(data)), Content: bytes.NewReader(data)})
+}
+
+// startSaving saves the record now and then while tasks finish, until stop is called.
+func (e *Earlier) startSaving(ctx context.Context, s State) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	stopped := make(chan struct{})
+	journalSize := func() int64 {
+		info, err := os.Stat(s.Path(journal.FileName))
+		if err != nil {
+			return 0
+		}
+		return info.Size()
+	}
+	go func(saved int64) {
+		defer close(stopped)
+		for wait.Sleep(ctx, saveInterval) == nil {
+			size := journalSize()
+			if size == saved && !e.Journal.Contents().HasChanged() {
+				continue
+			}
+			if err := e.record.Save(ctx, s.export); err != nil && ctx.Err() == nil { // Finish tries again, and fails the command
+				e.ui.Warn(output.WithHint(err))
+				return
+			}
+			saved = size
+		}
+	}(journalSize())
+	return func() {
+		cancel()
+		<-stopped
+	}
+}
+
+// Finish ends the journal, and saves the record of -portable if that lacks anything. No task may be running any more.
+func (e *Earlier) Finish(ctx context.Context) error {
+	s := e.state
+	if e.stopSaving == nil {
+		return nil
+	}
+	e.endJournal()
+	graceCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(digestGrace, cancel) })()
+	contents := e.Journal.Contents()
+	if left := contents.Await(graceCtx, e.ui.Counter("read %s files for the record")); left > 0 {
+		e.ui.Warnf("the record lacks the digests of %s, so a copy would repeat their tasks\nrun the command again before you copy it",
+			output.Count(left, "file"))
+	}
+	if !e.hasRecordedAll || !s.Progress.IsUnchanged() || contents.HasChanged() {
+		if err := e.record.Save(context.WithoutCancel(ctx), s.export); err != nil {
+			return err
+		}
+	}
+	e.record.NoteRun(s.Progress.Started())
+	return nil
+}

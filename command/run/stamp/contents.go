@@ -1,0 +1,30 @@
+package stamp
+
+import (
+	"io/fs"
+	"os"
+	"sync/atomic"
+
+	"github.com/sheaf-run/agent/internal/deps"
+)
+
+// contents decide how this process sees files, as its working directory does. A process runs one command.
+var contents atomic.Pointer[deps.Contents]
+
+// UseContents has all stamps, and Lstat, use the attributes that some contents have recorded. With nil they use the real ones.
+func UseContents(c *deps.Contents) { contents.Store(c) }
+
+// Contents returns those of UseContents.
+func Contents() *deps.Contents { return contents.Load() }
+
+// Disk returns the files of this machine with their recorded attributes.
+func Disk() deps.Disk { return deps.Disk{Contents: Contents()} }
+
+// Lstat is os.Lstat with the recorded attributes.
+func Lstat(path string) (fs.FileInfo, error) {
+	info, err := os.Lstat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return info, err
+	}
+	return Contents().Observe(path, info), nil
+}

@@ -1,0 +1,198 @@
+package deps
+
+import (
+	"encoding/binary"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"time"
+)
+
+// Stored contents are the time of their arrival, and then records: the length of a path, the path, and the numbers of a content. All are
+// little-endian. A later record replaces an earlier one.
+const (
+	contentsHeadBytes = 8
+	contentBytes      = 6*8 + 4
+)
+
+var errInvalidContents = errors.New("the digests of the files are invalid")
+
+// contentsLog appends the changes of contents to their file.
+type contentsLog struct {
+	path    string // "" drops them
+	pending []byte
+	records int // in the file, and pending
+}
+
+func (l *contentsLog) add(path string, e *content) {
+	if l.path != "" {
+		l.pending = appendContent(l.pending, path, e, e.actual)
+		l.records++
+	}
+}
+
+func appendContent(b []byte, path string, e *content, actual uint64) []byte {
+	a := &e.recorded
+	b = appendString(b, path)
+	for _, v := range [...]uint64{uint64(a.size), uint64(a.modified), uint64(a.changed), a.inode, e.digest, actual} {
+		b = binary.LittleEndian.AppendUint64(b, v)
+	}
+	return binary.LittleEndian.AppendUint32(b, uint32(a.mode))
+}
+
+// DecodeContents returns stored contents, and the size of their valid part. Empty data has none.
+func DecodeContents(data []byte) (c *Contents, valid int) {
+	c = &Contents{files: make(map[string]*content, len(data)/(2*contentBytes))}
+	if len(data) < contentsHeadBytes {
+		return c, 0
+	}
+	d := decoder{rest: data}
+	for c.arrived = int64(d.hash()); !d.invalid; c.log.records++ {
+		if valid = len(data) - len(d.rest); len(d.rest) == 0 {
+			break
+		}
+		path := d.string()
+		e := &content{recorded: attributes{size: int64(d.hash()), modified: int64(d.hash()), changed: int64(d.hash()), inode: d.hash()},
+			digest: d.hash(), actual: d.hash()}
+		e.recorded.mode = fs.FileMode(binary.LittleEndian.Uint32(d.take(4)))
+		if path == "" || e.recorded.mode.Type()&^fs.ModeDir != 0 {
+			d.fail()
+		} else if !d.invalid {
+			c.files[path] = e
+		}
+	}
+	return c, valid
+}
+
+// ReadContents returns the contents in a file, which need not exist. It changes nothing, and reads no file in the background.
+func ReadContents(path string) (*Contents, error) {
+	data, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	c, valid := DecodeContents(data)
+	if c.hasher.isClosed = true; valid < len(data) || valid == 0 {
+		c.log.records = -1
+	}
+	return c, nil
+}
+
+// ImportContents returns the result of Export, as it arrives on this machine. own has what was known here, and may be nil.
+func ImportContents(data []byte, own *Contents) (*Contents, error) {
+	c, valid := DecodeContents(data)
+	if valid < len(data) {
+		return nil, errInvalidContents
+	}
+	c.arrived, c.hasher.isClosed, c.log.records = time.Now().UnixNano(), true, -1
+	for path, e := range c.files {
+		if e.actual = 0; own != nil && own.files[path] != nil && e.digest != 0 && own.files[path].digest == e.digest {
+			e.actual = own.files[path].actual
+		}
+	}
+	return c, nil
+}
+
+// AddNames gives each content the further paths that it may have after a move.
+func (c *Contents) AddNames(names func(path string) []string) {
+	added := map[string]*content{}
+	for path, e := range c.files {
+		for _, name := range names(path) {
+			if name = contentKey(name); name != path {
+				added[name] = new(*e)
+			}
+		}
+	}
+	maps.Copy(c.files, added)
+	c.log.records = -1
+}
+
+// WriteFile replaces a file with the contents.
+func (c *Contents) WriteFile(path string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	data := binary.LittleEndian.AppendUint64(make([]byte, 0, len(c.files)*2*contentBytes), uint64(c.arrived))
+	for name, e := range c.files {
+		data = appendContent(data, name, e, e.actual)
+	}
+	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
+		return err
+	}
+	c.log.pending, c.log.records = nil, len(c.files)
+	return os.Rename(path+".new", path)
+}
+
+// Open has new files read in the background, and has Flush append the changes to the file that the contents came from.
+func (c *Contents) Open(path string) (err error) {
+	if c.log.records < 0 || c.log.records > 2*len(c.files) { // its end is torn, or most of it is obsolete
+		err = c.WriteFile(path)
+	}
+	c.log.path, c.hasher.isClosed = path, false
+	for _, e := range c.files {
+		e.isQueued = false
+	}
+	return err
+}
+
+// Flush stores the changes. It must precede the storing of stamps that depend on them.
+func (c *Contents) Flush() error {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.log.pending) == 0 {
+		return nil
+	}
+	f, err := os.OpenFile(c.log.path, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(c.log.pending)
+	c.log.pending = c.log.pending[:0]
+	return errors.Join(err, f.Close())
+}
+
+// Close ends the reading in the background, and calls Flush.
+func (c *Contents) Close() error {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	c.hasher.queue, c.hasher.isClosed = nil, true
+	c.mu.Unlock()
+	return c.Flush()
+}
+
+// HasChanged reports whether Export would return something new.
+func (c *Contents) HasChanged() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.changed
+}
+
+// Export returns the contents for another machine. It leaves out the files that are gone, unless keepsMissing is set.
+func (c *Contents) Export(keepsMissing bool) []byte {
+	c.mu.Lock()
+	paths := slices.Sorted(maps.Keys(c.files))
+	list := make([]content, len(paths))
+	for i, path := range paths {
+		list[i] = *c.files[path]
+	}
+	c.changed = false
+	c.mu.Unlock()
+
+	data := make([]byte, contentsHeadBytes)
+	for i, path := range paths {
+		if list[i].isSeen || keepsMissing || exists(path) {
+			data = appendContent(data, path, &list[i], 0)
+		}
+	}
+	return data
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
