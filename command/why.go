@@ -45,13 +45,16 @@ func (e *env) why() *cobra.Command {
 			if !filepath.IsAbs(file) {
 				file = filepath.Join(origin.Dir, file)
 			}
+			if err := statedir.FollowRenames(file); err != nil {
+				return err
+			}
 			found, err := e.findExplanation(c, origin.Dir, file)
 			if err != nil {
 				return err
 			}
 			if found == nil {
 				return sheaf.NotFound.Errorf("no command is known to have written %q", args[0]).
-					WithHint("only {out} and traced files are recorded; in a copy, run the command with -resume -portable first")
+					WithHint("it knows the {out} and the traced files of commands that have run on this machine, and no jobspecs")
 			}
 			if ok, err := e.ui.Encode(found); ok {
 				return err

@@ -52,14 +52,15 @@ func Move(former string) error {
 
 func (x *index) moveTree(from, to string) error {
 	states := x.statesByDir()
-	if x.find(quotedPath(from)) == nil { // earlier releases have not noted their directories
+	isKnown := x.find(quotedPath(from)) != nil
+	if !isKnown { // earlier releases have not noted their directories
 		x.add(&entry{Dir: quotedPath(from), Origin: quotedPath(from), Spelling: quotedPath(from)})
 	}
 	moving := slices.DeleteFunc(slices.Clone(x.entries), func(e *entry) bool {
 		isThere := deps.IsBelow(string(e.Dir), to) && deps.IsBelow(to, from)
 		return !deps.IsBelow(string(e.Dir), from) || isThere
 	})
-	if states[""] == nil && !slices.ContainsFunc(moving, func(e *entry) bool { return states[string(e.Dir)] != nil }) {
+	if !isKnown && states[""] == nil && len(moving) == 1 {
 		return sheaf.NotFound.Errorf("no state belongs to %q", from).WithHint("see `agent state list`")
 	}
 	for _, e := range moving {
@@ -67,10 +68,11 @@ func (x *index) moveTree(from, to string) error {
 			return err
 		}
 	}
+	if err := carryMarks(filepath.Join(x.root, MarksDir), from, to); err != nil {
+		return fmt.Errorf("move the marks of only copies: %w", err)
+	}
 	for _, e := range moving {
-		if err := x.move(e, to+string(e.Dir[len(from):]), states); err != nil {
-			return err
-		}
+		x.move(e, to+string(e.Dir[len(from):]), states)
 	}
 	return nil
 }
@@ -114,10 +116,7 @@ func (x *index) statesByDir() map[string][]string {
 }
 
 // move gives an entry another directory. It can be repeated if the index is not written.
-func (x *index) move(e *entry, dir string, states map[string][]string) error {
-	if err := carryMarks(filepath.Join(x.root, MarksDir), string(e.Dir), dir); err != nil {
-		return fmt.Errorf("move the marks of only copies: %w", err)
-	}
+func (x *index) move(e *entry, dir string, states map[string][]string) {
 	former := e.Dir
 	x.entries = append(slices.DeleteFunc(x.entries, func(other *entry) bool { return other == e || other.Dir == quotedPath(dir) }), e)
 	e.Former = slices.DeleteFunc(append(e.Former, former), func(path quotedPath) bool { return path == quotedPath(dir) })
@@ -127,7 +126,6 @@ func (x *index) move(e *entry, dir string, states map[string][]string) error {
 		d.Dir = []byte(dir)
 		d.write(path)
 	}
-	return nil
 }
 
 // carryMarks copies the marks of the outputs that have moved with a directory, or with the parent whose name has changed. A needless mark

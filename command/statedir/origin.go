@@ -78,21 +78,30 @@ func (e *entry) origin() Origin {
 }
 
 // newEntry returns the working directory as its own origin.
-func newEntry() (*entry, error) {
+func newEntry() (e *entry, err error) {
 	cwd, err := os.Getwd()
 	dir := cwd
 	if err == nil {
 		dir, err = filepath.EvalSymlinks(cwd)
 	}
-	var info fs.FileInfo
 	if err == nil {
-		info, err = os.Stat(dir)
+		e, err = identify(dir)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("find the working directory: %w", err)
 	}
+	e.Spelling = quotedPath(cwd)
+	return e, nil
+}
+
+// identify returns a directory without links as its own origin.
+func identify(dir string) (*entry, error) {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return nil, err
+	}
 	birth, _ := userfile.Birth(dir)
-	return &entry{Dir: quotedPath(dir), Origin: quotedPath(dir), Spelling: quotedPath(cwd), Inode: userfile.Inode(info), Birth: birth}, nil
+	return &entry{Dir: quotedPath(dir), Origin: quotedPath(dir), Inode: userfile.Inode(info), Birth: birth}, nil
 }
 
 // isCurrent reports whether an entry needs no update for the working directory.
@@ -197,9 +206,9 @@ func Locate() (Origin, error) {
 	}
 	e := x.find(now.Dir)
 	if !e.isCurrent(now) {
-		err = updateIndex(root, func(x *index) (err error) {
-			e, err = x.locate(now)
-			return err
+		err = updateIndex(root, func(x *index) error {
+			e = x.locate(now)
+			return nil
 		})
 	}
 	if err != nil {
@@ -208,21 +217,60 @@ func Locate() (Origin, error) {
 	return e.origin(), nil
 }
 
-// locate returns the updated entry of the working directory.
-func (x *index) locate(now *entry) (*entry, error) {
-	i := slices.IndexFunc(x.entries, func(e *entry) bool { return e.wasRenamedTo(now) })
-	if i >= 0 {
-		if e, states := x.entries[i], x.statesByDir(); !slices.ContainsFunc(states[string(now.Dir)], hasWork) {
-			return e, x.move(e, string(now.Dir), states)
+// FollowRenames is Locate for the directories at and above an absolute path without links. Commands that have run in those may know its
+// files.
+func FollowRenames(path string) error {
+	root, err := Subdir(".")
+	if err != nil {
+		return nil //nolint:nilerr // then there is no state either
+	}
+	x, err := readIndex(root)
+	for dir := path; err == nil && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if now, statErr := identify(dir); statErr == nil && x.findRenamed(now) != nil {
+			err = updateIndex(root, func(x *index) error {
+				x.followRename(now)
+				return nil
+			})
 		}
+	}
+	return err
+}
+
+func (x *index) findRenamed(now *entry) *entry {
+	for _, e := range slices.Backward(x.entries) {
+		if e.wasRenamedTo(now) {
+			return e
+		}
+	}
+	return nil
+}
+
+// followRename returns the entry that it has moved to a directory, or nil.
+func (x *index) followRename(now *entry) *entry {
+	e := x.findRenamed(now)
+	if e == nil {
+		return nil
+	}
+	states := x.statesByDir()
+	if slices.ContainsFunc(states[string(now.Dir)], hasWork) {
+		return nil
+	}
+	x.move(e, string(now.Dir), states)
+	return e
+}
+
+// locate returns the updated entry of the working directory.
+func (x *index) locate(now *entry) *entry {
+	if e := x.followRename(now); e != nil {
+		return e
 	}
 	e := x.find(now.Dir)
 	if e == nil {
 		x.add(now)
-		return now, nil
+		return now
 	}
 	if e.Inode, e.Birth = now.Inode, now.Birth; e.Origin == e.Dir {
 		e.Spelling = now.Spelling
 	}
-	return e, nil
+	return e
 }

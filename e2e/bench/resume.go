@@ -16,6 +16,8 @@ const (
 	resumeRepeats = 3
 	resumeTarget  = 4   // s
 	stateTarget   = 300 // MB for a million items
+
+	portableTarget, freshCopyTarget = 1.3, 1.5
 )
 
 // resume measures `agent run -resume` when all items are finished. Each had a traced task of its own, whose stdout is replayed.
@@ -58,5 +60,48 @@ func (b *bench) resume(ctx context.Context) error {
 	}
 	b.add(Figure{Key: "run.resume.state", Name: "agent run -resume: the journal, scaled to a million traced items",
 		Value: float64(info.Size()) / float64(items), Unit: "MB", Target: stateTarget, AtMost: true})
+	return b.resumePortable(ctx, dir)
+}
+
+// resumePortable compares -portable with a plain -resume. dir has finished items, and their state.
+func (b *bench) resumePortable(ctx context.Context, dir string) error {
+	other := dir + "-copy"
+	defer os.RemoveAll(other)
+	// The copy of the state keeps its origin, and becomes portable.
+	const (
+		resume   = `XDG_STATE_HOME=$PWD/.$1 "$0" run '*.log' -resume $2 -- wc -c 2>&1 >/dev/null | grep -q ' 0 to run'`
+		prepare  = `cp -a .state .portable && ` + resume
+		copyTo   = `rm -rf "$1" && mkdir "$1" && find . -maxdepth 1 '(' -name '*.log' -o -name .sheaf-state ')' -exec cp -rt "$1" {} +`
+		readOnce = `find . -name '*.log' -exec cat {} + >/dev/null`
+	)
+	var err error
+	measure := func(dir, script string, args ...string) float64 {
+		cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", script, b.binary}, args...)...)
+		start := time.Now()
+		if cmd.Dir = dir; err == nil {
+			if out, runErr := cmd.CombinedOutput(); runErr != nil {
+				err = fmt.Errorf("%s: %w: %s", cmd, runErr, tail(string(out)))
+			}
+		}
+		return time.Since(start).Seconds()
+	}
+	measure(dir, prepare, "portable", "-portable")
+	var unchanged, fresh []float64
+	for range resumeRepeats {
+		plain := measure(dir, resume, "state")
+		unchanged = append(unchanged, measure(dir, resume, "portable", "-portable")/plain)
+		measure(dir, copyTo+" && sync -f .", other)
+		reading := measure(other, readOnce)
+		fresh = append(fresh, (measure(other, resume, "portable", "-portable")-reading)/plain)
+	}
+	if err != nil {
+		return err
+	}
+	slices.Sort(unchanged)
+	slices.Sort(fresh)
+	b.add(Figure{Key: "run.resume.portable", Name: "agent run -resume -portable, unchanged, in times a plain one", Unit: "x",
+		Value: quantile(unchanged, 0.5), Target: portableTarget, AtMost: true})
+	b.add(Figure{Key: "run.resume.copy", Name: "the first in a fresh copy, less reading the files once, in times a plain one", Unit: "x",
+		Value: quantile(fresh, 0.5), Target: freshCopyTarget, AtMost: true})
 	return nil
 }

@@ -140,7 +140,7 @@ func (h *history) ageState() {
 		}
 	}
 	h.t.Log("date the state back 31 days")
-	home, past := h.root+"/home", time.Now().AddDate(0, 0, -31)
+	home, past := filepath.Dir(h.dir), time.Now().AddDate(0, 0, -31)
 	if h.host != nil {
 		home = h.host.home
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"bash", "ip", "nsenter", "ssh", "sshd"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{"bash", "git", "ip", "nsenter", "ssh", "sshd"}}.Main(m)
 }
 
 // realInterval is the distance between seeds that use real programs. Only -long reaches the first.
@@ -43,6 +43,10 @@ type history struct {
 	sources tree     // the user's files, as the user wrote them
 	undo    tree     // the previous content of the code that was edited last
 	serial  int      // makes tokens and versions unique
+
+	moves      bool // the project moves between runs
+	isPortable bool // all runs with -resume have -portable
+	isRecorded bool // the last run has saved its record
 }
 
 func newHistory(t *testing.T, seed int) *history {
@@ -65,6 +69,7 @@ const (
 	purgeDuring fault = "purge"
 	purgeAfter  fault = "purge before the fetch"
 	hostCrash   fault = "crash of the host"
+	killSaving  fault = "kill -9 during the saving of the record"
 )
 
 // Labels tell apart two commands with the same items and -o.
@@ -129,7 +134,7 @@ func (h *history) round() {
 	}
 	r := &run{label: mainLabel, fault: h.randomFault(), flags: pick(h, "-resume", "-resume", "-resume", "-resume -prune",
 		"-resume -prune", "-resume -accept", "-resume -rerun", "-resume -no-trace", "")}
-	if r.fault == noFault && h.oneIn(5) {
+	if r.fault == noFault && h.oneIn(5) && !h.isPortable { // a copy knows no edit of what only another command has written
 		r.label = otherLabel
 	}
 	h.execute(r)
@@ -138,6 +143,9 @@ func (h *history) round() {
 func (h *history) randomFault() fault {
 	if h.host != nil {
 		return pick(h, noFault, noFault, failure, purgeDuring, purgeDuring, purgeDuring, purgeAfter, hostCrash)
+	}
+	if h.isPortable && h.oneIn(4) {
+		return killSaving
 	}
 	return pick(h, noFault, noFault, noFault, noFault, failure, kill)
 }
@@ -148,6 +156,9 @@ func (h *history) commandLine(r *run) string {
 		flags, out = flags+" -o out", h.shape.out
 	} else {
 		flags = strings.Replace(flags, " -prune", "", 1)
+	}
+	if h.isPortable && r.has("-resume") {
+		flags += " -portable"
 	}
 	if r.fault != noFault {
 		flags += " -j 1" // all other tasks have either finished or not started
@@ -164,6 +175,9 @@ func (h *history) loop(label string) string {
 
 // execute runs a command with its fault, and has the oracle judge it.
 func (h *history) execute(r *run) {
+	if h.moves {
+		h.move()
+	}
 	h.check(os.RemoveAll(h.control))
 	h.write(h.control+"/events", "")
 	blocks := r.fault == kill || r.fault == purgeDuring || r.fault == hostCrash
@@ -177,7 +191,10 @@ func (h *history) execute(r *run) {
 	process := h.start(h.commandLine(r))
 	if blocks {
 		h.interrupt(r, process)
+	} else if r.fault == killSaving {
+		h.killSaving(r, process)
 	}
+	h.isRecorded = h.isPortable && r.has("-resume") && (r.fault == noFault || r.fault == failure)
 	r.code = h.wait(process)
 	h.t.Logf("exit code %d\n%s", r.code, process.Log())
 	if r.fault == purgeAfter && r.code == 0 {

@@ -21,12 +21,13 @@ import (
 type project struct {
 	t                  *testing.T
 	root, dir, control string
+	user               uint32
 	host               *host // nil without -via
 }
 
 func newProject(t *testing.T) *project {
 	root := harness.TempDir(t)
-	p := &project{t: t, root: root, dir: root + "/home/work", control: root + "/.cache"}
+	p := &project{t: t, root: root, dir: root + "/home/work", control: root + "/.cache", user: sshtest.User}
 	p.own(root)
 	p.mkdir(p.dir)
 	p.mkdir(p.control)
@@ -40,7 +41,7 @@ func (p *project) check(err error) {
 	}
 }
 
-func (p *project) own(path string) { p.check(os.Chown(path, sshtest.User, sshtest.User)) }
+func (p *project) own(path string) { p.check(os.Lchown(path, int(p.user), int(p.user))) }
 
 func (p *project) path(name string) string { return filepath.Join(p.dir, name) }
 
@@ -61,7 +62,7 @@ func (p *project) write(path, content string) {
 // start starts a line of bash in the working directory.
 func (p *project) start(line string) *harness.Process {
 	cmd := exec.Command("bash", "-ec", line)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: sshtest.User, Gid: sshtest.User}}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: p.user, Gid: p.user}}
 	path := filepath.Dir(harness.Binary) + ":/usr/bin:/bin"
 	if p.host != nil {
 		p.host.network.Enter(cmd)

@@ -32,7 +32,8 @@ type Contents struct {
 type content struct {
 	recorded attributes
 	digest   uint64 // 0 until the file has been read
-	actual   uint64 // the version of the file on this machine that is known to have this content, or 0
+	// actual is the version of the file on this machine that is known to have this content, or 0. actualTime is its SizeAndTime.
+	actual, actualTime uint64
 
 	isSeen, isQueued bool     // in this run
 	hasOtherMode     bool     // when it was last seen
@@ -149,11 +150,12 @@ func (c *Contents) observe(path string, info fs.FileInfo, adds bool, inspect Ins
 func (c *Contents) reconcile(path string, now attributes, inspect Inspector) *content {
 	old, isByTask := c.files[path], c.started != 0 && now.changed > c.started
 	looksSame := old != nil && old.recorded.sizeAndTime() == now.sizeAndTime()
+	isUnwritten := looksSame || old != nil && old.actualTime == now.sizeAndTime() // as after chmod
 	var digest uint64
 	switch {
 	case now.mode.IsDir():
 		digest = dirDigest
-	case old == nil, old.recorded.size != now.size, isByTask && !looksSame:
+	case old == nil, old.recorded.size != now.size, isByTask && !isUnwritten:
 	case old.recorded == now: // another user of this directory has recorded it
 		digest = old.digest
 	case old.digest != 0:
@@ -162,14 +164,16 @@ func (c *Contents) reconcile(path string, now attributes, inspect Inspector) *co
 		c.mu.Lock()
 		if e := c.files[path]; e.actual == now.version() { // another call was faster
 			return e
+		} else if digest == 0 { // it may be the same once it can be read
+			return &content{recorded: now, isQueued: true}
 		}
 	}
 	if old != nil && digest == old.digest && (digest != 0 && !isByTask || old.recorded == now) {
-		old.actual = now.version()
+		old.actual, old.actualTime = now.version(), now.sizeAndTime()
 		c.store(path, old, false)
 		return old
 	}
-	e := &content{recorded: now, digest: digest, actual: now.version()}
+	e := &content{recorded: now, digest: digest, actual: now.version(), actualTime: now.sizeAndTime()}
 	if !now.mode.IsDir() {
 		e.recorded.changed = max(now.changed, c.arrived) // for the results that have arrived, it has changed only then
 	}
@@ -179,6 +183,8 @@ func (c *Contents) reconcile(path string, now attributes, inspect Inspector) *co
 		}
 		if looksSame && old.digest != 0 && digest != old.digest { // the stamp of a large file would not show it
 			e.recorded.modified++
+		} else if isUnwritten && digest == old.digest {
+			e.recorded.modified = old.recorded.modified
 		}
 	}
 	c.files[path] = e

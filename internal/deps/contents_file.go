@@ -14,7 +14,7 @@ import (
 // little-endian. A later record replaces an earlier one.
 const (
 	contentsHeadBytes = 8
-	contentBytes      = 6*8 + 4
+	contentBytes      = 7*8 + 4
 )
 
 var errInvalidContents = errors.New("the digests of the files are invalid")
@@ -28,15 +28,15 @@ type contentsLog struct {
 
 func (l *contentsLog) add(path string, e *content) {
 	if l.path != "" {
-		l.pending = appendContent(l.pending, path, e, e.actual)
+		l.pending = appendContent(l.pending, path, e)
 		l.records++
 	}
 }
 
-func appendContent(b []byte, path string, e *content, actual uint64) []byte {
+func appendContent(b []byte, path string, e *content) []byte {
 	a := &e.recorded
 	b = appendString(b, path)
-	for _, v := range [...]uint64{uint64(a.size), uint64(a.modified), uint64(a.changed), a.inode, e.digest, actual} {
+	for _, v := range [...]uint64{uint64(a.size), uint64(a.modified), uint64(a.changed), a.inode, e.digest, e.actual, e.actualTime} {
 		b = binary.LittleEndian.AppendUint64(b, v)
 	}
 	return binary.LittleEndian.AppendUint32(b, uint32(a.mode))
@@ -55,7 +55,7 @@ func DecodeContents(data []byte) (c *Contents, valid int) {
 		}
 		path := d.string()
 		e := &content{recorded: attributes{size: int64(d.hash()), modified: int64(d.hash()), changed: int64(d.hash()), inode: d.hash()},
-			digest: d.hash(), actual: d.hash()}
+			digest: d.hash(), actual: d.hash(), actualTime: d.hash()}
 		e.recorded.mode = fs.FileMode(binary.LittleEndian.Uint32(d.take(4)))
 		if path == "" || e.recorded.mode.Type()&^fs.ModeDir != 0 {
 			d.fail()
@@ -87,12 +87,16 @@ func ImportContents(data []byte, own *Contents) (*Contents, error) {
 	}
 	c.arrived, c.hasher.isClosed, c.log.records = time.Now().UnixNano(), true, -1
 	for path, e := range c.files {
-		if e.actual = 0; own != nil && own.files[path] != nil && e.digest != 0 && own.files[path].digest == e.digest {
-			e.actual = own.files[path].actual
+		e.actual, e.actualTime = 0, 0
+		if own != nil && own.files[path] != nil && e.digest != 0 && own.files[path].digest == e.digest {
+			e.actual, e.actualTime = own.files[path].actual, own.files[path].actualTime
 		}
 	}
 	return c, nil
 }
+
+// IsEmpty reports whether no path is known.
+func (c *Contents) IsEmpty() bool { return len(c.files) == 0 }
 
 // AddNames gives each content the further paths that it may have after a move.
 func (c *Contents) AddNames(names func(path string) []string) {
@@ -114,7 +118,7 @@ func (c *Contents) WriteFile(path string) error {
 	defer c.mu.Unlock()
 	data := binary.LittleEndian.AppendUint64(make([]byte, 0, len(c.files)*2*contentBytes), uint64(c.arrived))
 	for name, e := range c.files {
-		data = appendContent(data, name, e, e.actual)
+		data = appendContent(data, name, e)
 	}
 	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
 		return err
@@ -186,7 +190,8 @@ func (c *Contents) Export(keepsMissing bool) []byte {
 	data := make([]byte, contentsHeadBytes)
 	for i, path := range paths {
 		if list[i].isSeen || keepsMissing || exists(path) {
-			data = appendContent(data, path, &list[i], 0)
+			list[i].actual, list[i].actualTime = 0, 0
+			data = appendContent(data, path, &list[i])
 		}
 	}
 	return data

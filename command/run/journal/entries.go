@@ -26,7 +26,14 @@ type Header struct {
 // Place has the directories of a run.
 type Place struct {
 	deps.Place
-	Out, RealOut string // -o as the user spelled it, and in the form of traces; "" without one, and for a bucket
+	Spelled      deps.Place // as the shell has them, which may be through links
+	Out, RealOut string     // -o as the user spelled it, and in the form of traces; "" without one, and for a bucket
+}
+
+// IsSame reports whether two places have the same directories, however they were reached.
+func (p Place) IsSame(other Place) bool {
+	p.Spelled = other.Spelled
+	return p == other
 }
 
 // Period is a time span in nanoseconds since 1970.

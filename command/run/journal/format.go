@@ -204,7 +204,8 @@ func (h *Header) fields(c *codec) {
 	if c.atEnd() {
 		return
 	}
-	for _, dir := range []*string{&h.Place.Dir, &h.Place.Home, &h.Place.Out, &h.Place.RealOut} {
+	for _, dir := range []*string{&h.Place.Dir, &h.Place.Home, &h.Place.Spelled.Dir, &h.Place.Spelled.Home,
+		&h.Place.Out, &h.Place.RealOut} {
 		c.string(dir)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/ledger"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -41,7 +42,7 @@ func Open(out string, warn func(string)) *Marks {
 	return m
 }
 
-// find returns the ledgers of a directory, the private one first.
+// find returns the ledgers of a directory: by its path, by its identity, which follows a rename, and last the one that is in it.
 func (m *Marks) find(dir string) []*ledger.Ledger {
 	list, known := m.ledgers[dir]
 	if known {
@@ -49,6 +50,15 @@ func (m *Marks) find(dir string) []*ledger.Ledger {
 	}
 	if name := statedir.MarksName(dir); m.private[name] {
 		list = append(list, ledger.New(filepath.Join(m.dir, name)))
+	}
+	info, err := os.Stat(dir)
+	if err != nil && filepath.IsAbs(dir) { // a commit may create it
+		return list
+	}
+	if birth, _ := userfile.Birth(dir); err == nil && birth != 0 {
+		if name := fmt.Sprintf("inode-%d-%d", userfile.Inode(info), birth); m.private[name] || dir == m.out {
+			list = append(list, ledger.New(filepath.Join(m.dir, name)))
+		}
 	}
 	if info, err := os.Stat(dir + "/" + workdir.StateDir); err == nil && info.IsDir() {
 		shared := ledger.New(dir + "/" + workdir.StateDir + "/" + statedir.MarksDir)
@@ -71,13 +81,16 @@ func (m *Marks) Share() error {
 	}
 	delete(m.ledgers, m.out)
 	list := m.find(m.out)
-	if len(list) == 1 {
+	shared := list[len(list)-1]
+	if shared.Mode == 0 { // -o is a bucket
 		return nil
 	}
-	if err := list[1].Merge(list[0]); err != nil {
-		return err
+	for _, private := range list[:len(list)-1] {
+		if err := shared.Merge(private); err != nil {
+			return err
+		}
 	}
-	return list[1].Flush()
+	return shared.Flush()
 }
 
 // visit calls f with each ledger that may have an output, and with the output's name in it.

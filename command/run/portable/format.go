@@ -2,7 +2,6 @@ package portable
 
 import (
 	"archive/tar"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -17,12 +16,11 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 )
 
-// A record is a line with its format and a random ID, and then a tar archive of state files in one zstd frame with a checksum.
+// A record is a line with its format, and then a tar archive of state files in one zstd frame with a checksum.
 const (
 	magic   = "sheaf record "
 	format  = 1
-	idLen   = 26 // of rand.Text
-	headLen = len(magic) + len("1 ") + idLen + 1
+	headLen = len(magic) + len("1\n")
 
 	maxFiles = 8
 	// maxFileBytes bounds what is read into memory. A journal takes about 300 MB for a million traced items.
@@ -34,25 +32,22 @@ const (
 
 var errInvalid = errors.New("it is no record of Sheaf, or it is corrupt")
 
-func newID() string { return rand.Text()[:idLen] }
-
-// readID reads the first line of a record.
-func readID(r io.Reader) (string, error) {
+// readHead reads the first line of a record.
+func readHead(r io.Reader) error {
 	head := make([]byte, headLen)
 	n, err := io.ReadFull(r, head)
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return "", err
+		return err
 	}
-	rest, isRecord := strings.CutPrefix(string(head[:n]), magic)
-	version, id, _ := strings.Cut(rest, " ")
-	number, _ := strconv.Atoi(version) // otherwise 0
+	version, isRecord := strings.CutPrefix(string(head[:n]), magic)
+	number, _ := strconv.Atoi(strings.TrimSpace(version)) // otherwise 0
 	switch {
 	case isRecord && number > format:
-		return "", level.ErrNewer
-	case !isRecord || number != format || len(id) != idLen+1 || id[idLen] != '\n':
-		return "", errInvalid
+		return level.ErrNewer
+	case !isRecord || number != format:
+		return errInvalid
 	}
-	return id[:idLen], nil
+	return nil
 }
 
 // checkSize returns an error if a file of a record exceeds its limit.
@@ -68,8 +63,8 @@ func checkSize(name string, size int64) error {
 }
 
 // encode writes a record with the files that export adds.
-func encode(w io.Writer, id string, export Exporter) error {
-	if _, err := fmt.Fprintf(w, "%s%d %s\n", magic, format, id); err != nil {
+func encode(w io.Writer, export Exporter) error {
+	if _, err := fmt.Fprintf(w, "%s%d\n", magic, format); err != nil {
 		return err
 	}
 	compressed, err := zstd.NewWriter(w, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(maxWindowBytes),
@@ -94,8 +89,11 @@ func encode(w io.Writer, id string, export Exporter) error {
 	return errors.Join(err, compressed.Close())
 }
 
-// extract writes the files that follow the first line of a record to a directory. isKnown reports whether a file may have a name.
+// extract writes the files of a record to a directory. isKnown reports whether a file may have a name.
 func extract(r io.Reader, dir string, isKnown func(name string) bool) error {
+	if err := readHead(r); err != nil {
+		return err
+	}
 	plain, err := zstd.NewReader(r, zstd.WithDecoderMaxWindow(maxWindowBytes), zstd.WithDecoderConcurrency(1))
 	if err != nil {
 		return err

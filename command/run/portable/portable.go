@@ -9,10 +9,13 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/data/bucket"
@@ -23,13 +26,14 @@ import (
 
 // These are files of the private state.
 const (
-	markerFile = "record"
-	spoolFile  = "record-spool"
+	markerFile      = "record"
+	spoolFile       = "record-spool"
+	otherRecordsDir = "other-records"
 )
 
 // marker says how the private state relates to the record.
 type marker struct {
-	// IDs has the versions of the record that are no news. While one is being saved, that is also the one that it replaces.
+	// IDs has the digests of the records that are no news. While one is being saved, that is also the one that it replaces.
 	IDs []string `json:"ids"`
 	// Run is the start of the last run after which the record had all results, or 0.
 	Run int64 `json:"run"`
@@ -97,49 +101,48 @@ func Open(opts Options) (*Record, error) {
 	return r, nil
 }
 
-// Fetch extracts the record to a directory and calls check, unless it is the version that was last loaded or saved here.
-func (r *Record) Fetch(ctx context.Context, dir string, check func() error) (isFetched bool, err error) {
-	known, spool := readMarker(r.opts.State).IDs, filepath.Join(dir, spoolFile)
-	if _, err := os.Stat(filepath.Join(r.opts.State, journal.FileName)); err != nil {
-		known = nil
+// Fetch extracts the record to a directory and calls check, unless the state is intact and has last loaded or saved this very record.
+func (r *Record) Fetch(ctx context.Context, dir string, isIntact bool, check func() error) (isFetched bool, err error) {
+	spool := filepath.Join(dir, spoolFile)
+	if known := readMarker(r.opts.State).IDs; isIntact && known != nil {
+		if err = r.download(ctx, os.DevNull); err == nil && slices.Contains(known, r.id) {
+			return false, nil
+		}
 	}
-	var invalid error // an error of the service is worth another attempt, and this is not
-	err = r.store.read(ctx, func(body io.Reader) (err error) {
-		if r.id, err = readID(body); errors.Is(err, errInvalid) || errors.Is(err, level.ErrNewer) {
-			invalid = err
-			return nil
-		}
-		if r.isFetched = err == nil && !slices.Contains(known, r.id); r.isFetched {
-			err = download(body, spool)
-		}
-		return err
-	})
-	if errors.Is(err, fs.ErrNotExist) && !r.isFetched {
+	if err == nil {
+		err = r.download(ctx, spool)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if err = cmp.Or(err, invalid); err == nil && r.isFetched {
-		if err = r.unpack(spool, dir); err == nil {
-			err = check()
-		}
+	if err == nil {
+		err = r.unpack(spool, dir)
+	}
+	if err == nil {
+		err = check()
 	}
 	if err != nil {
 		return false, r.readError(err)
 	}
-	if !r.isFetched {
-		return false, nil
-	}
+	r.isFetched = true
 	return true, marker{IDs: []string{r.id}}.write(dir)
 }
 
-// download cuts a record off at its limit, so that it is invalid.
-func download(body io.Reader, path string) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, io.LimitReader(body, maxRecordBytes))
-	return errors.Join(err, f.Close())
+// download copies the record to a file, and notes its ID. It cuts one off at the limit, so that it is invalid.
+func (r *Record) download(ctx context.Context, path string) error {
+	return r.store.read(ctx, func(body io.Reader) error {
+		f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		if err != nil {
+			return err
+		}
+		sum := xxh3.New()
+		_, err = io.Copy(io.MultiWriter(f, sum), io.LimitReader(body, maxRecordBytes))
+		r.id = formatID(sum)
+		return errors.Join(err, f.Close())
+	})
 }
+
+func formatID(sum *xxh3.Hasher) string { return fmt.Sprintf("%x", sum.Sum128().Bytes()) }
 
 func (r *Record) unpack(spool, dir string) error {
 	f, err := os.Open(spool)
@@ -150,10 +153,10 @@ func (r *Record) unpack(spool, dir string) error {
 }
 
 func (r *Record) readError(cause error) error {
-	if e, ok := errors.AsType[*sheaf.Error](cause); ok && !errors.Is(cause, level.ErrNewer) { // that of a bucket has its remedy
-		return fmt.Errorf("cannot read the record %q: %w", r.store.label(), e)
+	if e, ok := errors.AsType[*sheaf.Error](cause); ok && !errors.Is(cause, level.ErrNewer) { // it has its remedy
+		return fmt.Errorf("cannot use the record %q: %w", r.store.label(), e)
 	}
-	hint := "restore it, or remove it to continue with what this machine knows"
+	hint := "remove it to continue with what this machine knows, or copy it again"
 	if errors.Is(cause, level.ErrNewer) {
 		hint = "use that release"
 	}
@@ -172,14 +175,16 @@ func (r *Record) HasRun(started int64) bool {
 
 // Save replaces the record.
 func (r *Record) Save(ctx context.Context, export Exporter) error {
-	id := newID()
-	err := marker{IDs: append(readMarker(r.opts.State).IDs, id)}.write(r.opts.State) // a kill must not make it look like news
+	sum := xxh3.New()
+	err := r.store.replace(ctx, func(w io.Writer) error {
+		if err := encode(io.MultiWriter(w, sum), export); err != nil {
+			return err
+		}
+		return marker{IDs: append(readMarker(r.opts.State).IDs, formatID(sum))}.write(r.opts.State) // a kill must not make it news
+	})
 	if err == nil {
-		err = r.store.replace(ctx, func(w io.Writer) error { return encode(w, id, export) })
-	}
-	if err == nil {
-		r.id = id
-		err = marker{IDs: []string{id}}.write(r.opts.State)
+		r.id = formatID(sum)
+		err = marker{IDs: []string{r.id}}.write(r.opts.State)
 	}
 	if err != nil {
 		return r.saveError(err)
@@ -194,3 +199,24 @@ func (r *Record) NoteRun(started int64) {
 
 // Close unlocks the record.
 func (r *Record) Close() { r.store.close() }
+
+// Journals extracts each readable record of a directory of outputs in turn, and yields its directory. That is below the private state.
+func Journals(out, state string, isKnown func(name string) bool) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		records := strings.TrimSuffix(out, "/") + "/" + workdir.StateDir
+		entries, _ := os.ReadDir(records) // most have none
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), workdir.ReservedPrefix) {
+				continue
+			}
+			dir := filepath.Join(state, otherRecordsDir, e.Name())
+			err := (&dirStore{dir: records, name: e.Name()}).read(context.Background(), func(r io.Reader) error {
+				return cmp.Or(os.MkdirAll(dir, 0o700), extract(r, dir, isKnown))
+			})
+			more := err != nil || yield(dir) // its own command reports an error
+			if _ = os.RemoveAll(filepath.Dir(dir)); !more {
+				return
+			}
+		}
+	}
+}

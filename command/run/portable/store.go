@@ -58,6 +58,8 @@ func (s *dirStore) label() string { return s.path("") }
 func (s *dirStore) read(_ context.Context, f func(io.Reader) error) error {
 	if info, err := os.Stat(s.label()); err == nil && !info.Mode().IsRegular() { // a FIFO would block
 		return errInvalid
+	} else if err == nil && info.Size() > maxRecordBytes {
+		return fmt.Errorf("it exceeds the limit of %d GiB", maxRecordBytes>>30)
 	}
 	file, err := os.Open(s.label())
 	if err != nil {

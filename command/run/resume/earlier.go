@@ -32,11 +32,10 @@ type Earlier struct {
 	Dir     *statedir.Dir
 	Journal *uptodate.Earlier
 	// Guard protects the files in -o, also in a run that cannot be resumed. It lacks FindOutput.
-	Guard  outdir.Guard
-	ui     *output.UI
-	req    *request.Request
-	origin statedir.Origin
-	state  State // once Plan has started its recorder
+	Guard outdir.Guard
+	ui    *output.UI
+	req   *request.Request
+	state State // once Plan has started its recorder
 
 	record         *portable.Record // nil without -portable
 	hasRecordedAll bool             // it had all results when this run began
@@ -46,7 +45,6 @@ type Earlier struct {
 // None stands for the earlier runs of a command that cannot be resumed.
 func None(ui *output.UI, req *request.Request) *Earlier {
 	e := &Earlier{ui: ui, req: req}
-	e.origin, _ = statedir.Locate() // it moves the marks of a renamed directory. Opening the state reports an error
 	e.Guard.Removals = req.Removals
 	switch out := req.Output; {
 	case out.Bucket != nil:
@@ -76,6 +74,7 @@ func Open(ctx context.Context, ui *output.UI, req *request.Request, env *softwar
 		return e, nil
 	}
 	e.Dir = dir
+	origin, _ := statedir.Locate() // it has just worked
 	opts := uptodate.Options{
 		Mode:    req.Resume.Mode,
 		Command: describeCommand(req, env),
@@ -92,16 +91,19 @@ func Open(ctx context.Context, ui *output.UI, req *request.Request, env *softwar
 		OnlyCopies: e.Guard.OnlyCopies,
 		Removals:   req.Removals,
 		OnCopied:   ui.Counter("copied %s edited files aside"),
-		Origin:     e.origin.Path,
+		Origin:     origin.Path,
 		Context:    ctx,
 		OnRead:     ui.Counter("compared %s files with the record"),
+	}
+	if req.Output.Bucket == nil && req.Output.Dir != "" {
+		opts.Records = portable.Journals(req.Output.Dir, dir.Path, isPortableFile)
 	}
 	if req.Resume.Portable {
 		if err := e.openRecord(key); err != nil {
 			e.Close()
 			return nil, err
 		}
-		opts.Fetch = func(dir string, check func() error) (bool, error) { return e.record.Fetch(ctx, dir, check) }
+		opts.Fetch = e.record.Fetch
 	}
 	if bucket != nil {
 		opts.Bucket = bucket

@@ -28,12 +28,14 @@ const (
 	digestGrace = 3 * time.Second
 )
 
+func isPortableFile(name string) bool { return name == conditionsFile || uptodate.IsPortableFile(name) }
+
 // openRecord locks the record of -portable. key is that of stateKey.
 func (e *Earlier) openRecord(key []string) (err error) {
 	key = slices.Delete(slices.Clone(key), outKeyIndex, outKeyIndex+1)
 	out := e.req.Output
 	e.record, err = portable.Open(portable.Options{Name: statedir.Hash("", key), State: e.Dir.Path, Dir: out.Dir, Bucket: out.Bucket,
-		ReadOnly: out.DryRun, IsKnown: func(name string) bool { return name == conditionsFile || uptodate.IsPortableFile(name) }})
+		ReadOnly: out.DryRun, IsKnown: isPortableFile})
 	if err != nil || out.DryRun {
 		return err
 	}
@@ -47,7 +49,7 @@ func (e *Earlier) checkSharedOut(w *workload.Work) (isShared bool, err error) {
 		return false, nil
 	}
 	paths := runpath.New(nil, "", "/")
-	if out.Bucket == nil && filepath.IsLocal(paths.Clean(out.Dir)) {
+	if out.Bucket == nil && filepath.IsLocal(paths.ResolveDir(out.Dir)) {
 		return false, nil
 	}
 	for item := 0; item < w.List.Len() && !isShared; item++ {

@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // A state arrives when it was loaded from a record, or when its directory has been renamed. It is translated for this place in a draft
@@ -32,6 +33,8 @@ func IsPortableFile(name string) bool {
 // place returns that of this run.
 func (e *Earlier) place() journal.Place {
 	p := journal.Place{Place: deps.Place{Dir: e.paths.Scope.Dir, Home: e.paths.Scope.Home}}
+	p.Spelled.Dir = e.paths.Cwd
+	p.Spelled.Home, _ = os.UserHomeDir() // without one, nothing mentions it
 	if e.opts.Bucket == nil && e.paths.Out != "" {
 		p.Out, p.RealOut = e.paths.Out, e.paths.ResolveDir(e.paths.Out)
 	}
@@ -43,7 +46,7 @@ func (e *Earlier) formerPlace() journal.Place {
 	former := e.history.Place
 	if former.Dir == "" { // only its origin leads to the state of an earlier release
 		former = e.place()
-		former.Dir = cmp.Or(e.opts.Origin, former.Dir)
+		former.Dir, former.Spelled.Dir = cmp.Or(e.opts.Origin, former.Dir), ""
 	}
 	return former
 }
@@ -56,7 +59,7 @@ func (e *Earlier) arrive() (err error) {
 		}
 	}
 	former, here := e.formerPlace(), e.place()
-	hasMoved := e.history.Exists() && (former.Dir != here.Dir || e.history.ByContent && former != here)
+	hasMoved := e.history.Exists() && (former.Dir != here.Dir || e.history.ByContent && !former.IsSame(here))
 	if hasMoved || e.opts.Fetch != nil {
 		if err := e.arriveInDraft(hasMoved); err != nil {
 			return err
@@ -79,7 +82,8 @@ func (e *Earlier) arriveInDraft(hasMoved bool) (err error) {
 	}
 	isFetched := false
 	if e.opts.Fetch != nil {
-		if isFetched, err = e.opts.Fetch(e.draft, e.importRecord); err != nil {
+		isIntact := e.history.Exists() && !e.isCorrupt && (!e.history.ByContent || !e.contents.IsEmpty())
+		if isFetched, err = e.opts.Fetch(e.opts.Context, e.draft, isIntact, e.importRecord); err != nil {
 			return err
 		}
 	}
@@ -102,23 +106,39 @@ func (e *Earlier) arriveInDraft(hasMoved bool) (err error) {
 	return e.history.Load(e.dir)
 }
 
-// importRecord replaces the history and the contents by those in the draft, and checks them.
+// importRecord checks the history and the contents in the draft, and takes them for those of the state.
 func (e *Earlier) importRecord() error {
-	e.history.Close()
-	if err := e.history.Load(e.draft); err != nil {
-		return err
+	own := e.history
+	defer own.Close()
+	e.history = journal.History{}
+	err := e.history.Load(e.draft)
+	if h := &e.history; err == nil && (!h.ByContent || !h.KnowsOriginals || h.Place.Dir == "" || h.Generation < 0) {
+		err = errors.New("its header is invalid")
 	}
-	if h := &e.history; !h.ByContent || !h.KnowsOriginals || h.Place.Dir == "" || h.Generation < 0 {
-		return errors.New("its header is invalid")
-	}
-	var err error
-	e.history.VisitAll(nil, func(_ int, s *journal.Success) { err = cmp.Or(err, s.Check()) })
+	pins := map[uint64]bool{}
+	e.history.VisitAll(nil, func(_ int, s *journal.Success) {
+		err = cmp.Or(err, s.Check())
+		for i := 0; !s.Void && s.ModifiedItems() && i < len(s.Members); i++ {
+			pins[pinKey(&s.Members[i])] = true
+		}
+	})
 	if err != nil {
 		return err
 	}
+	stamp.UseContents(e.contents)
+	if item := findLostPin(&own, pins); item != "" {
+		return sheaf.Conflict.Errorf("it lacks the task that has changed %q here, which would run again", strings.ReplaceAll(item,
+			"\x00", " ")).
+			WithHintf("remove the record to continue with what this machine knows, or forget that with: agent state remove %s",
+				filepath.Base(e.dir))
+	}
 	data, err := os.ReadFile(filepath.Join(e.draft, contentsFile))
+	if err != nil {
+		return err
+	}
+	imported, err := deps.ImportContents(data, e.contents)
 	if err == nil {
-		e.contents, err = deps.ImportContents(data, e.contents)
+		e.contents = imported
 	}
 	return err
 }
@@ -200,5 +220,5 @@ func (r *Recorder) Export(add func(journal.File) error) error {
 			return err
 		}
 	}
-	return addBytes(contentsFile, stamp.Contents().Export(r.run.plan.SharesOut))
+	return addBytes(contentsFile, stamp.Contents().Export(r.keepsMissing || r.run.plan.SharesOut))
 }

@@ -48,6 +48,8 @@ type Options struct {
 	// same items, with the same directory of outputs. It may be nil.
 	Prune   bool
 	Related iter.Seq[string]
+	// Records is like Related for the records in the directory of outputs, which other machines may have saved. They only show edits.
+	Records iter.Seq[string]
 	// OnlyCopies has the marks of the outputs, and Removals gets those that are pruned. Both may be nil.
 	OnlyCopies *onlycopy.Marks
 	Removals   *removals.Log
@@ -55,9 +57,9 @@ type Options struct {
 	OnCopied func(count int)
 	// Origin is that of the working directory, or "".
 	Origin string
-	// Fetch, if it is set, has files compared by their content. If the command's record is not the one that is known here, Fetch writes its
-	// files to a directory, calls check, and reports true.
-	Fetch func(dir string, check func() error) (bool, error)
+	// Fetch, if it is set, has files compared by their content. Unless the state is intact and knows the command's record, Fetch writes
+	// the files of that to a directory, calls check, and reports true.
+	Fetch func(ctx context.Context, dir string, isIntact bool, check func() error) (bool, error)
 	// Context interrupts the reading of a copy's files, and OnRead gets how many have been read. Both may be nil.
 	Context context.Context
 	OnRead  func(count int)
@@ -88,9 +90,10 @@ type Earlier struct {
 	contents *deps.Contents // nil unless files are compared by their content
 	paths    *runpath.Paths
 
-	history  journal.History
-	writers  *deps.Writers // which tasks have written which files
-	fallback *untraced.Fallback
+	history   journal.History
+	isCorrupt bool          // its end is lost
+	writers   *deps.Writers // which tasks have written which files
+	fallback  *untraced.Fallback
 
 	// These are computed once, when they are first needed.
 	amendment  amendment
@@ -137,6 +140,7 @@ func load(dir string, opts Options) (*Earlier, error) {
 	case errors.Is(err, level.ErrNewer):
 		return nil, statedir.NewerError(dir)
 	case e.history.Exists():
+		e.isCorrupt = true
 		opts.Warn(fmt.Sprintf("discarded the end of %s, which is corrupt; the items in that part count as unfinished", path))
 	default:
 		opts.Warn(fmt.Sprintf("discarded the state of the earlier run: %s is corrupt or unreadable: %v", path, err))

@@ -1,6 +1,8 @@
 package uptodate
 
 import (
+	"iter"
+
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/run/journal"
@@ -13,12 +15,13 @@ type recordedOutputs struct {
 	names  map[uint64]bool // by their hashes
 	states map[uint64]bool // each such hash, mixed with a digest, or with a version where the record has no digest
 
-	related    map[string]bool // the journals of other commands that were added
-	hasReadAll bool
+	related map[string]bool    // the journals of other commands that were added
+	unread  []iter.Seq[string] // those that may have further ones
 }
 
 func newRecordedOutputs(r *run) *recordedOutputs {
-	return &recordedOutputs{run: r, names: map[uint64]bool{}, states: map[uint64]bool{}, related: map[string]bool{}}
+	return &recordedOutputs{run: r, names: map[uint64]bool{}, states: map[uint64]bool{}, related: map[string]bool{},
+		unread: []iter.Seq[string]{r.opts.Related, r.opts.Records}}
 }
 
 func (o *recordedOutputs) add(s *journal.Success) {
@@ -47,13 +50,15 @@ func (o *recordedOutputs) find(name string) (isRecorded, isEdited bool) {
 	isAsLeft := func() bool {
 		return o.states[deps.Mix(hash, version)] || digest != 0 && o.states[deps.Mix(hash, digest)]
 	}
-	if !isAsLeft() && !o.hasReadAll && o.run.opts.Related != nil {
-		for dir := range o.run.opts.Related {
+	for ; !isAsLeft() && len(o.unread) > 0; o.unread = o.unread[1:] {
+		if o.unread[0] == nil {
+			continue
+		}
+		for dir := range o.unread[0] {
 			if o.addRelated(dir); isAsLeft() {
 				return true, false
 			}
 		}
-		o.hasReadAll = true
 	}
 	return o.names[hash], o.names[hash] && !isAsLeft()
 }

@@ -5,44 +5,77 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/envvar"
 )
 
-// The directories of a mentionCheck, as its bits.
+// The bits of the spellings of a directory, and of a home. Those of the directory that begin at the home matter only in inputs.
 const (
-	dirMention deps.Mentions = 1 << iota
-	homeMention
+	dirMention       deps.Mentions = 0b11
+	homeMention      deps.Mentions = 0b1100
+	belowHomeMention deps.Mentions = 0b1110000
 )
+
+// spellings returns the ways to write the directories of a place, in the order of those bits.
+func spellings(p journal.Place) []string {
+	list := []string{p.Dir, p.Spelled.Dir, p.Home, strings.TrimSuffix(p.Spelled.Home, "/"), "", "", ""}
+	if len(p.Home) > 1 && p.Dir != p.Home && deps.IsBelow(p.Dir, p.Home) {
+		for i, home := range []string{"~", "$HOME", "${HOME}"} {
+			list[4+i] = home + p.Dir[len(p.Home):]
+		}
+	}
+	for i := 1; i < len(list); i += 2 {
+		if list[i] == list[i-1] { // it would be searched twice
+			list[i] = ""
+		}
+	}
+	return list
+}
 
 // mentionCheck finds the results that spell out the former directory or home.
 type mentionCheck struct {
 	earlier *Earlier
-	former  deps.Place // without the directories that are the same
+	former  []string // the spellings that no longer lead to their directory; the others are ""
 	finder  *deps.MentionFinder
-	inInput deps.Mentions // those that still exist, so that an input may lead a task there
+	inInput deps.Mentions // those that lead to another, so that an input may lead a task there
 	stdout  *os.File      // may be nil
 	sets    map[deps.SetID]string
+	common  string // the reason of all results
 }
 
-func newMentionCheck(e *Earlier, from, to deps.Place) *mentionCheck {
-	c := &mentionCheck{earlier: e, sets: map[deps.SetID]string{}}
-	if from.Dir != to.Dir {
-		c.former.Dir = from.Dir
-	}
-	if from.Home != to.Home {
-		c.former.Home = from.Home
-	}
-	for i, dir := range []string{c.former.Dir, c.former.Home} {
-		if runpath.IsDir(dir) && runpath.RealPath(dir) == dir { // a link that leads here reaches the right files
-			c.inInput |= 1 << i
+func newMentionCheck(e *Earlier, from, to journal.Place) *mentionCheck {
+	c := &mentionCheck{earlier: e, former: spellings(from), sets: map[deps.SetID]string{}}
+	for i, spelling := range c.former {
+		bit, path, was, is := deps.Mentions(1)<<i, spelling, from.Dir, to.Dir
+		if bit&homeMention != 0 {
+			was, is = from.Home, to.Home
+		} else if bit&belowHomeMention != 0 && spelling != "" {
+			path = to.Home + from.Dir[len(from.Home):]
+		}
+		switch {
+		case was == is, spelling == "", runpath.RealPath(path) == is:
+			c.former[i] = ""
+		case runpath.IsDir(path):
+			c.inInput |= bit
 		}
 	}
-	c.finder = deps.NewMentionFinder(c.former.Dir, c.former.Home)
+	c.finder = deps.NewMentionFinder(c.former...)
 	c.stdout, _ = e.history.OpenStdout(e.draft) // without it, the items that printed run again
+	variables := e.opts.Command.Env
+	if e.opts.Command.Inherits {
+		variables = append(os.Environ(), variables...)
+	}
+	for _, assignment := range variables {
+		if name, value, _ := strings.Cut(assignment, "="); !envvar.IsLogin(name) {
+			c.common = cmp.Or(c.common, c.describe(c.finder.InReader(strings.NewReader(value), int64(len(value)))&c.inInput&dirMention,
+				"$"+name))
+		}
+	}
 	return c
 }
 
@@ -52,7 +85,7 @@ func (c *mentionCheck) close() {
 	}
 }
 
-func (c *mentionCheck) isNeeded() bool { return c.former != deps.Place{} }
+func (c *mentionCheck) isNeeded() bool { return strings.Join(c.former, "") != "" }
 
 func (c *mentionCheck) inspector() deps.Inspector {
 	if !c.isNeeded() {
@@ -63,11 +96,10 @@ func (c *mentionCheck) inspector() deps.Inspector {
 
 // describe returns the reason for some mentions in a subject, or "".
 func (c *mentionCheck) describe(found deps.Mentions, subject string) string {
-	switch {
-	case found&dirMention != 0 && c.former.Dir != "":
-		return fmt.Sprintf("%s mentions the former directory %q", subject, c.former.Dir)
-	case found&homeMention != 0 && c.former.Home != "":
-		return fmt.Sprintf("%s mentions the former home %q", subject, c.former.Home)
+	for i, spelling := range c.former {
+		if found&(1<<i) != 0 && spelling != "" {
+			return fmt.Sprintf("%s mentions the former directory %q", subject, spelling)
+		}
 	}
 	return ""
 }
@@ -93,7 +125,9 @@ func (c *mentionCheck) find(s *journal.Success, t *deps.Trace, move *deps.Move) 
 		return ""
 	}
 	if s.Stdout.Size > 0 && c.stdout != nil {
-		reason = c.describe(c.finder.InReader(io.NewSectionReader(c.stdout, s.Stdout.Offset, s.Stdout.Size), s.Stdout.Size), "stdout")
+		reason = c.describe(c.finder.InReader(io.NewSectionReader(c.stdout, s.Stdout.Offset, s.Stdout.Size),
+			s.Stdout.Size)&^belowHomeMention,
+			"stdout")
 	}
 	if s.MentionsDir {
 		reason = cmp.Or(reason, c.describe(dirMention, "an output"))
@@ -113,7 +147,7 @@ func (c *mentionCheck) find(s *journal.Success, t *deps.Trace, move *deps.Move) 
 			reason = cmp.Or(reason, c.sets[id])
 		}
 	}
-	return cmp.Or(reason, c.inItems(s))
+	return cmp.Or(reason, c.common, c.inItems(s))
 }
 
 func (c *mentionCheck) inAccesses(list []deps.Access, move *deps.Move) (reason string) {
@@ -156,8 +190,11 @@ func (c *mentionCheck) inItems(s *journal.Success) (reason string) {
 }
 
 // noteMentions notes whether the files of a success, which are on their way to a bucket, spell out the directories of this run.
-func noteMentions(s *journal.Success, scope *deps.Scope, paths []string) {
-	finder := deps.NewMentionFinder(scope.Dir, scope.Home)
+func noteMentions(s *journal.Success, here journal.Place, paths []string) {
+	if len(paths) == 0 {
+		return
+	}
+	finder := deps.NewMentionFinder(spellings(here)...)
 	for _, path := range paths {
 		found := finder.InFile(path)
 		s.MentionsDir, s.MentionsHome = s.MentionsDir || found&dirMention != 0, s.MentionsHome || found&homeMention != 0

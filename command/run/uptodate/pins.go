@@ -3,6 +3,7 @@ package uptodate
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -83,6 +84,30 @@ func (o *originals) isOwnDir(value string) bool {
 		}
 	}
 	return o.valueCounts[xxh3.HashString(value)] == 1
+}
+
+// statMember returns the present files of an item that the list need not have.
+func statMember(m *journal.Member, isFile bool) stamp.Set {
+	return stamp.Stat(strings.Split(m.Name, "\x00"), isFile)
+}
+
+// pinKey identifies an item as its task has left it, on any machine.
+func pinKey(m *journal.Member) uint64 { return deps.Mix(xxh3.HashString(m.Name), m.Stamp.Content) }
+
+// findLostPin returns an item that is still as a task of a history has edited it, unless kept has its pinKey.
+func findLostPin(h *journal.History, kept map[uint64]bool) (item string) {
+	h.VisitAll(nil, func(_ int, s *journal.Success) {
+		for i := 0; !s.Void && item == "" && i < len(s.Members); i++ {
+			m := &s.Members[i]
+			if !s.Pins(m) || kept[pinKey(m)] {
+				continue
+			}
+			if files := statMember(m, h.Files); len(files.Files) > 0 && files.Read(m.Stamp, m.Modified).Content == m.Stamp.Content {
+				item = m.Name
+			}
+		}
+	})
+	return item
 }
 
 // statPinnedDir leaves out what appears when the user merely looks at the files.

@@ -32,8 +32,9 @@ type Recorder struct {
 	named     *untraced.NamedFinder
 	watched   []*journal.Part // see commandState
 
-	hasUntraced bool  // a result that counts is compared without a trace
-	err         error // see Err
+	keepsMissing bool  // see deps.Contents.Export
+	hasUntraced  bool  // a result that counts is compared without a trace
+	err          error // see Err
 }
 
 // newRecorder returns a recorder whose journal and stdout are not open yet.
@@ -190,7 +191,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	if result.Stdout != nil {
 		s.Stdout = r.stdout.Add(result.Stdout)
 	}
-	noteMentions(s, r.run.paths.Scope, result.Unsent)
+	noteMentions(s, r.run.place, result.Unsent)
 	if plan.SharesOut && s.ModifiedItems() && r.err == nil {
 		r.err = sheaf.Conflict.Errorf("stopped because the task of %q has changed its item, and each checkout that shares this -o "+
 			"would change it again", s.Members[0].Name).WithHint("write only to {out}, or name an -o below the working directory")

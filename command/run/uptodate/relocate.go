@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/stamp"
@@ -27,11 +28,11 @@ func (e *Earlier) relocate(isFetched bool) error {
 	h := &e.history
 	r := &relocation{earlier: e, from: e.formerPlace(), to: e.place(), inputs: map[deps.SetID]bool{}}
 	r.move = deps.NewMove(r.from.Place, r.to.Place, deps.Disk{Dir: r.to.Dir, Path: os.Getenv("PATH")})
-	r.mentions = newMentionCheck(e, r.from.Place, r.to.Place)
+	r.mentions = newMentionCheck(e, r.from, r.to)
 	defer r.mentions.close()
 	h.VisitAll(nil, r.survey)
 	if e.contents != nil {
-		if r.from != r.to {
+		if !r.from.IsSame(r.to) {
 			e.contents.AddNames(r.newNames)
 		}
 		stamp.UseContents(e.contents)
@@ -131,14 +132,27 @@ func (r *relocation) translateSuccess(s *journal.Success, isFetched bool) {
 	if isFetched {
 		r.protectLinkedOutputs(s)
 	}
-	if !s.Void && !s.Failed && !s.ModifiedItems() && s.Reason == "" && r.earlier.opts.Mode != All {
+	if !s.Void && !s.Failed && !r.hasWrittenItems(s, t) && s.Reason == "" && r.earlier.opts.Mode != All {
 		s.Reason = cmp.Or(r.mentions.find(s, t, r.move), r.compareShared(t))
 	}
-	if t != nil && r.from != r.to {
+	if t != nil && !r.from.IsSame(r.to) {
 		t.Accesses = r.withoutOutDirs(t.Accesses)
 		r.move.Trace(t)
 		s.Trace = t.Encode()
 	}
+}
+
+// hasWrittenItems reports whether a task has changed its item, or a file that its row names and that it has not written from nothing.
+func (r *relocation) hasWrittenItems(s *journal.Success, t *deps.Trace) bool {
+	if s.ModifiedItems() || t == nil {
+		return s.ModifiedItems()
+	}
+	isUpdated := func(a deps.Access) bool { return a.IsWritten() && a.Before.Kind.IsFile() && !a.IsFromNothing() }
+	return slices.ContainsFunc(t.Accesses, isUpdated) && s.AnyMember(func(m *journal.Member) bool {
+		return slices.ContainsFunc(strings.Split(m.Name, "\x00"), func(value string) bool {
+			return value != "" && slices.ContainsFunc(findOwn(t.Accesses, r.earlier.paths.Resolve(value)), isUpdated)
+		})
+	})
 }
 
 // restampOutputs gives unchanged outputs the stamp that they have in the present -o.

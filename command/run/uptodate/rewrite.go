@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -141,6 +142,12 @@ func (w *rewrite) keepUnlisted(s *journal.Success, t *deps.Trace) {
 		w.unlisted++
 		s.Stdout, s.Unlisted = stdout.Adopt(s.Stdout), true
 		w.recorder.recorded.add(s)
+		if mustNotRepeat && stamp.Contents() != nil { // a copy needs the digests of its files, even if they are away for now
+			w.recorder.keepsMissing = true
+			for _, m := range s.Members {
+				statMember(&m, w.run.plan.Files)
+			}
+		}
 		w.carry(s, t)
 	}
 }

@@ -20,6 +20,7 @@ type run struct {
 	dir     string
 	paths   *runpath.Paths
 	out     outputStore
+	place   journal.Place
 	words   *words
 	plan    *Plan
 	repeats map[int32]int64 // member.Repeat by item, where it is not 0
@@ -38,7 +39,7 @@ func (e *Earlier) newRun(plan Plan) *run {
 		e.words = findWords(e.opts.Command, plan.WorkDir, e.paths, e.isOwnOutput)
 	}
 	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals, e.opts.Warn}, words: e.words,
-		plan: &plan}
+		plan: &plan, place: e.place()}
 	if e.opts.Bucket != nil {
 		r.out = outputObjects{e.opts.Bucket}
 	}

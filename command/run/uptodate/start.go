@@ -38,7 +38,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	rec.products.Follow(e.fallback)
 	p.stdout = rec.stdout
 	head := nextHeader(h, p, command.change)
-	head.Place, head.ByContent = e.place(), e.contents != nil
+	head.Place, head.ByContent = r.place, e.contents != nil
 	next, err := beginRewrite(c, rec, head, p.states, slices.Concat(command.parts, command.ignored))
 	if err == nil {
 		v := &revision{run: r, earlier: e, list: list, compare: c, next: next, progress: p, found: found, resized: command.resized}

@@ -131,7 +131,10 @@ func (s *traceStore) localAccesses(list []deps.Access) (local []deps.Access) {
 			if s.run.plan.Remote && a.Stamp.Mode != 0 { // the task may have had another user
 				a.Stamp.Mode = deps.Disk{}.Take(a.Path, deps.AttributesOnly, deps.Stamp{}).Mode
 			}
-			local = append(local, stamp.Contents().Translate(a))
+			if contents := stamp.Contents(); contents != nil && s.run.paths.Scope.Counts(a.Path, a.Use) { // it reads the file
+				a = contents.Translate(a)
+			}
+			local = append(local, a)
 		}
 	}
 	return local
