@@ -211,7 +211,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against targets, limits and peers; takes up to an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

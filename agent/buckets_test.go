@@ -39,7 +39,7 @@ func TestCredentialSources(t *testing.T) {
 		{S3Config{Endpoint: "https://storage.googleapis.com", RequesterPays: true}, "ignores requester_pays"},
 	} {
 		c.Pattern = "*"
-		b, err := c.bucket()
+		b, err := c.Bucket()
 		if stageCtx, ok := errors.AsType[*sheaf.Error](err); ok {
 			if stageCtx.Class != sheaf.Invalid || !strings.Contains(err.Error()+stageCtx.Hint, c.want) {
 				t.Errorf("%+v: got %v (%s), want an invalid error with %q", c.S3Config, err, stageCtx.Hint, c.want)
@@ -52,7 +52,7 @@ func TestCredentialSources(t *testing.T) {
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", "of-environment")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "s")
-	b, err := S3Config{Pattern: "*", Credentials: []string{"environment"}}.bucket()
+	b, err := S3Config{Pattern: "*", Credentials: []string{"environment"}}.Bucket()
 	if err != nil {
 		t.Fatal(err)
 	}

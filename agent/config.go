@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclparse"
 
+	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -167,27 +168,8 @@ type FileRoot struct {
 	Namespaces sheaf.NamespacePatterns `hcl:"namespaces,optional"` // that may use it; default: all
 }
 
-// S3Config configures access to the buckets that match a pattern: with credentials, or anonymously.
-type S3Config struct {
-	Pattern         string `hcl:"bucket,label"`                      // as in "logs-*"
-	Endpoint        string `hcl:"endpoint,optional"`                 // URL of the service; default: AWS
-	Region          string `hcl:"region,optional"`                   // default: the region that the service reports
-	PathStyle       bool   `hcl:"path_style,optional"`               // the bucket's name is in the path
-	Anonymous       bool   `hcl:"anonymous,optional"`                // requests are not signed
-	AccessKey       string `hcl:"access_key,optional" show:"hidden"` // with SecretKeyFile
-	SecretKeyFile   string `hcl:"secret_key_file,optional"`          // file that holds only the key
-	CredentialsFile string `hcl:"credentials_file,optional"`         // in the form of ~/.aws/credentials
-	Profile         string `hcl:"profile,optional"`                  // in CredentialsFile or AWS's own files; "default"
-	Writable        bool   `hcl:"writable,optional"`                 // runs may publish results there
-
-	Credentials []string `hcl:"credentials,optional"` // sources of credentials, in order
-
-	RequesterPays        bool   `hcl:"requester_pays,optional"`         // accept the charges of Requester Pays buckets
-	ServerSideEncryption string `hcl:"server_side_encryption,optional"` // of uploads: "AES256", "aws:kms" or "aws:kms:dsse"
-	KMSKeyID             string `hcl:"kms_key_id,optional"`             // for "aws:kms"
-
-	Namespaces sheaf.NamespacePatterns `hcl:"namespaces,optional"` // that may use it; default: all
-}
+// S3Config is an s3 block.
+type S3Config = s3.Config
 
 // HTTPSConfig lets jobs read from the hosts that match a pattern.
 type HTTPSConfig struct {

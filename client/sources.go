@@ -64,7 +64,7 @@ func (c *Client) sources(results *results.Reader, throttle *httpio.Throttle, tab
 	if err != nil {
 		return source.Config{}, nil, err
 	}
-	if c.cfg.Transient != nil { // it has no limit of its disk, and TMPDIR is often small
+	if c.cfg.Transient != nil || c.cfg.Shell != nil { // it has no limit of its disk, and a home or TMPDIR is often small
 		fileCache.FreeSpace = c.freeSpace
 	}
 	results.Cache = fileCache

@@ -92,7 +92,7 @@ func (e *env) root() *cobra.Command {
 			e.jobInit(), e.jobValidate(), e.jobPlan(), e.jobRun(), e.via.Query(e.jobStatus()),
 			e.via.Query(e.withLocalList(e.jobList())), e.jobInspect(), e.via.Query(e.jobStop()), e.jobHold(), e.jobRelease(),
 			e.jobUpdate(), e.jobDelete(), e.jobRetry(), e.via.Query(e.jobWait()), e.via.Attach(e.jobAttach()),
-			e.jobResults(), e.jobLogs(), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
+			e.jobResults(), e.via.Query(e.jobLogs()), e.jobExplain(), e.jobHistory(), e.jobTimeline(), e.jobGraph(), e.jobConvert()),
 		newGroup("partition", "Inspect the partitions of a run", e.partitionList(), e.partitionStatus(), partitionCheckout(e)),
 		newGroup("eval", "Inspect evaluations", e.evalList()),
 		newGroup("input", "Preview inputs, pack them or upload them", e.inputPreview(), e.inputPack(), inputUpload(e)),

@@ -34,6 +34,9 @@ func computeProgress(t *leader.Term, snap *state.Snapshot, r *state.Run) Progres
 	if running := m.Running.Len(); r.Counts().Assigned > running && running+len(p.Waiting) > 0 {
 		p.Waiting = append(p.Waiting, describeAvoided(snap, nodes)...)
 	}
+	if (m.Running.Len() > 0 || m.Rate > 0) && placement.IsOnlyFull(p.Waiting) { // that is how a healthy run looks
+		p.Waiting = nil
+	}
 	if m.Running.Len() == 0 && m.Rate == 0 && len(p.Waiting) > 0 && !isOnlyQueued {
 		p.Stuck = p.Waiting[0]
 	}

@@ -13,6 +13,7 @@ type Split struct {
 	GroupBy    string `json:"group_by,omitempty"`    // RE2; with Rows or Sweep, the name of a column
 	GroupRest  string `json:"group_rest,omitempty"`  // GroupRestError, GroupRestKeep or GroupRestDrop: paths without a group
 	AllowEmpty bool   `json:"allow_empty,omitempty"` // succeed if nothing matches
+	SkipHidden bool   `json:"skip_hidden,omitempty"` // a ** in Glob matches no name with a leading dot
 
 	Combine *Combine `json:"combine,omitempty"` // replaces Glob and BasePath
 

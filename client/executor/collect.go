@@ -146,7 +146,19 @@ func (c *collection) gather(ctx context.Context) *collectError {
 	}
 	failure := c.digestOutputs(ctx)
 	c.wroteInputs = c.space.WroteToInputs()
+	if c.wroteInputs && slices.ContainsFunc(c.job.Inputs, isDownloaded) {
+		c.note = append(c.note, discardedNote...)
+	}
 	return failure
+}
+
+// discardedNote is for a task that has written beside a downloaded file.
+const discardedNote = "[… warning: what the task has written beside its input, or into it, is discarded, because that is a copy: " +
+	"write to an output, such as {out} …]\n"
+
+func isDownloaded(in sheaf.Input) bool {
+	scheme, _, _ := strings.Cut(in.Source, "://")
+	return slices.Contains([]string{"s3", "http", "https", "ipfs"}, scheme)
 }
 
 // gatherWorkspace collects the files that the task has written in its workspace. A worker must have closed them.

@@ -60,6 +60,9 @@ func listByRule(
 		}
 		return sink(v)
 	})
+	if filter == nil { // it looks for the markers of published results
+		tree.Prefix = rule.Prefix
+	}
 	descend, yield := filter.wrap(rule.Descend, s.Add)
 	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err

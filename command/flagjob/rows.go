@@ -3,12 +3,12 @@ package flagjob
 import (
 	"cmp"
 	"context"
-	"os"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/rows"
@@ -117,9 +117,9 @@ func checkOmitted(job *sheaf.Job, t *rows.Table) error {
 func (b *Builder) readTable(ctx context.Context, name, path string, o rows.Options) (*rows.Table, error) {
 	in := b.UI.Stdin
 	if name != "-" {
-		f, err := os.Open(path)
+		f, err := openTable(ctx, path)
 		if err != nil {
-			return nil, exit.Usagef("read the rows: %v", err)
+			return nil, exit.Usagef("read the rows: %s", output.WithHint(err))
 		}
 		defer f.Close()
 		in = f

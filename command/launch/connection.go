@@ -34,7 +34,7 @@ const (
 	silenceTimeout = 45 * time.Second
 	// exitTimeout is how long ssh may take to exit after the end of its stdin.
 	exitTimeout = 3 * time.Second
-	// killDelay is how long ssh may take to restore the terminal after SIGTERM.
+	// killDelay is how long ssh may take to exit, and to restore the terminal, after SIGTERM.
 	killDelay = 200 * time.Millisecond
 	// maxBanner limits the output of a login script.
 	maxBanner = 1 << 20
@@ -57,6 +57,8 @@ type Connector struct {
 	Serve    ServeFunc
 	// OnCopy is called when a host does not have its binary yet.
 	OnCopy func(host string)
+	// OnMessage, if set, is called with each line that a login prints while it waits, as for a second factor.
+	OnMessage func(line string)
 
 	prompt sync.Mutex // of the terminal
 }

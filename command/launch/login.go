@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 const (
 	// connectTimeout limits TCP and the greeting of the SSH server, unless the user's configuration has a limit.
 	connectTimeout = 10 * time.Second
+	// masterIdleTimeout is how long a master connection outlives its last session, unless the user's configuration has a time.
+	masterIdleTimeout = time.Minute
 	// sshFailed is the exit code for the errors of ssh itself.
 	sshFailed = 255
 )
@@ -28,18 +31,23 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	if host == LocalHost {
 		cmd := exec.Command("sh")
 		detach(cmd)
-		return startShell(ctx, cmd)
+		return startShell(ctx, cmd, attendant{})
 	}
 	if _, err := exec.LookPath("ssh"); err != nil {
 		return nil, hostFacts{}, errors.New("ssh is not installed on this machine")
 	}
 	destination := sshDestination(host)
 	config := readSSHConfig(ctx, destination)
+	show := func(message string) {
+		if c.OnMessage != nil {
+			c.OnMessage(message)
+		}
+	}
 	// BatchMode does not reach the login to a jump host, and a timeout would run while the user types.
 	if !mayPrompt || !config.hasProxy() {
 		timeout, began := config.connectTimeout(), time.Now()
 		batch := []string{"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%.0f", timeout.Seconds())}
-		conn, facts, err := startShell(ctx, sshCommand(config.options(), batch, destination))
+		conn, facts, err := startShell(ctx, sshCommand(config.options(), batch, destination), attendant{show: show})
 		exit, exited := errors.AsType[*exitError](err)
 		rejected := exited && exit.code == sshFailed && time.Since(began) < timeout
 		if !rejected || !mayPrompt {
@@ -51,7 +59,7 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	if err := ctx.Err(); err != nil {
 		return nil, hostFacts{}, err
 	}
-	conn, facts, err := startShell(ctx, sshCommand(config.options(), nil, destination))
+	conn, facts, err := startShell(ctx, sshCommand(config.options(), nil, destination), attendant{show: show, mayPrompt: true})
 	if err == nil {
 		conn.mayHavePrompted = true
 	}
@@ -79,21 +87,27 @@ func sshDestination(host string) []string {
 
 // sshCommand returns the command that starts a shell. The remote command is a word that every login shell understands.
 func sshCommand(options, more, destination []string) *exec.Cmd {
-	return shielded("ssh", slices.Concat(options, more, destination, []string{"sh"})...)
+	cmd := exec.Command("ssh", slices.Concat(options, more, destination, []string{"sh"})...)
+	shield(cmd)
+	return cmd
 }
 
 // startShell starts a command that runs a shell, and defines the functions of bootstrap.sh in it.
-func startShell(ctx context.Context, cmd *exec.Cmd) (*Connection, hostFacts, error) {
+func startShell(ctx context.Context, cmd *exec.Cmd, a attendant) (*Connection, hostFacts, error) {
 	conn, err := startConnection(cmd)
 	if err != nil {
 		return nil, hostFacts{}, err
 	}
 	var facts hostFacts
+	finish := a.attend(conn)
 	err = conn.during(ctx, func() error {
 		reply, err := conn.request(strings.NewReader(bootstrap + `reply "$(uname -s) $(uname -m) $PATH"` + "\n"))
+		if err = cmp.Or(finish(ctx, err == nil), err); err != nil {
+			return err
+		}
 		facts.system, reply, _ = strings.Cut(reply, " ")
 		facts.machine, facts.path, _ = strings.Cut(reply, " ")
-		return err
+		return nil
 	})
 	return conn, facts, err
 }
@@ -128,8 +142,7 @@ func (c sshConfig) connectTimeout() time.Duration {
 
 // options returns the options that make a connection a plain pipe to a shell.
 func (c sshConfig) options() []string {
-	// An existing master connection is used. This one must not become a master: it is killed at the end, with all sessions that share it.
-	settings := []string{"ClearAllForwardings=yes", "RemoteCommand=none", "ControlMaster=no"}
+	settings := append([]string{"ClearAllForwardings=yes", "RemoteCommand=none"}, c.sharing()...)
 	for _, setting := range []string{"StdinNull=no", "SessionType=default", "ForkAfterAuthentication=no"} {
 		name, _, _ := strings.Cut(setting, "=")
 		if c[strings.ToLower(name)] != "" { // versions before 8.7 reject them
@@ -139,9 +152,33 @@ func (c sshConfig) options() []string {
 	if c.seconds("serveraliveinterval") == 0 {
 		settings = append(settings, fmt.Sprintf("ServerAliveInterval=%.0f", silenceTimeout.Seconds()/3))
 	}
-	options := []string{"-T", "-x"}
+	options := []string{"-T"}
+	if !c.startsMaster() { // otherwise the user's later sessions could not forward X11 either
+		options = append(options, "-x")
+	}
 	for _, setting := range settings {
 		options = append(options, "-o", setting)
 	}
 	return options
+}
+
+// startsMaster reports whether the user has ssh share new connections.
+func (c sshConfig) startsMaster() bool {
+	return c["controlpath"] != "" && c["controlmaster"] != "" && c["controlmaster"] != "false"
+}
+
+// sharing returns the settings with which an existing master connection is used, and a configured one is started. That must move to the
+// background, because this ssh is killed at the end, and a master would take the user's other sessions with it.
+func (c sshConfig) sharing() []string {
+	if !c.startsMaster() {
+		return []string{"ControlMaster=no"}
+	}
+	settings := []string{"ControlMaster=auto"}
+	if strings.HasSuffix(c["controlmaster"], "ask") {
+		settings = []string{"ControlMaster=autoask"}
+	}
+	if c["controlpersist"] == "no" {
+		settings = append(settings, fmt.Sprintf("ControlPersist=%.0f", masterIdleTimeout.Seconds()))
+	}
+	return settings
 }

@@ -49,11 +49,14 @@ func TestLoginSettings(t *testing.T) {
 		"timeout of the user":  {"box", "ConnectTimeout 60", true, []string{"batchmode yes", "connecttimeout 60"}},
 		"interval of the user": {"box", "ServerAliveInterval 120", true, []string{"serveraliveinterval 120"}},
 		"control master": {"box", "ControlMaster auto\nControlPath /run/c", true,
-			[]string{"controlmaster false", "controlpath /run/c"}},
-		"jump host":            {"box", "ProxyJump gate", true, []string{"batchmode no", "connecttimeout none"}},
-		"unattended jump host": {"box", "ProxyJump gate", false, []string{"batchmode yes", "connecttimeout 10"}},
-		"IPv6":                 {"::1", "", true, []string{"hostname ::1", "port 22"}},
-		"IPv6 with a port":     {"ann@[::1]:2222", "", true, []string{"user ann", "hostname ::1", "port 2222"}},
+			[]string{"controlmaster auto", "controlpath /run/c", "controlpersist 60"}},
+		"persistent master": {"box", "ControlMaster yes\nControlPath /run/c\nControlPersist 1h", true,
+			[]string{"controlmaster auto", "controlpersist 3600"}},
+		"only the master of others": {"box", "ControlPath /run/c", true, []string{"controlmaster false", "controlpath /run/c"}},
+		"jump host":                 {"box", "ProxyJump gate", true, []string{"batchmode no", "connecttimeout none"}},
+		"unattended jump host":      {"box", "ProxyJump gate", false, []string{"batchmode yes", "connecttimeout 10"}},
+		"IPv6":                      {"::1", "", true, []string{"hostname ::1", "port 22"}},
+		"IPv6 with a port":          {"ann@[::1]:2222", "", true, []string{"user ann", "hostname ::1", "port 2222"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings := firstLogin(t, tc.host, tc.config, tc.mayPrompt)

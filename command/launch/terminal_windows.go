@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"os"
 	"os/exec"
 	"syscall"
 )
@@ -8,9 +9,21 @@ import (
 // Terminal is the file from which the user's answers are read.
 const Terminal = "CONIN$"
 
-// shielded returns a command that can prompt on the terminal, but outlasts Ctrl-C.
-func shielded(name string, args ...string) *exec.Cmd {
-	cmd := exec.Command(name, args...)
+// shield makes a command outlast Ctrl-C. It can still prompt on the console.
+func shield(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
-	return cmd
 }
+
+func terminateGroup(p *os.Process) { _ = p.Kill() } // it may have exited
+
+func forwardInterrupt(*os.ProcessState) bool { return false }
+
+// terminalLoan does nothing: all processes share the console.
+type terminalLoan struct {
+	group  int
+	isLent bool
+}
+
+func (*terminalLoan) lend() {}
+
+func (*terminalLoan) end() {}

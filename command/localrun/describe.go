@@ -33,6 +33,9 @@ func (s Info) Progress() string {
 	if p.Total > 0 {
 		line += fmt.Sprintf("  %s of %s done", output.Comma(output.Done(p)), output.Comma(p.Total))
 	}
+	if s.IsRunning() && s.Waiting != "" {
+		line += ", waiting " + output.Escape(s.Waiting)
+	}
 	if p.Failed > 0 {
 		line += fmt.Sprintf(", %s failed", output.Comma(p.Failed))
 	}

@@ -44,6 +44,7 @@ type Info struct {
 	Continue  string   `json:"continue,omitempty"` // the command that continues the run, if one can
 	Detached  bool     `json:"detached,omitempty"`
 	OnCluster bool     `json:"on_cluster,omitempty"` // a standing cluster has the run too
+	Waiting   string   `json:"waiting,omitempty"`    // where, while no task can start
 	Failures  []string `json:"first_failures,omitempty"`
 	ExitCode  int      `json:"exit_code"` // of the command, once it has ended
 	// EarlyStderr is how many bytes a detached command had printed to stderr when it submitted its run.

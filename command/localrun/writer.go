@@ -82,6 +82,12 @@ func (w *Writer) SetCounts(counts sheaf.PartitionCounts) {
 	w.update(func(info *Info) { info.Partitions = counts })
 }
 
+// SetWaiting sets why no task can start, or "".
+func (w *Writer) SetWaiting(where string) {
+	w.update(func(info *Info) { info.Waiting = where })
+	w.write()
+}
+
 // AddFailure adds the description of a failure, unless the status has it or has enough.
 func (w *Writer) AddFailure(text string) {
 	w.update(func(info *Info) {

@@ -96,6 +96,9 @@ func (l *Local) Run(ctx context.Context) error {
 			return err
 		}
 		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), p.PruneEarlierRuns(ctx, l.all))
+		if err != nil && ctx.Err() != nil {
+			return p.interrupted()
+		}
 		if err == nil && l.Dir == "" && l.Bucket == nil && slices.ContainsFunc(l.jobs, hasResults) {
 			l.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
 		}

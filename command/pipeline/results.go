@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/connection"
@@ -117,6 +118,9 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 		p.printOutcomes(ctx, conn, runs, dir)
 	}
 	p.warnLeftFiles(runs)
+	if err != nil && ctx.Err() != nil {
+		return p.interrupted()
+	}
 	return errors.Join(err, printErr, outcome)
 }
 
@@ -237,6 +241,11 @@ func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
 		return nil // the summary has the failure
 	}
 	reused := make([]bool, s.Partitions.Total)
+	label := sync.OnceFunc(func() {
+		if len(p.Jobs) > 1 {
+			p.UI.Hintf("output of %s:", s.Name)
+		}
+	})
 	f := progress.Follower{Client: p.Client, Run: string(s.ID),
 		Ended: func(e api.Ended) error {
 			if e.Partition < len(reused) {
@@ -246,9 +255,12 @@ func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
 		},
 		Output: func(partition int, stderr bool, data []byte) (err error) {
 			switch {
+			case len(data) == 0:
 			case !stderr:
+				label()
 				_, err = p.UI.Stdout.Write(data)
 			case partition >= len(reused) || !reused[partition]:
+				label()
 				_, err = p.UI.Stderr.Write(data)
 			}
 			return err

@@ -95,6 +95,7 @@ func execute(ctx context.Context, env target.Env, w *workload.Work, earlier *res
 		return err
 	}
 	place.WarnAppended(ui, w)
+	w.WarnAboutSidecars(ui)
 	if in.Checkpoints, err = checkpoint.Open(ui, w, state); err != nil {
 		return err
 	}
@@ -123,8 +124,9 @@ func printPlan(ctx context.Context, ui *output.UI, w *workload.Work, earlier *re
 	}
 	w = w.WithPlan(state.Plan)
 	place.WarnAppended(ui, w)
+	w.WarnAboutSidecars(ui)
 	if state.CanResume() {
-		state.Recorder.HandleLeftovers()
+		_ = state.Recorder.HandleLeftovers() // it removes nothing
 	}
 	return report.PrintCommands(ui, w, state.Progress)
 }

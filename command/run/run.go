@@ -67,6 +67,9 @@ func run(ctx context.Context, env target.Env, req *request.Request, kind target.
 		ignored.Jobspec.Warn(env.UI, env.Command)
 		return t.RunJobspec(ctx)
 	}
+	if err := req.Resume.ListObjects(ctx); err != nil {
+		return err
+	}
 	tools, err := software.Load(env.UI, req)
 	if err != nil {
 		return err

@@ -29,7 +29,8 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	if req.Background && path == "" {
 		return detach.Start(ctx, env.UI, req.MayReadStdin())
 	}
-	if path == "" {
+	isDetached := path != "" // also on the host of -via
+	if !isDetached {
 		var err error
 		if path, err = localrun.Create(); err != nil { // then the run only cannot be found
 			return run(ctx, env)
@@ -39,7 +40,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	command := cmdline.Retype(append([]string{env.UI.Program}, env.UI.Args...))
-	info := localrun.Info{Command: output.Shorten(command, maxCommandBytes), Detached: req.Background, OnCluster: req.On.Standing}
+	info := localrun.Info{Command: output.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
 	env.Status = localrun.Start(path, info, interrupt)
 	err := run(ctx, env)
 	defer env.Status.Finish(err)

@@ -59,6 +59,8 @@ func newCommand(ui *output.UI, c *cobra.Command, value string) (_ *command, err 
 		return nil, exit.Usagef("%v", err)
 	}
 	cmd.connector.OnCopy = func(string) { ui.Progressf("copying the agent to %s, which keeps it", cmd.hostName()) }
+	cmd.connector.OnMessage = func(line string) { ui.Notef("%s", line) }
+	output.IgnoreSIGPIPE() // the run must be stopped after `| head`
 	signal.Reset(syscall.SIGTERM)
 	cmd.interrupted = c.Context()
 	context.AfterFunc(cmd.interrupted, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends the process

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/sheaf-run/agent/command/exit"
@@ -24,6 +25,8 @@ type follower struct {
 
 	console *progress.Console
 	printed host.Position
+	// isUnread means that the reader of stdout has exited, so that the run is being stopped.
+	isUnread bool
 }
 
 func newFollower(c *command, s *syncer, run host.Run, ownsRun bool) *follower {
@@ -63,6 +66,8 @@ func (f *follower) outcome() error {
 	case end.IsLost:
 		return exit.Errorf(exit.Failure, "the command on %s has vanished, as in a restart of the host\n"+
 			"to continue a run, repeat it with -resume", f.command.hostName())
+	case f.isUnread && !end.IsComplete:
+		return exit.Errorf(exit.Cancelled, "standard output was closed: the run was stopped")
 	case end.ExitCode != exit.OK:
 		return &exit.Error{Code: end.ExitCode}
 	}
@@ -112,7 +117,19 @@ func (f *follower) print(ctx context.Context, request host.FollowRequest) error 
 }
 
 func (f *follower) write(e host.Event) error {
-	if err := f.console.Write(e.IsStderr, "", e.Output); err != nil {
+	var err error
+	if !f.isUnread {
+		err = f.console.Write(e.IsStderr, "", e.Output)
+	}
+	switch isClosed := errors.Is(err, syscall.EPIPE); {
+	case isClosed && f.ownsRun:
+		if err := f.command.client.Stop(f.run.ID); err != nil {
+			return err
+		}
+		f.isUnread = true
+	case isClosed:
+		return &exit.Error{Code: exit.Interrupted}
+	case err != nil:
 		return fmt.Errorf("write to stdout: %s", output.WithHint(err))
 	}
 	if e.IsStderr {

@@ -47,7 +47,9 @@ func (p *preparation) execute() (*host.Run, error) {
 		}
 		upkeep = p.postponeVanished(upkeep)
 	}
-	if err := p.syncer.push(state, append(upkeep, edits...)); err != nil {
+	isRemoval := func(a mirror.Action) bool { return a.Op == mirror.RemoveThere } // they come first: the host may be full
+	plan := slices.Concat(filter(edits, isRemoval), upkeep, slices.DeleteFunc(edits, isRemoval))
+	if err := p.syncer.push(state, plan); err != nil {
 		return nil, err
 	}
 	p.ui.Warn(aside.Reminders(".")...)

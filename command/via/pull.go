@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -111,6 +112,7 @@ type puller struct {
 	tree     *mirror.Tree
 	partials mirror.Partials
 	meter    func(verb string, total int64) func(bytes int) // may be nil
+	isEarly  bool                                           // a run is under way
 
 	savedIn string       // the directory of this plan's conflicts, once it has one
 	saved   *mirror.Tree // of that
@@ -123,7 +125,8 @@ type puller struct {
 
 func newPuller(c *command, state comparison) *puller {
 	return &puller{client: c.client, dir: c.dir, tree: mirror.NewTree(c.dir, state.Here), partials: state.own.Partials,
-		keeper: &keeper{removals: state.host.Removals, dirs: map[string]*aside.Dir{}}}
+		isEarly: slices.ContainsFunc(state.host.Runs, isUnderWay),
+		keeper:  &keeper{removals: state.host.Removals, dirs: map[string]*aside.Dir{}}}
 }
 
 func (p *puller) execute(plan []mirror.Action) error {
@@ -184,10 +187,11 @@ func (p *puller) acceptEqual(plan []mirror.Action) error {
 	if len(paths) == 0 {
 		return nil
 	}
+	own := p.tree.Digests(paths)
 	digests, err := p.client.Digests(paths)
 	for i, a := range plan {
 		digest := digests[a.Path]
-		if digest != "" && hasContent(a) && a.Here.Kind == mirror.File && digest == p.tree.Digest(a.Path) {
+		if digest != "" && hasContent(a) && a.Here.Kind == mirror.File && digest == own[a.Path] {
 			plan[i].Op = mirror.Note
 		}
 	}
@@ -230,7 +234,7 @@ func (p *puller) executeAction(a mirror.Action, files *mirror.Stream) (r mirror.
 		return r, err
 	case mirror.Fetch:
 		r.There, r.Here, err = fetch(p.tree, a, a.Here, files)
-		r.Fetched = true
+		r.Fetched, r.IsEarly = true, p.isEarly && hasContent(a)
 		return r, err
 	case mirror.Conflict:
 		if err := p.createConflictsDir(); err != nil {

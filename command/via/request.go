@@ -8,6 +8,8 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/bmatcuk/doublestar/v4"
@@ -29,6 +31,7 @@ type request struct {
 	with        []string
 	absolute    []string // the items that exist on this machine
 	relative    []string // the other items and globs, if they are in the mirror
+	above       []string // what the words of the command seem to name above the directory
 	edits       string   // the value of editsFlag
 	detach      bool
 }
@@ -50,13 +53,17 @@ func newRequest(ui *output.UI, c *cobra.Command, l line) (r request, err error) 
 		}
 		l.args[i].value = runrequest.SlashPath(a.value)
 		if p := path.Clean(l.args[i].value); p == ".." || strings.HasPrefix(p, "../") {
-			return r, exit.Usagef("%q is above this directory, and -via sends only what is in it\nrun the command further up", a.value)
+			return r, aboveError(a.value)
 		}
 		if a.isItem && filepath.IsAbs(a.value) && exists(a.value) {
 			r.absolute = append(r.absolute, l.args[i].value)
 		} else if _, ok := inMirror(a.value); ok && a.isItem {
 			r.relative = append(r.relative, l.args[i].value)
 		}
+	}
+	r.above = pathsAbove(l.tail)
+	if i := slices.IndexFunc(r.above, exists); i >= 0 {
+		return r, aboveError(r.above[i])
 	}
 	if dir, ok := inMirror(l.last("o")); ok {
 		r.out = dir + "/"
@@ -83,6 +90,24 @@ func newRequest(ui *output.UI, c *cobra.Command, l line) (r request, err error) 
 	r.key = fmt.Sprintf("%x", key.Sum(nil))
 	r.values = fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q", r.key, r.env)))
 	return r, nil
+}
+
+func aboveError(p string) error {
+	return exit.Usagef("%q is above this directory, and -via sends only what is in it\nrun the command further up", p)
+}
+
+// parentPath matches a path that begins with .., up to its first other name.
+var parentPath = regexp.MustCompile(`(?:^|[\s"'=<>:,(])(?:\./)*((?:\.\./)+\w[\w.+@-]*)`)
+
+// pathsAbove returns such paths in the words of a command. They may be relative to another directory, as after cd.
+func pathsAbove(words []string) (paths []string) {
+	for _, word := range words {
+		for _, match := range parentPath.FindAllStringSubmatch(word, -1) {
+			paths = append(paths, match[1])
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
 
 func exists(name string) bool {

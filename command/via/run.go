@@ -22,6 +22,7 @@ func (c *command) run() error {
 		return err
 	}
 	s := newSyncer(c, r.with)
+	s.above = r.above
 	run, err := c.begin(s, r)
 	if err != nil {
 		return err
@@ -103,14 +104,27 @@ func (c *command) attach() error {
 		return err
 	}
 	name := c.cobra.Flags().Arg(0)
-	i := slices.IndexFunc(runs, func(run host.Run) bool {
-		return name == localrun.Here || name != "" && run.Status != nil && strings.HasPrefix(string(run.Status.ID), name)
-	})
+	i := findRun(runs, name)
 	if i < 0 {
 		return sheaf.NotFound.Errorf("this directory has no run %q on %s", name, c.hostName()).
 			WithHint("use the directory and the value of -via with which you have started it")
 	}
 	return newFollower(c, newSyncer(c, runs[i].With), runs[i], false).finish()
+}
+
+// findRun returns the index of the command with a run, or -1. A command that has ended without one, as after -dry-run, is found only if
+// the mirror has no other.
+func findRun(runs []host.Run, name string) int {
+	i := slices.IndexFunc(runs, func(run host.Run) bool {
+		if name == localrun.Here {
+			return run.Status != nil || isUnderWay(run)
+		}
+		return name != "" && run.Status != nil && strings.HasPrefix(string(run.Status.ID), name)
+	})
+	if i < 0 && name == localrun.Here && len(runs) > 0 {
+		return 0
+	}
+	return i
 }
 
 // query is any other command of `agent job`. It runs like `agent run`, so that it too gets the login shell and outlasts a break.
@@ -125,5 +139,19 @@ func (c *command) query() error {
 		return err
 	}
 	_ = c.client.Settle([]string{start.ID}) // otherwise its record is pruned
+	if verb := c.cobra.Name(); verb == "wait" || verb == "stop" {
+		c.hintFetch()
+	}
+	if f.isUnread {
+		return nil
+	}
 	return f.outcome()
+}
+
+// hintFetch says how to get the files of the run that a query has seen end.
+func (c *command) hintFetch() {
+	runs, _ := c.client.Runs() // then there is no hint
+	if i := findRun(runs, c.cobra.Flags().Arg(0)); i >= 0 && !runs[i].IsSettled && runs[i].Status != nil && !runs[i].Status.IsRunning() {
+		c.ui.Hintf("to fetch its files: %s", c.jobCommand("attach", runs[i]))
+	}
 }

@@ -1,10 +1,14 @@
 package via
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/openfiles"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
@@ -29,6 +34,7 @@ type syncer struct {
 	command *command
 	ui      *output.UI
 	with    []string
+	above   []string // as in request
 
 	own      *mirror.Scan                 // the last whole listing of this side
 	next     func() (*mirror.Scan, error) // the one that has begun, or nil
@@ -127,7 +133,42 @@ func (s *syncer) compare(request host.ListRequest) (comparison, error) {
 		}
 		return there.Manifest[p].Here
 	})
-	return newComparison(s.own, there), nil
+	state := newComparison(s.own, there)
+	return state, s.verify(state)
+}
+
+// verify compares the contents of the files whose size and time do not prove that they are unchanged, and corrects their records.
+func (s *syncer) verify(state comparison) error {
+	paths := state.Doubtful(!slices.ContainsFunc(state.host.Runs, isUnderWay))
+	isEqual := map[string]bool{}
+	if len(paths) > 0 {
+		tree := mirror.NewTree(s.command.dir, nil)
+		own := make(chan map[string]string, 1)
+		go func() { own <- tree.Digests(paths) }()
+		theirs, err := s.command.client.Digests(paths)
+		if err != nil {
+			return err
+		}
+		for p, digest := range <-own {
+			isEqual[p] = digest != "" && digest == theirs[p]
+		}
+	}
+	notes := state.Verified(isEqual)
+	if len(notes) == 0 {
+		return nil
+	}
+	_, err := s.command.client.Apply(func(stream *mirror.Stream) error {
+		for _, note := range notes {
+			if err := stream.Encode(note); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, host.ErrBroken) { // after any other error, they are only compared again
+		return err
+	}
+	return nil
 }
 
 // settle records that the files of some runs were fetched.
@@ -154,7 +195,44 @@ func (s *syncer) pullEnded(out string) error {
 	if dir := strings.TrimSuffix(out, "/"); dir != "" && state.Class(dir, true) != mirror.Travels {
 		s.ui.Notef("-o is ignored, so it stays in %s:%s", s.command.hostName(), output.Escape(path.Join(state.host.Path, dir)))
 	}
+	s.warnOfSecrets(state, out)
+	if err := s.checkAbove(); err != nil {
+		return err
+	}
 	return s.settle(filter(state.host.Runs, isUnsettled))
+}
+
+// warnOfSecrets names the outputs that stay on the host because they look like secrets.
+func (s *syncer) warnOfSecrets(state comparison, out string) {
+	var hidden []string
+	for p, stat := range state.There {
+		if stat.Kind == mirror.Ignored && out != "" && strings.HasPrefix(p, out) && state.Here[p].Kind == mirror.Absent &&
+			project.HasSecretName(strings.ToLower(path.Base(p))) && !s.own.Rules.Ignores.Matches(p, false) {
+			hidden = append(hidden, p)
+		}
+	}
+	slices.Sort(hidden)
+	var paths output.Examples
+	for _, p := range hidden {
+		paths.Add(p)
+	}
+	s.ui.Warn(paths.AppendTo(nil, "not fetching %s, because files with such names usually hold secrets\n"+
+		"give the outputs another extension, or list them in .sheafignore")...)
+}
+
+// checkAbove names the paths of the command that now exist above the mirror.
+func (s *syncer) checkAbove() error {
+	if len(s.above) == 0 {
+		return nil
+	}
+	absent, err := s.command.client.Absent(s.above)
+	for _, p := range s.above {
+		if err == nil && !slices.Contains(absent, p) {
+			s.reported[p] = true
+			s.ui.Warnf("not fetching %q from %s, because it is above this directory\nrun the command further up", p, s.command.hostName())
+		}
+	}
+	return err
 }
 
 // push executes a plan of [mirror.State.Push].
@@ -174,7 +252,8 @@ func (s *syncer) push(state comparison, plan []mirror.Action) error {
 		obsolete = append(obsolete, mirror.Action{Op: mirror.Discard, Path: p})
 	}
 	if bytes > largeTransferBytes {
-		s.ui.Notef("sending %s to %s", output.Bytes(bytes), s.command.hostName())
+		s.ui.Notef("sending %s to %s, mostly %s\nto leave something out, list it in .sheafignore", output.Bytes(bytes),
+			s.command.hostName(), describeLargest(parts))
 	}
 	tree := mirror.NewTree(s.command.dir, nil)
 	applied, err := s.command.client.Apply(func(stream *mirror.Stream) error {
@@ -197,6 +276,22 @@ func (s *syncer) push(state comparison, plan []mirror.Action) error {
 		return exit.Errorf(exit.Failure, "cannot update the mirror on %s: %s", s.command.hostName(), describe(applied.Failures))
 	}
 	return err
+}
+
+// describeLargest names the entries of the working directory that have the most bytes to send.
+func describeLargest(parts map[string]mirror.Part) string {
+	const maxNames = 3
+	sizes := map[string]int64{}
+	for p, part := range parts {
+		top, _, _ := strings.Cut(p, "/")
+		sizes[top] += part.Source.Size - part.Offset
+	}
+	largest := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
+	var names []string
+	for _, top := range largest[:min(len(largest), maxNames)] {
+		names = append(names, fmt.Sprintf("%q (%s)", top, output.Bytes(sizes[top])))
+	}
+	return strings.Join(names, ", ")
 }
 
 // describe names the paths of some failures, with the reason of the first.

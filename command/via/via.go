@@ -103,7 +103,7 @@ func (f *Flag) add(c *cobra.Command, usage string, action func(*command) error) 
 }
 
 // hintedCommand matches the commands that take the flag, but do not quote the user's line.
-var hintedCommand = regexp.MustCompile(`agent job (attach|list|status|stop|wait)\b`)
+var hintedCommand = regexp.MustCompile(`agent job (attach|list|logs|status|stop|wait)\b`)
 
 // addToHints makes the commands that the host suggests work on the user's machine.
 func (f *Flag) addToHints(destination string) {

@@ -38,9 +38,11 @@ func Open(buckets []s3.Bucket, rawURL string) (*Prefix, error) {
 
 // OpenAsUser is Open with the settings of the user's own AWS tools.
 func OpenAsUser(rawURL string) (*Prefix, error) {
-	settings := s3.UserBuckets()
-	settings.Writable = true
-	return Open([]s3.Bucket{settings}, rawURL)
+	buckets := s3.UserBuckets()
+	for i := range buckets {
+		buckets[i].Writable = true
+	}
+	return Open(buckets, rawURL)
 }
 
 // Sub returns a directory below the prefix.

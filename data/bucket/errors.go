@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"net/http"
 	"slices"
@@ -89,4 +90,14 @@ func isTransient(code string) bool {
 		return true
 	}
 	return false
+}
+
+// ConcernsOneObject reports whether an error of Put says nothing about other objects: the service or Sheaf rejects that one, or its file
+// cannot be read.
+func ConcernsOneObject(err error) bool {
+	if _, isOfFile := errors.AsType[*fs.PathError](err); isOfFile {
+		return true
+	}
+	response, _ := errors.AsType[minio.ErrorResponse](err)
+	return sheaf.ClassOf(err) == sheaf.Invalid && response.Code != minio.NoSuchBucket
 }

@@ -25,10 +25,8 @@ const (
 	BinaryType = "application/octet-stream"
 	// probeName is the object that CheckWritable begins to upload.
 	probeName = ".sheaf-write-test"
-	// partSize is the minimum size of a part and the maximum size of a single request. Each part is in memory while
-	// it is sent. An object has at most ten thousand parts.
-	partSize = 16 << 20
-	maxParts = 10_000
+	// maxWholeBytes is the largest object that is sent in one request.
+	maxWholeBytes = 16 << 20
 	// abortTimeout limits the abort of an upload.
 	abortTimeout = 10 * time.Second
 )
@@ -42,9 +40,12 @@ type Object struct {
 	Open func() (io.ReadCloser, error)
 }
 
-// bufferSize returns the memory that the upload of an object needs.
+// bufferSize returns the memory that the upload of an object needs. It may borrow more.
 func bufferSize(size int64) int64 {
-	return min(size, max(partSize, (size/maxParts/partSize+1)*partSize))
+	if size <= maxWholeBytes {
+		return size
+	}
+	return (size/maxParts/minPartBytes + 1) * minPartBytes
 }
 
 // checkName returns an error if no object can have a name.
@@ -63,11 +64,17 @@ func (b *Prefix) checkName(name string) error {
 // CheckWritable returns an error unless objects can be written. It starts a multipart upload and aborts it, so no object appears.
 func (b *Prefix) CheckWritable(ctx context.Context) error {
 	core, key := minio.Core{Client: b.client.Client}, b.prefix+probeName
-	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, b.client.PutOptions(BinaryType))
-	if err == nil {
-		b.abort(ctx, key, upload)
-	}
-	return b.classify("write objects", permWrite, err)
+	var unanswered error // the library has repeated that request, and the user waits
+	err := b.retry(ctx, "write objects", permWrite, func() error {
+		upload, err := core.NewMultipartUpload(ctx, b.bucket, key, b.client.PutOptions(BinaryType))
+		if err == nil {
+			b.abort(ctx, key, upload)
+		} else if minio.ToErrorResponse(err).StatusCode == 0 {
+			unanswered, err = err, nil
+		}
+		return err
+	})
+	return cmp.Or(err, b.classify("write objects", permWrite, unanswered))
 }
 
 // Put uploads an object, a large one in parts, and returns its ETag. It appears whole, and replaces one of the same name.
@@ -83,7 +90,7 @@ func (b *Prefix) Put(ctx context.Context, o Object) (etag string, err error) {
 		}
 		defer body.Close()
 		opts := b.client.PutOptions(cmp.Or(o.ContentType, typeByName, BinaryType))
-		if o.Size > partSize {
+		if o.Size > maxWholeBytes {
 			etag, err = b.putParts(ctx, o, body, opts)
 			return err
 		}
@@ -112,44 +119,6 @@ func expectEOF(body io.Reader) error {
 func (b *Prefix) putWhole(ctx context.Context, name string, data []byte, opts minio.PutObjectOptions) (etag string, err error) {
 	core := minio.Core{Client: b.client.Client}
 	info, err := core.PutObject(ctx, b.bucket, b.prefix+name, bytes.NewReader(data), int64(len(data)), b.checksum(data), "", opts)
-	return info.ETag, err
-}
-
-// putParts uploads an object in parts. The library's PutObject would send it to Google Cloud Storage in one request
-// and buffer it in memory.
-func (b *Prefix) putParts(ctx context.Context, o Object, body io.Reader, opts minio.PutObjectOptions) (etag string, err error) {
-	core, key := minio.Core{Client: b.client.Client}, b.prefix+o.Name
-	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, opts)
-	if err != nil {
-		return "", err
-	}
-	var parts []minio.CompletePart
-	buf := make([]byte, bufferSize(o.Size))
-	for remaining := o.Size; remaining > 0 && err == nil; {
-		data := buf[:min(remaining, int64(len(buf)))]
-		if _, err = io.ReadFull(body, data); err != nil {
-			err = &readError{err}
-			break
-		}
-		remaining -= int64(len(data))
-		if remaining == 0 {
-			if err = expectEOF(body); err != nil {
-				break
-			}
-		}
-		// The checksum protects the part, since not every service accepts signed streams.
-		var part minio.ObjectPart
-		part, err = core.PutObjectPart(ctx, b.bucket, key, upload, len(parts)+1, bytes.NewReader(data), int64(len(data)),
-			minio.PutObjectPartOptions{Md5Base64: b.checksum(data), DisableContentSha256: true})
-		parts = append(parts, minio.CompletePart{PartNumber: part.PartNumber, ETag: part.ETag})
-	}
-	var info minio.UploadInfo
-	if err == nil {
-		info, err = core.CompleteMultipartUpload(ctx, b.bucket, key, upload, parts, minio.PutObjectOptions{})
-	}
-	if err != nil {
-		b.abort(ctx, key, upload)
-	}
 	return info.ETag, err
 }
 

@@ -281,8 +281,20 @@ var errTooLong = errors.New("received more bytes than expected")
 
 // limitWriter fails if more bytes are written than expected.
 type limitWriter struct {
-	w        io.Writer
+	w        *spillFile
 	n, limit int64
+}
+
+// fillAt calls a function that writes all of the content in any order, or fails.
+func (c *limitWriter) fillAt(fill func(io.WriterAt) error) error {
+	err := c.w.create()
+	if err == nil {
+		err = fill(c.w.file)
+	}
+	if err == nil {
+		c.n = c.limit
+	}
+	return err
 }
 
 func (c *limitWriter) Write(p []byte) (int, error) {

@@ -99,13 +99,26 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 			return err
 		}
 		defer s.release()
-		buffer := bufferPool.Get().(*[32 << 10]byte)
-		defer bufferPool.Put(buffer)
-		if _, err := io.CopyBuffer(w, contextReader{ctx, body}, buffer[:]); err != nil {
+		if err := download(ctx, w, body, e.Size); err != nil {
 			return fmt.Errorf("fetch %q: %w", rel, err)
 		}
 		return errors.Join(ctx.Err(), check())
 	})
+}
+
+// download copies a file to the writer of a [Fetch], a large one in ranges if its source allows that.
+func download(ctx context.Context, w io.Writer, body io.Reader, size int64) error {
+	sections, hasSections := body.(sectioner)
+	if file, isFile := w.(*limitWriter); isFile && hasSections && size > minRangedBytes {
+		err := file.fillAt(func(to io.WriterAt) error { return fetchRanges(ctx, sections, to, size) })
+		if !errors.Is(err, errNoRanges) {
+			return err
+		}
+	}
+	buffer := bufferPool.Get().(*[32 << 10]byte)
+	defer bufferPool.Put(buffer)
+	_, err := io.CopyBuffer(w, contextReader{ctx, body}, buffer[:])
+	return err
 }
 
 // bufferPool has buffers for copies: most files may be much smaller.

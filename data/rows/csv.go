@@ -192,7 +192,11 @@ func (t *csvReader) record() error {
 	}
 	for i := n; i < len(row); i++ {
 		if len(row[i]) > 0 {
-			return t.invalid(line, fmt.Sprintf("column %d has a value and no name", i+1), "name it in the first line, or delete it")
+			hint := "name it in the first line, or delete it"
+			if t.out.Count == 0 {
+				hint = "the first line must name all columns: delete any title above the names"
+			}
+			return t.invalid(line, fmt.Sprintf("column %d has a value and no name", i+1), hint)
 		}
 	}
 	return t.add(line, row[:n])
@@ -212,6 +216,8 @@ func (t *csvReader) raggedHint(values int) string {
 		return "the first line must name the columns: delete any title above it; or set separator (-separator)"
 	case first && values == len(t.out.Columns)+1:
 		return "name every column in the first line, also that of row names; or quote values with separators; or set separator (-separator)"
+	case first && values > len(t.out.Columns):
+		return "the first line must name all columns: delete any title above the names; or quote values with separators"
 	case t.scanner.Quotes == sheaf.QuotesNone:
 		return fmt.Sprintf(`give each row the same number of %q; or if values are quoted, set quotes = "double" (-quotes double)`,
 			t.separator())

@@ -54,7 +54,9 @@ func stepOne(p []segment, state uint64, name string) (to uint64) {
 		switch {
 		case i == len(p):
 		case p[i].deep:
-			to |= 1 << i
+			if !p[i].skipsHidden || !strings.HasPrefix(name, ".") {
+				to |= 1 << i
+			}
 		case p[i].match(name):
 			to |= 1 << (i + 1)
 		}

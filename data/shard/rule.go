@@ -33,6 +33,7 @@ type Rule struct {
 	groupBy           *regexp.Regexp
 	groupRest         string // one of sheaf.GroupRest…
 	allowEmpty        bool
+	skipHidden        bool
 	inputsOutsideBase []string // inputs outside the base
 
 	field       string // its field in the job
@@ -66,7 +67,7 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	}
 	r := &Rule{
 		inputs: job.WithoutBroadcasts().Inputs, batch: s.BatchSize, maxBytes: int64(s.MaxBytes), partitions: s.Partitions, stable: s.Stable,
-		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, field: "split", onlyInput: everyInput,
+		groupRest: s.GroupRest, allowEmpty: s.AllowEmpty, skipHidden: s.SkipHidden, field: "split", onlyInput: everyInput,
 	}
 	if s.Columns() != nil || s.Rows != nil {
 		return r, userErrors(checkValues(s), checkListed(job))
@@ -83,6 +84,8 @@ func compile(job *sheaf.Job) (*Rule, []*sheaf.Error) {
 	case len(r.inputs) == 0:
 		return r, userErrors(invalid("split", "split has nothing to split: all inputs of the job are broadcast",
 			"leave out broadcast for the input whose files to divide, or write count instead of split"), err)
+	case s.Combine != nil && s.SkipHidden:
+		return r, userErrors(err, invalid("split.skip_hidden", "skip_hidden applies only to the glob of a split", "remove it"))
 	case s.Combine != nil:
 		return r, userErrors(err, r.compileCombination(job))
 	}
@@ -169,6 +172,9 @@ func (r *Rule) setPatterns() error {
 	}
 	for _, p := range r.glob.patterns {
 		p = append(slices.Clone(base), p...)
+		for i := range p {
+			p[i].skipsHidden = r.skipHidden
+		}
 		if len(p) > maxSegments {
 			return sheaf.Invalid.Errorf("base_path and glob have %d segments together", len(p)).WithField("split.glob").
 				WithLimit(strconv.Itoa(maxSegments)).WithHint("use ** for many levels")

@@ -8,9 +8,10 @@ import (
 
 // segment matches one name of a path or, if deep, any number of names.
 type segment struct {
-	deep      bool
-	literals  map[string]struct{}
-	wildcards []wildcard
+	deep        bool
+	skipsHidden bool // of a deep one
+	literals    map[string]struct{}
+	wildcards   []wildcard
 }
 
 // wildcard is a pattern for one name. prefix and suffix suffice for a pattern whose only special character is a

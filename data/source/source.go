@@ -79,6 +79,9 @@ func InvalidURL(rawURL, problem, hint string) error {
 type Scope struct {
 	Below string // list only entries below this directory, relative to the root; "" is the root
 
+	// Prefix begins the names of all wanted entries of the root. A source may list the others too.
+	Prefix string
+
 	// Descend reports whether to list the content of a directory, given relative to the root; nil lists all. It is
 	// called concurrently. The directory itself is always listed.
 	Descend func(dir string) bool

@@ -16,6 +16,8 @@ type Tree struct {
 	Stamp func(path string) bool
 	// SkipClosed is [Scope.SkipClosed] for all walks.
 	SkipClosed bool
+	// Prefix, if set, returns [Scope.Prefix] for the directory of a mount.
+	Prefix func(dir string) string
 
 	inputs  []sheaf.Input
 	sources []Source
@@ -101,8 +103,11 @@ func (t *Tree) Walk(ctx context.Context, descend func(dir string) bool, yield fu
 		case !s.mount:
 			err = yield([]sheaf.Entry{{Path: s.path, Input: int32(s.input), Kind: sheaf.EntryDir}})
 		case descend == nil || descend(s.path):
-			err = t.list(ctx, s.input, Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp),
-				SkipClosed: t.SkipClosed}, yield)
+			scope := Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp), SkipClosed: t.SkipClosed}
+			if t.Prefix != nil {
+				scope.Prefix = t.Prefix(t.inputs[s.input].Mount)
+			}
+			err = t.list(ctx, s.input, scope, yield)
 		}
 		if err != nil {
 			return err

@@ -54,6 +54,7 @@ var parts = []part{
 	{"prefixes", "a million objects of a slow bucket listed", (*bench).prefixes},
 	{"objects", "small objects of a slow bucket read by tasks, vs. a bare loop", (*bench).objects},
 	{"buckets", "agent run from bucket to bucket, vs. rclone and xargs", (*bench).bucketRun},
+	{"large", "a large object from bucket to bucket, vs. aws s3 cp", (*bench).largeObjects},
 	{"fleet", "a million partitions on a thousand simulated clients", (*bench).fleet},
 	{"failover", "the leader killed ten times while a thousand simulated clients work", (*bench).failover},
 	{"submit", "ten million partitions submitted", (*bench).submit},

@@ -51,6 +51,34 @@ func (b *bench) shortCalls(ctx context.Context) error {
 		f.Value, f.Unit, f.AtMost = quantile(ratios[k], 0.5), "x", true
 		b.add(f)
 	}
+	return s.largeCalls(ctx)
+}
+
+//go:embed largecalls.py
+var largeCallsProgram []byte
+
+// largeCalls measures an Executor whose calls have arguments of 20 MB.
+func (s shellBench) largeCalls(ctx context.Context) error {
+	if err := os.WriteFile(filepath.Join(s.dir, "largecalls.py"), largeCallsProgram, 0o644); err != nil {
+		return err
+	}
+	var cpu, memory []float64
+	for range s.scaled(pythonRounds) {
+		var seconds, bytes [2]float64
+		for i, pool := range []string{"sheaf", "loky"} {
+			out, err := s.command(ctx, fmt.Sprintf("SHEAF_AGENT=$agent %s largecalls.py %s %d 2>&1", debianPython, pool, s.scaled(60))).Output()
+			if _, scanErr := fmt.Sscan(string(out), &seconds[i], &bytes[i]); errors.Join(err, scanErr) != nil {
+				return fmt.Errorf("%s: %w: %s", pool, errors.Join(err, scanErr), tail(string(out)))
+			}
+		}
+		cpu, memory = append(cpu, seconds[0]/seconds[1]), append(memory, bytes[0]/bytes[1])
+	}
+	slices.Sort(cpu)
+	slices.Sort(memory)
+	s.add(Figure{Key: "executor.cpu", Name: "Executor: 60 calls with 20 MB, CPU time in times loky", Value: quantile(cpu, 0.5), Unit: "x",
+		Target: 1.2, AtMost: true})
+	s.add(Figure{Key: "executor.memory", Name: "Executor: 60 calls with 20 MB, memory in times loky", Value: quantile(memory, 0.5),
+		Unit: "x", Target: 1.2, AtMost: true})
 	return nil
 }
 

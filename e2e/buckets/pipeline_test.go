@@ -30,7 +30,7 @@ func TestPipeline(t *testing.T) {
 	denied := ""
 	u.setInterceptor(func(w http.ResponseWriter, r *http.Request) bool {
 		name, inOut := strings.CutPrefix(r.URL.Path, "/lake/out/copy/")
-		if !inOut || r.Method != http.MethodPut && r.Method != http.MethodDelete {
+		if !inOut || name == ".sheaf-uploading" || r.Method != http.MethodPut && r.Method != http.MethodDelete {
 			return false
 		}
 		mu.Lock()

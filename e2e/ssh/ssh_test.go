@@ -15,7 +15,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"bash", "ip", "nsenter", "ssh", "sshd", "strace"}}.Main(m)
+	harness.Suite{Root: true, Tools: []string{"bash", "ip", "nsenter", "ssh", "sshd", "strace", "python3", "script"}}.Main(m)
 }
 
 const (
@@ -77,8 +77,9 @@ var scenarios = []scenario{
 		printf '%s\n' 'StdinNull yes' 'SessionType none' 'ForkAfterAuthentication yes' 'ControlMaster auto' "ControlPath $S/master" \
 			"Include ${ssh%/bin/ssh}/config" > ~/config
 		printf '#!/bin/sh\nexec %s -F ~/config "$@"\n' $ssh > ../bin/ssh; chmod +x ../bin/ssh
-		agent run -on ssh:h1 -env S -- 'hostname; ls $(printenv S)'
-		agent run -on 'ssh:[::1]:2222' -- true 2>&1 | grep -o 'host ::1 port 2222'`, "h1\nhost ::1 port 2222\n"},
+		agent run -on ssh:h1 -- hostname; ssh -O exit h1 && echo the master has outlived it
+		agent run -on 'ssh:[::1]:2222' -- true 2>&1 | grep -o 'host ::1 port 2222'`,
+		"h1\nthe master has outlived it\nhost ::1 port 2222\n"},
 	// The error did not name the cause.
 	{"the startup file prints late", []string{latePrint},
 		`agent run -on ssh:h1 -- 'touch ~/print; sleep 600' 2> ../err; echo $?; cat ../err >&2
@@ -225,10 +226,11 @@ END
 
 func TestScenarios(t *testing.T) {
 	s3test.Install(t)
-	runScenarios(t, scenarios)
+	runScenarios(t, "", scenarios)
 }
 
-func runScenarios(t *testing.T, scenarios []scenario) {
+// runScenarios runs scenarios with more lines in the configuration of ssh, where SHARED stands for $S.
+func runScenarios(t *testing.T, config string, scenarios []scenario) {
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -243,6 +245,9 @@ func runScenarios(t *testing.T, scenarios []scenario) {
 				t.Fatal(err)
 			}
 			defer n.Stop()
+			if err := n.Configure(strings.ReplaceAll(config, "SHARED", shared)); err != nil {
+				t.Fatal(err)
+			}
 			defer func() { // they run in process groups of their own
 				for pid := range n.Processes() {
 					_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited

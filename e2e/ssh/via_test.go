@@ -135,13 +135,67 @@ END
 	{"logind kills processes", []string{`echo 'export XDG_SESSION_ID=1' > home/.bashrc`}, `
 		ssh h1 'mkdir bin; printf "#!/bin/sh\necho b true" > bin/busctl; chmod +x bin/busctl' &> /dev/null
 		via -- echo ran; said 'loginctl enable-linger'`, "ran\n1\n"},
+	{"the same size and time", []string{""}, `echo a > low; echo b > high; touch -d @1000 low high; cp -p low cfg; via -- cat cfg
+		cp -p high cfg; via -- cat cfg; there 'ls -i cfg > ../inode'; ln cfg ~/other; via -- true; there 'ls -i cfg | cmp - ../inode'
+		via -- cp -p low cfg; cat cfg`, "a\nb\na\n"},
+	{"a result that changes through mmap", []string{""}, `cat > fill.py <<'END'
+import mmap, os, time
+os.makedirs("out", exist_ok=True)
+with open("out/sum", "w+b") as f:
+    f.truncate(5)
+    m = mmap.mmap(f.fileno(), 5)
+    m[:] = b"early"
+    while not os.path.exists(os.environ["S"] + "/go"):
+        time.sleep(0.02)
+    m[:] = b"final"
+END
+		via -env S -sweep i=1 -o out -- /usr/bin/python3 fill.py {i} & await 'grep -qs early out/sum'; touch $S/go; wait $!; cat out/sum`, "final"},
+	{"caches keep no directory", []string{""}, `mkdir a b c; via -- 'mkdir {a,b,c}/__pycache__ c/.git; touch a/__pycache__/x'
+		rm -r a b c; echo file > b; via -- 'ls -d ? | xargs; cat b'`, "b c\nfile\n"},
+	{"a file cannot be read", []string{""}, `via -- true; echo new > 1.in
+		strace -f -qq -o /dev/null -P $PWD/1.in -e trace=pread64 -e inject=pread64:error=EIO agent run -via h1 -- cat 1.in 2> ~/err
+		echo $?; said '"1.in": input/output error'`, "1\n1\n"},
+	{"results fill the host", []string{`mkdir scratch; mount -t tmpfs -o size=4m none scratch`}, `to=h1:$(there 'dirname $HOME')/scratch
+		via -via $to -- 'mkdir frames; head -c 5M /dev/zero | split -b 16K - frames/'; grep -c vanished ~/err; rm -r frames
+		via -via $to -- ls | xargs; truncate -s 1T large; via -via $to -- true; echo $?; said 'mostly "large"'; said 'free some space'`,
+		"0\n1.in 2.in 3.in train\n1\n1\n1\n"},
+	{"a command means the same", []string{`echo 'export MODULE=loaded; exec /bin/sh' > home/.bash_profile`}, `via -- 'echo $MODULE'
+		via -sweep i=1..10000 -j1 -- 'sleep 0.01; echo {i}' | head -1; echo ${PIPESTATUS[0]}; agent job status -via h1 -brief .
+		agent job status -via h1 . >&2
+		via -detach -- 'echo real; exit 7' > /dev/null; agent job wait -via h1 . 2> ~/err > /dev/null; said 'agent job attach -via h1'
+		via -dry-run -- true > /dev/null; agent job logs -via h1 .; agent job attach -via h1 .; echo $?
+		via -- 'cp 1.in ../home/'; echo $?; via -- 'mkdir ../new'; echo $?; said 'not fetching "../new"'; via -- 'cd /usr; ls -d ../usr'
+		via 1.in -o out -- 'cp {} {out}.env'; said 'not fetching "out/1.in.env"'; touch a.env; via '*.env' 1.in -- true; said '"a.env"'`,
+		"loaded\n1\n4\ncancelled\n1\nreal\nreal\n7\n2\n1\n1\n../usr\n1\n1\n"},
+}
+
+// lockedKey gives the user's key a passphrase, and an ssh with the configuration ~/config.
+const lockedKey = `ssh=$(command -v ssh); cp ${ssh%/bin/ssh}/key ~/key; chmod 600 ~/key; ssh-keygen -qp -N phrase -f ~/key > /dev/null
+sed "s|^IdentityFile.*|IdentityFile ~+/key|; s|~+|$HOME|" ${ssh%/bin/ssh}/config > ~/config
+mkdir ~/bin; printf '#!/bin/sh\nexec /usr/bin/ssh -F ~/config "$@"\n' > ~/bin/ssh
+printf '#!/bin/sh\necho >> ~/prompts; echo phrase\n' > ~/bin/ask; chmod +x ~/bin/*; export PATH=~/bin:$PATH
+`
+
+// loginScenarios have their own configurations of ssh.
+var loginScenarios = []scenario{
+	{"one prompt for a master", []string{""}, lockedKey + `export SSH_ASKPASS=~/bin/ask SSH_ASKPASS_REQUIRE=force
+		printf 'Host *\nControlMaster auto\nControlPath %s/master\n' $S >> ~/config
+		via -- echo 1; agent job status -via h1 -brief .; agent run -on ssh:h1 -- echo 3; wc -l < ~/prompts; ssh -O exit h1`,
+		"1\nsuccess\n3\n1\n"},
+	{"ctrl-c at a prompt, and after one", []string{""}, lockedKey + `mkfifo ~/keys
+		type_to() { : > ~/err; gate=$gate script -qec "trap : INT; $1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err & exec 3> ~/keys; }
+		for to in '-via h1' '-on ssh:h1'; do
+			type_to "agent run $to -- true"; await 'grep -q passphrase ~/err'; printf '\3' >&3; wait $!; said 'code 130'; said ' echo '
+			said passphrase
+		done
+		type_to 'agent run -via h1 -env S -- "touch made; $gate"'; await 'grep -q passphrase ~/err'; echo phrase >&3; started
+		printf '\3' >&3; wait $!; said 'code 130'; ls made`, "1\n1\n1\n1\n1\n1\n1\nmade\n"},
+	{"a login shows why it waits", []string{""}, lockedKey + `printf 'Host *\nProxyCommand sh -c "echo enter WXYZ >&2; sleep 600"\n' >> ~/config
+		for to in '-via h1' '-on ssh:h1'; do
+			: > ~/err; agent run $to -- true 2> ~/err & await 'grep -q WXYZ ~/err'; kill -INT -$!; wait $!; echo $?
+		done`, "130\n130\n"},
 	// More attempts could lock the account.
-	{"a login that prompts is not repeated", []string{""}, `ssh=$(command -v ssh); cp ${ssh%/bin/ssh}/key ~/key; chmod 600 ~/key
-		ssh-keygen -qp -N phrase -f ~/key > /dev/null
-		sed "s|^IdentityFile.*|IdentityFile ~+/key|; s|~+|$HOME|" ${ssh%/bin/ssh}/config > ~/config
-		mkdir ~/bin; printf '#!/bin/sh\nexec /usr/bin/ssh -F ~/config "$@"\n' > ~/bin/ssh
-		printf '#!/bin/sh\necho >> ~/prompts; echo phrase\n' > ~/bin/ask; chmod +x ~/bin/*
-		export PATH=~/bin:$PATH SSH_ASKPASS=~/bin/ask SSH_ASKPASS_REQUIRE=force
+	{"a login that prompts is not repeated", []string{""}, lockedKey + `export SSH_ASKPASS=~/bin/ask SSH_ASKPASS_REQUIRE=force
 		agent run -via h1 -env S -- "$gate" 2> ~/err & started; cut_connection $!; wait $!; echo $?; said 'repeat the command'
 		wc -l < ~/prompts
 		mkfifo ~/keys; gate=$gate script -qec 'exec agent run -via h1 -env S -- "$gate"' /dev/null < ~/keys > ~/err & exec 3> ~/keys
@@ -149,15 +203,22 @@ END
 		touch $S/go; echo >&3; wait $!; echo $?; wc -l < ~/prompts`, "1\n1\n1\n2\n0\n3\n"},
 }
 
-func TestVia(t *testing.T) {
+func TestVia(t *testing.T) { runScenarios(t, "", withPrelude(viaScenarios)) }
+
+func TestViaWithControlMaster(t *testing.T) {
+	runScenarios(t, "Host *\nControlMaster auto\nControlPath SHARED/.master-%p\nControlPersist 1\n", withPrelude(viaScenarios))
+}
+
+func TestLogins(t *testing.T) { runScenarios(t, "", withPrelude(loginScenarios)) }
+
+func withPrelude(scenarios []scenario) (list []scenario) {
 	suspended := "SUSPENDED=0.2\n"
 	if harness.Long {
 		suspended = "SUSPENDED=120\n"
 	}
-	var list []scenario
-	for _, s := range viaScenarios {
+	for _, s := range scenarios {
 		s.script = suspended + viaPrelude + s.script
 		list = append(list, s)
 	}
-	runScenarios(t, list)
+	return list
 }

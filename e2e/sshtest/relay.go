@@ -24,12 +24,17 @@ func (n *Network) AddDistantHost(roundTrip time.Duration) (stop func(), err erro
 		return nil, err
 	}
 	n.Relay(l, roundTrip)
+	return func() { _ = l.Close() }, n.Configure("Host far\nHostName 127.0.0.1\n")
+}
+
+// Configure adds lines to the user's configuration of ssh.
+func (n *Network) Configure(lines string) error {
 	config, err := os.OpenFile(filepath.Join(filepath.Dir(n.Bin), "config"), os.O_WRONLY|os.O_APPEND, 0)
-	if err == nil {
-		defer config.Close()
-		_, err = config.WriteString("Host far\nHostName 127.0.0.1\n")
+	if err != nil {
+		return err
 	}
-	return func() { _ = l.Close() }, err
+	_, err = config.WriteString(lines)
+	return errors.Join(err, config.Close())
 }
 
 // Relay connects the clients of a listener to h1, until that is closed. cut breaks the connections so far.

@@ -9,6 +9,9 @@ import (
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if j.Split != nil && j.Split.SkipHidden {
+		return Hidden, "splits with skip_hidden"
+	}
 	if slices.ContainsFunc(j.Tasks(), hasImagesSetting) {
 		return Images, "containers with writable_root, cwd or a cleared entrypoint"
 	}

@@ -18,7 +18,8 @@ const (
 	Listings = 10 // splits whose rows name the files of the inputs
 	Images   = 11 // containers with a writable root, a directory or a cleared entrypoint; no attempt repeats after a restore
 	Members  = 12 // the members of a cluster that signs its own certificates, and the tokens that admit them
+	Hidden   = 13 // splits whose ** skips hidden names
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Members
+const Newest = Hidden

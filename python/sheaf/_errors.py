@@ -38,7 +38,15 @@ class Failure:
         return f"Failure(index={self.index}, item={short(self.item)}, error={self.error!r})"
 
 
-_repr = reprlib.Repr()
+class _Repr(reprlib.Repr):
+    def repr_bytes(self, value: Any, level: int) -> str:
+        """The base class would build the whole repr first."""
+        return self.repr_instance(value if len(value) <= self.maxother else value[:self.maxother] + value[-self.maxother:], level)
+
+    repr_bytearray = repr_bytes
+
+
+_repr = _Repr()
 _repr.maxstring, _repr.maxother = 300, 200
 
 

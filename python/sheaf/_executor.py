@@ -114,12 +114,12 @@ def _surroundings() -> object:
     return os.getpid(), os.getcwd(), dict(variables), list(sys.path), list(sys.argv)
 
 
-def _pickle_call(survey: Survey, fn: Callable[..., Any], args: Any, kwargs: Any) -> tuple[bytes, _worker.State]:
-    """Returns what Worker.load_call takes, and the state of the caller that is in it."""
+def _pickle_call(survey: Survey, fn: Callable[..., Any], args: Any, kwargs: Any) -> tuple[list[bytes], _worker.State]:
+    """Returns the content of the file that Worker.load_call takes, and the state of the caller that is in it."""
     keep = isinstance(fn, types.FunctionType) and not fn.__closure__
     function, arguments = survey.dump_function(fn), survey.dump_item((args, kwargs))
     state = survey.state()
-    return pickle.dumps((function, keep, arguments, main_classes(), state)), state
+    return [pickle.dumps((function, keep, main_classes(), state)), arguments], state  # the arguments may be too large for a copy
 
 
 class _Pool:
@@ -152,6 +152,7 @@ class _Pool:
         self._queue: deque[Call] = deque()
         self._closed = False
         self._broken = ""
+        self._taken: dict[Future[Any], str] = {}  # the names of the calls that have left the queue, until they end
         self.thread = threading.Thread(target=self._serve, name="sheaf.Executor", daemon=True)
         self.thread.start()
         atexit.register(self.shutdown)
@@ -161,7 +162,7 @@ class _Pool:
             data = _pickle_call(Survey(self._generators, self._sharer.reduce), function, args, {})[0]
         except Exception as error:
             raise unpicklable("initializer= with its initargs=", error) from error
-        self._session.scratch.write("lib/setup", data)
+        self._session.scratch.write("lib/setup", *data)
 
     def is_outdated(self) -> bool:
         if len(sys.modules) != self._module_count:  # searching them takes longer than a call
@@ -175,7 +176,7 @@ class _Pool:
         future: Future[R] = Future()
         function = str(getattr(fn, "__qualname__", type(fn).__qualname__))
         name = f"{function}({', '.join([*map(short, args), *(f'{key}={short(value)}' for key, value in kwargs.items())])})"
-        data = b""
+        data: list[bytes] = []
         try:
             survey = Survey(self._generators, functools.partial(self._sharer.reduce, saved=saved))
             pickled, state = _pickle_call(survey, fn, args, kwargs)
@@ -191,7 +192,7 @@ class _Pool:
                 raise RuntimeError("cannot schedule new futures after shutdown")
             if data:
                 file = f"items/call-{next(self._numbers)}"
-                self._session.scratch.write(file, _worker.LENGTH.pack(len(data)) + data)
+                self._session.scratch.write(file, *data)
                 self._queue.append(Call(future, function, name, file, survey.sent.loads))
         if threading.current_thread() is not self.thread:  # that one dispatches after each callback
             self._wake()
@@ -237,14 +238,17 @@ class _Pool:
             with self._lock:
                 self._closed = True
                 queued, self._queue = self._queue, deque()
-            self._session.stop()
-            with contextlib.suppress(OSError, ValueError):  # the directory is gone, or stdout is closed
-                self._transport.close()
-            self._session.close()
-            running = [call for call in self._transport.running() if not call.future.done()]
-            for call in running + [call for call in queued if call.future.set_running_or_notify_cancel()]:
-                call.future.set_exception(BrokenExecutor(f"{call.name}: {reason}"))
-            atexit.unregister(self.shutdown)
+            try:
+                self._session.stop()
+                with contextlib.suppress(OSError, ValueError):  # the directory is gone, or stdout is closed
+                    self._transport.close()
+                self._session.close()
+            finally:
+                left = self._taken | {call.future: call.name for call in queued if call.future.set_running_or_notify_cancel()}
+                for future, name in left.items():
+                    if not future.done():
+                        future.set_exception(BrokenExecutor(f"{name}: {reason}"))
+                atexit.unregister(self.shutdown)
 
     def _step(self) -> bool:
         """Handles the next event, and reports whether the pool goes on."""
@@ -276,5 +280,7 @@ class _Pool:
                     return None
                 call = self._queue.popleft()
             if call.future.set_running_or_notify_cancel():
+                self._taken[call.future] = call.name
+                call.future.add_done_callback(self._taken.pop)
                 return call
             _futures.remove(self._session, call)

@@ -56,10 +56,10 @@ class Scratch:
     def path(self, *names: str) -> str:
         return os.path.join(self.root, *names)
 
-    def write(self, name: str, data: bytes) -> str:
+    def write(self, name: str, *parts: bytes) -> str:
         """Writes a file, and returns its name for tasks."""
         with open(self.path(name), "wb") as file:
-            file.write(data)
+            file.writelines(parts)
         return f"{self.name}/{name}"
 
     def write_task(self, **task: Any) -> None:

@@ -136,6 +136,9 @@ class Session:
         return self.in_place and os.stat(path).st_dev == os.stat(".").st_dev
 
     def fail(self, event: Event) -> NoReturn:
+        if "invalid request on standard input" in event["error"]:  # what every release says about a field that it does not know
+            raise SheafError(f"{self._program} is older than this package: {event['error']}\n"
+                             "install the same version of both; SHEAF_AGENT can name the program")
         raise SheafError(_agent.advice(event["error"]))
 
     def request(self, paths: Iterable[str] | None = None, **fields: Any) -> int:

@@ -319,8 +319,7 @@ class Worker:
             importlib.import_module("multiprocessing").current_process().authkey = bytes.fromhex(self.task["authkey"])
         if self.task["kind"] == "calls":
             if os.path.exists(setup := os.path.join(self.lib, "setup")):
-                with open(setup, "rb") as file:
-                    self.load_call(pickle.load(file))()
+                self.load_call(setup)()
                 self.call_dir = os.getcwd()
             return self.load_call
         if self.task["kind"] == "urls" and self.task["resume"]:
@@ -412,14 +411,15 @@ class Worker:
         except Exception:
             return False
 
-    def load_call(self, call: tuple[bytes, bool, bytes, list[str], State]) -> Callable[[], Any]:
+    def load_call(self, path: str) -> Callable[[], Any]:
         """Loads a call of an Executor."""
-        function, keep, arguments, main_classes, variables = call
-        self.main_classes = set(main_classes)
-        if self.call_dir:
-            os.chdir(self.call_dir)
-        (args, kwargs), loaded = self.load_with(
-            variables, lambda: (pickle.loads(arguments), load_and_keep(function) if keep else pickle.loads(function)))
+        with open(path, "rb") as file:
+            function, keep, main_classes, variables = pickle.load(file)
+            self.main_classes = set(main_classes)
+            if self.call_dir:
+                os.chdir(self.call_dir)
+            (args, kwargs), loaded = self.load_with(
+                variables, lambda: (pickle.load(file), load_and_keep(function) if keep else pickle.loads(function)))
         return lambda: loaded(*args, **kwargs)
 
     def dump_result(self, value: object) -> bytes:
@@ -514,7 +514,7 @@ class Worker:
     def run_batch(self, items: list[Any], name: str, request: dict[str, Any]) -> int:
         """Writes the records of a batch to the result of that name, and returns an exit code."""
         os.chdir(self.cwd)
-        if self.task["kind"] in ("values", "calls"):
+        if self.task["kind"] == "values":
             with open(items[0], "rb") as batch:
                 items = list(read_pickles(batch))
         # The timeout must not include the delays between attempts, so the agent then makes them.

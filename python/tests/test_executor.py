@@ -144,3 +144,18 @@ def test_directories_of_the_interpreter_do_not_travel(monkeypatch, work):
     task = json.loads(pathlib.Path(scratch.path("lib/task.json")).read_text())
     scratch.remove()
     assert task["path"] == ["own"]
+
+
+def test_every_future_ends_without_descriptors():
+    assert run_script("""
+        import concurrent.futures, contextlib, os, resource, time, sheaf
+        resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
+        with sheaf.Executor(8) as pool:
+            pool.submit(abs, -1).result()
+            held = [open(os.devnull) for _ in range(246 - len(os.listdir("/proc/self/fd")))]
+            futures = []
+            with contextlib.suppress(OSError, RuntimeError):
+                for _ in range(8):
+                    futures.append(pool.submit(time.sleep, 0.2))
+        print(bool(futures), len(concurrent.futures.wait(futures, 0).not_done))
+    """) == "True 0\n"

@@ -3,9 +3,11 @@ package reuse
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -38,7 +40,7 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 	if err != nil || outcome != "" {
 		return []string{outcome}, err
 	}
-	if changed := sheaf.ChangedFacts(Facts(d.last), Facts(r)); len(changed) > 0 {
+	if changed := changedFacts(Facts(d.last), Facts(r)); len(changed) > 0 {
 		return []string{"changed task since run " + string(d.last.ID) + ": " + strings.Join(changed, ", ")}, nil
 	}
 	if previous := d.last.Job.Count; r.Job.Split == nil && previous != r.Job.Count {
@@ -60,6 +62,16 @@ func Explain(ctx context.Context, store Chunks, snap *state.Snapshot, nodes Node
 		return nil, err
 	}
 	return d.lines[0].Reasons, nil
+}
+
+// changedFacts is [sheaf.ChangedFacts] in the terms of the jobspec, whose shell becomes a command and variables.
+func changedFacts(before, after []sheaf.TaskFact) []string {
+	names := sheaf.ChangedFacts(before, after)
+	isOfShell := func(name string) bool { return strings.HasPrefix(name, "task.env."+shellscript.ValuePrefix) }
+	if !slices.ContainsFunc(names, isOfShell) {
+		return names
+	}
+	return append(slices.DeleteFunc(names, func(name string) bool { return isOfShell(name) || name == "task.config.args" }), "shell")
 }
 
 // previousOutcome describes how the same partition ended in earlier runs of the same task, or returns "" if there was

@@ -18,10 +18,11 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 		c.announce(sheaf.NewRunID("run"))
 	}
 	c.awaitUploads()
+	var pruneErr error
 	if state.CanResume() && c.isComplete(ctx) {
 		output.IgnoreSIGPIPE() // if nothing had to run, Follow has not done it
 		c.printer.ReplayRest()
-		state.Recorder.HandleLeftovers()
+		pruneErr = state.Recorder.HandleLeftovers()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -39,6 +40,9 @@ func (c *Collector) Finish(ctx context.Context, result target.Result, runErr err
 	}
 	if state.CanResume() && state.Recorder.Err() != nil {
 		ending.Err = state.Recorder.Err()
+	}
+	if pruneErr != nil {
+		ending.Err = errors.Join(ending.Err, pruneErr)
 	}
 	hasResults := tally.Ended() > 0 || c.in.Checkpoints.HasAny() || c.table.WasSaved()
 	if ending.Err != nil && !hasResults { // there is nothing to summarize or to continue

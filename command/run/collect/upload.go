@@ -7,6 +7,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -18,7 +19,8 @@ const (
 	maxIdleHold = 5 * time.Second
 )
 
-// upload uploads the files that a partition has just committed, and counts it afterwards. An error stops the run.
+// upload uploads the files that a partition has just committed, and counts it afterwards. An error stops the run, unless it concerns
+// only one object.
 func (c *Collector) upload(e api.Ended, record func(), stop func(error)) {
 	e.Stdout, e.Stderr, e.Trace = nil, nil, nil // a thousand may wait
 	c.in.Out.Upload(func(uploaded []string, err error) {
@@ -40,7 +42,9 @@ func (c *Collector) upload(e api.Ended, record func(), stop func(error)) {
 		if c.table != nil {
 			c.table.Reject(e.Partition)
 		}
-		stop(report.ErrOutput)
+		if !bucket.ConcernsOneObject(err) {
+			stop(report.ErrOutput)
+		}
 	})
 }
 

@@ -78,8 +78,9 @@ type List struct {
 	workDir string         // absolute
 	inOut   map[string]int // members that are stored below -o, by their path there
 
-	objects  []Object // by member
-	prefixes []string // the URLs below which the list has all objects; see IsOmitted
+	objects  []Object          // by member
+	sidecars map[string]string // by the URL of an object: another with its stem that the glob does not match
+	prefixes []string          // the URLs below which the list has all objects; see IsOmitted
 
 	piped  bool // the values are in the order of stdin
 	pieces []pieceItem

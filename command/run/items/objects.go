@@ -3,7 +3,9 @@ package items
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"slices"
@@ -36,8 +38,8 @@ func WhyUnlisted(arg string) string {
 
 // readObjects lists the objects of the arguments. One that several of them name is one item.
 func (l *List) readObjects(ctx context.Context) error {
-	l.Kind, l.inOut = Objects, map[string]int{}
-	lister := objectLister{list: l, open: s3.Opener([]s3.Bucket{s3.UserBuckets()})}
+	l.Kind, l.inOut, l.sidecars = Objects, map[string]int{}, map[string]string{}
+	lister := objectLister{list: l, open: s3.Opener(s3.UserBuckets())}
 	if len(l.options.Args) > 1 {
 		lister.seen = map[string]bool{}
 	}
@@ -50,6 +52,22 @@ func (l *List) readObjects(ctx context.Context) error {
 		l.prefixes = []string{s3.Scheme} // other globs are another command
 	}
 	return nil
+}
+
+// DigestObjects returns a digest of the keys, ETags and sizes of the objects that a URL or glob names.
+func DigestObjects(ctx context.Context, url string) ([]byte, error) {
+	l := &List{options: Options{Args: []string{url}}}
+	if why := WhyUnlisted(url); why != "" {
+		return nil, sheaf.Invalid.Errorf("cannot compare %q: %s", url, why).WithHint("name their objects, as in 'PREFIX/*/**'")
+	}
+	if err := l.readObjects(ctx); err != nil {
+		return nil, err
+	}
+	sum := sha256.New()
+	for i, object := range l.values {
+		_, _ = fmt.Fprintf(sum, "%q %q\n", object, l.objects[i].Identity) // a hash has no errors
+	}
+	return sum.Sum(nil), nil
 }
 
 // objectLister adds objects to a list.
@@ -71,13 +89,16 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 	in := l.addInput(root.Bucket)
 	in.Source, in.Mount = url, urlMount
 	rule, err := shard.Compile(&sheaf.Job{Inputs: []sheaf.Input{in}, Split: &sheaf.Split{BasePath: urlMount, Glob: splitGlob(glob),
-		Match: sheaf.MatchFiles, Each: true, AllowEmpty: true}})
+		Match: sheaf.MatchFiles, Each: true, AllowEmpty: true, SkipHidden: glob != ""}})
 	if err != nil {
 		return sheaf.Invalid.Errorf("invalid glob %q", arg).WithCause(err)
 	}
 	matches, sawOut := 0, false
+	locate := func(path string) s3.Location {
+		return s3.Location{Bucket: root.Bucket, Key: root.Key + path[len(urlMount+"/"):]}
+	}
 	splitter := shard.NewSplitter(rule, func(v *shard.View) error {
-		object := s3.Location{Bucket: root.Bucket, Key: root.Key + v.Atoms[0].Path[len(urlMount+"/"):]}
+		object := locate(v.Atoms[0].Path)
 		if _, inOut := l.belowOut(object); inOut && !isObject {
 			sawOut = true
 			return nil
@@ -89,7 +110,18 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 		name, inOut := l.belowOut(s3.Location{Bucket: root.Bucket, Key: root.Key + strings.TrimPrefix(dir+"/", urlMount+"/")})
 		return !inOut || name != "" || dir == urlMount
 	}
-	err = walk(ctx, in, src, func(dir string) bool { return rule.Descend(dir) && outside(dir) }, splitter)
+	sidecars := sidecarFinder{isItem: rule.Reads, found: func(item, sidecar string) {
+		if _, inOut := l.belowOut(locate(sidecar)); !inOut {
+			l.sidecars[locate(item).String()] = locate(sidecar).String()
+		}
+	}}
+	err = walk(ctx, in, src, rule.Prefix, func(dir string) bool { return rule.Descend(dir) && outside(dir) }, func(entries []sheaf.Entry) error {
+		sidecars.add(entries)
+		return splitter.Add(entries)
+	})
+	if sidecars.flush(); err == nil {
+		_, err = splitter.Finish()
+	}
 	switch {
 	case err != nil:
 		return err
@@ -107,20 +139,19 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 	return nil
 }
 
-// walk passes the entries of an open source to a splitter.
-func walk(ctx context.Context, in sheaf.Input, src source.Source, descend func(dir string) bool, splitter *shard.Splitter) error {
+// walk lists an open source.
+func walk(ctx context.Context, in sheaf.Input, src source.Source, prefix func(dir string) string, descend func(dir string) bool,
+	yield func([]sheaf.Entry) error) error {
 	opened := func(string) (source.Source, error) { return src, nil }
 	tree, err := source.OpenTree([]sheaf.Input{in}, source.Config{Others: map[string]source.Opener{"s3": opened}})
 	if err != nil {
 		return err
 	}
-	if err := tree.Walk(ctx, descend, splitter.Add); err != nil {
-		if e, ok := errors.AsType[*sheaf.Error](err); ok { // the user has named no input
-			return e
-		}
-		return err
+	tree.Prefix = prefix
+	err = tree.Walk(ctx, descend, yield)
+	if e, ok := errors.AsType[*sheaf.Error](err); ok { // the user has named no input
+		return e
 	}
-	_, err = splitter.Finish()
 	return err
 }
 
@@ -194,7 +225,7 @@ func NewGoneCheck(ctx context.Context) func(url string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if buckets[bucket] == nil && failure == nil {
-			buckets[bucket], failure = s3.Opener([]s3.Bucket{s3.UserBuckets()})(s3.Location{Bucket: bucket}.String())
+			buckets[bucket], failure = s3.Opener(s3.UserBuckets())(s3.Location{Bucket: bucket}.String())
 		}
 		return buckets[bucket], failure
 	}

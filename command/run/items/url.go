@@ -32,8 +32,8 @@ func cutGlob(url string) (source, glob string) {
 	return url[:i], url[i:]
 }
 
-// skipDotfiles rewrites a glob for a split so that, as in a shell, a wildcard does not match the leading dot of a name. The exception
-// is **, which a split cannot keep out of hidden directories.
+// skipDotfiles rewrites a glob for a split so that, as in a shell, a wildcard does not match the leading dot of a name. For **, the
+// split needs SkipHidden.
 func skipDotfiles(glob string) string {
 	if path.Base(glob) == "**" && !strings.HasSuffix(glob, "/") {
 		glob += "/*"
@@ -59,7 +59,26 @@ func splitGlob(glob string) string {
 	if glob == "" {
 		return "/**"
 	}
-	return "/" + skipDotfiles(glob)
+	return "/" + skipDotfiles(sequence.ReplaceAllStringFunc(glob, expandSequence))
+}
+
+// sequence matches a range in braces, or an escaped character.
+var sequence = regexp.MustCompile(`\\.|\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}`)
+
+// expandSequence rewrites {1..3} as {1,2,3}. It stops where the split rejects the result anyway.
+func expandSequence(text string) string {
+	const maxValues = 4096
+	if text[0] != '{' {
+		return text
+	}
+	var values []string
+	for word, err := range expandBraces(text) {
+		if err != nil || len(values) == maxValues {
+			break
+		}
+		values = append(values, word.Lit())
+	}
+	return "{" + strings.Join(values, ",") + "}"
 }
 
 // checkOutside returns an error if -o and the source of a Staged list contain one another: its split would take outputs for items.
@@ -129,7 +148,7 @@ func (l *List) setURLs() error {
 			number := fmt.Sprintf("%0*d", len(strconv.Itoa(len(urls))), i+1)
 			in.Name, in.Mount = in.Name+number, urlMount+"/"+number
 		}
-		l.Inputs = append(l.Inputs, in)
+		l.Inputs, l.Split.SkipHidden = append(l.Inputs, in), strings.Contains(glob, "**")
 	}
 	if o.GroupBy != "" && !o.Uneven {
 		l.Warnings = append(l.Warnings, "with URLs, groups of unusual size are not rejected\nadd -uneven if that is acceptable")

@@ -4,6 +4,7 @@ package place
 import (
 	"errors"
 	"io/fs"
+	"strings"
 
 	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/exit"
@@ -12,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/data/source/s3"
 )
 
 // TableName is the name of the table of results below -o.
@@ -77,7 +79,7 @@ func protectInputs(dir *outdir.Dir, w *workload.Work) error {
 		}
 	}
 	rowsFile := w.Request.Items.Rows
-	if rowsFile != "" && rowsFile != "-" {
+	if rowsFile != "" && rowsFile != "-" && !strings.HasPrefix(rowsFile, s3.Scheme) {
 		dir.Protect(rowsFile)
 	}
 	if !HasTable(w) {

@@ -81,7 +81,10 @@ func saveOutput(t *testing.T, output string) (record []byte, files map[string][]
 			return nil
 		})
 	})
-	if record, err = os.ReadFile("out/.sheaf-state/key"); err != nil {
+	if err == nil {
+		record, err = os.ReadFile("out/.sheaf-state/key")
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
 	return record, files

@@ -1,7 +1,9 @@
 package request
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,7 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/uptodate"
+	"github.com/sheaf-run/agent/data/source/s3"
 )
 
 // Resume chooses which items run again.
@@ -22,9 +26,12 @@ type Resume struct {
 	Portable       bool
 	With           []string // the values of -with that are paths
 	Matched        []string // the matches of those that are globs
-	Ignore         []string
+	// Objects has an assignment for each value of -with in a bucket, with a digest of the versions there, once ListObjects has run.
+	Objects []string
+	Ignore  []string
 
 	resume, onlyFailed bool
+	urls               []string // of -with
 }
 
 func (f *Resume) bind(flags *pflag.FlagSet) {
@@ -80,6 +87,10 @@ func (f *Resume) expandGlobs() error {
 			paths = append(paths, path)
 			continue
 		}
+		if strings.HasPrefix(path, s3.Scheme) {
+			f.urls = append(f.urls, path)
+			continue
+		}
 		if !strings.ContainsAny(path, "*?[{") {
 			return exit.Usagef("-with %q: %v\nname a file or directory of this machine", path, errors.Unwrap(err))
 		}
@@ -90,6 +101,18 @@ func (f *Resume) expandGlobs() error {
 		f.Matched = append(f.Matched, matches...)
 	}
 	f.With = paths
+	return nil
+}
+
+// ListObjects sets Objects.
+func (f *Resume) ListObjects(ctx context.Context) error {
+	for _, url := range f.urls {
+		digest, err := items.DigestObjects(ctx, url)
+		if err != nil {
+			return fmt.Errorf("-with: %w", err)
+		}
+		f.Objects = append(f.Objects, fmt.Sprintf("-with %s=%x", strings.ReplaceAll(url, "=", "%3D"), digest))
+	}
 	return nil
 }
 

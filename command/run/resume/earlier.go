@@ -198,6 +198,7 @@ func describeCommand(req *request.Request, env *software.Environment) uptodate.C
 	for name, value := range req.Tasks.Env {
 		c.Env = append(c.Env, name+"="+value)
 	}
+	c.Env = append(c.Env, req.Resume.Objects...)
 	if req.Image.IsSet() {
 		c.Env = append(c.Env, "-image="+req.Image.Name)
 	}

@@ -156,6 +156,12 @@ func (s *Set) Read(known Stamp, whole bool) Stamp {
 	return s.readUpTo(known, deps.MaxHashedBytes)
 }
 
+// HasContent reports whether the set is one small file with the content of an earlier stamp. It only improves a message.
+func (s *Set) HasContent(known Stamp) bool {
+	const maxBytes = 1 << 20
+	return len(s.Files) == 1 && s.Files[0].size <= maxBytes && s.Read(Stamp{}, false).Content == known.Content
+}
+
 // ReadAsEarlier returns the stamp that Read of 0.5.0 and before would.
 func (s *Set) ReadAsEarlier(known Stamp) Stamp { return s.readUpTo(known, earlierHashedBytes) }
 

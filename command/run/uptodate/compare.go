@@ -138,6 +138,9 @@ func (c *comparer) revalidateMember(s *journal.Success, t *deps.Trace, m *journa
 	if m.Pinned {
 		changed = c.originals.hasPinnedChanged(s, m, &files, changed)
 	}
+	if changed && !m.Modified && !m.Pinned && files.Stamp.Visible != m.Stamp.Visible && files.HasContent(m.Stamp) {
+		return fmt.Sprintf("the time of %q changed", plan.label(m.Name))
+	}
 	if changed || (m.OtherModes && !m.Modified && !m.Pinned) {
 		return fmt.Sprintf("%q changed", plan.label(m.Name))
 	}

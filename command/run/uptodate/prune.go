@@ -2,6 +2,7 @@ package uptodate
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"os"
 	"slices"
@@ -97,7 +98,7 @@ func (p *pruner) remove() (kept []string) {
 	}
 	kept, err := p.run.out.remove(p.names)
 	if err != nil {
-		p.run.opts.Warn("-prune: " + output.WithHint(err))
+		p.run.pruneErr = fmt.Errorf("-prune: %s", output.WithHint(err))
 	}
 	if removed := len(p.names) - len(kept); removed > 0 && !p.run.opts.Quiet {
 		p.run.opts.Notify("-prune removed " + output.Count(removed, "file"))

@@ -120,14 +120,15 @@ func (r *Recorder) NoteReturn(name string) { r.copies.noteReturn(name) }
 
 // HandleLeftovers finds the outputs of earlier runs that a run from nothing would not have written, and those of items that have failed
 // since. With Prune it removes the former, unless they were edited. It warns about the rest. Call it when all partitions have ended.
-// With DryRun it names what Prune would remove of the items that are gone.
-func (r *Recorder) HandleLeftovers() {
+// With DryRun it names what Prune would remove of the items that are gone. It returns why Prune has failed.
+func (r *Recorder) HandleLeftovers() error {
 	switch {
 	case r.run.opts.DryRun:
 		r.outputs.previewPrune()
 	case r.log.IsOpen():
 		r.outputs.handleLeftovers()
 	}
+	return r.run.pruneErr
 }
 
 // Result describes a task that has succeeded.

@@ -16,15 +16,16 @@ import (
 
 // run describes the present run. Nothing changes it once the run has started.
 type run struct {
-	opts    *Options
-	dir     string
-	paths   *runpath.Paths
-	out     outputStore
-	place   journal.Place
-	words   *words
-	plan    *Plan
-	repeats map[int32]int64 // member.Repeat by item, where it is not 0
-	started int64
+	opts     *Options
+	dir      string
+	paths    *runpath.Paths
+	out      outputStore
+	place    journal.Place
+	words    *words
+	pruneErr error
+	plan     *Plan
+	repeats  map[int32]int64 // member.Repeat by item, where it is not 0
+	started  int64
 }
 
 // newRun describes a run with a plan. The first call also looks up the words of the command.

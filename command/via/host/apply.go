@@ -36,7 +36,7 @@ func (s server) apply(stream *mirror.Stream) (Applied, error) {
 		}
 		err = a.execute(action, stream, writing)
 	}
-	err = cmp.Or(writing.Wait(), err, a.log.Flush())
+	err = cmp.Or(writing.Wait(), err, a.log.Flush()) // an error of the log ends nothing: removals may make room for it
 	return a.result, err
 }
 
@@ -78,5 +78,6 @@ func (a *applier) record(action mirror.Action, r mirror.Record, err error) error
 	case action.Op == mirror.RemoveThere && action.Replaces() && r.There.Kind == mirror.Absent:
 		a.result.Removed++
 	}
-	return a.log.Set(action.Path, r)
+	a.log.Set(action.Path, r)
+	return nil
 }

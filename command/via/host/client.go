@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/hashicorp/yamux"
 	"github.com/klauspost/compress/s2"
@@ -142,7 +141,7 @@ func (c *Client) Apply(write func(*mirror.Stream) error) (applied Applied, err e
 	var reply Applied
 	go func() {
 		replied <- call.readReply(&reply)
-		_ = call.conn.SetWriteDeadline(time.Now()) // an early reply is an error, after which nothing more is read
+		call.Close() // an early reply is an error, after which nothing more may be written
 	}()
 	writeErr := write(call.Stream)
 	if call.Encode(mirror.Action{}) == nil {

@@ -16,7 +16,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (s server) log() *mirror.Log { return &mirror.Log{Path: filepath.Join(s.state, "manifest")} }
+func (s server) log() *mirror.Log {
+	return &mirror.Log{Path: filepath.Join(s.state, "manifest"), OnFull: reserve(s.state).release}
+}
 
 // create creates the mirror, unless it exists. The manifest of an earlier one would take all of its files for removed.
 func (s server) create() (isNew bool, err error) {
@@ -37,8 +39,8 @@ func (s server) forgetFiles() error {
 	log := s.log()
 	manifest, err := log.Read()
 	for p, r := range manifest {
-		if r.There.Kind != mirror.Absent && err == nil {
-			err = log.Set(p, mirror.Record{})
+		if r.There.Kind != mirror.Absent {
+			log.Set(p, mirror.Record{})
 		}
 	}
 	return errors.Join(err, log.Flush())
@@ -86,11 +88,13 @@ func (s server) snapshot(ctx context.Context, request ListRequest) (_ *Snapshot,
 	return result, nil
 }
 
-// dropUnchanged leaves only the paths in a directory that differ from the manifest, with the other files of their databases.
+// dropUnchanged leaves only the paths in a directory that differ from the manifest, with the other files of their databases. A listing
+// of the whole mirror also keeps what was fetched during a run.
 func (s *Snapshot) dropUnchanged(within string) {
 	needed := map[string]bool{}
 	note := func(p string) {
-		if s.Manifest[p].There == s.Listing[p] || !mirror.IsWithin(p, within) && !mirror.IsWithin(within, p) {
+		isDue := s.Manifest[p].IsEarly && within == ""
+		if s.Manifest[p].There == s.Listing[p] && !isDue || !mirror.IsWithin(p, within) && !mirror.IsWithin(within, p) {
 			return
 		}
 		for _, member := range mirror.Family(p) {
@@ -133,9 +137,5 @@ func (s server) get(stream *mirror.Stream, parts []mirror.Part) error {
 }
 
 func (s server) digests(paths []string) (map[string]string, error) {
-	tree, digests := mirror.NewTree(s.dir, nil), map[string]string{}
-	for _, p := range paths {
-		digests[p] = tree.Digest(p)
-	}
-	return digests, nil
+	return mirror.NewTree(s.dir, nil).Digests(paths), nil
 }

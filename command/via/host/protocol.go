@@ -15,7 +15,7 @@ import (
 )
 
 // protocol changes with any type in this file.
-const protocol = "3"
+const protocol = "4"
 
 // windowBytes is how much a stream may have in flight. It exceeds the window of ssh, which then sets the limit.
 const windowBytes = 16 << 20

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/gob"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -38,6 +39,9 @@ const (
 	followPollShare              = 20
 )
 
+// runsName is the directory of the records of a mirror.
+const runsName = "runs"
+
 // record is the directory of a command. Its readers use nothing but files, so they work on any login node.
 type record string
 
@@ -68,10 +72,22 @@ func (r record) write(name string, value any) error {
 	if err := gob.NewEncoder(&data).Encode(value); err != nil {
 		return err
 	}
-	if err := os.WriteFile(r.path(name+".new"), data.Bytes(), 0o600); err != nil {
-		return err
+	err := os.WriteFile(r.path(name+".new"), data.Bytes(), 0o600)
+	if mirror.IsFull(err) && r.reserve().release() {
+		err = os.WriteFile(r.path(name+".new"), data.Bytes(), 0o600)
+	}
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(r.path(name+".new")))
 	}
 	return os.Rename(r.path(name+".new"), r.path(name))
+}
+
+// reserve returns that of the record's mirror. A query has none.
+func (r record) reserve() reserve {
+	if dir := filepath.Dir(string(r)); filepath.Base(dir) == runsName {
+		return reserve(filepath.Dir(dir))
+	}
+	return reserve(r)
 }
 
 func (r record) stop() error { return localrun.RequestStop(string(r)) }
@@ -86,8 +102,17 @@ func (r record) isAlive(ctx context.Context) bool {
 	if status.HasExited() {
 		return false
 	}
+	if status.IsOnThisHost() && !status.IsRunning() && r.isSupervisedBy(status.PID) { // on a full disk, it cannot write its status
+		return true
+	}
 	localrun.Confirm(ctx, status)
 	return status.IsRunning()
+}
+
+// isSupervisedBy reports whether a process of this machine was started for the record.
+func (r record) isSupervisedBy(pid int) bool {
+	env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid)) // it may have exited
+	return bytes.Contains(env, []byte(recordVariable+"="+string(r)+"\x00"))
 }
 
 // state returns the state of the record's command.
@@ -158,7 +183,7 @@ func (w eventWriter) Write(b []byte) (int, error) {
 	return len(b), writeReply(w.stream, Event{Output: b, IsStderr: w.isStderr})
 }
 
-func (s server) runsDir() string { return filepath.Join(s.state, "runs") }
+func (s server) runsDir() string { return filepath.Join(s.state, runsName) }
 
 // find returns the record with an ID, which may not exist.
 func (s server) find(id string) record {

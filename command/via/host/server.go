@@ -53,7 +53,11 @@ func Serve(ctx context.Context, conn io.ReadWriteCloser, base, name string) erro
 func (s server) serveCall(ctx context.Context, conn *yamux.Stream) {
 	defer conn.Close()
 	stream := mirror.NewStream(conn)
-	if err := s.dispatch(ctx, stream); err != nil && stream.Encode(status{exit.Code(err), output.WithHint(err)}) != nil {
+	err := s.dispatch(ctx, stream)
+	if mirror.IsFull(err) {
+		err = exit.Errorf(exit.Failure, "%v\nfree some space on the host: delete files here and repeat the command, or log in with ssh", err)
+	}
+	if err != nil && stream.Encode(status{exit.Code(err), output.WithHint(err)}) != nil {
 		return
 	}
 	if stream.Flush() == nil {

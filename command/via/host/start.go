@@ -49,6 +49,7 @@ func (s server) start(request startRequest, stdin io.Reader) (err error) {
 		words := []string{self, commandName, "supervise"}
 		if !c.IsQuery {
 			words = append(r.outlastLogout(), words...)
+			reserve(s.state).fill()
 		}
 		cmd := exec.Command(words[0], words[1:]...)
 		cmd.Dir, cmd.SysProcAttr = "/", detach.NewSession()

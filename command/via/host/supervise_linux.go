@@ -43,7 +43,7 @@ func supervise(ctx context.Context) error {
 	end := r.runShell(ctx)
 	if status := r.status(); status == nil {
 		dir, _ := os.Readlink(r.path(statusLink))
-		_ = os.Remove(dir) // the command has submitted nothing
+		_ = os.RemoveAll(dir) // the command has submitted nothing
 	} else if status.Status == sheaf.RunCancelled {
 		end.IsComplete = false
 	}
@@ -59,7 +59,9 @@ func supervise(ctx context.Context) error {
 func (r record) runShell(ctx context.Context) End {
 	runtime.LockOSThread() // the command gets Pdeathsig when this thread ends
 	shell := cmp.Or(os.Getenv("SHELL"), "/bin/sh")
-	cmd := exec.CommandContext(ctx, shell, "-c", fmt.Sprintf(`exec "$%s" %s become`, agentVariable, commandName))
+	script := fmt.Sprintf(`exec "$%s" %s become`, agentVariable, commandName)
+	cmd := exec.CommandContext(ctx, shell, "-c", script)
+	cmd.Stdin = strings.NewReader(script + "\n") // for another shell that a startup file executes
 	cmd.Args[0] = "-" + filepath.Base(shell)
 	cmd.Dir, _ = os.UserHomeDir() // startup files expect it, but work without
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -78,7 +80,8 @@ func (r record) runShell(ctx context.Context) End {
 	case state == nil:
 		r.report(fmt.Sprintf("error: cannot start the login shell on the host: %v", err))
 	case loginErr == nil:
-		r.report(fmt.Sprintf("error: the login shell on the host has ended with %s before it ran the command\n%s", state,
+		r.report(fmt.Sprintf("error: the login shell on the host has ended with %s before it ran the command\n%s\n"+
+			"correct its startup file, such as ~/.bash_profile", state,
 			output.Indent(string(printed[max(len(printed)-maxLoginMessage, 0):]), "  ")))
 	case !state.Exited():
 		r.report("error: the command on the host has ended with " + state.String())
@@ -107,6 +110,9 @@ func become() error {
 		}
 		env[removals.Variable] = r.path(removalsFile)
 		err = os.Symlink(env[detach.RecordVariable], r.path(statusLink))
+		for _, name := range []string{localrun.StdoutFile, localrun.StderrFile} { // for `agent job logs`
+			err = errors.Join(err, os.Symlink(r.path(name), filepath.Join(env[detach.RecordVariable], name)))
+		}
 	}
 	for entry := range strings.SplitSeq(string(values), "\x00") {
 		if name, value, ok := strings.Cut(entry, "="); ok {

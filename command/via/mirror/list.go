@@ -151,10 +151,14 @@ func statOf(name string, info fs.FileInfo) (Stat, error) {
 	case mode.IsDir():
 		return Stat{Kind: Dir}, nil
 	case mode.IsRegular():
-		return Stat{Kind: File, Mode: mode.Perm(), Size: info.Size(), Time: info.ModTime().UnixNano()}, nil
+		return Stat{Kind: File, Mode: mode.Perm(), Size: info.Size(), Time: info.ModTime().UnixNano(), Mark: mark(info)}, nil
 	case mode&fs.ModeSymlink != 0:
 		target, err := os.Readlink(name)
 		return Stat{Kind: Link, Target: filepath.ToSlash(target)}, err
+	case mode&fs.ModeIrregular != 0: // a junction of Windows
+		if target, err := os.Readlink(name); err == nil {
+			return Stat{Kind: Link, Target: filepath.ToSlash(target)}, nil
+		}
 	}
 	return Stat{Kind: Ignored}, nil
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -26,23 +27,35 @@ const (
 // Log is the file of a manifest: a sequence of frames, each with records in the encoding of gob. Later records replace earlier ones.
 type Log struct {
 	Path string
+	// OnFull, if set, is called when the disk is full, and reports whether it has freed some space.
+	OnFull func() bool
 
-	pending Manifest // a zero record is a removal
-	since   time.Time
+	pending   Manifest // a zero record is a removal
+	since     time.Time
+	hasFailed bool // only Flush tries again
 }
 
-// Read returns the manifest, up to the first damaged frame. It rewrites a log that is damaged or long, so nobody else may
+// Read returns the manifest, up to the first damaged frame. It cuts off the damage and rewrites a long log, so nobody else may
 // write meanwhile.
 func (l *Log) Read() (Manifest, error) {
 	data, err := os.ReadFile(l.Path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	m, frames, isWhole := decodeLog(data)
-	if isWhole && frames <= len(m)/maxFrameRecords+maxExtraFrames {
-		return m, nil
+	m, frames, damaged := decodeLog(data)
+	if damaged > 0 {
+		if err := os.Truncate(l.Path, int64(len(data)-damaged)); err != nil {
+			return nil, err
+		}
 	}
-	data = nil
+	if frames > len(m)/maxFrameRecords+maxExtraFrames && l.rewrite(m) != nil { // the disk may be full
+		_ = os.Remove(l.Path + ".new")
+	}
+	return m, nil
+}
+
+func (l *Log) rewrite(m Manifest) error {
+	var data []byte
 	for paths := range slices.Chunk(slices.Collect(maps.Keys(m)), maxFrameRecords) {
 		records := Manifest{}
 		for _, p := range paths {
@@ -51,12 +64,13 @@ func (l *Log) Read() (Manifest, error) {
 		data = appendFrame(data, records)
 	}
 	if err := os.WriteFile(l.Path+".new", data, 0o600); err != nil {
-		return nil, err
+		return err
 	}
-	return m, os.Rename(l.Path+".new", l.Path)
+	return os.Rename(l.Path+".new", l.Path)
 }
 
-func decodeLog(data []byte) (m Manifest, frames int, isWhole bool) {
+// decodeLog also returns how many bytes follow the last whole frame.
+func decodeLog(data []byte) (m Manifest, frames, damaged int) {
 	m = Manifest{}
 	for ; len(data) >= frameHeaderBytes; frames++ {
 		size, sum, rest := binary.BigEndian.Uint32(data), binary.BigEndian.Uint32(data[4:]), data[frameHeaderBytes:]
@@ -70,7 +84,7 @@ func decodeLog(data []byte) (m Manifest, frames int, isWhole bool) {
 		}
 		data = rest[size:]
 	}
-	return m, frames, len(data) == 0
+	return m, frames, len(data)
 }
 
 func appendFrame(data []byte, records Manifest) []byte {
@@ -82,27 +96,46 @@ func appendFrame(data []byte, records Manifest) []byte {
 }
 
 // Set stores a record soon, at the latest in Flush.
-func (l *Log) Set(p string, r Record) error {
+func (l *Log) Set(p string, r Record) {
 	if l.pending == nil {
 		l.pending, l.since = Manifest{}, time.Now()
 	}
 	l.pending[p] = r
-	if len(l.pending) < maxFrameRecords && time.Since(l.since) < maxFrameDelay {
-		return nil
+	if l.hasFailed || len(l.pending) < maxFrameRecords && time.Since(l.since) < maxFrameDelay {
+		return
 	}
-	return l.Flush()
+	l.hasFailed = l.Flush() != nil
 }
 
-// Flush stores the pending records. It opens the file each time, because another login may have replaced it.
+// Flush stores the pending records, which stay pending after an error.
 func (l *Log) Flush() error {
 	if l.pending == nil {
 		return nil
 	}
+	frame := appendFrame(nil, l.pending)
+	err := l.append(frame)
+	if IsFull(err) && l.OnFull != nil && l.OnFull() {
+		err = l.append(frame)
+	}
+	if err == nil {
+		l.pending = nil
+	}
+	return err
+}
+
+// append writes a frame whole or not at all. It opens the file each time, because another login may have replaced it.
+func (l *Log) append(frame []byte) error {
 	f, err := os.OpenFile(l.Path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(appendFrame(nil, l.pending))
-	l.pending = nil
-	return errors.Join(err, f.Close())
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return errors.Join(err, f.Close())
+	}
+	_, err = f.Write(frame)
+	if err = errors.Join(err, f.Close()); err != nil { // NFS reports a full quota only then
+		_ = os.Truncate(l.Path, size) // otherwise Read does
+	}
+	return err
 }

@@ -31,6 +31,8 @@ type Stat struct {
 	Mode       fs.FileMode // of a file
 	Size, Time int64       // of a file; the time is in nanoseconds since 1970
 	Target     string      // of a link
+	// Mark is a hash of the inode number and the change time of a file, or 0 if they are unknown. See verify.go.
+	Mark uint64
 }
 
 // Listing has the paths of one side. A missing one is Absent.
@@ -53,6 +55,8 @@ type Record struct {
 	Fetched     bool // the version came from the host
 	// WasIgnored means that the path has been ignored since. If it is absent here now, that is no deletion for the host.
 	WasIgnored bool
+	// IsEarly means that the file was fetched while a run was under way, and has not been compared since.
+	IsEarly bool
 }
 
 // Manifest has the records by their paths.

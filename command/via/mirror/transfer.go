@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"encoding/gob"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ const (
 	partialPrefix = workdir.ReservedPrefix + "part-"
 	// bufferBytes is large enough to make system calls negligible.
 	bufferBytes = 256 << 10
+	// lengthBytes hold the length of a piece, big-endian.
+	lengthBytes = 4
 	// ownerWrite is a permission that a partial file always has.
 	ownerWrite = 0o200
 	// noWait keeps a FIFO from blocking, and saves Go four system calls for each file.
@@ -39,7 +42,7 @@ var ErrVanished = errors.New("the file has vanished")
 type Partials map[string]int64
 
 func partialPath(p string, source Stat) string {
-	sum := xxh3.HashString(fmt.Sprintf("%q %d %d %d", p, source.Size, source.Time, source.Mode))
+	sum := xxh3.HashString(fmt.Sprintf("%q %d %d %d %d", p, source.Size, source.Time, source.Mode, source.Mark))
 	return path.Join(parent(p), fmt.Sprintf("%s%x", partialPrefix, sum))
 }
 
@@ -61,7 +64,8 @@ type Part struct {
 	Offset int64
 }
 
-// header precedes the content of a file, and a byte that says whether it is valid follows it.
+// header precedes the content of a file. That comes in pieces, each after its length. A length of 0 ends it early, and is followed by the
+// reason, which is empty if the file was cut short.
 type header struct {
 	Source  Stat // zero if there is no content
 	Mode    fs.FileMode
@@ -107,24 +111,35 @@ func (t *Tree) Send(s *Stream, part Part) error {
 	if err := s.Encode(h); err != nil {
 		return err
 	}
-	isValid := byte(1)
 	for at := h.Offset; at < h.Source.Size; {
-		if s.out.Available() == 0 {
+		if s.out.Available() <= lengthBytes {
 			if err := s.out.Flush(); err != nil {
 				return err
 			}
 		}
-		piece := s.out.AvailableBuffer()[:min(h.Source.Size-at, int64(s.out.Available()))]
-		if _, err := f.ReadAt(piece, at); err != nil { // the receiver expects as many bytes all the same
-			isValid = 0
+		frame := s.out.AvailableBuffer()[:min(h.Source.Size-at+lengthBytes, int64(s.out.Available()))]
+		n, err := f.ReadAt(frame[lengthBytes:], at)
+		if err != nil {
+			return s.endEarly(err)
 		}
-		if _, err := s.out.Write(piece); err != nil {
+		binary.BigEndian.PutUint32(frame, uint32(n))
+		if _, err := s.out.Write(frame); err != nil {
 			return err
 		}
-		at += int64(len(piece))
-		s.OnContent(len(piece))
+		at += int64(n)
+		s.OnContent(n)
 	}
-	return s.out.WriteByte(isValid)
+	return nil
+}
+
+// endEarly ends a content after an error of reading.
+func (s *Stream) endEarly(readErr error) error {
+	reason := ""
+	if !errors.Is(readErr, io.EOF) {
+		reason = cause(readErr).Error()
+	}
+	_, err := s.out.Write(make([]byte, lengthBytes))
+	return cmp.Or(err, s.Encode(reason))
 }
 
 // open opens a file to be sent. Its header has the version at this time, so a change during the transfer is a later edit.
@@ -173,14 +188,14 @@ func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
 	case h.Source.Kind != File:
 		return failedReceipt(ErrVanished), nil
 	}
-	fill := func(w io.Writer) error { return s.copyContent(w, h) }
-	if err := t.prepare(p); err != nil {
-		return failedReceipt(failure(p, err)), skip(fill)
+	fill := func(w io.Writer) error { return s.copyContent(w, p, h) }
+	if err := failure(p, t.prepare(p)); err != nil {
+		return failedReceipt(err), skipAfter(err, fill)
 	}
 	if size := h.Source.Size; h.Offset == 0 && size >= 0 && size <= bufferBytes && expected.Kind != Dir {
 		content := bytes.NewBuffer(make([]byte, 0, size))
 		if err := fill(content); err != nil {
-			return failedReceipt(err), unlessVanished(err)
+			return failedReceipt(err), unlessRecoverable(err)
 		}
 		return func() (_, _ Stat, _ error) {
 			written, err := t.write(p, h, expected, func(w io.Writer) error {
@@ -191,7 +206,7 @@ func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
 		}, nil
 	}
 	written, err := t.write(p, h, expected, fill)
-	if _, isPath := errors.AsType[*PathError](err); !isPath && unlessVanished(err) != nil {
+	if unlessRecoverable(err) != nil {
 		return nil, err
 	}
 	return func() (_, _ Stat, _ error) { return h.Source, written, err }, nil
@@ -203,25 +218,32 @@ func (s *Stream) Skip() error {
 	if err := s.Decode(&h); err != nil || h.Source.Kind != File {
 		return err
 	}
-	return unlessVanished(s.copyContent(io.Discard, h))
+	return unlessRecoverable(s.copyContent(io.Discard, "", h))
 }
 
-func unlessVanished(err error) error {
-	if errors.Is(err, ErrVanished) {
+// unlessRecoverable returns an error unless it concerns only one file, so that the transfer continues.
+func unlessRecoverable(err error) error {
+	if _, isPath := errors.AsType[*PathError](err); isPath || errors.Is(err, ErrVanished) {
 		return nil
 	}
 	return err
 }
 
-// skip reads a content that cannot be written.
-func skip(fill func(io.Writer) error) error { return unlessVanished(fill(io.Discard)) }
+// skipAfter reads a content that an error keeps from being written. It returns the errors that end the transfer.
+func skipAfter(err error, fill func(io.Writer) error) error {
+	if unlessRecoverable(err) != nil {
+		return err
+	}
+	return unlessRecoverable(fill(io.Discard))
+}
 
 // write fills the partial file of a path, and commits it. It stays only if the stream breaks, for the next transfer to continue it.
 func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) error) (written Stat, err error) {
 	partial := t.name(partialPath(p, h.Source))
 	f, err := openPartial(partial, h)
 	if err != nil {
-		return written, cmp.Or(skip(fill), failure(p, err))
+		err = failure(p, err)
+		return written, cmp.Or(skipAfter(err, fill), err)
 	}
 	err = cmp.Or(fill(io.NewOffsetWriter(f, h.Offset)), f.Close())
 	switch _, isOwn := errors.AsType[*fs.PathError](err); {
@@ -229,8 +251,8 @@ func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) err
 		written, err = t.commit(partial, p, h, expected)
 		err = failure(p, err)
 	case isOwn:
-		err = fmt.Errorf("cannot write %q: %w", p, cause(err))
-	case !errors.Is(err, ErrVanished):
+		err = writeError(p, err)
+	case unlessRecoverable(err) != nil:
 		return written, err
 	}
 	if err != nil {
@@ -248,9 +270,31 @@ func openPartial(partial string, h header) (*os.File, error) {
 	return os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|noWait, h.Mode.Perm()|0o600)
 }
 
-// copyContent copies the content that follows a header.
-func (s *Stream) copyContent(w io.Writer, h header) error {
+// copyContent copies the content that follows the header of a path.
+func (s *Stream) copyContent(w io.Writer, p string, h header) error {
 	for left := h.Source.Size - h.Offset; left > 0; {
+		prefix, err := s.in.Peek(lengthBytes)
+		if err != nil {
+			return err
+		}
+		length := int64(binary.BigEndian.Uint32(prefix))
+		_, _ = s.in.Discard(lengthBytes) // these bytes are buffered
+		if length == 0 {
+			return s.readEarlyEnd(p)
+		}
+		if length > left {
+			return errors.New("the other side has sent more than the size of a file")
+		}
+		if err := s.copyPiece(w, length); err != nil {
+			return err
+		}
+		left -= length
+	}
+	return nil
+}
+
+func (s *Stream) copyPiece(w io.Writer, left int64) error {
+	for left > 0 {
 		if _, err := s.in.Peek(1); err != nil {
 			return err
 		}
@@ -262,11 +306,18 @@ func (s *Stream) copyContent(w io.Writer, h header) error {
 		left -= int64(n)
 		s.OnContent(n)
 	}
-	isValid, err := s.in.ReadByte()
-	if err == nil && isValid == 0 {
+	return nil
+}
+
+func (s *Stream) readEarlyEnd(p string) error {
+	var reason string
+	if err := s.Decode(&reason); err != nil {
+		return err
+	}
+	if reason == "" {
 		return ErrVanished
 	}
-	return err
+	return &PathError{p, reason}
 }
 
 // commit gives a complete file its time and its name.
@@ -281,6 +332,9 @@ func (t *Tree) commit(partial, p string, h header, expected Stat) (Stat, error) 
 	}
 	if err == nil {
 		err = os.Rename(partial, t.name(p))
+	}
+	if renamed, _ := lstat(t.name(p)); err == nil && isAlike(renamed, written) { // a rename sets the change time
+		written = renamed
 	}
 	return written, err
 }

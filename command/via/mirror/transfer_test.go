@@ -44,7 +44,7 @@ func TestInterruptedTransferContinues(t *testing.T) {
 		t.Fatalf("got %d bytes and %v, want only the rest", sent, err)
 	}
 	scan := must(List(to, Rules{}, ""))
-	if string(must(os.ReadFile(filepath.Join(to, "f")))) != content || scan.Listing["f"] != source || len(scan.Partials) > 0 {
+	if string(must(os.ReadFile(filepath.Join(to, "f")))) != content || !isAlike(scan.Listing["f"], source) || len(scan.Partials) > 0 {
 		t.Errorf("got %v and %v, want only the whole file as %v", scan.Listing, scan.Partials, source)
 	}
 }
@@ -53,7 +53,8 @@ func TestLogOutlastsDamage(t *testing.T) {
 	log := &Log{Path: filepath.Join(t.TempDir(), "manifest")}
 	r := Record{Here: Stat{Kind: Link, Target: "\xff"}, Fetched: true}
 	set := func(p string, r Record) {
-		if err := errors.Join(log.Set(p, r), log.Flush()); err != nil {
+		log.Set(p, r)
+		if err := log.Flush(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -75,7 +76,7 @@ func FuzzLog(f *testing.F) {
 	f.Add(appendFrame(nil, Manifest{"a": {Fetched: true}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		m, _, _ := decodeLog(data)
-		if again, _, isWhole := decodeLog(appendFrame(nil, m)); !isWhole || !maps.Equal(m, again) {
+		if again, _, damaged := decodeLog(appendFrame(nil, m)); damaged > 0 || !maps.Equal(m, again) {
 			t.Errorf("got %v, want %v", again, m)
 		}
 	})

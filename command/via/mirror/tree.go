@@ -2,13 +2,17 @@ package mirror
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 var (
@@ -24,12 +28,21 @@ type PathError struct {
 
 func (e *PathError) Error() string { return e.Path + ": " + e.Reason }
 
+// failure returns a [PathError], unless the disk has failed: that ends a transfer.
 func failure(p string, err error) error {
-	if err == nil {
+	switch {
+	case err == nil:
 		return nil
+	case IsFull(err), errors.Is(err, syscall.EIO), errors.Is(err, syscall.EROFS):
+		return writeError(p, err)
 	}
 	return &PathError{p, cause(err).Error()}
 }
+
+func writeError(p string, err error) error { return fmt.Errorf("cannot write %q: %w", p, cause(err)) }
+
+// IsFull reports whether an error means that a disk or a quota is full.
+func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
 // Tree changes one side. It writes nothing outside its root or through a link, and replaces only the version that its caller expects.
 type Tree struct {
@@ -98,9 +111,26 @@ func (t *Tree) clear(p string, expected Stat, kind Kind) error {
 		return errOccupied
 	case stat.Kind == Dir, kind == Dir, kind == Absent:
 		delete(t.dirs, p)
+		if stat.Kind == Dir {
+			removeCaches(t.name(p))
+		}
 		return os.Remove(t.name(p))
 	}
 	return nil
+}
+
+// removeCaches empties a directory that has nothing but caches. They do not travel, so nobody else would remove them.
+func removeCaches(dir string) {
+	entries, _ := os.ReadDir(dir) // the removal of dir reports errors
+	isOther := func(e fs.DirEntry) bool {
+		tag, _ := lstat(filepath.Join(dir, e.Name(), "CACHEDIR.TAG"))
+		return !e.IsDir() || !sheaf.IsCache(e.Name()) && tag.Kind != File
+	}
+	if !slices.ContainsFunc(entries, isOther) {
+		for _, e := range entries {
+			_ = os.RemoveAll(filepath.Join(dir, e.Name()))
+		}
+	}
 }
 
 // Has reports whether a path is a version.
@@ -137,8 +167,16 @@ func (t *Tree) Create(p string, source, expected Stat) (Stat, error) {
 	return Stat{Kind: Link, Target: source.Target}, failure(p, err)
 }
 
-// Digest returns a hash of the content of a file, or "" if it cannot be read.
-func (t *Tree) Digest(p string) string { return move.Digest(t.name(p)) }
+// Digests returns hashes of the contents of files. That of a file which cannot be read is "".
+func (t *Tree) Digests(paths []string) map[string]string {
+	list := make([]string, len(paths))
+	inParallel(len(paths), func(i int) { list[i] = move.Digest(t.name(paths[i])) })
+	digests := make(map[string]string, len(paths))
+	for i, p := range paths {
+		digests[p] = list[i]
+	}
+	return digests
+}
 
 // Discard removes a partial file. Otherwise a later transfer tries again.
 func (t *Tree) Discard(p string) { _ = os.Remove(t.name(p)) }

@@ -18,7 +18,7 @@ import (
 
 // Upload is Write for the BareOutputs of a complete result, and a prefix in a bucket. The files pass through memory. It uploads those
 // whose content or ETag differs from the previous manifest.json, deletes what only that lists and still has its ETag, and writes its own
-// last. So after an interruption the next call finds what is left to do.
+// last. Before that it records what it is about to upload. So after an interruption the next call finds what is left to do.
 func Upload(ctx context.Context, dest *bucket.Prefix, src Source) (Summary, error) {
 	u := &uploader{dest: dest, w: &writer{src: src, prefetchSlots: make(chan struct{}, maxPrefetches)}, previous: map[string]*object{}}
 	spool, remove, err := createTemp()
@@ -29,7 +29,9 @@ func Upload(ctx context.Context, dest *bucket.Prefix, src Source) (Summary, erro
 	if _, err := u.w.fillSpool(spool); err != nil {
 		return Summary{}, err
 	}
-	for _, step := range []func(context.Context) error{u.checkLinks, u.readPrevious, u.uploadFiles, u.deleteOthers, u.writeList} {
+	for _, step := range []func(context.Context) error{
+		u.checkLinks, u.readPrevious, u.readIntents, u.findIntact, u.writeIntents, u.uploadFiles, u.deleteOthers, u.writeList, u.deleteIntents,
+	} {
 		if err := step(ctx); err != nil {
 			return u.w.sum, err
 		}
@@ -56,9 +58,11 @@ type uploader struct {
 	dest *bucket.Prefix
 	w    *writer // has the source, the merged manifest and the summary
 
-	previous map[string]*object // what the previous manifest.json lists, and this result has not
-	objects  []*object          // of this result, in the order of the merged manifest
-	mu       sync.Mutex         // for the summary
+	previous   map[string]*object   // what the previous manifest.json lists, and this result has not
+	objects    []*object            // of this result, in the order of the merged manifest
+	intents    map[string][]*intent // by name: what interrupted calls were about to upload
+	hasIntents bool                 // their object exists
+	mu         sync.Mutex           // for the summary
 }
 
 // object is what manifest.json says about the content of an object.
@@ -79,7 +83,7 @@ func (u *uploader) checkLinks(context.Context) error {
 	})
 }
 
-// readPrevious reads manifest.json, and compares it with the objects. One that is not Sheaf's lists nothing.
+// readPrevious reads manifest.json. One that is not Sheaf's lists nothing.
 func (u *uploader) readPrevious(ctx context.Context) error {
 	_, err := u.dest.Read(ctx, listName, func(body io.Reader) error {
 		lines := bufio.NewReaderSize(body, maxListLine)
@@ -99,14 +103,30 @@ func (u *uploader) readPrevious(ctx context.Context) error {
 	if err != nil && sheaf.ClassOf(err) != sheaf.NotFound {
 		return err
 	}
-	if len(u.previous) == 0 {
+	return nil
+}
+
+// findIntact compares the previous manifest and the intents with the objects.
+func (u *uploader) findIntact(ctx context.Context) error {
+	if len(u.previous)+len(u.intents) == 0 {
 		return nil
 	}
 	return u.dest.List(ctx, func(name, etag string, size int64) {
-		if o := u.previous[name]; o != nil {
+		o := u.previous[name]
+		if o != nil {
 			o.isIntact = o.has(etag, size)
 		}
+		for _, in := range u.intents[name] {
+			if in.Size == size && (o == nil || !o.isIntact) {
+				in.etag = etag
+			}
+		}
 	})
+}
+
+// isKept reports whether an object of the previous manifest, which may be nil, need not be uploaded again.
+func (o *object) isKept(next *object) bool {
+	return o != nil && o.isIntact && o.parts == next.parts && (o.parts != "" || o.sha256 == next.sha256)
 }
 
 func (o *object) has(etag string, size int64) bool { return o.etag == etag && o.size == size }
@@ -121,7 +141,8 @@ func (u *uploader) uploadFiles(ctx context.Context) error {
 		}
 		old := u.previous[name]
 		delete(u.previous, name)
-		if old != nil && old.isIntact && old.parts == o.parts && (o.parts != "" || old.sha256 == o.sha256) {
+		delete(u.intents, name)
+		if old.isKept(o) {
 			u.objects = append(u.objects, old)
 			u.count(l, true)
 			return nil
@@ -191,6 +212,9 @@ func (u *uploader) deleteOthers(ctx context.Context) error {
 				return err
 			})
 		}
+	}
+	for name, intents := range u.intents {
+		group.Go(0, func() error { return u.deleteOrphan(ctx, name, intents) })
 	}
 	return group.Wait()
 }

@@ -34,6 +34,11 @@ func NewReader(ctx context.Context, remote Remote, size int64) *Reader {
 	return &Reader{ctx: ctx, remote: remote, end: size, sequential: true}
 }
 
+// NewSection returns a reader of the bytes from..to-1 of a file.
+func NewSection(ctx context.Context, remote Remote, from, to int64) *Reader {
+	return &Reader{ctx: ctx, remote: remote, offset: from, end: to}
+}
+
 // Read implements io.Reader.
 func (r *Reader) Read(p []byte) (int, error) {
 	for resumes := 0; ; resumes++ {
@@ -70,7 +75,7 @@ func (r *Reader) ReadAt(p []byte, off int64) (n int, err error) {
 	if off < 0 {
 		return 0, io.EOF
 	}
-	section := Reader{ctx: r.ctx, remote: r.remote, offset: off, end: min(off+int64(len(p)), r.end)}
+	section := NewSection(r.ctx, r.remote, off, min(off+int64(len(p)), r.end))
 	for n < len(p) && err == nil {
 		var m int
 		m, err = section.Read(p[n:])

@@ -3,10 +3,12 @@ package s3
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -37,6 +39,8 @@ func (b Bucket) Check() *sheaf.Error {
 	algorithms := []string{"AES256", "aws:kms", "aws:kms:dsse"}
 	endpoint, err := url.Parse(b.Endpoint)
 	switch {
+	case !isPattern(b.Pattern):
+		return invalid("malformed bucket pattern", `write a name, or "*" for any`)
 	case b.Encryption != "" && !slices.Contains(algorithms, b.Encryption):
 		return invalid(fmt.Sprintf("unknown server_side_encryption %q", b.Encryption), "known: "+strings.Join(algorithms, ", "))
 	case b.KMSKey != "" && !strings.HasPrefix(b.Encryption, "aws:kms"):
@@ -71,7 +75,10 @@ func expressRegion(bucket string) (string, error) {
 
 // connect creates the client for a bucket. It sends no request.
 func connect(b Bucket, bucket string) (*Client, error) {
-	endpoint := cmp.Or(b.Endpoint, defaultEndpoint)
+	if b.invalid != nil {
+		return nil, b.invalid
+	}
+	endpoint := cmp.Or(b.Endpoint, partitionEndpoint(b.Region), defaultEndpoint)
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
 		return nil, sheaf.Invalid.Errorf("endpoint %q is not a valid URL", endpoint).WithField("client.s3.endpoint").
@@ -105,8 +112,31 @@ func connect(b Bucket, bucket string) (*Client, error) {
 	if c.Client, err = minio.New(u.Host, opts); err != nil {
 		return nil, fmt.Errorf("reach bucket %q: %w", bucket, err)
 	}
+	if s3utils.IsAmazonEndpoint(*u) { // firewalls and private endpoints often cover only the ordinary names
+		c.SetS3EnableDualstack(b.dualStack || strings.Contains(u.Host, ".dualstack.") || hasOnlyIPv6())
+	}
 	return c, nil
 }
+
+// partitionEndpoint returns the endpoint of a region that Amazon's global one does not know, or "".
+func partitionEndpoint(region string) string {
+	switch {
+	case strings.HasPrefix(region, "cn-"):
+		return "https://s3." + region + ".amazonaws.com.cn"
+	case strings.HasPrefix(region, "us-gov-"):
+		return "https://s3." + region + ".amazonaws.com"
+	}
+	return ""
+}
+
+// hasOnlyIPv6 reports whether this machine has a route to the Internet for IPv6, and none for IPv4.
+var hasOnlyIPv6 = sync.OnceValue(func() bool {
+	hasRoute := func(address string) bool {
+		conn, err := net.Dial("udp", address) // that sends nothing, and the addresses are reserved for documentation
+		return err == nil && conn.Close() == nil
+	}
+	return !hasRoute("192.0.2.1:443") && hasRoute("[2001:db8::1]:443")
+})
 
 // PutOptions returns the options that create an object, in one request or with a multipart upload. The body is not
 // signed, since some services reject signed streams: the caller sends a checksum.

@@ -65,7 +65,7 @@ type listing struct {
 	ctx   context.Context
 	scope source.Scope
 	yield func([]sheaf.Entry) error
-	root  string // prefix of the wanted keys
+	root  string // the directory of the wanted keys
 
 	yieldRaw func(key, etag string, size int64) // if set, it replaces yield
 
@@ -78,6 +78,14 @@ type listing struct {
 
 	passed     int    // how many objects were passed on, without those that the scope excludes
 	lastPassed string // the key of the last one, with those
+}
+
+// prefix returns the beginning of the wanted keys.
+func (l *listing) prefix() string {
+	if l.scope.Below != "" {
+		return l.root
+	}
+	return l.root + l.scope.Prefix
 }
 
 func (l *listing) run() error {
@@ -125,7 +133,7 @@ func (l *listing) listSequentially(after string, pages int) (more bool, err erro
 	for restart := true; restart; {
 		restart = false
 		started := false
-		for p, err := range l.s.pages(l.ctx, minio.ListObjectsOptions{Prefix: l.root, Recursive: true, StartAfter: after}) {
+		for p, err := range l.s.pages(l.ctx, minio.ListObjectsOptions{Prefix: l.prefix(), Recursive: true, StartAfter: after}) {
 			if err != nil {
 				return false, l.wrapError(err)
 			}
@@ -221,7 +229,7 @@ func (l *listing) emit(n int) error {
 		return l.ctx.Err()
 	}
 	entries := make([]sheaf.Entry, 0, n+n/4)
-	for _, o := range objects {
+	for i, o := range objects {
 		path := strings.TrimPrefix(o.key, l.s.prefix)
 		if o.key == l.root { // the directory marker of the root
 			l.lastPath = cmp.Or(l.lastPath, l.scope.Below)
@@ -233,7 +241,20 @@ func (l *listing) emit(n int) error {
 		marker := strings.HasSuffix(path, "/")
 		path = strings.TrimSuffix(path, "/")
 		if err := checkKey(path); err != nil {
-			return err
+			dir, isExcluded := l.excludedParent(withValidNames(path))
+			if !isExcluded {
+				return err
+			}
+			if strings.Contains(dir, invalidName) {
+				continue
+			}
+			path, marker = dir+"/"+invalidName, false // only its directory is listed
+		}
+		if i == n-1 && o.size == 0 && !marker && len(l.page) > 0 { // mergeMarkers cannot see the next page
+			var err error
+			if marker, err = l.isDir(o.key); err != nil {
+				return err
+			}
 		}
 		_, skip := l.excludedParent(path)
 		entries = l.appendParents(entries, path, marker && !skip)
@@ -255,11 +276,9 @@ func (l *listing) emit(n int) error {
 		}
 	}
 	slices.SortFunc(entries, func(a, b sheaf.Entry) int { return strings.Compare(a.Path, b.Path) })
-	for i := 1; i < len(entries); i++ {
-		if entries[i].Path == entries[i-1].Path {
-			return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + entries[i].Path + " is an object and has objects below it").
-				WithField("source").WithHint("rename one: a path is a file or a directory")
-		}
+	entries, err := l.mergeMarkers(entries)
+	if err != nil {
+		return err
 	}
 	for batch := range slices.Chunk(entries, source.BatchEntries) {
 		if l.ctx.Err() != nil {
@@ -270,6 +289,37 @@ func (l *listing) emit(n int) error {
 		}
 	}
 	return nil
+}
+
+// invalidName stands for a name that no file can have.
+const invalidName = "\x00"
+
+func withValidNames(path string) string {
+	names := strings.Split(path, "/")
+	for i, name := range names {
+		if checkKey(name) != nil {
+			names[i] = invalidName
+		}
+	}
+	return strings.Join(names, "/")
+}
+
+// mergeMarkers drops the empty objects that have the paths of directories: some tools mark those without a slash.
+func (l *listing) mergeMarkers(sorted []sheaf.Entry) ([]sheaf.Entry, error) {
+	merged := sorted[:0]
+	for _, e := range sorted {
+		last := len(merged) - 1
+		switch {
+		case last < 0 || merged[last].Path != e.Path:
+			merged = append(merged, e)
+		case e.Size+merged[last].Size > 0:
+			return nil, sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + e.Path + " is an object and has objects below it").
+				WithField("source").WithHint("rename one: a path is a file or a directory")
+		case e.Kind == sheaf.EntryDir:
+			merged[last] = e
+		}
+	}
+	return merged, nil
 }
 
 // appendParents adds the parent directories of path that are not listed yet, and path itself if includeSelf is set.

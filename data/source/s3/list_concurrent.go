@@ -24,7 +24,7 @@ func (l *listing) listConcurrently() error {
 		err  error
 	}
 	results := make(chan respond, listConcurrency)
-	p := newRangePlanner(l.root, l.page, targetRangeKeys, l.excludedPrefix)
+	p := newRangePlanner(l.prefix(), l.page, targetRangeKeys, l.excludedPrefix)
 	for inFlight := 0; ; {
 		for inFlight < listConcurrency {
 			task := p.next()

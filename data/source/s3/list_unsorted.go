@@ -68,7 +68,7 @@ func (l *listing) listUnsorted() error {
 // objects returns all objects in the service's order.
 func (l *listing) objects() iter.Seq2[objectInfo, error] {
 	return func(yield func(objectInfo, error) bool) {
-		for p, err := range l.s.pages(l.ctx, minio.ListObjectsOptions{Prefix: l.root, Recursive: true}) {
+		for p, err := range l.s.pages(l.ctx, minio.ListObjectsOptions{Prefix: l.prefix(), Recursive: true}) {
 			if err != nil {
 				yield(objectInfo{}, err)
 				return

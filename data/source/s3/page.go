@@ -2,6 +2,7 @@ package s3
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,8 @@ import (
 	"sync"
 
 	"github.com/minio/minio-go/v7"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
@@ -18,6 +21,8 @@ const (
 	pageKeys = 1000
 	// maxPageBytes limits the bytes of a page. A thousand of the longest keys, escaped, take a tenth of it.
 	maxPageBytes = 64 << 20
+	// maxEmptyPages limits the pages without objects in a row. Amazon sends one for some thousand deleted objects.
+	maxEmptyPages = 100_000
 )
 
 // objectInfo has the fields of an object that a listing needs.
@@ -32,6 +37,7 @@ type objectInfo struct {
 type page struct {
 	objects   []objectInfo // in the service's order
 	truncated bool         // other pages follow
+	token     string       // of the next one
 }
 
 // pages requests a listing page by page, until the caller has enough. Its options are those of the library, which
@@ -40,20 +46,48 @@ type page struct {
 func (s *bucketSource) pages(ctx context.Context, o minio.ListObjectsOptions) iter.Seq2[page, error] {
 	o.MaxKeys = pageKeys
 	return func(yield func(page, error) bool) {
-		var p page
-		for next := range s.client.ListObjectsIter(context.WithValue(ctx, pageKey{}, &p), s.bucket, o) {
-			if next.Err != nil {
-				yield(page{}, next.Err)
+		requests, stop := context.WithCancelCause(ctx)
+		defer stop(nil)
+		c := &cursor{stop: stop, tokens: map[string]bool{}}
+		var err error
+		for next := range s.client.ListObjectsIter(context.WithValue(requests, pageKey{}, c), s.bucket, o) {
+			if err = next.Err; err != nil {
+				break
+			}
+			if !yield(c.page, nil) {
 				return
 			}
-			if !yield(p, nil) {
-				return
-			}
+		}
+		if ctx.Err() == nil {
+			err = cmp.Or(context.Cause(requests), err)
+		}
+		if err != nil {
+			yield(page{}, err)
 		}
 	}
 }
 
-// pageKey is the key of a request's context for the page that its response fills.
+// cursor is the position of a listing.
+type cursor struct {
+	page       // the last one
+	tokens     map[string]bool
+	emptyPages int // in a row
+	stop       context.CancelCauseFunc
+}
+
+// checkProgress stops a listing whose last page shows that it would never end.
+func (c *cursor) checkProgress() {
+	if c.emptyPages++; len(c.objects) > 0 {
+		c.emptyPages = 0
+	}
+	if c.truncated && (c.token != "" && c.tokens[c.token] || c.emptyPages > maxEmptyPages) {
+		c.stop(sheaf.Invalid.New("the service repeats its listing").WithField("source").
+			WithHint("update the service: it ignores the continuation-token of S3's ListObjectsV2"))
+	}
+	c.tokens[c.token] = true
+}
+
+// pageKey is the key of a request's context for the cursor that its response moves.
 type pageKey struct{}
 
 // pageReader decodes the pages of listings that pages requests.
@@ -62,7 +96,7 @@ type pageReader struct{ http.RoundTripper }
 // RoundTrip sends a request.
 func (t pageReader) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(r)
-	dst, ok := r.Context().Value(pageKey{}).(*page)
+	dst, ok := r.Context().Value(pageKey{}).(*cursor)
 	if err != nil || !ok || resp.StatusCode != http.StatusOK || !r.URL.Query().Has("prefix") { // else it queries the region
 		return resp, err
 	}
@@ -77,6 +111,7 @@ func (t pageReader) RoundTrip(r *http.Request) (*http.Response, error) {
 		return nil, fmt.Errorf("a page of the listing has more than %d bytes", maxPageBytes)
 	}
 	rest := dst.decode(body.Bytes())
+	dst.checkProgress()
 	resp.Body, resp.ContentLength = io.NopCloser(bytes.NewReader(rest)), int64(len(rest))
 	return resp, nil
 }

@@ -90,7 +90,7 @@ func (p *page) fill(doc *pageXML) bool {
 	}
 	objects = append(objects, groups...)
 	more, err := strconv.ParseBool(strings.TrimSpace(doc.IsTruncated))
-	p.objects, p.truncated = objects, more
+	p.objects, p.truncated, p.token = objects, more, doc.NextContinuationToken
 	return err == nil || doc.IsTruncated == ""
 }
 

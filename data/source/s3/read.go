@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 
@@ -50,12 +51,14 @@ type object struct {
 	key   string
 	entry sheaf.Entry
 
+	ignoresRanges *atomic.Bool // a response had more than was requested
+
 	mu      sync.Mutex
 	version string // the version to read; "" is the current one while it is unchanged. Guarded by mu
 }
 
 func (s *bucketSource) newObject(ctx context.Context, key, version string, e sheaf.Entry) *object {
-	o := &object{s: s, ctx: ctx, key: key, entry: e, version: version}
+	o := &object{s: s, ctx: ctx, key: key, entry: e, version: version, ignoresRanges: new(atomic.Bool)}
 	o.Reader = httpio.NewReader(ctx, o, e.Size)
 	return o
 }
@@ -65,6 +68,17 @@ func (o *object) Entry() sheaf.Entry { return o.entry }
 
 // Host returns nil: the object is remote.
 func (*object) Host() *os.File { return nil }
+
+// Section returns a reader of the bytes from..to-1, with requests of its own.
+func (o *object) Section(ctx context.Context, from, to int64) io.ReadCloser {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return httpio.NewSection(ctx, &object{s: o.s, ctx: ctx, key: o.key, entry: o.entry, version: o.version, ignoresRanges: o.ignoresRanges},
+		from, to)
+}
+
+// IgnoresRanges reports whether the service has answered the request for a section with more than that.
+func (o *object) IgnoresRanges() bool { return o.ignoresRanges.Load() }
 
 // GetRange implements [httpio.Remote]. If the object was replaced or deleted, it switches to
 // its old version, if the bucket has one.
@@ -114,6 +128,9 @@ func (o *object) get(version string, from, to int64) (io.ReadCloser, error) {
 	if info.ETag != tag { // the service ignores If-Match
 		_ = body.Close()
 		return nil, replacedError(fmt.Sprintf("%q was replaced while it was read", o.entry.Path))
+	}
+	if info.Size > to-from || info.Size < 0 && header.Get("Content-Range") == "" {
+		o.ignoresRanges.Store(true)
 	}
 	body, err = httpio.ExtractRange(body, header, info.Size, from, to, o.entry.Size)
 	if err != nil {

@@ -46,7 +46,9 @@ type Bucket struct {
 
 	Namespaces sheaf.NamespacePatterns // only advertised: the caller selects the buckets of a namespace
 
-	user bool // the settings are the user's own, not those of a configuration
+	user      bool  // the settings are the user's own, not those of a configuration
+	dualStack bool  // use Amazon's names that also have IPv6 addresses
+	invalid   error // why the user's settings cannot be used
 }
 
 const defaultEndpoint = "https://s3.amazonaws.com"

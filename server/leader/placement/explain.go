@@ -79,7 +79,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		case !explanation.Placeable():
 			waits = slices.Insert(waits, firstPassing, "no node can take it: "+explanation.Text())
 		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
-			addf("the nodes that can take it (%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
+			addf(fullPrefix+"(%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
 		waits = append(waits, poolWaits...)
 	} else if r.Status == sheaf.RunRunning { // everything is placed: at least explain why these nodes were preferred
@@ -94,6 +94,14 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		waits = append(waits, queuedReason(n))
 	}
 	return explanation, waits
+}
+
+// fullPrefix begins the reason of a run that has more partitions than its nodes have slots.
+const fullPrefix = "the nodes that can take it "
+
+// IsOnlyFull reports whether, by the reasons from Explain, a run waits for nothing but free slots.
+func IsOnlyFull(waits []string) bool {
+	return len(waits) == 1 && strings.HasPrefix(waits[0], fullPrefix)
 }
 
 // preparingPrefix begins the reason of a run that nodes are preparing.

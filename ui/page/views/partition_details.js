@@ -6,7 +6,7 @@ import { poll } from '../poll.js';
 import { read, runPath } from '../request.js';
 import { missingCapabilityMessage, hasCapability, requireCapability } from '../permissions.js';
 import { atomList, badge, facts, partitionsLink, time } from '../status.js';
-import { pluralize, duration, oneLine, size, rowEntries } from '../format.js';
+import { pluralize, duration, oneLine, size, rowEntries, terminalLines } from '../format.js';
 import { openLog } from './log.js';
 import { retryButton } from './run_actions.js';
 
@@ -60,6 +60,6 @@ export function openDetails(latest, n, view) {
 /** @param {import('../types').Attempt} t */
 function attempt(t) {
   return h('article', { class: 'attempt', 'data-key': t.attempt },
-    h('p', {}, `${t.attempt}. `, badge(t.outcome), ` ${duration(t.duration_ms)} on ${oneLine(t.node_name || t.node)}, `, time(t.started), t.reason && h('span', { class: 'pre' }, ': ' + t.reason)),
-    t.stderr && h('pre', { tabindex: 0 }, t.stderr));
+    h('p', {}, `${t.attempt}. `, badge(t.outcome), ` ${duration(t.duration_ms)} on ${oneLine(t.node_name || t.node)}, `, time(t.started), t.reason && h('span', { class: 'pre' }, ': ' + terminalLines(t.reason).join('\n'))),
+    t.stderr && h('pre', { tabindex: 0 }, terminalLines(t.stderr).join('\n')));
 }

@@ -3,7 +3,7 @@ import { h, show } from '../element.js';
 import { requireCapability } from '../permissions.js';
 import { read, runPath } from '../request.js';
 import { partitionsLink } from '../status.js';
-import { countPartitions, filesText, pluralize, number, parseRanges, rowText, terminalLines } from '../format.js';
+import { countPartitions, filesText, isTerminal, pluralize, number, parseRanges, rowText, terminalLines } from '../format.js';
 import { openLog } from './log.js';
 import { retryButton } from './run_actions.js';
 
@@ -31,7 +31,10 @@ export function failures(signal) {
       }, () => unread.forEach((p) => rows.delete(p))); // the next update tries again
     }
     const known = new Set(element.querySelectorAll('pre'));
-    show(element, groups.length > 0 && h('h2', {}, run.partitions.failed ? 'Failures' : 'Failed attempts'), groups.map((g) => card(run, g, items(run, g, rows), signal)));
+    const { failed } = run.partitions, others = groups.reduce((sum, g) => sum + g.count, -failed);
+    show(element, groups.length > 0 && h('h2', {}, failed ? 'Failures' : 'Failed attempts'),
+      failed > 0 && others > 0 && h('p', { class: 'quiet' }, `${pluralize(failed, 'partition')} with no attempt left, and ${number(others)} with a failed attempt that ${isTerminal(run.status) ? 'was not the last' : 'is being retried'}.`),
+      groups.map((g) => card(run, g, items(run, g, rows), signal)));
     for (const stderr of element.querySelectorAll('pre')) if (!known.has(stderr)) stderr.scrollTop = stderr.scrollHeight;
   }
   return { element, update };

@@ -101,9 +101,10 @@ function lane(l, t, length, run) {
   const rows = [];
   const marks = (l.tries ?? l.slowest ?? []).toSorted((a, b) => a.start_ms - b.start_ms).map((x) => {
     const free = rows.findIndex((until) => until <= x.start_ms), row = free < 0 ? rows.length : free, state = x.running ? 'running' : x.failed ? 'failed' : 'succeeded';
-    rows[row] = x.start_ms + x.duration_ms;
+    const width = Math.max(x.duration_ms, length / (x.failed ? 100 : 400));
+    rows[row] = x.start_ms + (x.failed ? width : x.duration_ms); // the next attempt must not cover a quick failure
     return svg('rect', {
-      class: `try ${state}${isSlow(x, t) ? ' slow' : ''}`, x: x.start_ms, width: Math.max(x.duration_ms, length / 400), y: row + 0.1, height: 0.8,
+      class: `try ${state}${isSlow(x, t) ? ' slow' : ''}`, x: x.start_ms, width, y: row + 0.1, height: 0.8,
       onclick: () => navigate(href(`/run/${encodeURIComponent(run.id)}/partitions`, { partition: String(x.partition) })),
     }, svg('title', {}, `partition ${x.partition}: ${duration(x.duration_ms)}, ${state}`));
   });

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
@@ -13,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/plan"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target/copies"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -23,6 +25,7 @@ type capacity struct {
 	slots  int             // tasks at a time
 
 	hasSeveralNodes bool // that are ready, and have the driver
+	canSkipHidden   bool // see [sheaf.Split.SkipHidden]
 }
 
 // findCapacity returns an error if no node can run a task.
@@ -41,6 +44,8 @@ func findCapacity(ctx context.Context, ui *output.UI, client *api.Client, req *r
 	c.driver = chooseDriver(req, ready)
 	present, templates = withDriver(present, c.driver), withDriver(templates, c.driver)
 	c.hasSeveralNodes = len(present) > 1
+	c.canSkipHidden = !req.On.Standing || slices.ContainsFunc(req.Args, func(arg string) bool { return strings.Contains(arg, "**") }) &&
+		hasLevel(ctx, client, present, level.Hidden)
 	if isDenied && c.driver == request.Apptainer && !req.Remote.SharedFS {
 		ui.Warnf("-image uses Apptainer, because your token cannot see which runtime the nodes have\nfor containerd, it needs read-nodes")
 	}
@@ -56,6 +61,18 @@ func findCapacity(ctx context.Context, ui *output.UI, client *api.Client, req *r
 	}
 	c.slots, err = c.probe(ctx, client, req, namespace, nil)
 	return c, err
+}
+
+// hasLevel reports whether a cluster is known to support a level. A token may show only its nodes, which are upgraded after the servers.
+func hasLevel(ctx context.Context, client *api.Client, nodes []sheaf.Node, required int) bool {
+	if slices.ContainsFunc(nodes, func(n sheaf.Node) bool { return level.ForNode(n.Attributes) < required }) {
+		return false
+	}
+	levels, err := client.Levels(ctx)
+	if err != nil {
+		return len(nodes) > 0
+	}
+	return int(levels.Level) >= required
 }
 
 // poolNodes returns the template of each pool, which counts also while the pool is at zero.

@@ -85,6 +85,9 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s target.Set
 		job.Task.Resources = t.capacity.need
 		t.adapt(job, r.req.Tasks.Jobs, env)
 		configure(job)
+		if job.Split != nil && !t.capacity.canSkipHidden {
+			job.Split.SkipHidden = false
+		}
 		if t.capacity.hasSeveralNodes && r.in.Work.Command.HasFixedProgram() {
 			workload.SetMeta(job, launcher.SameProgramMeta, "true")
 		}

@@ -31,7 +31,7 @@ func Kind(set *pflag.FlagSet) target.Kind {
 			if f.allocation != nil {
 				ignored.InSlurmJob.Warn(env.UI, env.Command)
 			}
-			s := &supplier{ui: env.UI, req: req, flags: f}
+			s := &supplier{ui: env.UI, status: env.Status, req: req, flags: f}
 			nodes := cluster.NewTemporary(env, req, temporary.Options{Supply: s.supply, ReportsWaiting: true})
 			return &slurmTarget{env: env, cluster: nodes, supplier: s}, nil
 		},

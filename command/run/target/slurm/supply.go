@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
@@ -56,6 +57,7 @@ const inPlaceConfig = `client {
 // supplier adds the nodes of Slurm jobs to a temporary cluster.
 type supplier struct {
 	ui         *output.UI
+	status     *localrun.Writer // may be nil
 	req        *request.Request
 	flags      *flags
 	sharedDirs atomic.Pointer[[]string] // that the nodes must see, besides the working directory
@@ -263,6 +265,7 @@ func (s *supplier) observe(e launch.Event) error {
 	switch e.Kind {
 	case launch.EventJoined:
 		s.joined++
+		s.status.SetWaiting("")
 		if s.joined == s.limit+1 && !s.req.Failure.Checkpoint {
 			s.ui.Notef("a Slurm job has ended and was replaced; its unfinished tasks start again\n" +
 				"to let them continue, use -checkpoint; if the job has reached its time limit, raise -walltime")
@@ -270,6 +273,7 @@ func (s *supplier) observe(e launch.Event) error {
 	case launch.EventWaiting:
 		if s.joined == 0 && e.Message != s.reason {
 			s.reason = e.Message
+			s.status.SetWaiting("in Slurm's queue: " + e.Message)
 			s.ui.Hintf("waiting in Slurm's queue: %s", message)
 		}
 	case launch.EventFailed, launch.EventPaused:

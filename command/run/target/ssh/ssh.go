@@ -65,6 +65,7 @@ func newTarget(env target.Env, req *request.Request, hosts string, binaries []st
 	if s.connector.Binaries, err = launch.OpenBinaries(binaries); err != nil {
 		return nil, exit.Usagef("%v", err)
 	}
+	s.connector.OnMessage = func(line string) { env.UI.Notef("%s", line) }
 	loginPath := map[string]string{"PATH": "${node.attr." + launch.PathAttribute + "}"}
 	return cluster.NewTemporary(env, req, temporary.Options{Supply: s.supply, Env: loginPath}), nil
 }
