@@ -286,7 +286,10 @@ func describeLargest(parts map[string]mirror.Part) string {
 		top, _, _ := strings.Cut(p, "/")
 		sizes[top] += part.Source.Size - part.Offset
 	}
-	largest := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
+	largest := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int {
+		return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a,
+			b))
+	})
 	var names []string
 	for _, top := range largest[:min(len(largest), maxNames)] {
 		names = append(names, fmt.Sprintf("%q (%s)", top, output.Bytes(sizes[top])))

@@ -91,7 +91,8 @@ func (s shellBench) publishLargeObject(ctx context.Context, endpoint string) (ti
 		-gossip-port 0 > dev.log 2>&1 & trap 'kill $!; wait' EXIT
 		until grep -qs '^ready at' dev.log; do kill -0 $! || { cat dev.log; exit 1; }; sleep 0.02; done
 		export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' dev.log)
-		start=$(date +%s%N); $agent job run large.hcl > job.log 2>&1 || { cat job.log; exit 1; }; echo $(($(date +%s%N) - start))`)).Output()
+		start=$(date +%s%N); $agent job run large.hcl > job.log 2>&1 ||
+{ cat job.log; exit 1; }; echo $(($(date +%s%N) - start))`)).Output()
 	var took time.Duration
 	if _, scanErr := fmt.Sscan(string(out), &took); errors.Join(err, scanErr) != nil {
 		return 0, fmt.Errorf("publish a large object: %w: %s", errors.Join(err, scanErr), tail(string(out)))

@@ -66,7 +66,8 @@ func (s shellBench) largeCalls(ctx context.Context) error {
 	for range s.scaled(pythonRounds) {
 		var seconds, bytes [2]float64
 		for i, pool := range []string{"sheaf", "loky"} {
-			out, err := s.command(ctx, fmt.Sprintf("SHEAF_AGENT=$agent %s largecalls.py %s %d 2>&1", debianPython, pool, s.scaled(60))).Output()
+			out, err := s.command(ctx, fmt.Sprintf("SHEAF_AGENT=$agent %s largecalls.py %s %d 2>&1", debianPython, pool,
+				s.scaled(60))).Output()
 			if _, scanErr := fmt.Sscan(string(out), &seconds[i], &bytes[i]); errors.Join(err, scanErr) != nil {
 				return fmt.Errorf("%s: %w: %s", pool, errors.Join(err, scanErr), tail(string(out)))
 			}

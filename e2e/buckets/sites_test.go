@@ -71,7 +71,8 @@ func listAs(token string, keys ...string) interceptor {
 		if !r.URL.Query().Has("prefix") {
 			return false
 		}
-		fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", token != "", token)
+		fmt.Fprintf(w, "<ListBucketResult><IsTruncated>%t</IsTruncated><NextContinuationToken>%s</NextContinuationToken>", token != "",
+			token)
 		for _, key := range keys {
 			fmt.Fprintf(w, `<Contents><Key>%s</Key><ETag>"e"</ETag><Size>0</Size></Contents>`, key)
 		}

@@ -183,14 +183,16 @@ var loginScenarios = []scenario{
 		via -- echo 1; agent job status -via h1 -brief .; agent run -on ssh:h1 -- echo 3; wc -l < ~/prompts; ssh -O exit h1`,
 		"1\nsuccess\n3\n1\n"},
 	{"ctrl-c at a prompt, and after one", []string{""}, lockedKey + `mkfifo ~/keys
-		type_to() { : > ~/err; gate=$gate script -qec "trap : INT; $1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err & exec 3> ~/keys; }
+		type_to() { : > ~/err; gate=$gate script -qec "trap : INT; " +
+"$1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err & exec 3> ~/keys; }
 		for to in '-via h1' '-on ssh:h1'; do
 			type_to "agent run $to -- true"; await 'grep -q passphrase ~/err'; printf '\3' >&3; wait $!; said 'code 130'; said ' echo '
 			said passphrase
 		done
 		type_to 'agent run -via h1 -env S -- "touch made; $gate"'; await 'grep -q passphrase ~/err'; echo phrase >&3; started
 		printf '\3' >&3; wait $!; said 'code 130'; ls made`, "1\n1\n1\n1\n1\n1\n1\nmade\n"},
-	{"a login shows why it waits", []string{""}, lockedKey + `printf 'Host *\nProxyCommand sh -c "echo enter WXYZ >&2; sleep 600"\n' >> ~/config
+	{"a login shows why it waits", []string{""}, lockedKey + `printf 'Host *\nProxyCommand sh -c "echo enter WXYZ >&2; sleep 600"\n' ` +
+		`>> ~/config
 		for to in '-via h1' '-on ssh:h1'; do
 			: > ~/err; agent run $to -- true 2> ~/err & await 'grep -q WXYZ ~/err'; kill -INT -$!; wait $!; echo $?
 		done`, "130\n130\n"},

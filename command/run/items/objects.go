@@ -115,10 +115,11 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 			l.sidecars[locate(item).String()] = locate(sidecar).String()
 		}
 	}}
-	err = walk(ctx, in, src, rule.Prefix, func(dir string) bool { return rule.Descend(dir) && outside(dir) }, func(entries []sheaf.Entry) error {
-		sidecars.add(entries)
-		return splitter.Add(entries)
-	})
+	err = walk(ctx, in, src, rule.Prefix, func(dir string) bool { return rule.Descend(dir) && outside(dir) },
+		func(entries []sheaf.Entry) error {
+			sidecars.add(entries)
+			return splitter.Add(entries)
+		})
 	if sidecars.flush(); err == nil {
 		_, err = splitter.Finish()
 	}

@@ -37,7 +37,8 @@ func (f *Jobspec) check(c *cobra.Command, targetFlags []string) (err error) {
 	allowed := slices.Concat(jobspecFlags, sharedFlags, targetFlags)
 	c.LocalNonPersistentFlags().VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && !slices.Contains(allowed, flag.Name) {
-			err = exit.Usagef("-%s needs -- and a command, and does not apply to %s\nremove it: docs/jobspec.md lists what a job can set", flag.Name,
+			err = exit.Usagef("-%s needs -- and a command, and does not apply to %s\nremove it: docs/jobspec.md lists what a job can "+
+				"set", flag.Name,
 				f.File)
 		}
 	})

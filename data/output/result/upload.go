@@ -30,7 +30,8 @@ func Upload(ctx context.Context, dest *bucket.Prefix, src Source) (Summary, erro
 		return Summary{}, err
 	}
 	for _, step := range []func(context.Context) error{
-		u.checkLinks, u.readPrevious, u.readIntents, u.findIntact, u.writeIntents, u.uploadFiles, u.deleteOthers, u.writeList, u.deleteIntents,
+		u.checkLinks, u.readPrevious, u.readIntents, u.findIntact, u.writeIntents, u.uploadFiles, u.deleteOthers, u.writeList,
+		u.deleteIntents,
 	} {
 		if err := step(ctx); err != nil {
 			return u.w.sum, err

@@ -52,7 +52,8 @@ func (q *Queue) Add(s outdir.Sealed, done func(uploaded []string, err error)) {
 	go func() {
 		defer q.count(-1, -size)
 		uploaded, err := q.upload(s)
-		if err != nil && sheaf.ClassOf(err) == sheaf.Unavailable && !bucket.ConcernsOneObject(err) { // the others would each wait as long for the service
+		if err != nil && sheaf.ClassOf(err) == sheaf.Unavailable &&
+			!bucket.ConcernsOneObject(err) { // the others would each wait as long for the service
 			q.giveUp(err)
 		}
 		done(uploaded, err)
