@@ -6,13 +6,13 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclparse"
 
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 )
 
 // readText reads a file that an operator has written, however it was saved.
 func readText(name string) ([]byte, error) {
 	data, err := os.ReadFile(name)
-	return rows.ToUTF8(data), err
+	return dialect.ToUTF8(data), err
 }
 
 func parseFile(parser *hclparse.Parser, name string) (*hcl.File, hcl.Diagnostics) {

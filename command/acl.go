@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 )
 
 // maxBootstrapFile limits the file with the secret of the first token, in bytes.
@@ -25,7 +25,7 @@ func readText(file string, stdin io.Reader, limit int64) (string, error) {
 	if int64(len(data)) > limit {
 		return "", exit.Usagef("%s has more than %d bytes", file, limit)
 	}
-	return string(rows.ToUTF8(data)), nil
+	return string(dialect.ToUTF8(data)), nil
 }
 
 func (e *env) aclBootstrap() *cobra.Command {

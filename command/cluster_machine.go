@@ -20,7 +20,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/membership"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -58,7 +58,7 @@ func (f *machineFlags) readToken(e *env) (membership.Token, error) {
 	} else if err != nil {
 		return membership.Token{}, exit.Usagef("-token-file: %v", err)
 	}
-	return membership.ParseToken(string(rows.ToUTF8(text)))
+	return membership.ParseToken(string(dialect.ToUTF8(text)))
 }
 
 // withRPCPort adds the default port to a server's address.

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -121,7 +121,7 @@ func poolJoin(e *env) *cobra.Command {
 				if err != nil {
 					return exit.Usagef("-token-file: %v", redactToken(err, tokenFile))
 				}
-				opts.Token = string(rows.ToUTF8(token))
+				opts.Token = string(dialect.ToUTF8(token))
 			}
 			opts.Ready = func(name, pool string) { fmt.Fprintf(e.ui.Stderr, "ready as node %s of pool %s\n", name, pool) }
 			e.hostsAgent.Store(true)

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/sheaf"
@@ -40,7 +40,7 @@ func poolApply(e *env) *cobra.Command {
 			if len(src) > launch.MaxFile {
 				return exit.Usagef("%q is larger than the limit of %s", file, output.Bytes(int64(launch.MaxFile)))
 			}
-			pools, err := launch.ParsePools(file, rows.ToUTF8(src))
+			pools, err := launch.ParsePools(file, dialect.ToUTF8(src))
 			if err != nil {
 				return err
 			}
@@ -177,7 +177,7 @@ func tokenFromFile(e *env, client *api.Client, file string) (func(context.Contex
 		if err != nil {
 			return "", exit.Usagef("-token-file: %v", redactToken(err, file))
 		}
-		token := strings.TrimSpace(string(rows.ToUTF8(content)))
+		token := strings.TrimSpace(string(dialect.ToUTF8(content)))
 		parsed, err := tunnel.ParseToken(token)
 		if err == nil && launch.TokenEnded(ctx, client, parsed.ID) {
 			return "", exit.Errorf(exit.Failure,

@@ -98,6 +98,7 @@ var fieldDecisions = map[string]decision{
 	"Split.Combine.Over.Match": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Combine.Over.Key":   {level.First, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Combine.Over.Outer": {level.First, inShards, verbatim, notInPoolKey, copied, printed},
+	"Split.SkipHidden":         {level.Hidden, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Each":               {level.Items, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Paths":       {level.Listings, inShards, verbatim, notInPoolKey, copied, printed},
 	"Split.Listed.Size":        {level.Listings, inShards, verbatim, notInPoolKey, copied, printed},

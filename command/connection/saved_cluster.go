@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -61,7 +61,7 @@ func ReadSavedCluster() (*SavedCluster, error) {
 		return nil, exit.Usagef("others can read the token in %s (mode %o): run `chmod 600` on the file", path, mode)
 	}
 	const begin = "-----BEGIN"
-	settings, ca, hasCA := bytes.Cut(rows.ToUTF8(content), []byte(begin))
+	settings, ca, hasCA := bytes.Cut(dialect.ToUTF8(content), []byte(begin))
 	saved := &SavedCluster{CA: append([]byte(begin), ca...)}
 	for line := range strings.Lines(string(settings)) {
 		switch name, value, _ := strings.Cut(line, "="); strings.TrimSpace(name) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 )
 
 // maxTokenBytes limits the size of the token file.
@@ -46,7 +46,7 @@ func readTokenFile() (string, error) {
 	if mode := info.Mode().Perm(); !userfile.IsPrivate(uint32(mode)) {
 		return "", exit.Usagef("others can read %s (mode %o): create another token, and run `chmod 600` on the file", path, mode)
 	}
-	return strings.TrimSpace(string(rows.ToUTF8(token))), nil
+	return strings.TrimSpace(string(dialect.ToUTF8(token))), nil
 }
 
 // loginDigests returns the path of the file with the digests of the last two tokens that SaveLogin has saved.

@@ -271,6 +271,10 @@ func (d *Downloader) reportExisting(dir string, sum result.Summary) {
 		d.UI.Warnf("moved %s to %s: Sheaf does not replace files that were edited, or that it did not write",
 			name, filepath.Join(dir, sum.MovedTo))
 	}
+	if sum.Orphans > 0 {
+		d.UI.Warnf("an interrupted upload may have left %s in %s, such as %q\nif nobody else has written them, delete them",
+			output.Count(sum.Orphans, "object"), dir, sum.FirstOrphan)
+	}
 	if sum.Replaced != "" {
 		d.UI.Hintf("%s: replaced the incomplete result of %s", dir, output.Escape(string(sum.Replaced)))
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
@@ -170,7 +170,7 @@ func ReadSource(path string, stdin io.Reader) (jobspec.Source, error) {
 	if path == "-" {
 		path = "stdin"
 	}
-	return jobspec.Source{Name: path, Dir: dir, Home: userfile.HomeDir(), Data: rows.ToUTF8(data)}, err
+	return jobspec.Source{Name: path, Dir: dir, Home: userfile.HomeDir(), Data: dialect.ToUTF8(data)}, err
 }
 
 // SetsNamespace reports whether the job comes from a jobspec that sets its namespace.

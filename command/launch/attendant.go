@@ -19,8 +19,7 @@ const (
 // attendant makes a login behave as if the user had typed ssh, although that runs in the background: it shows the messages of a login that
 // waits, and lends the terminal to one that prompts.
 type attendant struct {
-	show      func(message string) // nil if there is no login
-	mayPrompt bool
+	show func(message string) // nil if there is no login
 }
 
 // attend watches a login until finish is called. finish returns the error of ctx if the user has pressed Ctrl-C at a prompt.
@@ -40,8 +39,9 @@ func (a attendant) attend(conn *Connection) (finish func(ctx context.Context, ha
 		if !hasSucceeded {
 			conn.endLogin(ctx)
 		}
+		conn.mayHavePrompted = loan.isLent
 		loan.end()
-		if hasSucceeded || !loan.isLent || !forwardInterrupt(conn.cmd.ProcessState) {
+		if hasSucceeded || !conn.mayHavePrompted || !forwardInterrupt(conn.cmd.ProcessState) {
 			return nil
 		}
 		select {
@@ -62,7 +62,7 @@ func (a attendant) watch(conn *Connection, loan *terminalLoan, stop <-chan struc
 			return
 		case <-ticker.C:
 		}
-		wantsTerminal := a.mayPrompt && isStopped(loan.group)
+		wantsTerminal := isStopped(loan.group)
 		if info, err := conn.stderr.Stat(); err == nil && min(info.Size(), maxBanner) > size {
 			size, printed = min(info.Size(), maxBanner), time.Now()
 		}

@@ -47,7 +47,7 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	if !mayPrompt || !config.hasProxy() {
 		timeout, began := config.connectTimeout(), time.Now()
 		batch := []string{"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%.0f", timeout.Seconds())}
-		conn, facts, err := startShell(ctx, sshCommand(config.options(), batch, destination), attendant{show: show})
+		conn, facts, err := startShell(ctx, sshCommand(config.options(), batch, destination), attendant{show})
 		exit, exited := errors.AsType[*exitError](err)
 		rejected := exited && exit.code == sshFailed && time.Since(began) < timeout
 		if !rejected || !mayPrompt {
@@ -59,7 +59,7 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	if err := ctx.Err(); err != nil {
 		return nil, hostFacts{}, err
 	}
-	conn, facts, err := startShell(ctx, sshCommand(config.options(), nil, destination), attendant{show: show, mayPrompt: true})
+	conn, facts, err := startShell(ctx, sshCommand(config.options(), nil, destination), attendant{show})
 	if err == nil {
 		conn.mayHavePrompted = true
 	}

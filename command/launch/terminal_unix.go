@@ -5,6 +5,7 @@ package launch
 import (
 	"os"
 	"os/exec"
+	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -31,25 +32,36 @@ func forwardInterrupt(state *os.ProcessState) bool {
 	return status.Signaled() && status.Signal() == syscall.SIGINT && unix.Kill(0, unix.SIGINT) == nil
 }
 
+// terminalLock is held during a loan.
+var terminalLock sync.Mutex
+
 // terminalLoan makes another process group the foreground of the terminal for a while.
 type terminalLoan struct {
 	group  int
 	isLent bool
 }
 
-// lend gives the group the terminal, and continues it. If this process is in the background itself, the system stops it until `fg`.
+// lend gives a stopped group the terminal and continues it, unless another has that. If this process is in the background itself, the
+// system stops it until `fg`.
 func (l *terminalLoan) lend() {
-	if !l.isLent {
-		tty, err := os.Open(Terminal)
-		if err != nil {
-			return
-		}
-		defer tty.Close()
-		if l.isLent = unix.IoctlSetPointerInt(int(tty.Fd()), unix.TIOCSPGRP, l.group) == nil; !l.isLent {
-			_ = unix.Kill(-l.group, unix.SIGKILL) // nobody can answer, as after the user has logged out
-		}
+	tty, err := os.Open(Terminal)
+	if err != nil {
+		return
 	}
-	_ = unix.Kill(-l.group, unix.SIGCONT) // it may have exited
+	defer tty.Close()
+	if foreground, _ := unix.IoctlGetInt(int(tty.Fd()), unix.TIOCGPGRP); l.isLent && int(int32(foreground)) == l.group { // Ctrl-Z
+		l.end()
+		_ = unix.Kill(0, unix.SIGTSTP) // the next call follows `fg`
+		return
+	}
+	if l.isLent = l.isLent || terminalLock.TryLock(); !l.isLent {
+		return
+	}
+	signal := unix.SIGCONT
+	if unix.IoctlSetPointerInt(int(tty.Fd()), unix.TIOCSPGRP, l.group) != nil {
+		signal = unix.SIGKILL // nobody can answer, as after the user has logged out
+	}
+	_ = unix.Kill(-l.group, signal) // it may have exited
 }
 
 // end takes the terminal back. A child does that, because this process would have to ignore SIGTTOU, which cannot be undone.
@@ -57,6 +69,8 @@ func (l *terminalLoan) end() {
 	if !l.isLent {
 		return
 	}
+	l.isLent = false
+	defer terminalLock.Unlock()
 	tty, err := os.Open(Terminal)
 	if err != nil {
 		return

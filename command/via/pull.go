@@ -191,8 +191,8 @@ func (p *puller) acceptEqual(plan []mirror.Action) error {
 	digests, err := p.client.Digests(paths)
 	for i, a := range plan {
 		digest := digests[a.Path]
-		if digest != "" && hasContent(a) && a.Here.Kind == mirror.File && digest == own[a.Path] {
-			plan[i].Op = mirror.Note
+		if digest != (mirror.Digest{}) && hasContent(a) && a.Here.Kind == mirror.File && digest == own[a.Path] {
+			plan[i].Op, plan[i].Digest, plan[i].IsEarly = mirror.Note, digest, p.isEarly
 		}
 	}
 	return err
@@ -233,14 +233,15 @@ func (p *puller) executeAction(a mirror.Action, files *mirror.Stream) (r mirror.
 		}
 		return r, err
 	case mirror.Fetch:
-		r.There, r.Here, err = fetch(p.tree, a, a.Here, files)
-		r.Fetched, r.IsEarly = true, p.isEarly && hasContent(a)
-		return r, err
+		got, err := fetch(p.tree, a, a.Here, files)
+		return mirror.Record{Here: got.Written, There: got.Source, Digest: got.Digest, Fetched: true, IsEarly: p.isEarly &&
+			hasContent(a)}, err
 	case mirror.Conflict:
 		if err := p.createConflictsDir(); err != nil {
 			return r, err
 		}
-		if a.There, _, err = fetch(p.saved, a, mirror.Stat{}, files); err == nil {
+		got, err := fetch(p.saved, a, mirror.Stat{}, files)
+		if a.There = got.Source; err == nil {
 			p.conflicts = append(p.conflicts, a)
 		}
 		return a.Resolved(), err
@@ -250,16 +251,16 @@ func (p *puller) executeAction(a mirror.Action, files *mirror.Stream) (r mirror.
 }
 
 // fetch writes the host's version of a path to a tree.
-func fetch(tree *mirror.Tree, a mirror.Action, expected mirror.Stat, files *mirror.Stream) (source, written mirror.Stat, err error) {
+func fetch(tree *mirror.Tree, a mirror.Action, expected mirror.Stat, files *mirror.Stream) (mirror.Arrival, error) {
 	if hasContent(a) {
 		receipt, err := tree.Receive(files, a.Path, expected)
 		if err != nil {
-			return source, written, err
+			return mirror.Arrival{}, err
 		}
 		return receipt()
 	}
-	written, err = tree.Create(a.Path, a.There, expected)
-	return a.There, written, err
+	written, err := tree.Create(a.Path, a.There, expected)
+	return mirror.Arrival{Source: a.There, Written: written}, err
 }
 
 // createConflictsDir creates an empty directory, so that no version replaces that of an earlier conflict.

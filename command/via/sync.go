@@ -138,26 +138,22 @@ func (s *syncer) compare(request host.ListRequest) (comparison, error) {
 }
 
 // verify compares the contents of the files whose size and time do not prove that they are unchanged, and corrects their records.
-func (s *syncer) verify(state comparison) error {
-	paths := state.Doubtful(!slices.ContainsFunc(state.host.Runs, isUnderWay))
-	isEqual := map[string]bool{}
-	if len(paths) > 0 {
-		tree := mirror.NewTree(s.command.dir, nil)
-		own := make(chan map[string]string, 1)
-		go func() { own <- tree.Digests(paths) }()
-		theirs, err := s.command.client.Digests(paths)
-		if err != nil {
+func (s *syncer) verify(state comparison) (err error) {
+	isIdle := !slices.ContainsFunc(state.host.Runs, isUnderWay)
+	here, there := state.Doubtful(isIdle || slices.ContainsFunc(state.host.Runs, isUnsettled))
+	own := make(chan map[string]mirror.Digest, 1)
+	go func() { own <- mirror.NewTree(s.command.dir, nil).Digests(here) }()
+	var theirs map[string]mirror.Digest
+	if len(there) > 0 {
+		if theirs, err = s.command.client.Digests(there); err != nil {
 			return err
 		}
-		for p, digest := range <-own {
-			isEqual[p] = digest != "" && digest == theirs[p]
-		}
 	}
-	notes := state.Verified(isEqual)
+	notes := state.Verified(<-own, theirs, isIdle)
 	if len(notes) == 0 {
 		return nil
 	}
-	_, err := s.command.client.Apply(func(stream *mirror.Stream) error {
+	_, err = s.command.client.Apply(func(stream *mirror.Stream) error {
 		for _, note := range notes {
 			if err := stream.Encode(note); err != nil {
 				return err
@@ -260,7 +256,7 @@ func (s *syncer) push(state comparison, plan []mirror.Action) error {
 		stream.OnContent = s.meter("sent", bytes)
 		for _, a := range append(obsolete, plan...) {
 			err := stream.Encode(a)
-			if part, isFile := parts[a.Path]; isFile && err == nil {
+			if part, isFile := parts[a.Path]; isFile && a.Op == mirror.Send && err == nil {
 				err = tree.Send(stream, part)
 			}
 			if err != nil {

@@ -55,9 +55,7 @@ func sendParts(ctx context.Context, body io.Reader, size int64,
 	buffers := newPartBuffers(bufferSize(size))
 	defer buffers.release()
 	parts := make([]minio.CompletePart, (size+buffers.size-1)/buffers.size)
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	group, sending := errgroup.WithContext(ctx)
+	group, sending := errgroup.WithContext(ctx) // an error cancels no request: a part that arrives after the abort would stay
 	for i := range parts {
 		buffer := buffers.take()
 		if sending.Err() != nil {
@@ -65,14 +63,13 @@ func sendParts(ctx context.Context, body io.Reader, size int64,
 		}
 		data := buffer[:min(buffers.size, size-int64(i)*buffers.size)]
 		if err := readPart(body, data, i == len(parts)-1); err != nil {
-			cancel()
-			_ = group.Wait() // they were canceled
+			_ = group.Wait() // the upload has failed anyway
 			return nil, err
 		}
 		group.Go(func() (err error) {
 			defer func() { buffers.idle <- buffer }()
 			parts[i].PartNumber = i + 1
-			parts[i].ETag, err = send(sending, i+1, data)
+			parts[i].ETag, err = send(ctx, i+1, data)
 			return err
 		})
 	}

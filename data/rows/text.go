@@ -48,7 +48,7 @@ func (t *Text) detect(ctx context.Context, in io.Reader, null bool) error {
 	}
 	encoding := dialect.DetectEncoding(prefix)
 	if encoding.Width > 1 && !null {
-		if prefix, err = t.open(ctx, newDecoder(t.Reader, encoding)); err != nil {
+		if prefix, err = t.open(ctx, dialect.NewDecoder(t.Reader, encoding)); err != nil {
 			return err
 		}
 	}

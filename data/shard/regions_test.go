@@ -48,11 +48,11 @@ func TestCheckRegions(t *testing.T) {
 func TestSplitSettingsOverRegions(t *testing.T) {
 	decided := map[string]bool{}
 	for _, fields := range []string{
-		"Glob GroupBy Partitions",                                    // RegionWarnings
-		"Combine Rows Sweep Listed",                                  // rejected at submission
-		"BasePath AllowEmpty",                                        // ListingJob, CheckRegions
-		"BatchSize MaxBytes Stable",                                  // limits, which still hold
-		"Match GroupRest Each Records Header Separator Quotes Stdin", // apply to each file separately
+		"Glob GroupBy Partitions",   // RegionWarnings
+		"Combine Rows Sweep Listed", // rejected at submission
+		"BasePath AllowEmpty",       // ListingJob, CheckRegions
+		"BatchSize MaxBytes Stable", // limits, which still hold
+		"Match GroupRest Each Records Header Separator Quotes Stdin SkipHidden", // apply to each file separately
 	} {
 		for name := range strings.FieldsSeq(fields) {
 			decided[name] = true

@@ -223,8 +223,8 @@ func TestLargeObjectAndContentType(t *testing.T) {
 	u.run(0, script)
 	u.run(0, script, ", 0 to run")
 	info, err := u.Client(t).StatObject(t.Context(), "lake", "out/x=1.png", minio.StatObjectOptions{})
-	if err != nil || info.Size != 33<<20 || info.ContentType != "image/png" || !strings.HasSuffix(info.ETag, "-3") {
-		t.Errorf("got %+v, %v, want an image/png of three parts", info, err)
+	if err != nil || info.Size != 33<<20 || info.ContentType != "image/png" || !strings.HasSuffix(info.ETag, "-5") {
+		t.Errorf("got %+v, %v, want an image/png of five parts", info, err)
 	}
 }
 

@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/s3test"
@@ -50,6 +52,7 @@ func TestGlobsAsInADirectory(t *testing.T) {
 		u.wantRan(u.run(0, "agent run "+flag+" 's3://lake/t/**/*.csv'"+reportItem), "a.csv", "b.csv", "c.csv")
 		u.wantRan(u.run(0, "agent run "+flag+" 's3://lake/t/.staging/**/*.csv'"+reportItem), "d.csv")
 		u.wantRan(u.run(0, "agent run "+flag+" s3://lake/t/"+reportItem), "a.csv", "b.csv", "c.csv", "d.csv", "e.txt")
+		u.wantRan(u.run(0, "agent run "+flag+" 's3://lake/t/day[[:digit:]][]1]/**.csv'"+reportItem), "a.csv")
 		var prefix atomic.Value
 		u.setInterceptor(func(_ http.ResponseWriter, r *http.Request) bool {
 			if r.URL.Query().Has("prefix") {
@@ -101,7 +104,7 @@ func TestWhatIsBesideAnObject(t *testing.T) {
 	u.Put(t, "lake/maps/a.tif", "pixels")
 	u.Put(t, "lake/maps/a.tfw", "origin")
 	const command = `agent run -resume 's3://lake/maps/*.tif' -- cat {}`
-	_, hint, _ := strings.Cut(u.run(0, command, `will not see "a.tfw"`).stderr.String(), "such files, write ")
+	_, hint, _ := strings.Cut(u.run(0, command, `will not see "a.tfw"`).stderr.String(), "each folder with ")
 	if p := u.run(0, command); strings.Contains(p.stderr.String(), "warning") {
 		t.Errorf("got %s, want no warning about an item that does not run", &p.stderr)
 	}
@@ -143,13 +146,13 @@ func TestThrottledListingWaits(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
 	u.Put(t, "lake/in/a", "a")
-	var listings atomic.Int32
+	const pause = 8 // seconds; the library's own attempts end earlier
+	end := sync.OnceValue(func() time.Time { return time.Now().Add(pause * time.Second) })
 	u.setInterceptor(func(w http.ResponseWriter, r *http.Request) bool {
-		const libraryAttempts = 10
-		if !r.URL.Query().Has("prefix") || listings.Add(1) > libraryAttempts {
+		if !r.URL.Query().Has("prefix") || time.Now().After(end()) {
 			return false
 		}
-		w.Header().Set("Retry-After", "1")
+		w.Header().Set("Retry-After", fmt.Sprint(pause))
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return true
 	})
@@ -170,8 +173,9 @@ func TestInterruptedPipelineLeavesNoOrphans(t *testing.T) {
 	u.Delete(t, "lake/in/b")
 	u.Delete(t, "lake/in/c")
 	u.Put(t, "lake/out/copy/each/c", "C")
+	u.run(0, `sed -i 's|all/text|all/other|' p.hcl`)
 	u.setInterceptor(nil)
-	u.run(0, "agent run p.hcl -o s3://lake/out")
+	u.run(0, "agent run p.hcl -o s3://lake/out", `"all/text"`)
 	u.wantObjects("lake/out/copy/each/", map[string]string{"a": "a", "c": "C"})
 	u.wantObjects("lake/out/copy/.", map[string]string{})
 }

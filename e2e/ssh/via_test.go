@@ -138,6 +138,11 @@ END
 	{"the same size and time", []string{""}, `echo a > low; echo b > high; touch -d @1000 low high; cp -p low cfg; via -- cat cfg
 		cp -p high cfg; via -- cat cfg; there 'ls -i cfg > ../inode'; ln cfg ~/other; via -- true; there 'ls -i cfg | cmp - ../inode'
 		via -- cp -p low cfg; cat cfg`, "a\nb\na\n"},
+	{"a new change time is no edit", []string{""}, `ln 1.in twin; via -- 'echo old > result'; there 'chmod -R u+w .'; rm 2.in
+		agent run -via h1 -env S -- "$gate; echo newer | tee result 1.in > twin" & started; chmod u+w result; touch $S/go; wait $!; echo $?
+		cat result 1.in twin | xargs; ls *.in | xargs
+		echo 3.in > .sheafignore; via -- true; rm .sheafignore; echo edited > 3.in; via -- cat 3.in`,
+		"0\nnewer newer newer\n1.in 3.in\nedited\n"},
 	{"a result that changes through mmap", []string{""}, `cat > fill.py <<'END'
 import mmap, os, time
 os.makedirs("out", exist_ok=True)
@@ -149,16 +154,18 @@ with open("out/sum", "w+b") as f:
         time.sleep(0.02)
     m[:] = b"final"
 END
-		via -env S -sweep i=1 -o out -- /usr/bin/python3 fill.py {i} & await 'grep -qs early out/sum'; touch $S/go; wait $!; cat out/sum`, "final"},
+		via -env S -sweep i=1 -o out -- /usr/bin/python3 fill.py {i} &
+		await 'grep -qs early out/sum'; chmod u+w out/sum; via -edits skip -- true; touch $S/go; wait $!; cat out/sum`, "final"},
 	{"caches keep no directory", []string{""}, `mkdir a b c; via -- 'mkdir {a,b,c}/__pycache__ c/.git; touch a/__pycache__/x'
 		rm -r a b c; echo file > b; via -- 'ls -d ? | xargs; cat b'`, "b c\nfile\n"},
 	{"a file cannot be read", []string{""}, `via -- true; echo new > 1.in
 		strace -f -qq -o /dev/null -P $PWD/1.in -e trace=pread64 -e inject=pread64:error=EIO agent run -via h1 -- cat 1.in 2> ~/err
 		echo $?; said '"1.in": input/output error'`, "1\n1\n"},
 	{"results fill the host", []string{`mkdir scratch; mount -t tmpfs -o size=4m none scratch`}, `to=h1:$(there 'dirname $HOME')/scratch
-		via -via $to -- 'mkdir frames; head -c 5M /dev/zero | split -b 16K - frames/'; grep -c vanished ~/err; rm -r frames
+		via -via $to -- 'mkdir frames; head -c 5M /dev/zero | split -b 16K - frames/'; grep -c vanished ~/err
+		said 'mirror is full'; rm -r frames
 		via -via $to -- ls | xargs; truncate -s 1T large; via -via $to -- true; echo $?; said 'mostly "large"'; said 'free some space'`,
-		"0\n1.in 2.in 3.in train\n1\n1\n1\n"},
+		"0\n1\n1.in 2.in 3.in train\n1\n1\n1\n"},
 	{"a command means the same", []string{`echo 'export MODULE=loaded; exec /bin/sh' > home/.bash_profile`}, `via -- 'echo $MODULE'
 		via -sweep i=1..10000 -j1 -- 'sleep 0.01; echo {i}' | head -1; echo ${PIPESTATUS[0]}; agent job status -via h1 -brief .
 		agent job status -via h1 . >&2
@@ -184,13 +191,18 @@ var loginScenarios = []scenario{
 		"1\nsuccess\n3\n1\n"},
 	{"ctrl-c at a prompt, and after one", []string{""}, lockedKey + `mkfifo ~/keys
 		type_to() { : > ~/err; gate=$gate script -qec "trap : INT; " +
-"$1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err & exec 3> ~/keys; }
+"$1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err &
+			exec 3> ~/keys; }
 		for to in '-via h1' '-on ssh:h1'; do
 			type_to "agent run $to -- true"; await 'grep -q passphrase ~/err'; printf '\3' >&3; wait $!; said 'code 130'; said ' echo '
 			said passphrase
 		done
 		type_to 'agent run -via h1 -env S -- "touch made; $gate"'; await 'grep -q passphrase ~/err'; echo phrase >&3; started
 		printf '\3' >&3; wait $!; said 'code 130'; ls made`, "1\n1\n1\n1\n1\n1\n1\nmade\n"},
+	{"ctrl-z at a prompt", []string{""}, lockedKey + `mkfifo ~/keys; script -qec 'bash --norc -i' /dev/null < ~/keys > ~/err & exec ` +
+		`3> ~/keys
+		echo 'agent run -via h1 -- cat 1.in train' >&3; await 'grep -q passphrase ~/err'; printf '\32' >&3; await 'grep -q Stopped ~/err'
+		echo 'fg; exit' >&3; await '[ $(grep -c passphrase ~/err) = 2 ]'; echo phrase >&3; wait $!; echo $?`, "0\n"},
 	{"a login shows why it waits", []string{""}, lockedKey + `printf 'Host *\nProxyCommand sh -c "echo enter WXYZ >&2; sleep 600"\n' ` +
 		`>> ~/config
 		for to in '-via h1' '-on ssh:h1'; do

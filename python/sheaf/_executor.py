@@ -246,7 +246,7 @@ class _Pool:
             finally:
                 left = self._taken | {call.future: call.name for call in queued if call.future.set_running_or_notify_cancel()}
                 for future, name in left.items():
-                    if not future.done():
+                    with contextlib.suppress(BaseException):  # it is done, or a callback has called sys.exit
                         future.set_exception(BrokenExecutor(f"{name}: {reason}"))
                 atexit.unregister(self.shutdown)
 

@@ -73,7 +73,8 @@ func (p *Plan) SidecarWarning() string {
 			item := l.values[member]
 			if sidecar := l.sidecars[item]; sidecar != "" && !isItem[sidecar] {
 				return fmt.Sprintf("the task of %q will not see %q beside it, because only items are downloaded\n"+
-					"if the program reads such files, write %s -group-by '([^/.]+)[^/]*$' -uneven, and {1.}%s for the item", item,
+					"if the program reads such files, run each folder with %s -group-by '([^/.]+)[^/]*$' -uneven, and {1.}%s for the "+
+					"item", item,
 					path.Base(sidecar), output.ShellQuote(item[:strings.LastIndexByte(item, '/')]+"/*"), path.Ext(item))
 			}
 		}

@@ -40,6 +40,10 @@ func skipDotfiles(glob string) string {
 	}
 	names := strings.Split(glob, "/")
 	for i, name := range names {
+		for name != "**" && strings.Contains(name, "**") && !strings.Contains(name, `\*`) { // within a name, it is *
+			name = strings.Replace(name, "**", "*", 1)
+		}
+		names[i] = name
 		rest, star := strings.CutPrefix(name, "*")
 		switch {
 		case strings.HasPrefix(name, "?"):
@@ -59,18 +63,31 @@ func splitGlob(glob string) string {
 	if glob == "" {
 		return "/**"
 	}
-	return "/" + skipDotfiles(sequence.ReplaceAllStringFunc(glob, expandSequence))
+	return "/" + skipDotfiles(shellOnly.ReplaceAllStringFunc(glob, translate))
 }
 
-// sequence matches a range in braces, or an escaped character.
-var sequence = regexp.MustCompile(`\\.|\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}`)
+// shellOnly matches an escaped character, or what a split would not read as a shell does: a class or a range.
+var shellOnly = regexp.MustCompile(`\\.|\[[!^]?\]?(\[:\w+:\]|\\.|[^\]])*\]|\{(-?\d+\.\.-?\d+|[a-zA-Z]\.\.[a-zA-Z])(\.\.-?\d+)?\}`)
+
+// namedClasses spells out the classes of POSIX, for ASCII.
+var namedClasses = strings.NewReplacer("[:digit:]", "0-9", "[:upper:]", "A-Z", "[:lower:]", "a-z", "[:alpha:]", "A-Za-z",
+	"[:alnum:]", "0-9A-Za-z", "[:xdigit:]", "0-9A-Fa-f", "[:blank:]", " \t", "[:space:]", " \t-\r", "[:punct:]", "\\!-.:-@\\[-`{-~",
+	"[]", `[\]`, "[!]", `[!\]`, "[^]", `[^\]`)
+
+// translate rewrites a match of shellOnly.
+func translate(text string) string {
+	switch text[0] {
+	case '[':
+		return namedClasses.Replace(text)
+	case '{':
+		return expandSequence(text)
+	}
+	return text
+}
 
 // expandSequence rewrites {1..3} as {1,2,3}. It stops where the split rejects the result anyway.
 func expandSequence(text string) string {
 	const maxValues = 4096
-	if text[0] != '{' {
-		return text
-	}
 	var values []string
 	for word, err := range expandBraces(text) {
 		if err != nil || len(values) == maxValues {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/jobspec"
@@ -188,7 +188,7 @@ func (p *Preset) read(name string) (string, error) {
 var reference = regexp.MustCompile(`\$\{([A-Z_][A-Z0-9_]*)\}`)
 
 func toText(data []byte) string {
-	return strings.ReplaceAll(string(rows.ToUTF8(data)), "\r\n", "\n")
+	return strings.ReplaceAll(string(dialect.ToUTF8(data)), "\r\n", "\n")
 }
 
 var (

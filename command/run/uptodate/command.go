@@ -219,7 +219,11 @@ func (c *commandState) compareFlagVariables() {
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		if c.addValue("$"+name, journal.RoleVariable, xxh3.HashString(values[name])) != sameValue {
-			c.change.add("$"+name, journal.RoleVariable, "-env %s changed", name)
+			flag := name // -image and -with have their own
+			if !strings.HasPrefix(name, "-") {
+				flag = "-env " + name
+			}
+			c.change.add("$"+name, journal.RoleVariable, "%s changed", flag)
 		}
 	}
 	earlier := c.earlier.history.Parts

@@ -51,14 +51,14 @@ type mentionCheck struct {
 func newMentionCheck(e *Earlier, from, to journal.Place) *mentionCheck {
 	c := &mentionCheck{earlier: e, former: spellings(from), sets: map[deps.SetID]string{}}
 	for i, spelling := range c.former {
-		bit, path, was, is := deps.Mentions(1)<<i, spelling, from.Dir, to.Dir
+		bit, path, former, present := deps.Mentions(1)<<i, spelling, from.Dir, to.Dir
 		if bit&homeMention != 0 {
-			was, is = from.Home, to.Home
+			former, present = from.Home, to.Home
 		} else if bit&belowHomeMention != 0 && spelling != "" {
 			path = to.Home + from.Dir[len(from.Home):]
 		}
 		switch {
-		case was == is, spelling == "", runpath.RealPath(path) == is:
+		case former == present, spelling == "", runpath.RealPath(path) == present:
 			c.former[i] = ""
 		case runpath.IsDir(path):
 			c.inInput |= bit

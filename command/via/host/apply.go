@@ -54,8 +54,9 @@ func (a *applier) execute(action mirror.Action, stream *mirror.Stream, writing *
 		receipt, err := a.tree.Receive(stream, action.Path, action.There)
 		if err == nil {
 			writing.Go(func() error {
-				here, there, err := receipt()
-				return a.record(action, mirror.Record{Here: here, There: there, Fetched: action.Fetched && here == action.Here}, err)
+				sent, err := receipt()
+				return a.record(action, mirror.Record{Here: sent.Source, There: sent.Written, Digest: sent.Digest,
+					Fetched: action.Fetched && sent.Source == action.Here}, err)
 			})
 		}
 		return err

@@ -117,8 +117,8 @@ func (c *Client) List(request ListRequest) (*Snapshot, error) {
 }
 
 // Digests returns the hashes of the contents of files.
-func (c *Client) Digests(paths []string) (map[string]string, error) {
-	return ask[map[string]string](c, opDigest, paths)
+func (c *Client) Digests(paths []string) (map[string]mirror.Digest, error) {
+	return ask[map[string]mirror.Digest](c, opDigest, paths)
 }
 
 // Absent returns those of some paths that lead to nothing in the mirror.

@@ -136,6 +136,6 @@ func (s server) get(stream *mirror.Stream, parts []mirror.Part) error {
 	return nil
 }
 
-func (s server) digests(paths []string) (map[string]string, error) {
+func (s server) digests(paths []string) (map[string]mirror.Digest, error) {
 	return mirror.NewTree(s.dir, nil).Digests(paths), nil
 }

@@ -9,6 +9,8 @@ import (
 // reserveBytes hold the outcome of a command, and the records of some ten thousand files.
 const reserveBytes = 1 << 20
 
+const fullHint = "free some space on the host: delete files here and repeat the command, or log in with ssh"
+
 // reserve is the directory of a file that only takes up space. When a run has filled the disk, that space records the run's outcome and
 // what was fetched. Without those records, deleting the results would not delete them on the host.
 type reserve string

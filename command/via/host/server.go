@@ -55,8 +55,7 @@ func (s server) serveCall(ctx context.Context, conn *yamux.Stream) {
 	stream := mirror.NewStream(conn)
 	err := s.dispatch(ctx, stream)
 	if mirror.IsFull(err) {
-		err = exit.Errorf(exit.Failure, "%v\nfree some space on the host: delete files here and repeat the command, or log in with ssh",
-			err)
+		err = exit.Errorf(exit.Failure, "%v\n%s", err, fullHint)
 	}
 	if err != nil && stream.Encode(status{exit.Code(err), output.WithHint(err)}) != nil {
 		return

@@ -41,6 +41,10 @@ func supervise(ctx context.Context) error {
 	defer alive.Finish(nil)
 	alive.Submitted(sheaf.RunID(c.ID), sheaf.PartitionCounts{}, "")
 	end := r.runShell(ctx)
+	if end.ExitCode != exit.OK && r.isDiskFull() {
+		r.reserve().release()
+		r.report("error: the disk of the mirror is full, so files and output may be incomplete\n" + fullHint)
+	}
 	if status := r.status(); status == nil {
 		dir, _ := os.Readlink(r.path(statusLink))
 		_ = os.RemoveAll(dir) // the command has submitted nothing
@@ -53,6 +57,12 @@ func supervise(ctx context.Context) error {
 		}
 	}
 	return r.write(endFile, end)
+}
+
+// isDiskFull reports whether the record has no space for another block.
+func (r record) isDiskFull() bool {
+	defer os.Remove(r.path("probe"))
+	return mirror.IsFull(os.WriteFile(r.path("probe"), make([]byte, 4096), 0o600))
 }
 
 // runShell runs a login shell that replaces itself by [become]. All shells take a dash before their name for a login.

@@ -57,6 +57,8 @@ type Record struct {
 	WasIgnored bool
 	// IsEarly means that the file was fetched while a run was under way, and has not been compared since.
 	IsEarly bool
+	// Digest is that of the file's content when it travelled. It is zero if that is unknown, as in the records of 0.5.0.
+	Digest Digest
 }
 
 // Manifest has the records by their paths.

@@ -70,6 +70,7 @@ type header struct {
 	Source  Stat // zero if there is no content
 	Mode    fs.FileMode
 	Offset  int64
+	Skipped Digest // of the bytes before Offset
 	Failure string
 }
 
@@ -157,7 +158,9 @@ func (t *Tree) open(part Part) (*os.File, header, error) {
 	}
 	h := header{Mode: info.Mode().Perm()}
 	if h.Source, _ = statOf(f.Name(), info); h.Source == part.Source { // only a link has an error
-		h.Offset = part.Offset
+		if sum, err := hashPrefix(f, part.Offset); err == nil { // otherwise sending reports it
+			h.Offset, h.Skipped = part.Offset, sum.Sum128()
+		}
 	}
 	if runtime.GOOS == "windows" { // it has no permission to execute
 		var head [4]byte
@@ -169,11 +172,17 @@ func (t *Tree) open(part Part) (*os.File, header, error) {
 	return f, h, nil
 }
 
-// Receipt completes the arrival of a file, and returns its versions on the other side and on this one.
-type Receipt func() (source, written Stat, err error)
+// Arrival is a file that was transferred: its versions on the other side and on this one.
+type Arrival struct {
+	Source, Written Stat
+	Digest          Digest
+}
+
+// Receipt completes the arrival of a file.
+type Receipt func() (Arrival, error)
 
 func failedReceipt(err error) Receipt {
-	return func() (_, _ Stat, _ error) { return Stat{}, Stat{}, err }
+	return func() (Arrival, error) { return Arrival{}, err }
 }
 
 // Receive reads a file from a stream, to put it in the place of an expected version. A small one is written only by its receipt, which
@@ -197,19 +206,18 @@ func (t *Tree) Receive(s *Stream, p string, expected Stat) (Receipt, error) {
 		if err := fill(content); err != nil {
 			return failedReceipt(err), unlessRecoverable(err)
 		}
-		return func() (_, _ Stat, _ error) {
-			written, err := t.write(p, h, expected, func(w io.Writer) error {
+		return func() (Arrival, error) {
+			return t.write(p, h, expected, func(w io.Writer) error {
 				_, err := content.WriteTo(w)
 				return err
 			})
-			return h.Source, written, err
 		}, nil
 	}
-	written, err := t.write(p, h, expected, fill)
+	arrival, err := t.write(p, h, expected, fill)
 	if unlessRecoverable(err) != nil {
 		return nil, err
 	}
-	return func() (_, _ Stat, _ error) { return h.Source, written, err }, nil
+	return func() (Arrival, error) { return arrival, err }, nil
 }
 
 // Skip reads a file from a stream, and drops it.
@@ -238,36 +246,42 @@ func skipAfter(err error, fill func(io.Writer) error) error {
 }
 
 // write fills the partial file of a path, and commits it. It stays only if the stream breaks, for the next transfer to continue it.
-func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) error) (written Stat, err error) {
+func (t *Tree) write(p string, h header, expected Stat, fill func(io.Writer) error) (a Arrival, err error) {
 	partial := t.name(partialPath(p, h.Source))
-	f, err := openPartial(partial, h)
+	f, sum, err := openPartial(partial, h)
 	if err != nil {
 		err = failure(p, err)
-		return written, cmp.Or(skipAfter(err, fill), err)
+		return a, cmp.Or(skipAfter(err, fill), err)
 	}
-	err = cmp.Or(fill(io.NewOffsetWriter(f, h.Offset)), f.Close())
+	err = cmp.Or(fill(io.MultiWriter(io.NewOffsetWriter(f, h.Offset), sum)), f.Close())
 	switch _, isOwn := errors.AsType[*fs.PathError](err); {
 	case err == nil:
-		written, err = t.commit(partial, p, h, expected)
+		a = Arrival{Source: h.Source, Digest: sum.Sum128()}
+		a.Written, err = t.commit(partial, p, h, expected)
 		err = failure(p, err)
 	case isOwn:
 		err = writeError(p, err)
 	case unlessRecoverable(err) != nil:
-		return written, err
+		return a, err
 	}
 	if err != nil {
 		_ = os.Remove(partial) // otherwise the next transfer does
 	}
-	return written, err
+	return a, err
 }
 
-func openPartial(partial string, h header) (*os.File, error) {
-	if h.Offset != 0 {
-		if stat, _ := lstat(partial); h.Offset < 0 || stat.Size < h.Offset { // an error is no size
-			return nil, errors.New("the part that had arrived is gone")
-		}
+// openPartial also returns a hash of what has arrived earlier. It removes that unless the other side's file begins with it.
+func openPartial(partial string, h header) (*os.File, *xxh3.Hasher, error) {
+	f, err := os.OpenFile(partial, os.O_RDWR|os.O_CREATE|noWait, h.Mode.Perm()|0o600)
+	if err != nil {
+		return nil, nil, err
 	}
-	return os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|noWait, h.Mode.Perm()|0o600)
+	sum, err := hashPrefix(f, h.Offset)
+	if h.Offset != 0 && (err != nil || h.Offset < 0 || sum.Sum128() != h.Skipped) {
+		_, _ = f.Close(), os.Remove(partial) // otherwise the next transfer does
+		return nil, nil, errors.New("it has changed since a part of it arrived, so the next command transfers it again")
+	}
+	return f, sum, nil
 }
 
 // copyContent copies the content that follows the header of a path.

@@ -49,6 +49,23 @@ func TestInterruptedTransferContinues(t *testing.T) {
 	}
 }
 
+// TestPartialOfOtherContent: a write through mmap changes nothing that names the partial file.
+func TestPartialOfOtherContent(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	err := os.WriteFile(filepath.Join(from, "f"), []byte("final"), 0o600)
+	source := must(List(from, Rules{}, "")).Listing["f"]
+	s := NewStream(new(bytes.Buffer))
+	err = errors.Join(err, os.WriteFile(filepath.Join(to, partialPath("f", source)), []byte("ea"), 0o600),
+		NewTree(from, nil).Send(s, Part{"f", source, 2}), s.Flush())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = must(NewTree(to, nil).Receive(s, "f", Stat{}))()
+	if left := must(os.ReadDir(to)); err == nil || len(left) > 0 {
+		t.Errorf("got %v and %v, want an error and no file", err, left)
+	}
+}
+
 func TestLogOutlastsDamage(t *testing.T) {
 	log := &Log{Path: filepath.Join(t.TempDir(), "manifest")}
 	r := Record{Here: Stat{Kind: Link, Target: "\xff"}, Fetched: true}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+
+	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/sheaf"
@@ -107,7 +110,7 @@ func (t *Tree) clear(p string, expected Stat, kind Kind) error {
 	switch {
 	case err != nil, stat.Kind == Absent, stat.Kind == Dir && kind == Dir: // makeDir checks the last
 		return err
-	case stat != expected:
+	case stat != expected && !isAlike(stat, expected): // replacing one hard link changes the mark of the others
 		return errOccupied
 	case stat.Kind == Dir, kind == Dir, kind == Absent:
 		delete(t.dirs, p)
@@ -136,7 +139,7 @@ func removeCaches(dir string) {
 // Has reports whether a path is a version.
 func (t *Tree) Has(p string, version Stat) bool {
 	stat, err := lstat(t.name(p))
-	return err == nil && stat == version
+	return err == nil && (stat == version || isAlike(stat, version))
 }
 
 // Remove removes a path that a listing of this side has, unless it has changed or is a directory with entries. It returns what is left.
@@ -167,15 +170,35 @@ func (t *Tree) Create(p string, source, expected Stat) (Stat, error) {
 	return Stat{Kind: Link, Target: source.Target}, failure(p, err)
 }
 
-// Digests returns hashes of the contents of files. That of a file which cannot be read is "".
-func (t *Tree) Digests(paths []string) map[string]string {
-	list := make([]string, len(paths))
-	inParallel(len(paths), func(i int) { list[i] = move.Digest(t.name(paths[i])) })
-	digests := make(map[string]string, len(paths))
+// Digest is a hash of the content of a file. It is zero if that cannot be read.
+type Digest = xxh3.Uint128
+
+// Digests returns those of some files.
+func (t *Tree) Digests(paths []string) map[string]Digest {
+	list := make([]Digest, len(paths))
+	inParallel(len(paths), func(i int) {
+		if f, h, err := t.open(Part{Path: paths[i]}); err == nil {
+			defer f.Close()
+			if sum, err := hashPrefix(f, h.Source.Size); err == nil {
+				list[i] = sum.Sum128()
+			}
+		}
+	})
+	digests := make(map[string]Digest, len(paths))
 	for i, p := range paths {
 		digests[p] = list[i]
 	}
 	return digests
+}
+
+// hashPrefix returns a hash to which the first bytes of a file were written.
+func hashPrefix(f *os.File, size int64) (*xxh3.Hasher, error) {
+	sum := xxh3.New()
+	if size == 0 {
+		return sum, nil
+	}
+	_, err := io.CopyN(sum, io.NewSectionReader(f, 0, size), size)
+	return sum, err
 }
 
 // Discard removes a partial file. Otherwise a later transfer tries again.

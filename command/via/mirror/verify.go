@@ -3,8 +3,8 @@ package mirror
 import "slices"
 
 // Size, time and mode do not prove that a file is unchanged: `cp -p` replaces one by another with the same time, and a write through mmap
-// need not change the time. So a new mark, and a fetch during a run, make the two sides compare contents. Unless that shows them equal, the
-// plans take a new mark for an edit.
+// need not change the time. So a file with a new mark, and one that was fetched during a run, is compared with the digest of its record.
+// Unless they are equal, the plans take a new mark for an edit.
 
 // changedMark differs from the mark of any file.
 const changedMark = 1
@@ -15,39 +15,54 @@ func isAlike(a, b Stat) bool {
 	return a.Kind == File && a == b
 }
 
-// withKnownMarks returns the record of a path with the present marks wherever there is nothing to compare: the record has no mark, as
-// from an earlier release, or a run has removed the other side's file.
+// withKnownMarks returns the record of a path with the present marks if there is nothing to compare a file with. A record without a
+// digest has only the file of the other side.
 func (s State) withKnownMarks(p string) Record {
-	r := s.Manifest[p]
-	if isAlike(r.Here, s.Here[p]) && (r.Here.Mark == 0 || r.There.Kind == Absent) {
-		r.Here = s.Here[p]
+	r, here, there := s.Manifest[p], s.Here[p], s.There[p]
+	isComparable := r.Digest != Digest{} || isAlike(r.Here, here) && isAlike(r.There, there)
+	if isAlike(r.Here, here) && (r.Here.Mark == 0 || !isComparable) {
+		r.Here = here
 	}
-	if isAlike(r.There, s.There[p]) && r.There.Mark == 0 {
-		r.There = s.There[p]
+	if isAlike(r.There, there) && (r.There.Mark == 0 || !isComparable) {
+		r.There = there
 	}
 	return r
 }
 
-// Doubtful returns the sorted paths whose contents must be compared. isIdle says that no run is under way.
-func (s State) Doubtful(isIdle bool) (paths []string) {
+// Doubtful returns the sorted paths of each side whose digests are needed. withEarly adds the files that were fetched during a run.
+func (s State) Doubtful(withEarly bool) (here, there []string) {
 	for p := range s.Manifest {
-		r, here, there := s.withKnownMarks(p), s.Here[p], s.There[p]
-		if isAlike(r.Here, here) && isAlike(r.There, there) && (r.Here != here || r.There != there || r.IsEarly && isIdle) {
-			paths = append(paths, p)
+		r := s.withKnownMarks(p)
+		doubtsHere := isAlike(r.Here, s.Here[p]) && r.Here != s.Here[p]
+		doubtsThere := isAlike(r.There, s.There[p]) && (r.There != s.There[p] || r.IsEarly && withEarly)
+		needsBoth := r.Digest == Digest{} && (doubtsHere || doubtsThere)
+		if doubtsHere || needsBoth {
+			here = append(here, p)
+		}
+		if doubtsThere || needsBoth {
+			there = append(there, p)
 		}
 	}
-	slices.Sort(paths)
-	return paths
+	slices.Sort(here)
+	slices.Sort(there)
+	return here, there
 }
 
-// Verified corrects the manifest by the outcome for each doubtful path, and returns the notes that store the corrections.
-func (s State) Verified(isEqual map[string]bool) (notes []Action) {
+// Verified corrects the manifest by the digests of the doubtful paths, and returns the notes that store the corrections. isIdle says that
+// no run is under way.
+func (s State) Verified(here, there map[string]Digest, isIdle bool) (notes []Action) {
 	for p, before := range s.Manifest {
 		r := s.withKnownMarks(p)
-		switch equal, isCompared := isEqual[p]; {
-		case equal:
-			r.Here, r.There, r.IsEarly = s.Here[p], s.There[p], false
-		case r.IsEarly && isCompared:
+		if r.Digest == (Digest{}) && here[p] == there[p] {
+			r.Digest = here[p]
+		}
+		isKnown := r.Digest != Digest{}
+		if isKnown && here[p] == r.Digest {
+			r.Here = s.Here[p]
+		}
+		if digest, isCompared := there[p]; isKnown && digest == r.Digest {
+			r.There, r.IsEarly = s.There[p], r.IsEarly && !isIdle
+		} else if isCompared && r.IsEarly {
 			r.There.Mark = changedMark
 		}
 		if r != before {

@@ -81,10 +81,19 @@ func (u *uploader) writeIntents(ctx context.Context) error {
 	return err
 }
 
-// deleteOrphan deletes an object that this result lacks, if it has the content of one of its intents.
+// deleteOrphan deletes an object that this result lacks, if it has the content of one of its intents. Without a digest, it only
+// reports the object.
 func (u *uploader) deleteOrphan(ctx context.Context, name string, intents []*intent) error {
 	intents = slices.DeleteFunc(intents, func(in *intent) bool { return in.etag == "" })
 	if len(intents) == 0 {
+		return nil
+	}
+	if !slices.ContainsFunc(intents, func(in *intent) bool { return in.SHA256 != "" }) {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if u.w.sum.Orphans++; u.w.sum.Orphans == 1 || name < u.w.sum.FirstOrphan {
+			u.w.sum.FirstOrphan = name
+		}
 		return nil
 	}
 	var digest string
@@ -97,7 +106,7 @@ func (u *uploader) deleteOrphan(ctx context.Context, name string, intents []*int
 	switch {
 	case err != nil && sheaf.ClassOf(err) == sheaf.NotFound:
 		return nil
-	case err != nil, !slices.ContainsFunc(intents, func(in *intent) bool { return in.SHA256 == "" || in.SHA256 == digest }):
+	case err != nil, !slices.ContainsFunc(intents, func(in *intent) bool { return in.SHA256 == digest }):
 		return err
 	}
 	_, err = u.dest.Delete(ctx, name, (&object{etag: intents[0].etag, size: intents[0].Size}).has)

@@ -103,6 +103,10 @@ type Summary struct {
 	Previous   sheaf.RunID // the run whose result is in PreviousDir, if this one is incomplete
 	Transient  bool        // no partition of Previous succeeded, so the next run replaces it
 	Replaced   sheaf.RunID // the other run whose result was deleted, if this one is incomplete
+
+	// Orphans counts the objects of a bucket that an interrupted upload may have left, and that are not in this result.
+	Orphans     int
+	FirstOrphan string
 }
 
 // Workers is the number of files fetched concurrently: enough to hide a round trip.

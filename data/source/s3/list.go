@@ -82,7 +82,7 @@ type listing struct {
 
 // prefix returns the beginning of the wanted keys.
 func (l *listing) prefix() string {
-	if l.scope.Below != "" {
+	if l.scope.Below != "" || l.s.client.express { // a directory bucket takes only prefixes that end in a slash
 		return l.root
 	}
 	return l.root + l.scope.Prefix
@@ -241,7 +241,7 @@ func (l *listing) emit(n int) error {
 		marker := strings.HasSuffix(path, "/")
 		path = strings.TrimSuffix(path, "/")
 		if err := checkKey(path); err != nil {
-			dir, isExcluded := l.excludedParent(withValidNames(path))
+			dir, isExcluded := l.excludedParent(withValidNames(strings.TrimPrefix(o.key, l.s.prefix)))
 			if !isExcluded {
 				return err
 			}

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"net"
@@ -15,7 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
 
-	"github.com/sheaf-run/agent/data/rows"
+	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -56,7 +55,7 @@ func readUserConfigs() (_ []Config, name string, err error) {
 	}
 	data, err := os.ReadFile(name)
 	if err == nil {
-		err = hclsimple.Decode(name, bytes.TrimPrefix(rows.ToUTF8(data), []byte("\uFEFF")), nil, &file)
+		err = hclsimple.Decode(name, dialect.ToUTF8(data), nil, &file)
 	}
 	if err != nil {
 		return nil, name, sheaf.Invalid.New("read the settings of buckets").WithCause(err).WithHint("correct the file, or remove it")

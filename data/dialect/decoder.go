@@ -1,4 +1,4 @@
-package rows
+package dialect
 
 import (
 	"bytes"
@@ -8,19 +8,17 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/transform"
-
-	"github.com/sheaf-run/agent/data/dialect"
 )
 
-// newDecoder converts UTF-16 or UTF-32 to UTF-8. An invalid unit becomes an invalid byte, which is reported with its line
+// NewDecoder converts UTF-16 or UTF-32 to UTF-8. An invalid unit becomes an invalid byte, which is reported with its line
 // and column. The decoders of x/text would replace it with U+FFFD.
-func newDecoder(in io.Reader, e dialect.Encoding) io.Reader {
+func NewDecoder(in io.Reader, e Encoding) io.Reader {
 	return transform.NewReader(in, decoder{Encoding: e})
 }
 
 type decoder struct {
 	transform.NopResetter
-	dialect.Encoding
+	Encoding
 }
 
 // Transform implements transform.Transformer.
@@ -54,8 +52,8 @@ func (d decoder) Transform(dst, src []byte, atEOF bool) (written, read int, err 
 
 // ToUTF8 decodes a small text file as a list is decoded: PowerShell writes UTF-16, and Windows editors add a byte order mark.
 func ToUTF8(data []byte) []byte {
-	if encoding := dialect.DetectEncoding(data); encoding.Width > 1 {
+	if encoding := DetectEncoding(data); encoding.Width > 1 {
 		data, _, _ = transform.Bytes(decoder{Encoding: encoding}, data) // invalid units become invalid bytes
 	}
-	return bytes.TrimPrefix(data, []byte(dialect.ByteOrderMark))
+	return bytes.TrimPrefix(data, []byte(ByteOrderMark))
 }
