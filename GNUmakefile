@@ -25,9 +25,11 @@ TEST_FLAGS += -count 1
 endif
 
 # Tests that mount file systems and start containers run as root, which has a build cache of its own.
+# With SHEAF_TEST_ALL, a test that lacks something fails instead of skipping.
+AS_ROOT = env SHEAF_TEST_ALL=1
 ifneq ($(shell id -u),0)
-AS_ROOT = sudo env PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) GOMODCACHE="$$($(GO) env GOMODCACHE)" \
-  RAPID_SEED=$(RAPID_SEED)
+AS_ROOT = sudo env SHEAF_TEST_ALL=1 PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) \
+  GOMODCACHE="$$($(GO) env GOMODCACHE)" RAPID_SEED=$(RAPID_SEED)
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
@@ -35,7 +37,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
+	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
 version: ## print the release of this source
 	@echo $(VERSION)
@@ -73,15 +75,10 @@ test: build test-tools ## install what the tests need, then run all of them; use
 	@# These build the agent themselves, so Go's test cache does not see that it changed.
 	$(AS_ROOT) tools/private-tmp tools/run-tests "$(LONGEST) ./e2e/..." $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
 
-# The packages that test-quick leaves to test. In the others, a file whose tests need root has the build constraint !quick.
-NEED_ROOT  := agent agent/audit client client/scratch data/output data/output/store data/stage internal/peeruid \
-              drivers/cgroup drivers/containerd drivers/exec e2e e2e/cluster e2e/operations e2e/pools e2e/power e2e/python e2e/regions \
-              e2e/buckets e2e/isolation e2e/remote e2e/safety e2e/silence e2e/ssh e2e/upload
-NEED_TOOLS := data/publish e2e/parallel
-SLOW       := drivers/wasm server server/simtest server/simtest/regions e2e/bench e2e/tails e2e/upgrade e2e/resume e2e/pipelines
-test-quick: ## run the tests that need neither root nor installed tools, in under 3 minutes
-	@tools/private-tmp $(GO) test $(TEST_FLAGS) -tags $(TAGS),quick -p $$((2 * $$(nproc))) \
-	  $$($(GO) list ./... | grep -vx $(foreach p,$(NEED_ROOT) $(NEED_TOOLS) $(SLOW),-e $(MODULE)/$(p)))
+SLOW := drivers/wasm server server/simtest server/simtest/regions
+test-quick: ## run the quick tests, in under 3 minutes; those that lack root or a program skip
+	@tools/private-tmp $(GO) test $(TEST_FLAGS) -p $$((2 * $$(nproc))) \
+	  $$($(GO) list ./... | grep -v /e2e | grep -vx $(foreach p,$(SLOW),-e $(MODULE)/$(p))) ./e2e/run
 
 test-tools: system-packages $(TOOLS)/versitygw $(TOOLS)/gotestsum $(PAGE_TOOLS) ## install what the tests need
 	$(GO) mod download
@@ -110,7 +107,7 @@ $(TOOLS)/gotestsum: tools/go.mod
 $(TOOLS)/versitygw: tools/versitygw/go.mod
 	cd tools/versitygw && $(GO) build -o $@ github.com/versity/versitygw/cmd/versitygw
 
-lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) system-packages
+lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) system-packages ## run the linters and the type checkers
 	$(TOOLS)/golangci-lint run
 	$(TOOLS)/actionlint -shellcheck= -pyflakes= .github/workflows/*.yml
 	/usr/bin/python3 -m flake8 --config python/.flake8 $$(git ls-files '*.py') packaging/wheel
@@ -209,7 +206,7 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 bench-peers: ## install the Debian packages that make bench compares with
 	@./e2e/bench/install-peers
 
-bench: build bench-peers $(TOOLS)/versitygw ## measure performance against targets, limits and peers; takes up to an hour
+bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes up to an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
 	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,placement,files,containers,tails
 

@@ -7,14 +7,14 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestLimitsOfTasks: the node knows whether the kernel will limit its tasks, and the log says what an agent without
 // cgroups needs.
 func TestLimitsOfTasks(t *testing.T) {
-	if os.Geteuid() != 0 {
-		return // only root can limit tasks here
-	}
+	needs.Root(t)
 	const variable = "SHEAF_TEST_NO_CGROUPS"
 	hidden := os.Getenv(variable) != ""
 	var log bytes.Buffer

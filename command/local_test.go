@@ -1,5 +1,3 @@
-//go:build !quick
-
 package command
 
 import (
@@ -12,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestLocalIsPrivate: other users of the machine get nothing from the agent of -local, which would run their programs.
 func TestLocalIsPrivate(t *testing.T) {
+	needs.Root(t)
 	const otherUser = 65534
 	err := localagent.Run(t.Context(), &sheaf.Job{}, localagent.Options{Log: io.Discard}, func(a *localagent.Agent) error {
 		address, err := url.Parse(a.Client.Address())

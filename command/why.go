@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,8 +72,8 @@ func (e *env) findExplanation(c *cobra.Command, cwd, file string) (found *explan
 		if resultdir.IsURL(out) {
 			out = ""
 		}
-		isInOut := out != "" && deps.IsBelow(deps.Relative(dir, file), deps.NewResolver(dir).ResolveDir(out))
-		if dir != cwd && !deps.IsBelow(file, dir) && !isInOut || os.Chdir(dir) != nil {
+		isInOut := out != "" && subpath.Within(deps.Relative(dir, file), deps.NewResolver(dir).ResolveDir(out))
+		if dir != cwd && !subpath.Within(file, dir) && !isInOut || os.Chdir(dir) != nil {
 			continue
 		}
 		p, err := uptodate.Explain(path, uptodate.Options{Context: c.Context(), Command: uptodate.Command{OutDir: out, Ignore: d.Ignore},

@@ -35,7 +35,8 @@ func TestLogReaderEnds(t *testing.T) {
 		resp.Body.Close()
 	}
 	// A program that writes into a closed pipe is ended by the signal, as in any shell, so the task's `yes` ends.
-	if got := a.MustRun("job", "run", "-q", "-exec", "--", "sh", "-c", "yes | head -n 1"); got == "" {
-		t.Error("got no run ID")
+	id := a.MustRun("job", "run", "-q", "-exec", "--", "sh", "-c", "{ yes; echo status $? >&2; } | head -n 1")
+	if got := a.MustRun("job", "logs", "-stderr", strings.TrimSpace(id)); !strings.Contains(got, "status 141") {
+		t.Errorf("got %q, want the status 141 of SIGPIPE", got)
 	}
 }

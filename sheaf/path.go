@@ -1,8 +1,10 @@
 package sheaf
 
-import "strings"
+import (
+	"github.com/sheaf-run/agent/internal/subpath"
+)
 
 // PathWithin reports whether a path is dir or is under it. Both are absolute and clean.
 func PathWithin(path, dir string) bool {
-	return path == dir || dir == "/" || strings.HasPrefix(path, dir) && path[len(dir)] == '/'
+	return dir == "/" || subpath.Within(path, dir)
 }

@@ -15,4 +15,6 @@ const (
 	// state keeps only the message, see [ErrorGroup.InputChanged].
 	MsgChangedSinceSplit   = "changed since the split"
 	MsgChangedSinceListing = "changed since it was listed"
+	// MsgStillOpen ends the failure of a worker that has not closed an output file. The Python package of 0.5.0 matches it.
+	MsgStillOpen = " at the worker's reply: close it first"
 )

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/toolpath"
 )
 
 // Workspace makes a task start in a private copy of a directory tree. The roots of up to three inputs are laid over each other: items
@@ -112,10 +114,4 @@ type WorkspaceLink struct {
 
 // IsCache reports whether a directory with this name is the cache of a tool. Caches are never part of a workspace's output.
 // .cache is none of them: people keep files of their own there.
-func IsCache(name string) bool {
-	switch name {
-	case "__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache", ".ipynb_checkpoints":
-		return true
-	}
-	return false
-}
+func IsCache(name string) bool { return toolpath.Cache.Has(name) }

@@ -8,7 +8,11 @@ permissions:
   contents: write
 
 jobs:
+  test:
+    uses: ./.github/workflows/test.yml
+
   packages:
+    needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:

@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/workerproc"
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // checkClosed returns an error if a file at or below a path is open for writing. It names the file relative to dir.
@@ -21,7 +22,7 @@ func checkClosed(dir, path string) error {
 }
 
 func stillOpen(name string) error {
-	return fmt.Errorf("output file %q was still open for writing at the worker's reply: close it first", name)
+	return fmt.Errorf("output file %q was still open for writing%s", name, sheaf.MsgStillOpen)
 }
 
 // checkOutputsClosed is checkClosed for the directories of outputs.

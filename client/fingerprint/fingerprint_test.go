@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,9 +72,7 @@ func TestLimitedMachine(t *testing.T) {
 		}
 		return
 	}
-	if os.Geteuid() != 0 {
-		return // only root can limit a group
-	}
+	needs.Root(t)
 	limits := map[string][2]string{"cpu": {"cpu.cfs_quota_us", "50000"}, "memory": {"memory.limit_in_bytes", "1073741824"}}
 	if cgroupVersion() == "2" {
 		limits = map[string][2]string{".": {"cpu.max", "50000 100000"}, "": {"memory.max", "1073741824"}}

@@ -8,6 +8,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // Traces collects the traces of the runs of a job. Most are equal, and are kept once. The zero value is empty.
@@ -98,6 +99,6 @@ func (v visibleFiles) Listing(dir string) []deps.Access {
 
 func (v visibleFiles) isHidden(dir, base string) bool {
 	return slices.ContainsFunc(v.hidden, func(hidden string) bool {
-		return deps.IsBelow(path.Join(v.resolver.ResolveDir(dir), base), hidden)
+		return subpath.Within(path.Join(v.resolver.ResolveDir(dir), base), hidden)
 	})
 }

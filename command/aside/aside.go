@@ -13,8 +13,8 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/place/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 

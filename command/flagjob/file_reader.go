@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/toolpath"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -53,9 +54,6 @@ type fileReader struct {
 
 var errTooManyFiles = fmt.Errorf("it has more than %d files or folders: make it an input, as in -input ./data:/in", jobspec.MaxFiles)
 
-// vcsDirs are the directories of version control systems. They are never sent.
-var vcsDirs = []string{".git", ".hg", ".svn", ".jj"}
-
 func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 	switch {
 	case info.Mode().IsRegular():
@@ -85,7 +83,7 @@ func (r *fileReader) walk(hostPath, taskPath string, info fs.FileInfo) error {
 	}
 	for _, e := range entries {
 		_, skipped := slices.BinarySearch(r.skip, filepath.Join(hostPath, e.Name()))
-		isVCS := e.IsDir() && slices.Contains(vcsDirs, e.Name())
+		isVCS := e.IsDir() && toolpath.VersionControl.Has(e.Name())
 		if skipped || isVCS {
 			continue
 		}

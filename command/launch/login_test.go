@@ -1,5 +1,3 @@
-//go:build !quick
-
 package launch
 
 import (
@@ -11,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // firstLogin returns the settings that ssh derives from a user's configuration and from the arguments of the first login to a host.
@@ -18,9 +18,7 @@ import (
 func firstLogin(t *testing.T, host, config string, mayPrompt bool) []string {
 	t.Helper()
 	ssh, err := exec.LookPath("ssh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	needs.Require(t, err)
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "config"), []byte(config), 0o600); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -103,10 +104,7 @@ func (s Info) write(dir string) error {
 		return err
 	}
 	name := filepath.Join(dir, statusFile)
-	if err := os.WriteFile(name+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(name+".new", name)
+	return durable.Replace(name, data)
 }
 
 func hostname() string {

@@ -52,6 +52,7 @@ func Bind(env target.Env) func(c *cobra.Command, args []string) error {
 func run(ctx context.Context, env target.Env, req *request.Request, kind target.Kind, argument string) error {
 	linger := env.Linger
 	if req.Feed { // it lingers once for all its runs
+		feed.EncodeRemedies(env.UI)
 		env.Linger = func(context.Context) func() { return func() {} }
 	}
 	t, err := kind.New(env, req, argument)

@@ -3,12 +3,11 @@ package run
 import (
 	"context"
 
+	"github.com/sheaf-run/agent/command/detach"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/cmdline"
-	"github.com/sheaf-run/agent/command/run/detach"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 )
@@ -39,7 +38,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
-	command := cmdline.Retype(append([]string{env.UI.Program}, env.UI.Args...))
+	command := output.Retype(append([]string{env.UI.Program}, env.UI.Args...))
 	info := localrun.Info{Command: output.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
 	env.Status = localrun.Start(path, info, interrupt)
 	err := run(ctx, env)

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -50,8 +51,8 @@ func (d *Dir) Describe(ui *output.UI, now Description) {
 func (d Description) write(path string) {
 	data, _ := json.Marshal(d) // strings and booleans
 	name := filepath.Join(path, descriptionFile)
-	if old, _ := os.ReadFile(name); string(old) != string(data) && os.WriteFile(name+".new", data, 0o600) == nil {
-		_ = os.Rename(name+".new", name) // without it, the content of the state decides
+	if old, _ := os.ReadFile(name); string(old) != string(data) {
+		_ = durable.Replace(name, data) // without it, the content of the state decides
 	}
 	_ = os.Remove(filepath.Join(path, missingFile)) // mostly there is none
 }
@@ -69,7 +70,7 @@ func hasFinishedWork(path string) bool {
 	if _, err := os.Stat((&Dir{Path: path}).AgentDir()); err == nil {
 		return true
 	}
-	found, err := journal.AnySuccess(path, func(s *journal.Success) bool { return len(s.Trace) > 0 || s.ModifiedItems() })
+	found, err := journal.AnySuccess(path, func(s *journal.TaskRecord) bool { return len(s.Trace) > 0 || s.ModifiedItems() })
 	return found || err != nil && !errors.Is(err, fs.ErrNotExist)
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/ledger"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -57,8 +58,8 @@ func (x *index) moveTree(from, to string) error {
 		x.add(&entry{Dir: quotedPath(from), Origin: quotedPath(from), Spelling: quotedPath(from)})
 	}
 	moving := slices.DeleteFunc(slices.Clone(x.entries), func(e *entry) bool {
-		isThere := deps.IsBelow(string(e.Dir), to) && deps.IsBelow(to, from)
-		return !deps.IsBelow(string(e.Dir), from) || isThere
+		isThere := subpath.Within(string(e.Dir), to) && subpath.Within(to, from)
+		return !subpath.Within(string(e.Dir), from) || isThere
 	})
 	if !isKnown && states[""] == nil && len(moving) == 1 {
 		return sheaf.NotFound.Errorf("no state belongs to %q", from).WithHint("see `agent state list`")
@@ -142,7 +143,7 @@ func carryMarks(marksDir, from, to string) (err error) {
 			continue
 		}
 		out, readErr := os.ReadFile(filepath.Join(marksDir, f.Name()))
-		if err = errors.Join(err, readErr); !deps.IsBelow(string(out), from) {
+		if err = errors.Join(err, readErr); !subpath.Within(string(out), from) {
 			continue
 		}
 		moved := to + string(out[len(from):])

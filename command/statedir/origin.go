@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/userfile"
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,7 +42,7 @@ type Origin struct {
 // Translate returns the path that an absolute one had at the origin, if it is in the working directory as the shell spells that.
 func (o Origin) Translate(path string) string {
 	cwd, _ := os.Getwd() // without it, nothing is below it
-	if o.Path == o.Dir || cwd == "" || !deps.IsBelow(path, cwd) {
+	if o.Path == o.Dir || cwd == "" || !subpath.Within(path, cwd) {
 		return path
 	}
 	return o.spelling + path[len(cwd):]

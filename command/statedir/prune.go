@@ -71,7 +71,7 @@ func (d *Dir) prune(now time.Time, limit limits) {
 
 // hasChangedItems reports whether a plain run has changed its items. Without its state, a later -resume would do so again.
 func hasChangedItems(path string) bool {
-	found, _ := journal.AnySuccess(path, (*journal.Success).ModifiedItems) // -resume could not read it either
+	found, _ := journal.AnySuccess(path, (*journal.TaskRecord).ModifiedItems) // -resume could not read it either
 	return found
 }
 

@@ -1,15 +1,16 @@
-//go:build !quick
-
 package userfile
 
 import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestFullDiskKeepsTheFile guards against a jobspec that `agent fmt` truncated before it found the disk full.
 func TestFullDiskKeepsTheFile(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=4k"); err != nil {
 		t.Fatal(err)

@@ -16,9 +16,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
-	runrequest "github.com/sheaf-run/agent/command/run/request"
 )
 
 // request is what this machine needs to know of `agent run`. Only the host interprets the rest.
@@ -51,7 +51,7 @@ func newRequest(ui *output.UI, c *cobra.Command, l line) (r request, err error) 
 		if !a.isPath || resultdir.IsURL(a.value) {
 			continue
 		}
-		l.args[i].value = runrequest.SlashPath(a.value)
+		l.args[i].value = items.SlashPath(a.value)
 		if p := path.Clean(l.args[i].value); p == ".." || strings.HasPrefix(p, "../") {
 			return r, aboveError(a.value)
 		}
@@ -137,9 +137,8 @@ func matches(value string) (paths []string) {
 
 // openStdin returns the rest of stdin if it is a file that the command may read.
 func openStdin(ui *output.UI, l line) (*io.SectionReader, error) {
-	named := runrequest.Request{Args: l.items(), Items: runrequest.Items{Rows: l.last("rows"), Sweeps: l.values("sweep")}}
 	stdin, isFile := ui.Stdin.(*os.File)
-	if !isFile || !named.MayReadStdin() {
+	if !isFile || !items.MayComeFromStdin(l.items(), l.last("rows"), l.values("sweep")) {
 		return nil, nil
 	}
 	info, err := stdin.Stat()

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/openfiles"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/project"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"

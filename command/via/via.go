@@ -13,7 +13,6 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/via/host"
 )
 
@@ -127,7 +126,7 @@ func (f *Flag) checkSystem(c *cobra.Command, system string) error {
 	}
 	words := line.words()
 	words = slices.Insert(words, slices.Index(words, c.Name())+1, "-"+flagName, name)
-	hint := "run it on a machine with Linux that you can log in to:\n  agent " + output.Escape(cmdline.Retype(words))
+	hint := "run it on a machine with Linux that you can log in to:\n  agent " + output.Escape(output.Retype(words))
 	if system == "windows" {
 		hint += "\nor use the program for Linux in WSL 2"
 	}

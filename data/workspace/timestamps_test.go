@@ -1,5 +1,3 @@
-//go:build !quick
-
 package workspace
 
 import (
@@ -8,11 +6,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestWholeSecondTimestamps: on a file system such as Lustre, an edit that kept a file's size was lost if it came within the second in
 // which the file was placed, and the next task found it.
 func TestWholeSecondTimestamps(t *testing.T) {
+	needs.Require(t, needs.CheckRoot(), needs.CheckPrograms("mkfs.ext4"))
 	dir := t.TempDir()
 	// Inodes of 128 bytes have no space for nanoseconds.
 	shell(t, dir, "mkdir disk; truncate -s 8M image; mkfs.ext4 -q -I 128 image; mount -o loop image disk")

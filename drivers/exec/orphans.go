@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/proctree"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // orphanReaper terminates leftover processes of programs on machines without cgroups. The kernel makes this process the
@@ -275,7 +276,7 @@ func statField(pid, field int) uint64 {
 // cwdUnder reports whether the working directory of a process is dir or below it.
 func cwdUnder(pid int, dir string) bool {
 	cwd, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/cwd")
-	return err == nil && dir != "" && (cwd == dir || strings.HasPrefix(cwd, dir+"/"))
+	return err == nil && dir != "" && subpath.Within(cwd, dir)
 }
 
 // killProcesses kills leftover processes of a killed driver's programs. They use its directories, which no other

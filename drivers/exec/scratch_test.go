@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // Each execution has its own working directory, so that scratch files of the same name do not collide.
@@ -67,9 +68,7 @@ func TestRemovedScratchDirectories(t *testing.T) {
 
 // An input at /tmp, or a new directory in it, may hide the directories: the program still runs.
 func TestMountsOverTheDirectories(t *testing.T) {
-	if os.Geteuid() != 0 {
-		return // mounts are not available
-	}
+	needs.Root(t)
 	s, in := open(t), t.TempDir()
 	if err := os.WriteFile(filepath.Join(in, "a"), []byte("input"), 0o644); err != nil {
 		t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/drivers/drivertest"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 const nobody = 65534
@@ -16,9 +17,7 @@ const nobody = 65534
 // TestUnprivileged runs the suite and the tests of leftover processes again, as a user who may create neither
 // cgroups nor mounts.
 func TestUnprivileged(t *testing.T) {
-	if os.Geteuid() != 0 {
-		return // the other tests already run unprivileged
-	}
+	needs.Root(t)
 	// Every user must be able to reach the test binary, the program and a directory for temporary files.
 	dir, err := os.MkdirTemp("/tmp", "sheaf-unprivileged-")
 	if err != nil {

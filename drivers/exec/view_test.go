@@ -11,14 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestMountsStayInTheTask runs in mount namespaces whose root is shared, as under systemd, and private, as in
 // containers. Mounts of a task never appear on the host, and those of the host appear in later tasks.
 func TestMountsStayInTheTask(t *testing.T) {
-	if os.Geteuid() != 0 {
-		return // an unprivileged program cannot mount
-	}
+	needs.Root(t)
 	const variable = "SHEAF_TEST_OWN_MOUNTS"
 	if os.Getenv(variable) == "" {
 		for _, root := range []string{"shared", "private"} {
@@ -73,9 +72,7 @@ func TestMountsStayInTheTask(t *testing.T) {
 // TestCachedViews: executions with the same input directory share a view. Each has its own output there, and none finds the
 // mounts as another has changed them.
 func TestCachedViews(t *testing.T) {
-	if os.Geteuid() != 0 {
-		return // an unprivileged program cannot mount
-	}
+	needs.Root(t)
 	s, in := open(t), filepath.Join(t.TempDir(), "in")
 	for i, after := range []string{"true", "true", "mount -o remount,bind,rw /in", "umount /out", "mount -t tmpfs x /in", `rm -r "$IN"`,
 		`rm -r "$OUT"`, "true", "true"} {

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // disk gives the tracer the files of a task. The task's own directory may have another path outside its mounts, and one that its user
@@ -38,7 +39,7 @@ func (d disk) close() {
 }
 
 // isPrivate reports whether a path is in the task's own directory.
-func (d disk) isPrivate(path string) bool { return d.dir != "" && deps.IsBelow(path, d.dir) }
+func (d disk) isPrivate(path string) bool { return d.dir != "" && subpath.Within(path, d.dir) }
 
 // hostPath returns where the tracer finds a path of the task. It is "" if the tracer would find something else there than the task does.
 func (d disk) hostPath(path string) string {

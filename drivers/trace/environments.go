@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/internal/toolpath"
 )
 
 // noteEnvironment makes the environment of a program count, if it is in an ignored directory. uv and Poetry keep theirs in a cache.
@@ -27,7 +29,7 @@ func (r *recorder) noteEnvironment(program string) {
 }
 
 func (r *recorder) isEnvironment(dir string) bool {
-	return slices.ContainsFunc(deps.EnvironmentMarkers, func(name string) bool { return r.kindAt(dir+"/"+name) != deps.Absent })
+	return slices.ContainsFunc(toolpath.EnvironmentMarker.Names(), func(name string) bool { return r.kindAt(dir+"/"+name) != deps.Absent })
 }
 
 // markEnvironments marks the accesses that count because of noteEnvironment. It drops those of an environment that was temporary.
@@ -36,7 +38,7 @@ func (r *recorder) markEnvironments(accesses map[string]deps.Access) {
 		remains := r.isEnvironment(dir)
 		for path, a := range accesses {
 			switch {
-			case !deps.IsBelow(path, dir):
+			case !subpath.Within(path, dir):
 			case remains:
 				a.Use |= deps.InEnvironment
 				accesses[path] = a

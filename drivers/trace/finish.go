@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // MaxBytes bounds an encoded trace, which travels in one message.
@@ -176,7 +177,7 @@ func (r *recorder) findUnrepeatable(accesses map[string]deps.Access, items []str
 	}
 	for _, path := range slices.Sorted(maps.Keys(accesses)) {
 		a := accesses[path]
-		isItem := slices.ContainsFunc(paths, func(item string) bool { return deps.IsBelow(path, item) && !deps.IsBelow(r.scope.Dir, item) })
+		isItem := slices.ContainsFunc(paths, func(item string) bool { return subpath.Within(path, item) && !subpath.Within(r.scope.Dir, item) })
 		isEarlier := a.Before.Kind.IsFile() || isItem && a.Before.Kind != deps.Absent
 		wasEmptied := a.Use&deps.Truncated != 0 && a.Use&deps.Replaced == 0
 		// A second attempt would add to a new log or database too.

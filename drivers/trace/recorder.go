@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // maxPaths bounds the paths of a task.
@@ -138,7 +139,7 @@ func (r *recorder) isFull() bool {
 
 // isBesideCopies reports whether a path of a task on copies is among the client's other files, or above them.
 func (r *recorder) isBesideCopies(path string) bool {
-	isRelated := func(dir string) bool { return deps.IsBelow(path, dir) || deps.IsBelow(dir, path) }
+	isRelated := func(dir string) bool { return subpath.Within(path, dir) || subpath.Within(dir, path) }
 	return !r.isPrivate(path) && slices.ContainsFunc(r.aroundCopies, isRelated)
 }
 

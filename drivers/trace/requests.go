@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // maxCalls bounds the calls of one request.
@@ -121,7 +122,7 @@ func (r *recorder) findValues(values itemValues, path string) match {
 	switch {
 	case len(values.all) == 0:
 		return match{}
-	case deps.IsBelow(path, r.scope.Dir):
+	case subpath.Within(path, r.scope.Dir):
 		return values.find(path, len(r.scope.Dir))
 	}
 	return values.find(path, 0)

@@ -38,7 +38,7 @@ func (b *bench) failover(ctx context.Context) error {
 	slices.Sort(times)
 	b.add(Figure{
 		Key: "failover", Name: "work resumes after the leader's SIGKILL", Value: milliseconds((times[(kills-1)/2] + times[kills/2]) / 2),
-		Unit: "ms", Target: b.timeTarget(failoverTarget), AtMost: true,
+		Unit: "ms", Target: failoverTarget, AtMost: true,
 		Detail: fmt.Sprintf(
 			"median of %d, from %.0f to %.0f ms, until the next leader has committed partitions of the run; %d simulated clients",
 			kills, milliseconds(times[0]), milliseconds(times[kills-1]), b.fleetSize()),

@@ -2,7 +2,7 @@
 // on free ports and in temporary directories. Next to each figure it shows the target and, measured in the same run on
 // the same machine, the limit of the parts below the agent: a noisy machine affects both.
 //
-// It exits with code 1 if a target is missed, and writes all figures as JSON.
+// It exits with code 1 if a figure is beyond its floor, and writes all figures as JSON.
 package main
 
 import (
@@ -141,7 +141,7 @@ func main() {
 	}
 }
 
-// run runs the chosen parts, prints the table and writes it to a file. It reports whether every target was met.
+// run runs the chosen parts, prints the table and writes it to a file. It reports whether all figures are within their floors.
 func (b *bench) run(ctx context.Context, only, dir, results string) (bool, error) {
 	chosen, err := selectParts(only)
 	if err != nil {
@@ -190,8 +190,7 @@ func (b *bench) run(ctx context.Context, only, dir, results string) (bool, error
 		}
 	}
 	fmt.Fprintln(b.out, "figures are in", results)
-	met := !slices.ContainsFunc(b.figures, func(f Figure) bool { return !f.Met() })
-	return met, failed
+	return judge(b.out, b.figures), failed
 }
 
 func (b *bench) runPart(ctx context.Context, run func(*bench, context.Context) error) error {

@@ -45,7 +45,7 @@ func (b *bench) remote(ctx context.Context) error {
 		}
 		b.add(Figure{
 			Key: "remote", Name: "partitions with a second of work on a file that takes a second to fetch over " + in.protocol,
-			Value: elapsed.Seconds(), Unit: "s", Target: b.timeTarget(remoteTarget), AtMost: true,
+			Value: elapsed.Seconds(), Unit: "s", Target: remoteTarget, AtMost: true,
 			Limit: (second * remoteFiles / remoteSlots).Seconds(), LimitName: "the work alone",
 			Detail: fmt.Sprintf("%d files, %d slots", remoteFiles, remoteSlots),
 		})

@@ -70,8 +70,10 @@ func (f Figure) verdict() string {
 		return ""
 	case f.Met():
 		return "met"
+	case f.hasRegressed():
+		return "REGRESSED"
 	default:
-		return "MISSED"
+		return "missed"
 	}
 }
 

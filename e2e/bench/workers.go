@@ -66,7 +66,7 @@ func (b *bench) workers(ctx context.Context) error {
 		return err
 	}
 	b.add(Figure{Key: "workers.inference", Name: fmt.Sprintf("agent run -worker: a slow start, and %d items of 10 ms", items), Value: ours,
-		Unit: "s", Target: b.timeTarget(14), AtMost: true, Limit: pool, LimitName: "multiprocessing.Pool"})
+		Unit: "s", Target: 14, AtMost: true, Limit: pool, LimitName: "multiprocessing.Pool"})
 	items = b.scaled(noopItems)
 	if ours, pool, err = compare(items, 0, 0); err != nil {
 		return err

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // Module is the import path of this module, and so of the agent's main package.
@@ -44,9 +46,7 @@ func FindTool(name string) (string, error) {
 func Tool(t testing.TB, name string) string {
 	t.Helper()
 	path, err := FindTool(name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	needs.Require(t, err)
 	return path
 }
 

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // These count the networks and subnets of this process.
@@ -42,7 +44,7 @@ func NewNetwork(t testing.TB, subnet netip.Prefix) *Network {
 	if os.Getenv(ownNetworkEnv) == "" {
 		t.Fatal("a test that creates networks needs Suite.OwnNetwork")
 	}
-	if err := findTools("ip", "nft", "nsenter"); err != nil {
+	if err := needs.CheckPrograms("ip", "nft", "nsenter"); err != nil {
 		t.Fatal(err)
 	}
 	number := networks.Add(1)

@@ -14,7 +14,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"syscall"
@@ -22,6 +21,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // Suite.Main sets these before the tests run.
@@ -63,6 +63,13 @@ func (s Suite) Main(m *testing.M) {
 	if signal.Ignored(syscall.SIGHUP) { // under nohup. Children would inherit that, but they do not inherit a handler
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
+	if s.Root {
+		needs.RequireForPackage(needs.CheckRoot())
+	}
+	if s.Containerd {
+		s.Tools = append(s.Tools, "containerd", "runc")
+	}
+	needs.RequireForPackage(needs.CheckPrograms(s.Tools...))
 	code, err := s.run(m)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -72,12 +79,6 @@ func (s Suite) Main(m *testing.M) {
 }
 
 func (s Suite) run(m *testing.M) (code int, err error) {
-	if s.Root && os.Geteuid() != 0 {
-		return 0, errors.New("these tests need root: run `make test`, or `make test-quick` for those that do not")
-	}
-	if err := findTools(s.Tools...); err != nil {
-		return 0, err
-	}
 	if s.OwnNetwork {
 		if err := enterOwnNetwork(); err != nil {
 			return 0, err
@@ -133,15 +134,6 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 		err = errors.Join(err, fmt.Errorf("processes outlived their agents:\n%s", orphans))
 	}
 	return code, errors.Join(err, checkCrashes())
-}
-
-func findTools(names ...string) error {
-	for _, name := range names {
-		if _, err := exec.LookPath(name); err != nil {
-			return fmt.Errorf("these tests need %s: `make system-packages` installs it", name)
-		}
-	}
-	return nil
 }
 
 // agentProcesses lists the processes that run Binary, one per line.

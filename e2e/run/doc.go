@@ -2,7 +2,7 @@
 //
 // Each behavior is a script for [github.com/rogpeppe/go-internal/testscript], with its files inline:
 //
-//	testdata/script/TOPIC  need only bash and the base system; `make test-quick` runs them
+//	testdata/script/TOPIC  need only bash and the base system
 //	testdata/tools         need installed programs, such as strace or python3
 //	testdata/mounts        need a file system that root mounts at $DISK
 //	testdata/saved_forms   run on the files that TestSavedForms generates

@@ -1,5 +1,3 @@
-//go:build !quick
-
 package run
 
 import (
@@ -10,22 +8,21 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
-
-func init() {
-	tools = append(tools, "bindfs", "mkfs.ext4")
-}
 
 // mountExFAT mounts $loop. The device is released with its mount.
 const mountExFAT = "mount.exfat-fuse -o allow_other,umask=0 $loop disk; losetup -d $loop"
 
 func TestExpiredTicket(t *testing.T) {
+	needs.Root(t)
 	t.Parallel()
 	runScript(t, "testdata/expired_ticket.txtar")
 }
 
 // TestLoopbackIsDown: the command waited in silence.
 func TestLoopbackIsDown(t *testing.T) {
+	needs.Root(t)
 	t.Parallel()
 	cmd := exec.Command("timeout", "60", "unshare", "--net", harness.Binary, "run", "--", "true")
 	cmd.Env = append(os.Environ(), "XDG_STATE_HOME="+harness.TempDir(t))
@@ -36,6 +33,7 @@ func TestLoopbackIsDown(t *testing.T) {
 
 // TestFileSystems runs each script of testdata/mounts with its file system at $DISK. It needs root.
 func TestFileSystems(t *testing.T) {
+	needs.Require(t, needs.CheckRoot(), needs.CheckPrograms("bindfs", "mkfs.ext4", "mkfs.exfat", "mount.exfat-fuse"))
 	t.Parallel()
 	mountCommands := map[string]string{
 		// Inodes of 128 bytes have no space for nanoseconds.

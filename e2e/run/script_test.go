@@ -23,14 +23,11 @@ const (
 	gracePeriod = 30 * time.Second
 )
 
-// tools are the programs that the tests need. Files that are not part of `make test-quick` add theirs.
-var tools = []string{"bash", "setsid"}
-
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == interpreterName {
 		os.Exit(interpret(os.Args[1]))
 	}
-	harness.Suite{Tools: tools, Setup: install}.Main(m)
+	harness.Suite{Tools: []string{"bash", "setsid"}, Setup: install}.Main(m)
 }
 
 func TestScripts(t *testing.T) {

@@ -1,14 +1,13 @@
-//go:build !quick
-
 package run
 
-import "testing"
+import (
+	"testing"
 
-func init() {
-	tools = append(tools, "bzip2", "localedef", "python3", "script", "strace", "xz", "zip")
-}
+	"github.com/sheaf-run/agent/internal/needs"
+)
 
 func TestScriptsWithTools(t *testing.T) {
+	needs.Programs(t, "bzip2", "localedef", "python3", "script", "strace", "xz", "zip")
 	t.Parallel()
 	runDirectory(t, "testdata/tools")
 }

@@ -167,8 +167,8 @@ END
 		via -via $to -- ls | xargs; truncate -s 1T large; via -via $to -- true; echo $?; said 'mostly "large"'; said 'free some space'`,
 		"0\n1\n1.in 2.in 3.in train\n1\n1\n1\n"},
 	{"a command means the same", []string{`echo 'export MODULE=loaded; exec /bin/sh' > home/.bash_profile`}, `via -- 'echo $MODULE'
-		via -sweep i=1..10000 -j1 -- 'sleep 0.01; echo {i}' | head -1; echo ${PIPESTATUS[0]}; agent job status -via h1 -brief .
-		agent job status -via h1 . >&2
+		via -sweep i=1..10000 -j1 -- 'sleep 0.01; echo {i}' | head -1; echo ${PIPESTATUS[0]}
+		agent job status -via h1 -t {{.status}} .
 		via -detach -- 'echo real; exit 7' > /dev/null; agent job wait -via h1 . 2> ~/err > /dev/null; said 'agent job attach -via h1'
 		via -dry-run -- true > /dev/null; agent job logs -via h1 .; agent job attach -via h1 .; echo $?
 		via -- 'cp 1.in ../home/'; echo $?; via -- 'mkdir ../new'; echo $?; said 'not fetching "../new"'; via -- 'cd /usr; ls -d ../usr'
@@ -190,8 +190,8 @@ var loginScenarios = []scenario{
 		via -- echo 1; agent job status -via h1 -brief .; agent run -on ssh:h1 -- echo 3; wc -l < ~/prompts; ssh -O exit h1`,
 		"1\nsuccess\n3\n1\n"},
 	{"ctrl-c at a prompt, and after one", []string{""}, lockedKey + `mkfifo ~/keys
-		type_to() { : > ~/err; gate=$gate script -qec "trap : INT; " +
-"$1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err &
+		type_to() { : > ~/err
+			gate=$gate script -qec "trap : INT; $1"'; echo code $?; stty -a' /dev/null < ~/keys > ~/err &
 			exec 3> ~/keys; }
 		for to in '-via h1' '-on ssh:h1'; do
 			type_to "agent run $to -- true"; await 'grep -q passphrase ~/err'; printf '\3' >&3; wait $!; said 'code 130'; said ' echo '

@@ -5,12 +5,16 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // currentReplay is testdata/replay, built with the state machine of this tree.
 var currentReplay string
 
 func TestMain(m *testing.M) {
+	for _, r := range releases {
+		needs.RequireForPackage(needs.CheckHistory(r.commit))
+	}
 	harness.Suite{Setup: func() (err error) {
 		for _, r := range releases {
 			if r.agent, r.replay, err = r.build(); err != nil {

@@ -84,10 +84,6 @@ func (r *release) build() (agent, replay string, err error) {
 	if _, err := os.Stat(dir); err == nil {
 		return agent, replay, nil
 	}
-	if output, err := exec.Command("git", "cat-file", "-e", r.commit+"^{commit}").CombinedOutput(); err != nil {
-		return "", "", fmt.Errorf("this test builds commit %.12s, which is missing from the git history: %w\n%s"+
-			"clone the repository with its whole history, or run `git fetch --unshallow`", r.commit, err, output)
-	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", "", fmt.Errorf("create the cache for earlier releases: %w", err)
 	}

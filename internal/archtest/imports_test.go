@@ -8,6 +8,7 @@ import (
 	"io"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -16,7 +17,7 @@ const module = "github.com/sheaf-run/agent/"
 
 // mayImport lists, for each part of the tree, the parts that its product code may import. The longest matching prefix
 // counts. Imports always point downwards: a part defines interfaces for its needs from the parts above it. Every part may import
-// internal/wait and internal/stall.
+// the packages of everywhere.
 var mayImport = map[string][]string{
 	"sheaf": {"internal/schemes"},
 	"api":   {"sheaf"},
@@ -91,6 +92,8 @@ var mayImport = map[string][]string{
 	"internal":  {"sheaf", "internal"},
 }
 
+var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs"}
+
 type listed struct {
 	ImportPath string
 	Imports    []string
@@ -128,6 +131,18 @@ func partOf(path string) (string, bool) {
 	return best, found
 }
 
+// TestRunKeepsItsParts: what other commands share with `agent run` is beside it, and not in it.
+func TestRunKeepsItsParts(t *testing.T) {
+	for _, p := range packages(t) {
+		isOutside := within(p.ImportPath, module+"command/via") || within(p.ImportPath, module+"command/flagjob")
+		for _, imported := range p.Imports {
+			if isOutside && within(imported, module+"command/run") {
+				t.Errorf("got an import of %s in %s, want it moved out of command/run", imported, p.ImportPath)
+			}
+		}
+	}
+}
+
 func TestImportsPointDownwards(t *testing.T) {
 	seen := 0
 	for _, p := range packages(t) {
@@ -143,7 +158,7 @@ func TestImportsPointDownwards(t *testing.T) {
 		seen++
 		for _, imp := range p.Imports {
 			to, ours := strings.CutPrefix(imp, module)
-			if !ours || to == "internal/wait" || to == "internal/stall" || within(to, part) && part != "drivers" {
+			if !ours || slices.Contains(everywhere, to) || within(to, part) && part != "drivers" {
 				continue
 			}
 			allowed := false

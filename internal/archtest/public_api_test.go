@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 var updatePublicAPI = flag.Bool("update-public-api", false, "regenerate testdata/public_api from the git history")
@@ -65,6 +67,7 @@ func TestPublicAPIKeepsReleasedNames(t *testing.T) {
 // commitFS returns the public packages as of a commit.
 func commitFS(t *testing.T, root, commit string) fs.FS {
 	t.Helper()
+	needs.Require(t, needs.CheckHistory(commit))
 	data, err := exec.Command("git", append([]string{"-C", root, "archive", "--format=zip", commit}, publicPackages...)...).Output()
 	if err != nil {
 		t.Fatalf("git archive %s: %v", commit, err)

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // maxLines is the length at which a file probably mixes two subjects.
@@ -14,6 +16,7 @@ const maxLines = 600
 
 func tracked(t *testing.T) (root string, files []string) {
 	t.Helper()
+	needs.Require(t, needs.CheckHistory("HEAD"))
 	out, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
 	if err != nil {
 		t.Fatalf("git rev-parse: %v", err)

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"path"
 	"slices"
+
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // Restamper gives traces the stamps of the present files, as if their tasks had just run. It adds the inputs that changed files lead to.
@@ -136,12 +138,12 @@ func (r *Restamper) follow(t *Trace, link movedLink) (inputs []Access) {
 		return r.resolver.Resolve(r.resolver.ResolveDir(link.path) + name[len(link.former):])
 	}
 	for a := range t.All(r.sets) {
-		if !a.IsWritten() && IsBelow(a.Path, link.former) {
+		if !a.IsWritten() && subpath.Within(a.Path, link.former) {
 			inputs = append(inputs, r.newInputs(present(a.Path), a.Use)...)
 		}
 	}
 	for _, l := range t.Listings {
-		if IsBelow(l.Dir, link.former) {
+		if subpath.Within(l.Dir, link.former) {
 			l.Dir = present(l.Dir)
 			t.Listings = append(t.Listings, l)
 		}

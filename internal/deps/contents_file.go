@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 // Stored contents are the time of their arrival, and then records: the length of a path, the path, and the numbers of a content. All are
@@ -120,11 +122,11 @@ func (c *Contents) WriteFile(path string) error {
 	for name, e := range c.files {
 		data = appendContent(data, name, e)
 	}
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
+	if err := durable.Replace(path, data); err != nil {
 		return err
 	}
 	c.log.pending, c.log.records = nil, len(c.files)
-	return os.Rename(path+".new", path)
+	return nil
 }
 
 // Open has new files read in the background, and has Flush append the changes to the file that the contents came from.

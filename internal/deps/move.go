@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // Place is the working directory and the home of a run, without links.
@@ -25,7 +27,7 @@ type Move struct {
 func NewMove(from, to Place, disk Disk) *Move {
 	m := &Move{from: from, to: to, disk: disk, scope: Scope{Dir: from.Dir, Home: from.Home}, found: map[string]bool{},
 		cache: map[string][]string{}}
-	for dir := filepath.Dir(to.Dir); !IsBelow(from.Dir, dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+	for dir := filepath.Dir(to.Dir); !subpath.Within(from.Dir, dir) && dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
 		m.parents = append(m.parents, dir)
 	}
 	return m
@@ -40,7 +42,7 @@ func (m *Move) Candidates(name string) []string {
 	if known {
 		return list
 	}
-	isInHome := len(m.from.Home) > 1 && IsBelow(name, m.from.Home)
+	isInHome := len(m.from.Home) > 1 && subpath.Within(name, m.from.Home)
 	isOfSystem := !isInHome && !m.scope.Counts(name, 0) && topDir(name) != topDir(m.from.Dir)
 	if relative, err := filepath.Rel(m.from.Dir, name); err == nil && !isOfSystem {
 		list = append(list, filepath.Join(m.to.Dir, relative))
@@ -127,7 +129,7 @@ func (m *Move) appendExisting(list []Access, a Access) []Access {
 // findInParents returns where else a task would now seek a name that it has sought in a parent of its directory.
 func (m *Move) findInParents(a Access) (names []string) {
 	parent := filepath.Dir(m.from.Dir)
-	for !IsBelow(a.Path, parent) && parent != filepath.Dir(parent) {
+	for !subpath.Within(a.Path, parent) && parent != filepath.Dir(parent) {
 		parent = filepath.Dir(parent)
 	}
 	rest := strings.TrimPrefix(strings.TrimPrefix(a.Path, parent), "/")
@@ -135,7 +137,7 @@ func (m *Move) findInParents(a Access) (names []string) {
 		return nil
 	}
 	for _, dir := range m.parents {
-		if name := filepath.Join(dir, rest); !m.found[name] && !IsBelow(m.to.Dir, name) {
+		if name := filepath.Join(dir, rest); !m.found[name] && !subpath.Within(m.to.Dir, name) {
 			names = append(names, Relative(m.to.Dir, name))
 		}
 	}

@@ -3,6 +3,8 @@ package deps
 import (
 	"path/filepath"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // Resolver gives the paths that a user has typed the form of [Access.Path].
@@ -62,7 +64,7 @@ func Relative(dir, path string) string {
 	case dir == "":
 	case path == dir:
 		return "."
-	case IsBelow(path, dir):
+	case subpath.Within(path, dir):
 		return filepath.ToSlash(strings.TrimLeftFunc(path[len(dir):], isSeparator))
 	}
 	return path
@@ -70,9 +72,3 @@ func Relative(dir, path string) string {
 
 // isSeparator accepts the slash of traces, and the separator of this system.
 func isSeparator(c rune) bool { return c == '/' || c == filepath.Separator }
-
-// IsBelow reports whether a path is dir, or is below it. Both must be clean.
-func IsBelow(path, dir string) bool {
-	rest, found := strings.CutPrefix(path, dir)
-	return found && (rest == "" || dir == "/" || isSeparator(rune(rest[0])))
-}

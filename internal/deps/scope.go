@@ -10,31 +10,9 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
-	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/internal/toolpath"
 )
-
-// ignored is the table of ignored paths. A * in a name stands for any characters.
-var ignored = struct{ machine, system, except, home, anywhere, caches, temporary, noise, listed []string }{
-	machine: []string{"/proc", "/sys", "/dev", "/run"},
-	// These do not count, except for the programs that tasks execute.
-	system: []string{"/usr", "/bin", "/sbin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/var/cache"},
-	// These count, although they are below the above.
-	except: []string{"/usr/local", "/run/media", sharedMemory},
-	// Credentials, below the home.
-	home: []string{".ssh", ".aws", ".netrc", ".config/gcloud", ".kube"},
-	// Names in any directory: Python's caches, Kerberos caches, and Sheaf's staging.
-	anywhere: []string{"__pycache__*", "krb5cc_*", workdir.ReservedPrefix + "*"},
-	// Names of directories. The programs that tasks execute in them count.
-	caches: []string{".*cache"},
-	// Names in a temporary directory.
-	temporary: []string{"hsperfdata_*", "pytest-of-*", "node-compile-cache"},
-	// Names that only listings omit, as patterns of path.Match. Editors and the Finder write the first when you merely open something.
-	noise:  []string{".*.sw[a-px]", "#*#", ".#*", ".~lock.*#", "~$*", ".*.kate-swp", ".DS_Store"},
-	listed: []string{"*~", ".ipynb_checkpoints", ".nfs*"},
-}
-
-// EnvironmentMarkers are the entries that make a directory a virtualenv or a conda environment.
-var EnvironmentMarkers = []string{"pyvenv.cfg", "conda-meta"}
 
 const sharedMemory = "/dev/shm"
 
@@ -70,8 +48,8 @@ func (s *Scope) Counts(name string, use Use) bool {
 	if use&InEnvironment != 0 {
 		return true
 	}
-	root = max(root, LongestAbove(name, ignored.except))
-	if LongestAbove(name, ignored.machine) > root {
+	root = max(root, LongestAbove(name, toolpath.Exception.Names()))
+	if LongestAbove(name, toolpath.Machine.Names()) > root {
 		return false
 	}
 	isProgram, start := use&Executed != 0, root
@@ -80,13 +58,13 @@ func (s *Scope) Counts(name string, use Use) bool {
 		start += len(element) + 1
 		switch {
 		case element == "":
-		case matchesAny(element, ignored.anywhere), isDir && !isProgram && matchesAny(element, ignored.caches):
+		case matchesAny(element, toolpath.Anywhere.Names()), isDir && !isProgram && matchesAny(element, toolpath.CacheDir.Names()):
 			return false
-		case (parent == s.Temp || slices.Contains(temporaryDirs, parent)) && matchesAny(element, ignored.temporary):
+		case (parent == s.Temp || slices.Contains(temporaryDirs, parent)) && matchesAny(element, toolpath.Temporary.Names()):
 			return false
 		}
 	}
-	return isProgram || max(LongestAbove(name, ignored.system), s.longestHomeDir(name)) <= root
+	return isProgram || max(LongestAbove(name, toolpath.System.Names()), s.longestHomeDir(name)) <= root
 }
 
 // locate returns a path as an absolute one, and the length of the deepest of Dir and Roots that has it.
@@ -117,7 +95,7 @@ func (s *Scope) omits(name string, stamp Stamp) bool {
 
 // isCache reports whether a directory at a path is an ignored cache.
 func (s *Scope) isCache(name string) bool {
-	return matchesAny(path.Base(name), ignored.caches) && !s.Counts(name+"/any", 0)
+	return matchesAny(path.Base(name), toolpath.CacheDir.Names()) && !s.Counts(name+"/any", 0)
 }
 
 // IsHidden reports whether a path is a program's own state: it is in or below ~/.NAME, and neither Dir nor one of Roots leads there.
@@ -134,14 +112,16 @@ func (s *Scope) IsWorthWarning(name string) bool {
 // isSharedMemory is like IsHidden for /dev/shm.
 func (s *Scope) isSharedMemory(name string) bool {
 	name, root := s.locate(name)
-	return root < len(sharedMemory) && IsBelow(name, sharedMemory)
+	return root < len(sharedMemory) && subpath.Within(name, sharedMemory)
 }
 
 // isUnlisted reports whether listings omit a name.
-func isUnlisted(name string) bool { return IsNoise(name) || matchesGlob(name, ignored.listed) }
+func isUnlisted(name string) bool {
+	return IsNoise(name) || matchesGlob(name, toolpath.Unlisted.Names())
+}
 
 // IsNoise reports whether a name is that of an editor's swap or lock file, or of the Finder's settings.
-func IsNoise(name string) bool { return matchesGlob(name, ignored.noise) }
+func IsNoise(name string) bool { return matchesGlob(name, toolpath.Noise.Names()) }
 
 func matchesGlob(name string, patterns []string) bool {
 	return slices.ContainsFunc(patterns, func(pattern string) bool {
@@ -166,7 +146,7 @@ func (s *Scope) AddRoot(name string) {
 
 // IsVirtual reports whether an absolute path describes the machine's state, and is no stored file.
 func IsVirtual(name string) bool {
-	return IsBelow(name, "/proc") || IsBelow(name, "/sys") || name == "/dev"
+	return subpath.Within(name, "/proc") || subpath.Within(name, "/sys") || name == "/dev"
 }
 
 // CountsListing reports whether the names in a directory are compared.
@@ -188,7 +168,7 @@ func (s *Scope) IsIgnored(name string) bool {
 // LongestAbove returns the length of the longest of some directories that has a path, or 0.
 func LongestAbove(name string, dirs []string) (length int) {
 	for _, dir := range dirs {
-		if len(dir) > length && IsBelow(name, dir) {
+		if len(dir) > length && subpath.Within(name, dir) {
 			length = len(dir)
 		}
 	}
@@ -196,11 +176,11 @@ func LongestAbove(name string, dirs []string) (length int) {
 }
 
 func (s *Scope) longestHomeDir(name string) int {
-	if s.Home == "" || len(name) <= len(s.Home) || !IsBelow(name, s.Home) {
+	if s.Home == "" || len(name) <= len(s.Home) || !subpath.Within(name, s.Home) {
 		return 0
 	}
 	rest := strings.TrimPrefix(name[len(s.Home):], "/")
-	if length := LongestAbove(rest, ignored.home); length > 0 {
+	if length := LongestAbove(rest, toolpath.Credential.Names()); length > 0 {
 		return len(name) - len(rest) + length
 	}
 	return 0

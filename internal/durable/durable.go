@@ -3,7 +3,10 @@
 // power failure.
 package durable
 
-import "io/fs"
+import (
+	"io/fs"
+	"os"
+)
 
 // defaultDisk is the Disk of owners that do not count their syncs.
 var defaultDisk *Disk
@@ -19,3 +22,16 @@ func MkdirAll(dir string, perm fs.FileMode) error { return defaultDisk.MkdirAll(
 
 // WriteFile replaces a file atomically and durably. Only its owner can read it.
 func WriteFile(path string, data []byte) error { return defaultDisk.WriteFile(path, data) }
+
+// Replace replaces a file atomically, without a sync: it outlasts a crash of the process, but not a power failure. Only its owner can
+// read it, and only one process may replace it at a time.
+func Replace(path string, data []byte) error {
+	err := os.WriteFile(path+".new", data, 0o600)
+	if err == nil {
+		err = os.Rename(path+".new", path)
+	}
+	if err != nil {
+		_ = os.Remove(path + ".new") // the disk may be full
+	}
+	return err
+}

@@ -12,13 +12,14 @@ from typing import Any
 
 from ._errors import SheafError
 
-_ADVICE = {"add -python or -conda FILE": "add python=True or conda=FILE",
-           "write results to {out} or to a new file for each item, and logs to stderr":
-           "return results from the call or write a new file in each call, and print logs",
-           "print to stdout, or write one file": "return the data, or write one file",
-           "give each task its own file, as -o DIR and {out} do": "give each call its own file",
-           "run without -resume": "change the key of resume", "add -no-trace": "add trace=False",
-           "add -rerun": "add rerun=True", "-rerun is set": "rerun=True is set"}
+# By the codes of the binary's remedies.
+_ADVICE = {"install-packages": "add python=True or conda=FILE",
+           "write-to-out": "return results from the call or write a new file in each call, and print logs",
+           "print-or-write": "return the data, or write one file", "own-file": "give each call its own file",
+           "no-resume": "change the key of resume", "no-trace": "add trace=False", "rerun": "add rerun=True",
+           "rerun-is-set": "rerun=True is set",
+           "still-open": " after the call\nclose it before the function returns: use `with open(...)`, or contextlib.closing for a "
+                         "database or a handler of logging"}
 _RENAMED = {"jobs": "j", "with_": "with", "variables": "var", "params": "param"}
 _COMMON = ("jobs", "cores", "gpus", "memory", "max_memory", "env", "with_", "ignore", "trace", "timeout", "retries", "interpreter",
            "rate", "rerun", "accept")
@@ -75,8 +76,7 @@ def check_keywords(error: str, options: Mapping[str, Any]) -> None:
 
 def advice(text: str) -> str:
     """Returns a message with the remedies of Python in the place of those of the command line."""
-    for theirs, ours in _ADVICE.items():
-        text = text.replace(theirs, ours)
+    text = re.sub(r"<<([a-z-]+)>>", lambda code: _ADVICE.get(code[1], code[0]), text)
     text = re.sub(r"(?<=to send them, add )(-with [^;]*)(?=;)", _shared_paths, text)
     text = re.sub(r"add -ignore (?!PATH)(.+)", lambda match: f"add ignore={shlex.split(match[1])[0]!r}", text)
     text = re.sub(r"(?<= with )-with\b(?! PATH| DIR)", "with_=", text)

@@ -30,9 +30,6 @@ Event = dict[str, Any]
 _MAX_QUOTED_BYTES = 2000
 _CRASHES = {"memory": OutOfMemoryError, "timeout": TaskTimeoutError, "return": SheafError}
 _WORKER_HINTS = (_worker.STATE_HINT, _worker.PATH_HINT, _worker.settings.SCRIPT_HINT, _worker.copies.LOG_HINT)
-_STILL_OPEN = " at the worker's reply: close it first"
-_CLOSE_HINT = "close it before the function returns: use `with open(...)`, or contextlib.closing for a database or a handler of logging"
-_CONFLICT = "two tasks return different content for "
 _CONFLICT_HINT = "write a file for each item, or return the values and write them in the script"
 _WORKER_WARNING = re.compile(f"warning: .*\n({'|'.join(map(re.escape, _WORKER_HINTS))})\n")
 
@@ -79,7 +76,8 @@ class Session:
         self._process = subprocess.Popen([self._program, "run", "-feed", "-worker", *flags, "--", os.fspath(interpreter), worker],
                                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                                          pass_fds=self.scratch.watchdog_fds,
-                                         env=_agent.environment(options), start_new_session=not self._on.startswith("ssh:"))
+                                         env={**_agent.environment(options), "SHEAF_FEED_CODES": "1"},
+                                         start_new_session=not self._on.startswith("ssh:"))
         for read in self._read_stderr, self._read_stdout:
             self._readers.append(threading.Thread(target=read, args=(self._process,), name="sheaf", daemon=True))
             self._readers[-1].start()
@@ -232,10 +230,10 @@ class Session:
         """Returns the exception for a partition that has failed."""
         text = re.sub(f'"{re.escape(self.scratch.name)}/items/([^"]+)"', lambda match: match[1].replace("-", " "), ended["error"])
         error = _CRASHES.get(ended["failure"], CrashError)(f"{name}: {_agent.keywords(text)}")
-        if _STILL_OPEN in text:
-            error = SheafError(f"{name}: {text.replace(_STILL_OPEN, ' after the call')}\n{_CLOSE_HINT}")
-        elif _CONFLICT in text:
-            error = SheafError(f"{name}: {text}\n{_CONFLICT_HINT}")
+        if "<<still-open>>" in text:
+            error = SheafError(f"{name}: {_agent.advice(text)}")
+        elif ended.get("code") == "conflict":
+            error = SheafError(f"{name}: {_agent.advice(text)}\n{_CONFLICT_HINT}")
         if stderr := self.read_log(ended, "stderr", _MAX_QUOTED_BYTES):
             error.__cause__ = RemoteTraceback("the end of its stderr:\n" + stderr.decode(errors="replace").rstrip())
         return error

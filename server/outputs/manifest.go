@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -63,7 +64,7 @@ func FindFiles(manifest io.Reader, output, path string, found FileVisitor) error
 
 // isBelow reports whether a file is at the path or under the directory there.
 func isBelow(file, path string) bool {
-	return path == "" || file == path || len(file) > len(path) && file[len(path)] == '/' && file[:len(path)] == path
+	return path == "" || subpath.Within(file, path)
 }
 
 // outputPrefix returns the beginning of an output's lines.

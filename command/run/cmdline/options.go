@@ -3,7 +3,7 @@ package cmdline
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 

@@ -1,15 +1,12 @@
 package cmdline
 
 import (
-	"fmt"
 	"path"
 	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -47,7 +44,7 @@ func (c *Command) Render(plan *items.Plan, partition int) string {
 		args = append(args, values(w)...)
 	}
 	line := quoteAll(args)
-	if first := args[0]; quote(first) == first && (strings.Contains(first, "=") || slices.Contains(shellWords, first)) {
+	if first := args[0]; output.PosixQuote(first) == first && (strings.Contains(first, "=") || slices.Contains(shellWords, first)) {
 		line = "env " + line
 	}
 	if c.request != nil {
@@ -73,47 +70,7 @@ var shellWords = []string{"time"}
 func quoteAll(args []string) string {
 	quoted := make([]string, len(args))
 	for i, arg := range args {
-		quoted[i] = quote(arg)
+		quoted[i] = output.PosixQuote(arg)
 	}
 	return strings.Join(quoted, " ")
-}
-
-// quote returns a word for any POSIX shell. printf writes the bytes that a terminal would not show or copy.
-func quote(s string) string {
-	if s == "" {
-		return "''"
-	}
-	var b strings.Builder
-	for s != "" {
-		n := spanPrintable(s, true)
-		switch text := s[:n]; {
-		case n == 0:
-			n = spanPrintable(s, false)
-			b.WriteString(`"$(printf '`)
-			for i := range n {
-				fmt.Fprintf(&b, `\%03o`, s[i])
-			}
-			b.WriteString(`')"`)
-		case strings.Contains(text, "'") && !strings.ContainsAny(text, "\"$`\\!"):
-			b.WriteString(`"` + text + `"`)
-		default:
-			b.WriteString(output.ShellQuote(text))
-		}
-		s = s[n:]
-	}
-	return b.String()
-}
-
-// spanPrintable returns the length of the prefix whose characters are all printable, or all not. A newline counts as printable.
-func spanPrintable(s string, want bool) int {
-	for i := 0; i < len(s); {
-		r, n := utf8.DecodeRuneInString(s[i:])
-		isInvalid := r == utf8.RuneError && n == 1
-		printable := r == '\n' || (unicode.IsPrint(r) && !isInvalid)
-		if printable != want {
-			return i
-		}
-		i += n
-	}
-	return len(s)
 }

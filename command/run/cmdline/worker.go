@@ -4,7 +4,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -102,6 +103,6 @@ func (c *Command) renderRequest(values func(word) []string) string {
 		message["rows"] = rows
 	}
 	line, _ := json.Marshal(message) // strings
-	return `printf '%s\n' ` + quote(string(line)) + " | " + sheaf.WorkerInVariable + "=/dev/stdin " + sheaf.WorkerOutVariable +
+	return `printf '%s\n' ` + output.PosixQuote(string(line)) + " | " + sheaf.WorkerInVariable + "=/dev/stdin " + sheaf.WorkerOutVariable +
 		"=/dev/stderr "
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
@@ -61,7 +62,7 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 	}
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {
-		ui.Warnf("%s ran without a trace, such as that of %q: %s\nname the files that tasks read with -with PATH, and add -no-trace",
+		ui.Warnf("%s ran without a trace, such as that of %q: %s\nname the files that tasks read with -with PATH, and "+remedy.NoTrace,
 			output.Count(c.untraced.count, "task"), workload.Shorten(w.Label(c.untraced.first)), output.Escape(c.gap))
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
@@ -201,7 +202,7 @@ func (c *CallLog) record(e api.Ended, t *deps.Trace, calls []int32, name string,
 	}
 	if gap := findGap(t, len(calls)); gap != "" && !c.warned {
 		c.warned = true
-		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and add -no-trace", output.Escape(gap))
+		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+remedy.NoTrace, output.Escape(gap))
 	}
 	c.recorder.RecordCalls(calls, t, e.Started, time.Duration(e.DurationMs)*time.Millisecond)
 }

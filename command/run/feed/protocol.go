@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 )
 
 // message is a line of stdin with -feed. See PROTOCOL.md.
@@ -43,6 +46,7 @@ type event struct {
 	URLs      []string `json:"urls,omitempty"`
 	Failure   string   `json:"failure,omitempty"`
 	Error     string   `json:"error,omitempty"`
+	Code      string   `json:"code,omitempty"` // a finer kind than Failure, if there is one
 	Data      []byte   `json:"data,omitempty"`
 	Slots     int      `json:"slots,omitempty"`
 	Repeated  []int    `json:"repeated,omitempty"` // the partitions in place that may have started more than once
@@ -112,8 +116,26 @@ type sender struct {
 func (s *sender) send(e event) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if wantsCodes() {
+		e.Error, e.Note = remedy.Encode(e.Error), remedy.Encode(e.Note)
+	}
 	if err := s.encoder.Encode(e); err != nil {
 		return fmt.Errorf("write to standard output: %w", err)
 	}
 	return nil
+}
+
+// wantsCodes reports whether the program has asked for codes in the place of remedies. A flag would be an error for earlier releases.
+// Tasks do not inherit the answer.
+var wantsCodes = sync.OnceValue(func() bool {
+	const variable = "SHEAF_FEED_CODES"
+	defer os.Unsetenv(variable)
+	return os.Getenv(variable) == "1"
+})
+
+// EncodeRemedies makes the messages on stderr have those codes too.
+func EncodeRemedies(ui *output.UI) {
+	if rewrite := ui.Rewriter; wantsCodes() {
+		ui.Rewriter = func(message string) string { return remedy.Encode(rewrite(message)) }
+	}
 }

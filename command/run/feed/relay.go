@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
@@ -105,6 +106,9 @@ func (r *relay) printed(run string, e api.Ended) error {
 	if err := r.receiveErrors[e.Partition]; err != nil {
 		delete(r.receiveErrors, e.Partition)
 		end.Failure, end.Error = "return", err.Error()
+		if _, isConflict := errors.AsType[*returned.ConflictError](err); isConflict {
+			end.Code = "conflict"
+		}
 	}
 	if e.State == sheaf.PartitionFailed {
 		r.hasFailed = true

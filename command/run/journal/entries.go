@@ -42,8 +42,26 @@ type Period struct {
 	OnCopies   bool // see uptodate.Plan
 }
 
-// Success describes a task that succeeded.
-type Success struct {
+// TaskRecord is what the journal knows of a task that has ended. Its flags combine to four states:
+//
+//	state     flags            what it has                              what it is for
+//	counting  none of these    everything                               its items are done while nothing differs
+//	held      Held             everything                               its items were due, but no later task has replaced it
+//	void      Void, maybe Due  the names of its items and outputs       finding leftovers and only copies
+//	failed    Failed           the names of its items, a part of Trace  knowing which files its task has written
+//
+// A task is recorded as counting if it succeeds, as failed if it fails after writing files, and as void if only some of its outputs
+// were uploaded. Each later run revises the records (uptodate/revise.go):
+//
+//	counting, held → counting  nothing differs for at least one of its items, or -accept says so
+//	counting, held → held      its items run again, and it could count again if the difference goes away
+//	counting, held → void      otherwise. A held one also leaves a void one, for its outputs
+//	failed         → void      always
+//	void           → gone      when it has no leftovers any more
+//
+// A record without items in the run's list keeps its state. Outdated, Unlisted, Continued, Partial, Shrunk and Resized qualify a
+// counting or held record, in any combination. Elsewhere, "success" means such a record.
+type TaskRecord struct {
 	Signature uint64 // of its first unit
 	Void      bool   // it no longer counts, and is kept only for the names of its items and outputs
 	Outdated  bool   // the command has changed since

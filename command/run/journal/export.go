@@ -37,7 +37,7 @@ func Export(dir string, add func(File) error) error {
 	size, err := readEntries(f, info.Size(), func(e Entry) {
 		if h, ok := e.(*Header); ok {
 			generation = h.Generation
-		} else if s, ok := e.(*Success); ok && s.Stdout.Size > 0 {
+		} else if s, ok := e.(*TaskRecord); ok && s.Stdout.Size > 0 {
 			extents = append(extents, s.Stdout)
 		}
 	})
@@ -90,7 +90,7 @@ func IsStdoutName(name string) bool {
 }
 
 // Check returns an error if no run can have written a success. Those of a loaded record are input.
-func (s *Success) Check() error {
+func (s *TaskRecord) Check() error {
 	for _, name := range s.Outputs {
 		isOwn := strings.Contains("/"+name+"/", "/"+workdir.StateDir+"/")
 		if !filepath.IsLocal(name) || slices.Contains(strings.Split(name, "/"), "..") || name == "." || isOwn {

@@ -163,7 +163,7 @@ type (
 func (*Header) kind() byte            { return kindHeader }
 func (*Names) kind() byte             { return kindNames }
 func (*Part) kind() byte              { return kindPart }
-func (*Success) kind() byte           { return kindSuccess }
+func (*TaskRecord) kind() byte        { return kindSuccess }
 func (*endTime) kind() byte           { return kindEnd }
 func (*UnfinishedBatches) kind() byte { return kindBatches }
 func (*StoredSet) kind() byte         { return kindSet }
@@ -222,7 +222,7 @@ func (f *Part) fields(c *codec) {
 	c.stamp(&f.Stamp)
 }
 
-func (s *Success) fields(c *codec) {
+func (s *TaskRecord) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
 	hasReason := s.Reason != ""
@@ -349,7 +349,7 @@ func decodeEntry(body []byte) Entry {
 	case kindPart:
 		e = new(Part)
 	case kindSuccess:
-		e = new(Success)
+		e = new(TaskRecord)
 	case kindEnd:
 		e = new(endTime)
 	case kindBatches:

@@ -11,8 +11,8 @@ func FuzzDecodeEntry(f *testing.F) {
 	files := []deps.Access{{Path: "a", Use: deps.Opened, Stamp: deps.Stamp{Kind: deps.File, Content: 1}}, {Path: "absent"}}
 	trace := deps.Trace{Accesses: files, Shared: []deps.SetID{1}, Listings: []deps.Listing{{Dir: ".", Names: 2}}}
 	for _, e := range []Entry{&Header{Runs: []Period{{1, 2, true}}, Traced: true}, &Names{"a"}, &Part{Key: "a"}, new(endTime),
-		&UnfinishedBatches{1, 2}, &StoredSet{1, files}, &Success{Outputs: []string{"a"}, Members: []Member{{Name: "b"}}},
-		&Success{Outputs: []string{"a", "b"}, Versions: []uint64{1, 2}, Trace: trace.Encode()}} {
+		&UnfinishedBatches{1, 2}, &StoredSet{1, files}, &TaskRecord{Outputs: []string{"a"}, Members: []Member{{Name: "b"}}},
+		&TaskRecord{Outputs: []string{"a", "b"}, Versions: []uint64{1, 2}, Trace: trace.Encode()}} {
 		f.Add(appendEntry(nil, e)[frameBytes:])
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {

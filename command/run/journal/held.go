@@ -20,7 +20,7 @@ type heldSuccess struct {
 }
 
 // add must get all successes, in order.
-func (x *heldIndex) add(s *Success) {
+func (x *heldIndex) add(s *TaskRecord) {
 	number := x.next
 	x.next++
 	if s.Held {

@@ -63,7 +63,7 @@ func (h *History) Load(dir string) error {
 				} else {
 					h.Parts[e.Key] = e
 				}
-			case *Success:
+			case *TaskRecord:
 				h.countSuccess(e)
 				held.add(e)
 			case *StoredSet:
@@ -88,7 +88,7 @@ func (h *History) Load(dir string) error {
 	return err
 }
 
-func (h *History) countSuccess(s *Success) {
+func (h *History) countSuccess(s *TaskRecord) {
 	h.StdoutBytes += max(s.Stdout.Size, 0)
 	if !s.Void && !s.Held && !s.Failed && !s.Unlisted {
 		h.Finished++
@@ -103,7 +103,7 @@ func (h *History) countSuccess(s *Success) {
 }
 
 // AnySuccess reports whether f is true for a success of the journal in a directory. It reads little beyond the first such one.
-func AnySuccess(dir string, f func(*Success) bool) (found bool, err error) {
+func AnySuccess(dir string, f func(*TaskRecord) bool) (found bool, err error) {
 	file, err := os.Open(filepath.Join(dir, FileName))
 	if err != nil {
 		return false, err
@@ -114,7 +114,7 @@ func AnySuccess(dir string, f func(*Success) bool) (found bool, err error) {
 		return false, err
 	}
 	_, err = readEntries(file, info.Size(), func(e Entry) {
-		if s, ok := e.(*Success); ok && !found && f(s) {
+		if s, ok := e.(*TaskRecord); ok && !found && f(s) {
 			found = true
 			_ = file.Close() // that ends the reading
 		}
@@ -129,8 +129,8 @@ func AnySuccess(dir string, f func(*Success) bool) (found bool, err error) {
 func (h *History) Exists() bool { return h.file != nil }
 
 // Visit calls name for each item of the earlier list, and then finished for each success that is not held. Either may be nil.
-func (h *History) Visit(name func(string), finished func(*Success)) {
-	h.VisitAll(name, func(_ int, s *Success) {
+func (h *History) Visit(name func(string), finished func(*TaskRecord)) {
+	h.VisitAll(name, func(_ int, s *TaskRecord) {
 		if finished != nil && !s.Held && !s.Failed {
 			finished(s)
 		}
@@ -138,7 +138,7 @@ func (h *History) Visit(name func(string), finished func(*Success)) {
 }
 
 // VisitAll is like Visit, but includes failures and the held successes that no other has replaced. It numbers them.
-func (h *History) VisitAll(name func(string), ended func(number int, s *Success)) {
+func (h *History) VisitAll(name func(string), ended func(number int, s *TaskRecord)) {
 	if h.file == nil {
 		return
 	}
@@ -149,7 +149,7 @@ func (h *History) VisitAll(name func(string), ended func(number int, s *Success)
 			for _, n := range *list {
 				name(n)
 			}
-		} else if s, ok := e.(*Success); ok {
+		} else if s, ok := e.(*TaskRecord); ok {
 			if number++; !h.replaced[number] {
 				ended(number, s)
 			}

@@ -15,6 +15,8 @@ import (
 	"syscall"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 const (
@@ -174,7 +176,7 @@ func (l *Ledger) Compact() {
 	for key, value := range l.values {
 		data = appendRecord(data, key, value)
 	}
-	if os.WriteFile(l.path+".new", data, 0o600) == nil && os.Rename(l.path+".new", l.path) == nil {
+	if durable.Replace(l.path, data) == nil {
 		l.size, l.pending = int64(len(data)), nil
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -80,10 +81,7 @@ func (t *Tracker) save() error {
 		return nil
 	}
 	data, _ := json.Marshal(t.record) // strings and booleans
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return durable.Replace(path, data)
 }
 
 // StopEarlier stops the runs of a killed command, whose results nobody collects. Add then lists runs of the cluster that env selects.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/resultdir"
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/data/source/s3"

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/workload"

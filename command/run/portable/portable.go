@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -49,10 +50,7 @@ func readMarker(dir string) (m marker) {
 func (m marker) write(dir string) error {
 	data, _ := json.Marshal(m) // strings and a number
 	path := filepath.Join(dir, markerFile)
-	if err := os.WriteFile(path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".new", path)
+	return durable.Replace(path, data)
 }
 
 // Exporter passes the files of a state to add.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/request"
@@ -78,7 +79,7 @@ func hasFixedPath(w *workload.Work) bool {
 // conflictHint returns how to avoid an error, if it is that two tasks have written one path.
 func conflictHint(err error) string {
 	if _, ok := errors.AsType[*returned.ConflictError](err); ok {
-		return "give each task its own file, as -o DIR and {out} do, or print to stdout and redirect that of `agent run`"
+		return remedy.OwnFile + ", or print to stdout and redirect that of `agent run`"
 	}
 	if errors.Is(err, sharedfs.ErrOtherUser) {
 		return "leave out -shared-fs, so that the results come back as your files, or have the agents run as you"

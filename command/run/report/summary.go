@@ -8,7 +8,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/workload"
 
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/cmdline"
 )
 
 // rerunFlag matches the flags that choose which items run again. A hint has only one.
@@ -82,5 +81,5 @@ func rerunCommand(args []string, flag string) string {
 			words = append(words, flag)
 		}
 	}
-	return cmdline.Retype(words)
+	return output.Retype(words)
 }

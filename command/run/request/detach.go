@@ -1,6 +1,8 @@
 package request
 
-import "slices"
+import (
+	"github.com/sheaf-run/agent/command/items"
+)
 
 // chooseDetachment decides what -detach means. If the cluster can finish the run alone, the command only submits it. Otherwise it has
 // to stay for the results, and does so in the background.
@@ -18,8 +20,5 @@ func (r *Request) MayReadStdin() bool {
 	if r.Jobspec.File != "" {
 		return r.Jobspec.File == "-"
 	}
-	if r.Items.Rows == "-" || slices.Contains(r.Args, "-") {
-		return true
-	}
-	return len(r.Args) == 0 && r.Items.Rows == "" && len(r.Items.Sweeps) == 0
+	return items.MayComeFromStdin(r.Args, r.Items.Rows, r.Items.Sweeps)
 }

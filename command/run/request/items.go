@@ -1,13 +1,13 @@
 package request
 
 import (
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -66,25 +66,15 @@ func (f *Items) AreRequired() bool {
 	return f.BatchSize > 0 || f.MaxBytes > 0 || f.GroupBy != "" || f.Table.Null
 }
 
-// slashGlobs applies [SlashPath] to globs.
+// slashGlobs applies [items.SlashPath] to globs.
 func slashGlobs(lists ...[]string) {
 	for _, list := range lists {
 		for i, arg := range list {
 			if isGlob(arg) {
-				list[i] = SlashPath(arg)
+				list[i] = items.SlashPath(arg)
 			}
 		}
 	}
 }
 
 func isGlob(arg string) bool { return strings.ContainsAny(arg, "*?[{") }
-
-// SlashPath replaces the separator of Windows in a path or a glob. Where a glob has slashes or escapes a closing bracket, a backslash is
-// an escape there too.
-func SlashPath(arg string) string {
-	hasEscapes := strings.Contains(arg, "/") || strings.Contains(arg, `\]`) || strings.Contains(arg, `\}`)
-	if isGlob(arg) && hasEscapes {
-		return arg
-	}
-	return filepath.ToSlash(arg)
-}

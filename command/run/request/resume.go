@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/data/source/s3"
 )

@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
@@ -27,7 +29,7 @@ func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
 	hasFinished := s.Progress.FinishedTasks() > 0 && !req.Resume.Accept
 	if hasFinished && req.InheritsVariables() {
 		if names := c.Inherited.Changed(os.Environ(), req.Tasks.Env); len(names) > 0 {
-			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, add -rerun, "+
+			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, "+remedy.Rerun+", "+
 				"and -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
 		}
 	}
@@ -64,7 +66,5 @@ func (s State) readConditions() (c conditions) {
 func (s State) writeConditions(c conditions) {
 	data, _ := json.Marshal(c) // strings and bytes
 	name := s.Path(conditionsFile)
-	if os.WriteFile(name+".new", data, 0o600) == nil { // the journal reports a disk that fails
-		_ = os.Rename(name+".new", name)
-	}
+	_ = durable.Replace(name, data) // the journal reports a disk that fails
 }

@@ -12,9 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/cmdline"
-	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/onlycopy"
 	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
@@ -113,7 +112,7 @@ func Open(ctx context.Context, ui *output.UI, req *request.Request, env *softwar
 		return nil, err
 	}
 	e.hasRecordedAll = e.record != nil && e.record.HasRun(e.Journal.LastStart())
-	dir.Describe(ui, statedir.Description{Command: cmdline.Retype(slices.Concat(globs(req), []string{"--"}, req.Command)),
+	dir.Describe(ui, statedir.Description{Command: output.Retype(slices.Concat(globs(req), []string{"--"}, req.Command)),
 		Out: req.Output.Name(), Ignore: req.Resume.Ignore, IsLasting: req.Resume.SkipsItems() && !req.Output.DryRun})
 	return e, nil
 }

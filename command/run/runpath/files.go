@@ -10,8 +10,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -34,7 +34,7 @@ func IsCommon(path string) bool {
 
 // IsWithin reports whether a clean path is one of some directories, or is below one.
 func IsWithin(path string, dirs ...string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return deps.IsBelow(path, dir) })
+	return slices.ContainsFunc(dirs, func(dir string) bool { return subpath.Within(path, dir) })
 }
 
 // IsDir reports whether a path leads to a directory.

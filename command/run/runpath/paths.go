@@ -13,13 +13,11 @@ import (
 
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/toolpath"
 )
 
 // resultsFile is the table that a run writes to -o.
 const resultsFile = "results.csv"
-
-// packageDirs hold installed packages and caches.
-var packageDirs = []string{"node_modules", "__pycache__", "site-packages"}
 
 // Paths knows the directories of a command. The journal's own entries have paths as the user spelled them (clean), and traces have them
 // without links (Resolve).
@@ -147,7 +145,7 @@ func (p *Paths) IsExcluded(path string) bool {
 }
 
 // IsHiddenOrPackage reports whether a walk of the user's files leaves out a name.
-func IsHiddenOrPackage(name string) bool { return name[0] == '.' || slices.Contains(packageDirs, name) }
+func IsHiddenOrPackage(name string) bool { return name[0] == '.' || toolpath.NoScripts.Has(name) }
 
 // IsListable reports whether a path can be an input as a whole, unlike the directories around the project and those of the system.
 func (p *Paths) IsListable(path string) bool {

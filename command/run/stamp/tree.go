@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/toolpath"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -70,11 +71,8 @@ func (s *Set) addTree(root string) {
 	})
 }
 
-// cacheDirs are written by programs that only read the files beside them. Another name here would change the stamps of finished items.
-var cacheDirs = []string{"__pycache__", ".pytest_cache", ".mypy_cache", ".ruff_cache"}
-
 func isSkippedDir(name string) bool {
-	return slices.Contains(cacheDirs, name) || workdir.IsSkipped(name)
+	return toolpath.Unstamped.Has(name) || workdir.IsSkipped(name)
 }
 
 // addSubdir adds the name of a directory, which may be empty, or returns fs.SkipDir for a cache.

@@ -42,7 +42,7 @@ func New(h *journal.History, writers *deps.Writers, p *runpath.Paths, args, modu
 }
 
 // RevalidateNamed compares the files that the command derives from an item, which are globs, with their state after its task.
-func (c *Fallback) RevalidateNamed(s *journal.Success, m *journal.Member, globs []string) (reason string) {
+func (c *Fallback) RevalidateNamed(s *journal.TaskRecord, m *journal.Member, globs []string) (reason string) {
 	for i, glob := range globs {
 		old := &journal.NamedFile{}
 		if k := slices.IndexFunc(m.Named, func(f journal.NamedFile) bool { return f.Index == int64(i) }); k >= 0 {
@@ -60,7 +60,7 @@ func (c *Fallback) RevalidateNamed(s *journal.Success, m *journal.Member, globs 
 }
 
 // acceptsChange reports whether a success still counts although files that its command names have changed.
-func (c *Fallback) acceptsChange(s *journal.Success, m *journal.Member, old *journal.NamedFile, now *NamedSet) bool {
+func (c *Fallback) acceptsChange(s *journal.TaskRecord, m *journal.Member, old *journal.NamedFile, now *NamedSet) bool {
 	// Tasks of one list may share a file, such as a log. If the item was unlisted meanwhile, another task has replaced its result.
 	mayBeShared := !s.Unlisted || (now.Several && c.history.Files)
 	switch {

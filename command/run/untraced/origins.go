@@ -58,7 +58,7 @@ func (o *origins) load() {
 			o.items[item], o.stems[stem] = true, append(o.stems[stem], filepath.Dir(item))
 		}
 	}
-	o.history.Visit(add, func(s *journal.Success) {
+	o.history.Visit(add, func(s *journal.TaskRecord) {
 		for _, m := range s.Members {
 			add(m.Name)
 			o.finished[StemOf(m.Name)] = true

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/toolpath"
 )
 
 // Change is the latest change of some files below the working directory.
@@ -85,7 +85,7 @@ func WalkProject(p *runpath.Paths, others []string) iter.Seq2[string, fs.FileInf
 	return func(yield func(string, fs.FileInfo) bool) {
 		for dirs := append([]string{"."}, others...); len(dirs) > 0; dirs = dirs[1:] {
 			entries, _ := os.ReadDir(dirs[0]) // tasks cannot read it either
-			isMarker := func(e fs.DirEntry) bool { return slices.Contains(deps.EnvironmentMarkers, e.Name()) }
+			isMarker := func(e fs.DirEntry) bool { return toolpath.EnvironmentMarker.Has(e.Name()) }
 			if dirs[0] != "." && slices.ContainsFunc(entries, isMarker) {
 				continue
 			}

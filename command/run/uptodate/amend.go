@@ -85,7 +85,7 @@ func (a *amender) addEarlierItem(name string) {
 }
 
 // addSuccess restores the finished items that are gone, if their task has deleted them or the mode is OnlyFailed.
-func (a *amender) addSuccess(s *journal.Success) {
+func (a *amender) addSuccess(s *journal.TaskRecord) {
 	opts := a.earlier.opts
 	if len(s.Outputs) > 0 && filepath.Clean(opts.Command.OutDir) != "." {
 		a.usesOut = true

@@ -116,7 +116,7 @@ func (e *Earlier) importRecord() error {
 		err = errors.New("its header is invalid")
 	}
 	pins := map[uint64]bool{}
-	e.history.VisitAll(nil, func(_ int, s *journal.Success) {
+	e.history.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
 		err = cmp.Or(err, s.Check())
 		for i := 0; !s.Void && s.ModifiedItems() && i < len(s.Members); i++ {
 			pins[pinKey(&s.Members[i])] = true

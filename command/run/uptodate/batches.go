@@ -40,7 +40,7 @@ type batcher struct {
 }
 
 // addSuccess labels the members of a success. items has their positions in the list, or -1.
-func (b *batcher) addSuccess(s *journal.Success, items []int, repeats bool, c *comparer) {
+func (b *batcher) addSuccess(s *journal.TaskRecord, items []int, repeats bool, c *comparer) {
 	b.lastLabel--
 	for i, item := range items {
 		if item >= 0 {

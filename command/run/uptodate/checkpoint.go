@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -125,10 +126,7 @@ func (c *Checkpoints) Save() error {
 	for _, s := range c.states {
 		lines = s.appendTo(lines)
 	}
-	if err := os.WriteFile(c.file+".new", lines, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(c.file+".new", c.file)
+	return durable.Replace(c.file, lines)
 }
 
 func (s derivedState) appendTo(lines []byte) []byte {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
@@ -44,7 +45,7 @@ func (c *comparer) hasStaleCheckpoints() bool {
 }
 
 // compareParts compares the parts of the command that all results depend on.
-func (c *comparer) compareParts(s *journal.Success) (reason string) {
+func (c *comparer) compareParts(s *journal.TaskRecord) (reason string) {
 	switch {
 	case !s.Held:
 		return c.change.all
@@ -55,11 +56,11 @@ func (c *comparer) compareParts(s *journal.Success) (reason string) {
 }
 
 // compareCommand compares what all members of a success depend on, apart from its trace t and its {out}.
-func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason string) {
+func (c *comparer) compareCommand(s *journal.TaskRecord, t *deps.Trace) (reason string) {
 	h := &c.earlier.history
 	switch reason := c.compareParts(s); {
 	case c.run.opts.Rerun:
-		return "-rerun is set"
+		return remedy.RerunIsSet
 	case c.run.opts.Accept:
 		return ""
 	case reason != "", s.Reason != "":
@@ -80,7 +81,7 @@ func (c *comparer) compareCommand(s *journal.Success, t *deps.Trace) (reason str
 }
 
 // revalidateOutputs compares the outputs of a success with what its task has left. It drops their versions if it replaces their stamp.
-func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
+func (c *comparer) revalidateOutputs(s *journal.TaskRecord) (reason string) {
 	out, isGone := c.run.out, c.run.isOutputGone
 	now := stampOutputs(out, s.Outputs, s.Written)
 	if now.Content == s.Written.Content {
@@ -116,7 +117,7 @@ func (c *comparer) revalidateOutputs(s *journal.Success) (reason string) {
 }
 
 // compareOutputModes compares the executable bits of outputs that have just been stamped.
-func (c *comparer) compareOutputModes(s *journal.Success) (reason string) {
+func (c *comparer) compareOutputModes(s *journal.TaskRecord) (reason string) {
 	for i := 0; stamp.Contents() != nil && i < len(s.Outputs); i++ {
 		if path := c.run.out.label(s.Outputs[i]); stamp.Contents().HasOtherMode(path) && !c.run.isIgnoredOutput(s.Outputs[i]) {
 			return fmt.Sprintf("%q changed", path)
@@ -126,7 +127,7 @@ func (c *comparer) compareOutputModes(s *journal.Success) (reason string) {
 }
 
 // revalidateMember compares an item with its state after its task. It also sets m.otherModes.
-func (c *comparer) revalidateMember(s *journal.Success, t *deps.Trace, m *journal.Member, item int) (reason string) {
+func (c *comparer) revalidateMember(s *journal.TaskRecord, t *deps.Trace, m *journal.Member, item int) (reason string) {
 	plan := c.run.plan
 	files := plan.statItem(item)
 	m.OtherModes = plan.Files && files.Modes != m.Modes
@@ -165,7 +166,7 @@ func (c *comparer) compareReported(t *deps.Trace, item int) (reason string) {
 }
 
 // mayHaveWrittenOutsideOut reports whether a task may have written files outside {out}. item is any item of the list.
-func (c *comparer) mayHaveWrittenOutsideOut(s *journal.Success, item int) bool {
+func (c *comparer) mayHaveWrittenOutsideOut(s *journal.TaskRecord, item int) bool {
 	if t := s.DecodeTrace(); t != nil {
 		return slices.ContainsFunc(t.Accesses, func(a deps.Access) bool {
 			return a.IsWritten() && deps.Stem(a.Path) == untraced.StemOf(s.Members[0].Name)

@@ -27,7 +27,7 @@ func (c *comparer) describeRun() (deps.Run, deps.Files) {
 	items := sync.OnceValue(c.resolvedItems)
 	tasks := func(yield func(deps.Task) bool) {
 		more := true
-		e.visitTasks(nil, func(number int, s *journal.Success) {
+		e.visitTasks(nil, func(number int, s *journal.TaskRecord) {
 			if more && !s.Void {
 				more = yield(c.describeTask(number, s))
 			}
@@ -53,7 +53,7 @@ func (c *comparer) resolvedItems() map[uint64]bool {
 	for i := range c.run.plan.Items {
 		add(c.run.plan.Name(i))
 	}
-	c.earlier.history.Visit(add, func(s *journal.Success) {
+	c.earlier.history.Visit(add, func(s *journal.TaskRecord) {
 		for _, m := range s.Members {
 			add(m.Name)
 		}
@@ -75,7 +75,7 @@ func (c *comparer) itemPaths(name string) (paths []string) {
 	return paths
 }
 
-func (c *comparer) describeTask(number int, s *journal.Success) deps.Task {
+func (c *comparer) describeTask(number int, s *journal.TaskRecord) deps.Task {
 	listed := s.AnyMember(func(m *journal.Member) bool { return c.list.find(m.Name, m.Repeat) >= 0 })
 	if s.Failed {
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return listed }}
@@ -101,7 +101,7 @@ func (c *comparer) describeTask(number int, s *journal.Success) deps.Task {
 }
 
 // wouldRepeat reports whether a listed success runs again for a reason outside its trace.
-func (c *comparer) wouldRepeat(s *journal.Success) bool {
+func (c *comparer) wouldRepeat(s *journal.TaskRecord) bool {
 	t, plan := s.DecodeTrace(), c.run.plan
 	switch {
 	case s.ConsumedItems(), c.run.opts.Mode == OnlyFailed:
@@ -125,7 +125,7 @@ func (c *comparer) wasRead(path string) (found bool) {
 	for _, set := range c.earlier.history.Sets {
 		found = found || slices.ContainsFunc(set, isRead)
 	}
-	c.earlier.visitTasks(nil, func(_ int, s *journal.Success) {
+	c.earlier.visitTasks(nil, func(_ int, s *journal.TaskRecord) {
 		if t := s.DecodeTrace(); t != nil && !s.Void {
 			found = found || slices.ContainsFunc(t.Accesses, isRead)
 		}

@@ -24,7 +24,7 @@ func newRecordedOutputs(r *run) *recordedOutputs {
 		unread: []iter.Seq[string]{r.opts.Related, r.opts.Records}}
 }
 
-func (o *recordedOutputs) add(s *journal.Success) {
+func (o *recordedOutputs) add(s *journal.TaskRecord) {
 	if o.run.opts.Bucket != nil {
 		return
 	}
@@ -71,7 +71,7 @@ func (o *recordedOutputs) addRelated(dir string) {
 	var h journal.History
 	_ = h.Load(dir) // that command reports what is corrupt
 	defer h.Close()
-	h.VisitAll(nil, func(_ int, s *journal.Success) {
+	h.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
 		o.run.migrateOnlyCopies(&h, s)
 		o.add(s)
 	})

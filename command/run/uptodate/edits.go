@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/ledger"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -111,12 +112,12 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		warnings = append(warnings, aside.Reminders(".")...)
 	}
 	if s.firstErr != nil {
-		remedy := "touch those files"
+		hint := "touch those files"
 		if stamp.Contents() != nil {
-			remedy = "run without -resume"
+			hint = remedy.NoResume
 		}
 		warnings = s.unsaved.appendTo(warnings, "skipping the items of %s that tasks have edited, and that cannot be copied aside first\n"+
-			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+remedy, "file")
+			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+hint, "file")
 	}
 	return warnings
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // Provenance describes the task that has written a file.
@@ -34,9 +35,9 @@ func Explain(dir string, opts Options, file string) (*Provenance, error) {
 	defer e.Release()
 	defer e.Close()
 	path := e.paths.Resolve(file)
-	var found *journal.Success
+	var found *journal.TaskRecord
 	var number int
-	e.history.VisitAll(nil, func(n int, s *journal.Success) {
+	e.history.VisitAll(nil, func(n int, s *journal.TaskRecord) {
 		isBetter := found == nil || found.Void || !s.Void && !s.Held
 		if isBetter && !s.Failed && e.hasWritten(s, path) {
 			found, number = s, n
@@ -49,17 +50,17 @@ func Explain(dir string, opts Options, file string) (*Provenance, error) {
 	return e.explain(number, found), nil
 }
 
-func (e *Earlier) hasWritten(s *journal.Success, path string) bool {
+func (e *Earlier) hasWritten(s *journal.TaskRecord, path string) bool {
 	if t := s.DecodeTrace(); t != nil {
 		if i, found := deps.SearchAccesses(t.Accesses, path); found && t.Accesses[i].IsWritten() && !t.Accesses[i].IsTemporary() {
 			return true
 		}
 	}
-	isInItem := func(m *journal.Member) bool { return m.IsEdited() && deps.IsBelow(path, e.paths.Resolve(m.Name)) }
+	isInItem := func(m *journal.Member) bool { return m.IsEdited() && subpath.Within(path, e.paths.Resolve(m.Name)) }
 	return slices.Contains(e.committedPaths(s), path) || s.AnyMember(isInItem)
 }
 
-func (e *Earlier) explain(number int, s *journal.Success) *Provenance {
+func (e *Earlier) explain(number int, s *journal.TaskRecord) *Provenance {
 	h, t := &e.history, s.DecodeTrace()
 	plan := Plan{Items: len(s.Members), Units: len(s.Members), Files: h.Files, PieceBytes: h.PieceBytes,
 		Name: func(i int) string { return s.Members[i].Name }}

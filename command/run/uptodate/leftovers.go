@@ -12,10 +12,10 @@ import (
 // outputSet tracks the files that came through {out}, to find those that no longer belong to a result.
 type outputSet struct {
 	run      *run
-	counting map[uint64]bool    // hashes of the outputs that count; nil if no others can exist
-	foreign  map[string]string  // by the name of an output: the item that it belongs to, which this run leaves out
-	replaced examples           // those outputs that this run has written
-	unlisted []*journal.Success // the void successes of items that the list lacks; only for DryRun, which writes no journal
+	counting map[uint64]bool       // hashes of the outputs that count; nil if no others can exist
+	foreign  map[string]string     // by the name of an output: the item that it belongs to, which this run leaves out
+	replaced examples              // those outputs that this run has written
+	unlisted []*journal.TaskRecord // the void successes of items that the list lacks; only for DryRun, which writes no journal
 	// hasRepeats says that other void successes have outputs; likewise.
 	hasRepeats bool
 }
@@ -31,7 +31,7 @@ func (o *outputSet) add(names ...string) {
 
 // noteForeign notes the outputs of an earlier success whose files this run leaves out. Below -o, the paths of other items may be the same
 // now, because they begin at the common directory of the list.
-func (o *outputSet) noteForeign(s *journal.Success, list *itemList) {
+func (o *outputSet) noteForeign(s *journal.TaskRecord, list *itemList) {
 	if o.run.plan.hasRows() || len(s.Outputs) == 0 || len(s.Members) == 0 {
 		return
 	}
@@ -47,7 +47,7 @@ func (o *outputSet) noteForeign(s *journal.Success, list *itemList) {
 }
 
 // addSuccess adds the outputs of a new success, and notes those that belonged to another item.
-func (o *outputSet) addSuccess(s *journal.Success) {
+func (o *outputSet) addSuccess(s *journal.TaskRecord) {
 	o.add(s.Outputs...)
 	for _, name := range s.Outputs {
 		item, found := o.foreign[name]
@@ -77,7 +77,7 @@ func (o *outputSet) isLeftover(name string) bool {
 
 // hasMovedUp reports whether an output of a void success was written again at a shorter path, as in a run on a subdirectory. A run on all
 // items needs it.
-func (o *outputSet) hasMovedUp(s *journal.Success, name string) bool {
+func (o *outputSet) hasMovedUp(s *journal.TaskRecord, name string) bool {
 	if len(o.foreign) == 0 || len(s.Members) == 0 || runpath.IsGone(s.Members[0].Name) {
 		return false
 	}
@@ -90,7 +90,7 @@ func (o *outputSet) hasMovedUp(s *journal.Success, name string) bool {
 }
 
 // isStillNeeded reports whether an output of a void success stays without a warning.
-func (o *outputSet) isStillNeeded(s *journal.Success, name string) bool {
+func (o *outputSet) isStillNeeded(s *journal.TaskRecord, name string) bool {
 	return o.hasMovedUp(s, name) || o.run.isIgnoredOutput(name) || o.run.out.isItem(name) || o.run.opts.OnlyCopies.Has(name)
 }
 
@@ -107,7 +107,7 @@ func (o *outputSet) handleLeftovers() {
 		_, listed := failed[xxh3.HashString(m.Name)]
 		return !listed && o.run.plan.isOmitted(m.Name)
 	}
-	h.Visit(nil, func(s *journal.Success) {
+	h.Visit(nil, func(s *journal.TaskRecord) {
 		if len(s.Outputs) > 0 && s.AnyMember(isOmitted) {
 			o.add(s.Outputs...)
 		}
@@ -116,10 +116,10 @@ func (o *outputSet) handleLeftovers() {
 	out, pruner := o.run.out, newPruner(o.run)
 	var leftovers, ofFailed examples
 	hasFailed := func(m *journal.Member) bool { return failed[xxh3.HashString(m.Name)] > 0 }
-	o.visitLeftovers(&h, func(s *journal.Success, i int) bool { // first, because several successes may have versions of one output
+	o.visitLeftovers(&h, func(s *journal.TaskRecord, i int) bool { // first, because several successes may have versions of one output
 		return !s.AnyMember(hasFailed) && !o.isStillNeeded(s, s.Outputs[i]) && pruner.add(s, i, s.Versions[i], h.Runs)
 	})
-	o.visitLeftovers(&h, func(s *journal.Success, i int) bool {
+	o.visitLeftovers(&h, func(s *journal.TaskRecord, i int) bool {
 		if name := s.Outputs[i]; s.AnyMember(hasFailed) {
 			ofFailed.add(out.label(name))
 		} else if !o.isStillNeeded(s, name) {
@@ -142,8 +142,8 @@ func (o *outputSet) handleLeftovers() {
 }
 
 // visitLeftovers calls handle with the leftovers among the outputs of void successes, by their index, until it has handled each name.
-func (o *outputSet) visitLeftovers(h *journal.History, handle func(s *journal.Success, i int) (handled bool)) {
-	h.Visit(nil, func(s *journal.Success) {
+func (o *outputSet) visitLeftovers(h *journal.History, handle func(s *journal.TaskRecord, i int) (handled bool)) {
+	h.Visit(nil, func(s *journal.TaskRecord) {
 		for i, name := range s.Outputs {
 			if s.Void && o.isLeftover(name) && handle(s, i) {
 				o.add(name)
@@ -155,7 +155,7 @@ func (o *outputSet) visitLeftovers(h *journal.History, handle func(s *journal.Su
 // countFailed returns, by the hash of each name in a journal's list, how many items of that name have no success.
 func countFailed(h *journal.History) map[uint64]int {
 	failed := map[uint64]int{}
-	h.Visit(func(name string) { failed[xxh3.HashString(name)]++ }, func(s *journal.Success) {
+	h.Visit(func(name string) { failed[xxh3.HashString(name)]++ }, func(s *journal.TaskRecord) {
 		for _, m := range s.Members {
 			hash := xxh3.HashString(m.Name)
 			if _, listed := failed[hash]; listed && !s.Void {

@@ -87,7 +87,7 @@ func (l *itemList) matchEarlier() (known []bool, lost map[uint64]int) {
 			known[item] = true
 			item = l.find(name, repeat)
 		}
-	}, func(s *journal.Success) {
+	}, func(s *journal.TaskRecord) {
 		if s.Void {
 			return
 		}
@@ -151,7 +151,7 @@ func (l *itemList) checkNumbers() error {
 		return nil
 	}
 	var moved examples
-	l.earlier.history.Visit(nil, func(s *journal.Success) {
+	l.earlier.history.Visit(nil, func(s *journal.TaskRecord) {
 		if s.Void || len(s.Members) != 1 {
 			return
 		}
@@ -175,7 +175,7 @@ func (l *itemList) checkConsumedNumbers() error {
 	}
 	var taken examples
 	finished := 0
-	l.earlier.history.Visit(nil, func(s *journal.Success) {
+	l.earlier.history.Visit(nil, func(s *journal.TaskRecord) {
 		if s.Void || !s.ConsumedItems() {
 			return
 		}

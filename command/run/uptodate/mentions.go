@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // The bits of the spellings of a directory, and of a home. Those of the directory that begin at the home matter only in inputs.
@@ -24,7 +25,7 @@ const (
 // spellings returns the ways to write the directories of a place, in the order of those bits.
 func spellings(p journal.Place) []string {
 	list := []string{p.Dir, p.Spelled.Dir, p.Home, strings.TrimSuffix(p.Spelled.Home, "/"), "", "", ""}
-	if len(p.Home) > 1 && p.Dir != p.Home && deps.IsBelow(p.Dir, p.Home) {
+	if len(p.Home) > 1 && p.Dir != p.Home && subpath.Within(p.Dir, p.Home) {
 		for i, home := range []string{"~", "$HOME", "${HOME}"} {
 			list[4+i] = home + p.Dir[len(p.Home):]
 		}
@@ -120,7 +121,7 @@ func (c *mentionCheck) inFile(path string, mayBeLink bool, wanted deps.Mentions)
 }
 
 // find returns why a success has to run again here, or "". Its trace t, which may be nil, is not translated yet.
-func (c *mentionCheck) find(s *journal.Success, t *deps.Trace, move *deps.Move) (reason string) {
+func (c *mentionCheck) find(s *journal.TaskRecord, t *deps.Trace, move *deps.Move) (reason string) {
 	if !c.isNeeded() {
 		return ""
 	}
@@ -175,7 +176,7 @@ func (c *mentionCheck) inAccesses(list []deps.Access, move *deps.Move) (reason s
 }
 
 // inItems searches the files of items, which are cut from traces.
-func (c *mentionCheck) inItems(s *journal.Success) (reason string) {
+func (c *mentionCheck) inItems(s *journal.TaskRecord) (reason string) {
 	for i := 0; c.inInput != 0 && c.earlier.history.Files && i < len(s.Members); i++ {
 		name := s.Members[i].Name
 		if c.finder.Knows(name) {
@@ -190,7 +191,7 @@ func (c *mentionCheck) inItems(s *journal.Success) (reason string) {
 }
 
 // noteMentions notes whether the files of a success, which are on their way to a bucket, spell out the directories of this run.
-func noteMentions(s *journal.Success, here journal.Place, paths []string) {
+func noteMentions(s *journal.TaskRecord, here journal.Place, paths []string) {
 	if len(paths) == 0 {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 // the worst.
 
 // migrateOnlyCopies marks the outputs of a success in such a journal, if they may be only copies.
-func (r *run) migrateOnlyCopies(h *journal.History, s *journal.Success) {
+func (r *run) migrateOnlyCopies(h *journal.History, s *journal.TaskRecord) {
 	if h.KnowsOriginals || len(s.Outputs) == 0 || !r.mayHaveConsumed(h, s) {
 		return
 	}
@@ -30,7 +30,7 @@ func (r *run) migrateOnlyCopies(h *journal.History, s *journal.Success) {
 	}
 }
 
-func (r *run) mayHaveConsumed(h *journal.History, s *journal.Success) bool {
+func (r *run) mayHaveConsumed(h *journal.History, s *journal.TaskRecord) bool {
 	t := s.DecodeTrace()
 	isConsumed := func(a deps.Access) bool {
 		isRewritten := !h.Files && a.IsEdited() && a.Use&(deps.Truncated|deps.Replaced) != 0

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // The ledgers in the state of a command. They are by path, so they outlast the records of the tasks.
@@ -93,7 +94,7 @@ func (o *originals) resolve(paths []string) (roots []string) {
 		if root != "." {
 			roots = append(roots, root)
 		}
-		hasWorkDir := root == "." || deps.IsBelow(o.run.paths.Scope.Dir, root) // traces have relative paths there
+		hasWorkDir := root == "." || subpath.Within(o.run.paths.Scope.Dir, root) // traces have relative paths there
 		if hasWorkDir && o.run.plan.Files {
 			roots = append(roots, ".")
 		}

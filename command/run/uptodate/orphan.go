@@ -61,7 +61,7 @@ func (e *Earlier) OpenOrphan(end time.Time) (*Orphan, error) {
 		o.Close()
 		return nil, err
 	}
-	h.Visit(nil, func(s *journal.Success) {
+	h.Visit(nil, func(s *journal.TaskRecord) {
 		o.recorder.recorded.add(s)
 		if s.Run == r.started && len(s.Members) > 0 {
 			o.recorded[savedName{s.Members[0].Name, s.Members[0].Repeat}] = true
@@ -77,7 +77,7 @@ func (o *Orphan) Visit(item, output func(string)) {
 			item(saved.Name)
 		}
 	}
-	o.earlier.history.Visit(nil, func(s *journal.Success) {
+	o.earlier.history.Visit(nil, func(s *journal.TaskRecord) {
 		if s.Void || s.Unlisted {
 			return
 		}
@@ -171,7 +171,7 @@ func (e *Earlier) WarnLateChanges(within time.Duration) {
 			changed = append(changed, name)
 			unfinished[name] = true
 		}
-	}, func(s *journal.Success) {
+	}, func(s *journal.TaskRecord) {
 		for _, m := range s.Members {
 			if !s.Void {
 				delete(unfinished, m.Name)

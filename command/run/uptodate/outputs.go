@@ -27,7 +27,7 @@ func stampOutputs(out outputStore, names []string, known stamp.Stamp) stamp.Stam
 }
 
 // describeOutputs notes the state of the outputs of a new success.
-func describeOutputs(out outputStore, s *journal.Success) {
+func describeOutputs(out outputStore, s *journal.TaskRecord) {
 	set := out.stat(s.Outputs)
 	s.Written = set.Read(stamp.Stamp{}, false)
 	if len(s.Outputs) > 1 || len(set.Files) > 0 && isLink(set.Files[0].Path) { // the stamp of a link is lost with its target
@@ -47,13 +47,13 @@ func describeOutputs(out outputStore, s *journal.Success) {
 
 // digestOutput returns what describeOutputs would note as the digest of an output.
 func digestOutput(out outputStore, name string) uint64 {
-	s := journal.Success{Outputs: []string{name}}
+	s := journal.TaskRecord{Outputs: []string{name}}
 	describeOutputs(out, &s)
 	return s.Digest(0)
 }
 
 // outputVersions returns the versions that the outputs of a success had after its task, or zeros if they are not known.
-func outputVersions(out outputStore, s *journal.Success) []uint64 {
+func outputVersions(out outputStore, s *journal.TaskRecord) []uint64 {
 	if len(s.Versions) == len(s.Outputs) {
 		return s.Versions
 	}

@@ -96,7 +96,7 @@ func pinKey(m *journal.Member) uint64 { return deps.Mix(xxh3.HashString(m.Name),
 
 // findLostPin returns an item that is still as a task of a history has edited it, unless kept has its pinKey.
 func findLostPin(h *journal.History, kept map[uint64]bool) (item string) {
-	h.VisitAll(nil, func(_ int, s *journal.Success) {
+	h.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
 		for i := 0; !s.Void && item == "" && i < len(s.Members); i++ {
 			m := &s.Members[i]
 			if !s.Pins(m) || kept[pinKey(m)] {
@@ -116,7 +116,7 @@ func statPinnedDir(dir string) stamp.Set {
 }
 
 // hasPinnedChanged reports whether a pinned item has changed. files are its present ones, and differs says that their stamp is another.
-func (o *originals) hasPinnedChanged(s *journal.Success, m *journal.Member, files *stamp.Set, differs bool) bool {
+func (o *originals) hasPinnedChanged(s *journal.TaskRecord, m *journal.Member, files *stamp.Set, differs bool) bool {
 	haveDirsChanged := func() bool {
 		return slices.ContainsFunc(m.Dirs, func(d journal.PinnedDir) bool { return statPinnedDir(d.Path).Stamp.Visible != d.Visible })
 	}

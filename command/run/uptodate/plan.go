@@ -82,7 +82,7 @@ type Plan struct {
 
 func (p *Plan) isFile(item int) bool { return p.Files || (p.IsFile != nil && p.IsFile(item)) }
 
-func (p *Plan) isLost(item int, s *journal.Success) bool {
+func (p *Plan) isLost(item int, s *journal.TaskRecord) bool {
 	return item >= 0 && p.IsLost != nil && p.IsLost(item, s.Held)
 }
 
@@ -127,12 +127,12 @@ func (p *Plan) signature(unit int) uint64 {
 }
 
 // hasOtherLine reports whether the command line of an item differs from that of a success.
-func (p *Plan) hasOtherLine(item int, s *journal.Success) bool {
+func (p *Plan) hasOtherLine(item int, s *journal.TaskRecord) bool {
 	return !p.IgnoresKey && p.signature(p.unit(item)) != s.Signature
 }
 
 // isSameUnit reports whether the items of a success, which are all in the list, are a unit with the same command line as before.
-func (p *Plan) isSameUnit(s *journal.Success, items []int) bool {
+func (p *Plan) isSameUnit(s *journal.TaskRecord, items []int) bool {
 	first, end := p.Range(p.unit(items[0]))
 	isWholeUnit := len(items) == end-first && slices.Min(items) == first && slices.Max(items) == end-1
 	return isWholeUnit && !p.hasOtherLine(first, s)

@@ -34,7 +34,7 @@ func newPruner(r *run) *pruner {
 
 // add selects the output of a success with an index, if -prune asks for that and it is as its task left it, in one of some runs. It
 // reports whether it did.
-func (p *pruner) add(s *journal.Success, i int, version uint64, runs []journal.Period) bool {
+func (p *pruner) add(s *journal.TaskRecord, i int, version uint64, runs []journal.Period) bool {
 	out, name := p.run.out, s.Outputs[i]
 	if !p.run.opts.Prune || version == 0 || out.version(name) != version || !out.isFromRuns(name, runs) {
 		return false
@@ -112,7 +112,7 @@ func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
 		return
 	}
 	consumed := map[uint64]bool{} // hashes of the items that tasks have moved or deleted
-	noteConsumed := func(_ int, s *journal.Success) {
+	noteConsumed := func(_ int, s *journal.TaskRecord) {
 		for _, m := range s.Members {
 			if m.IsConsumed() {
 				consumed[xxh3.HashString(m.Name)] = true
@@ -134,7 +134,7 @@ func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
 
 	stays := func(m *journal.Member) bool { return consumed[xxh3.HashString(m.Name)] || p.mayExist(m.Name) }
 	visitRelated(func(h *journal.History) {
-		h.VisitAll(nil, func(_ int, s *journal.Success) {
+		h.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
 			o.run.migrateOnlyCopies(h, s)
 			if len(s.Outputs) > 0 && !s.OnlyCopies && !s.AnyMember(stays) {
 				o.pruneOutputs(s, h.Runs, p)
@@ -164,7 +164,7 @@ func (o *outputSet) previewPrune() {
 	}
 }
 
-func (o *outputSet) pruneOutputs(s *journal.Success, runs []journal.Period, p *pruner) {
+func (o *outputSet) pruneOutputs(s *journal.TaskRecord, runs []journal.Period, p *pruner) {
 	for i, version := range outputVersions(o.run.out, s) {
 		if name := s.Outputs[i]; o.isLeftover(name) && !o.isStillNeeded(s, name) && p.add(s, i, version, runs) {
 			o.add(name) // so that it is handled once

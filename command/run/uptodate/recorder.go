@@ -157,7 +157,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	}
 	plan, out := r.run.plan, r.run.out
 	trace := r.traces.localTrace(result.Trace, result.Outputs)
-	s := &journal.Success{Signature: plan.signature(int(result.Units[0])), Outputs: result.Outputs, Continued: result.Continued,
+	s := &journal.TaskRecord{Signature: plan.signature(int(result.Units[0])), Outputs: result.Outputs, Continued: result.Continued,
 		Run: r.run.started, OnlyCopies: len(r.originals.findConsumed(trace)) > 0}
 	defer r.originals.flush()
 	pinned := r.noteOriginals(result.Units, trace) // before the items are cut from the trace
@@ -245,7 +245,7 @@ func (r *Recorder) RecordIncomplete(units []int32, outputs []string) {
 	if len(outputs) == 0 || !r.log.IsOpen() {
 		return
 	}
-	s := journal.Success{Void: true, Outputs: outputs}
+	s := journal.TaskRecord{Void: true, Outputs: outputs}
 	for _, name := range outputs {
 		s.Versions = append(s.Versions, r.run.out.version(name))
 	}
@@ -270,7 +270,7 @@ func (r *Recorder) RecordFailure(units []int32, t *deps.Trace) {
 	local := &deps.Trace{Accesses: written}
 	r.noteOriginals(units, local)
 	r.originals.flush()
-	s := journal.Success{Failed: true, Run: r.run.started, Trace: local.Encode()}
+	s := journal.TaskRecord{Failed: true, Run: r.run.started, Trace: local.Encode()}
 	for item := range r.run.plan.items(units) {
 		s.Members = append(s.Members, journal.Member{Name: r.run.plan.Name(item), Repeat: r.run.repeats[int32(item)]})
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // relocation translates a journal from its place to that of this run, so that no comparison has to know about places.
@@ -51,7 +52,7 @@ func (e *Earlier) relocate(isFetched bool) error {
 				entry.Files = r.move.Accesses(r.withoutOutDirs(entry.Files))
 			}
 			put(entry)
-		case *journal.Success:
+		case *journal.TaskRecord:
 			r.translateSuccess(entry, isFetched)
 			put(entry)
 		default:
@@ -65,7 +66,7 @@ func (e *Earlier) relocate(isFetched bool) error {
 }
 
 // survey notes what the translation of other entries depends on.
-func (r *relocation) survey(number int, s *journal.Success) {
+func (r *relocation) survey(number int, s *journal.TaskRecord) {
 	t := s.DecodeTrace()
 	if t == nil {
 		return
@@ -100,7 +101,7 @@ func (r *relocation) withoutOutDirs(list []deps.Access) []deps.Access {
 		return list
 	}
 	return slices.DeleteFunc(slices.Clone(list), func(a deps.Access) bool {
-		return a.Stamp.Kind == deps.Dir && deps.IsBelow(r.from.RealOut, a.Path)
+		return a.Stamp.Kind == deps.Dir && subpath.Within(r.from.RealOut, a.Path)
 	})
 }
 
@@ -124,7 +125,7 @@ func (r *relocation) translatePart(old *journal.Part, put func(journal.Entry)) {
 	}
 }
 
-func (r *relocation) translateSuccess(s *journal.Success, isFetched bool) {
+func (r *relocation) translateSuccess(s *journal.TaskRecord, isFetched bool) {
 	t := s.DecodeTrace()
 	if r.from.Out != r.to.Out && r.to.Out != "" && !s.Void {
 		r.restampOutputs(s)
@@ -143,7 +144,7 @@ func (r *relocation) translateSuccess(s *journal.Success, isFetched bool) {
 }
 
 // hasWrittenItems reports whether a task has changed its item, or a file that its row names and that it has not written from nothing.
-func (r *relocation) hasWrittenItems(s *journal.Success, t *deps.Trace) bool {
+func (r *relocation) hasWrittenItems(s *journal.TaskRecord, t *deps.Trace) bool {
 	if s.ModifiedItems() || t == nil {
 		return s.ModifiedItems()
 	}
@@ -156,7 +157,7 @@ func (r *relocation) hasWrittenItems(s *journal.Success, t *deps.Trace) bool {
 }
 
 // restampOutputs gives unchanged outputs the stamp that they have in the present -o.
-func (r *relocation) restampOutputs(s *journal.Success) {
+func (r *relocation) restampOutputs(s *journal.TaskRecord) {
 	out := outputFiles{paths: r.earlier.paths}
 	asFormer := out.statWith(stamp.Options{Dir: r.to.Out, FormerDir: r.from.Out}, s.Outputs)
 	if asFormer.Read(s.Written, false).Content == s.Written.Content {
@@ -165,11 +166,11 @@ func (r *relocation) restampOutputs(s *journal.Success) {
 }
 
 // protectLinkedOutputs keeps a record from having files pruned that are behind a link which leaves -o.
-func (r *relocation) protectLinkedOutputs(s *journal.Success) {
+func (r *relocation) protectLinkedOutputs(s *journal.TaskRecord) {
 	paths := r.earlier.paths
 	leaves := func(name string) bool {
 		dir := filepath.Dir(name)
-		return dir != "." && !deps.IsBelow(paths.Absolute(paths.OutputPath(dir)), paths.Absolute(paths.OutputPath(".")))
+		return dir != "." && !subpath.Within(paths.Absolute(paths.OutputPath(dir)), paths.Absolute(paths.OutputPath(".")))
 	}
 	if r.earlier.opts.Bucket != nil || !slices.ContainsFunc(s.Outputs, leaves) {
 		return

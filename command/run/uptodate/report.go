@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
@@ -96,13 +97,13 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 		missing.add(path)
 	}
 	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
-		"to get their part back, run without -resume; if it does not matter, add -ignore PATH", "file")
+		"to get their part back, "+remedy.NoResume+"; if it does not matter, add -ignore PATH", "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
-	remedy := "touch these files or run without -resume"
+	hint := "touch these files or " + remedy.NoResume
 	if c.earlier.contents != nil {
-		remedy = "run without -resume"
+		hint = remedy.NoResume
 	}
-	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\nto repeat them anyway, "+remedy, "item")
+	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\nto repeat them anyway, "+hint, "item")
 	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
 	w = f.staleStdout.appendTo(w, "stdout has old results of items that have since changed or left their batch; "+
 		"it comes from %s that cannot run again, because tasks changed or deleted the other items", "task")
@@ -138,7 +139,7 @@ func (f *findings) countLine(states []State, c *comparer) string {
 		return line + ": " + f.firstReason + f.hintIgnore(c)
 	case f.untracedSince != 0 && f.run.opts.Mode == Resume:
 		if other := c.fallback.LastOtherChange(); other.IsAfter(f.untracedSince) {
-			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, add -rerun", line, other.Path)
+			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, "+remedy.Rerun, line, other.Path)
 		}
 	}
 	return line

@@ -36,13 +36,13 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 		r.restamper = deps.NewRestamper(r.run.disk(), h.Sets, r.findNamed)
 	}
 	hasVoid := false
-	r.earlier.visitTasks(r.next.keepName, func(number int, s *journal.Success) {
+	r.earlier.visitTasks(r.next.keepName, func(number int, s *journal.TaskRecord) {
 		r.next.outputs.noteForeign(s, r.list)
 		switch {
 		case s.Void:
 			hasVoid = true
 		case s.Failed:
-			r.next.void(&journal.Success{Trace: s.Trace, Due: true})
+			r.next.void(&journal.TaskRecord{Trace: s.Trace, Due: true})
 		default:
 			r.run.migrateOnlyCopies(h, s)
 			r.revise(s, verdict.Differences[number])
@@ -67,14 +67,14 @@ func (r *revision) reviseAll(verdict deps.Verdict) {
 
 // candidate is a success that has items in the list.
 type candidate struct {
-	*journal.Success
+	*journal.TaskRecord
 	decoded *deps.Trace // its trace, or nil
 	items   []int       // the positions of its members in the list, or -1
 	stale   string      // why it no longer counts for any member, or ""
 }
 
 // revise handles a success that counted in the earlier run, or was held. difference is that of its trace.
-func (r *revision) revise(s *journal.Success, difference deps.Difference) {
+func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	t := s.DecodeTrace()
 	if t != nil && r.earlier.writers.MarkShared(t, s.Held || s.Unlisted) {
 		s.Trace = t.Encode()
@@ -82,7 +82,7 @@ func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 	s.Outdated = s.Outdated || r.compare.change.untraced != "" && s.NeedsFallback(t)
 	s.Resized = s.Resized || r.resized
 	hasOtherParts := r.compare.compareParts(s) != ""
-	c := &candidate{Success: s, decoded: t, items: r.findMembers(s)}
+	c := &candidate{TaskRecord: s, decoded: t, items: r.findMembers(s)}
 	r.migrateEdits(c)
 	if mentions := r.run.plan.Mentions; mentions != nil && !s.ModifiedItems() && len(c.items) == 1 && mentions(c.items[0]) {
 		s.Reason = "its result mentions the former directory"
@@ -130,7 +130,7 @@ func (r *revision) revise(s *journal.Success, difference deps.Difference) {
 // noteMembers passes what has become of the members of a success to the batches and the report.
 func (r *revision) noteMembers(c *candidate, done []bool, hasOtherParts bool) {
 	if repeats := !slices.Contains(done, true); r.batcher != nil && !(repeats && c.isCutAgain(hasOtherParts)) {
-		r.batcher.addSuccess(c.Success, c.items, repeats, r.compare)
+		r.batcher.addSuccess(c.TaskRecord, c.items, repeats, r.compare)
 	}
 	for i, m := range c.Members {
 		if item := c.items[i]; item >= 0 {
@@ -172,13 +172,13 @@ func (r *revision) hold(c *candidate) (held bool) {
 		return false
 	}
 	c.Held, c.FormerParts = true, r.compare.former.update(c.FormerParts)
-	r.next.carry(c.Success, t)
+	r.next.carry(c.TaskRecord, t)
 	return true
 }
 
 // findMembers returns the positions of the members of a success in the list. It has -1 for those that the list lacks, and for those for
 // which another success counts.
-func (r *revision) findMembers(s *journal.Success) []int {
+func (r *revision) findMembers(s *journal.TaskRecord) []int {
 	items := make([]int, len(s.Members))
 	for i, m := range s.Members {
 		item := r.list.find(m.Name, m.Repeat)
@@ -237,9 +237,9 @@ func (r *revision) keep(c *candidate, done []bool) {
 	for _, name := range c.Outputs {
 		r.run.plan.KeepOutput(name)
 	}
-	r.next.void(&journal.Success{Members: dropped})
+	r.next.void(&journal.TaskRecord{Members: dropped})
 	c.Members, c.Unlisted = kept, c.Unlisted && mode == OnlyFailed
-	r.next.carry(c.Success, c.decoded)
+	r.next.carry(c.TaskRecord, c.decoded)
 }
 
 // mustYieldOutputs reports whether other tasks may need the names of the outputs of a success that stays, because it cannot run again:
@@ -250,7 +250,7 @@ func (r *revision) mustYieldOutputs(c *candidate, done []bool) bool {
 		return false
 	}
 	for i, item := range c.items {
-		if item >= 0 && (!done[i] || c.Members[i].Pinned && !plan.Batches && plan.hasOtherLine(item, c.Success)) {
+		if item >= 0 && (!done[i] || c.Members[i].Pinned && !plan.Batches && plan.hasOtherLine(item, c.TaskRecord)) {
 			return true
 		}
 	}
@@ -269,7 +269,7 @@ func (r *revision) yieldOutputs(c *candidate) {
 func (r *revision) doneMembers(c *candidate) []bool {
 	unchanged, consumed := r.compareMembers(c)
 	counts := slices.Contains(unchanged, true) && r.stillCounts(c, unchanged)
-	if r.run.plan.Groups && (slices.Contains(consumed, false) || !r.run.plan.isSameUnit(c.Success, c.items)) {
+	if r.run.plan.Groups && (slices.Contains(consumed, false) || !r.run.plan.isSameUnit(c.TaskRecord, c.items)) {
 		clear(consumed) // its task reports the missing files
 	}
 	if counts || slices.Contains(consumed, true) {
@@ -328,7 +328,7 @@ func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
 		case held && !m.IsConsumed() && !r.isPinned(c, m):
 			reason = c.stale
 		default:
-			reason = r.compare.revalidateMember(c.Success, c.decoded, m, item)
+			reason = r.compare.revalidateMember(c.TaskRecord, c.decoded, m, item)
 		}
 		unchanged[i], consumed[i] = reason == "" || keepsChanged, r.earlier.staysConsumed(m)
 		switch {
@@ -347,7 +347,7 @@ func (r *revision) commonReason(c *candidate) string {
 	if c.stale != "" {
 		return c.stale
 	}
-	if reason := r.compare.revalidateOutputs(c.Success); reason != "" {
+	if reason := r.compare.revalidateOutputs(c.TaskRecord); reason != "" {
 		return reason
 	}
 	plan := r.run.plan
@@ -355,7 +355,7 @@ func (r *revision) commonReason(c *candidate) string {
 		return ""
 	}
 	usesPosition := plan.Key(plan.unit(slices.Max(c.items))) != ""
-	if usesPosition && (slices.Contains(c.items, -1) || !plan.isSameUnit(c.Success, c.items)) {
+	if usesPosition && (slices.Contains(c.items, -1) || !plan.isSameUnit(c.TaskRecord, c.items)) {
 		return "its number or its {out} changed" // with another {#}, the command names the files of another item
 	}
 	return ""
@@ -367,11 +367,11 @@ func (r *revision) stillCounts(c *candidate, unchanged []bool) bool {
 	plan, all := r.run.plan, !slices.Contains(unchanged, false)
 	switch {
 	case plan.Groups:
-		return all && plan.isSameUnit(c.Success, c.items)
+		return all && plan.isSameUnit(c.TaskRecord, c.items)
 	case r.run.opts.Mode == OnlyFailed, c.mayHaveEdited():
 		return true
 	case !plan.Batches:
-		return all && plan.isSameUnit(c.Success, c.items)
+		return all && plan.isSameUnit(c.TaskRecord, c.items)
 	case c.Resized && c.HasResults():
 		for _, item := range c.items {
 			r.found.noteReason(item, "-n or -max-bytes changed")

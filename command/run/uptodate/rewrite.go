@@ -86,7 +86,7 @@ func (w *rewrite) commit() error {
 }
 
 // carry writes a success that still counts or is held, with its products and the sets of its trace t, which may be nil.
-func (w *rewrite) carry(s *journal.Success, t *deps.Trace) {
+func (w *rewrite) carry(s *journal.TaskRecord, t *deps.Trace) {
 	keepsGoneProducts := w.run.opts.Mode == OnlyFailed || s.Unlisted
 	for _, m := range s.Members {
 		for _, p := range w.products[m.Name] {
@@ -101,7 +101,7 @@ func (w *rewrite) carry(s *journal.Success, t *deps.Trace) {
 	w.put(s)
 }
 
-func (w *rewrite) carryTrace(s *journal.Success, t *deps.Trace) {
+func (w *rewrite) carryTrace(s *journal.TaskRecord, t *deps.Trace) {
 	traces := w.recorder.traces
 	ids := t.SetIDs()
 	if s.Held {
@@ -122,13 +122,13 @@ func (w *rewrite) carryTrace(s *journal.Success, t *deps.Trace) {
 // keepName keeps the name of an earlier item that the list lacks, because a task that did not succeed may have written files too.
 func (w *rewrite) keepName(name string) {
 	if w.run.opts.Mode != All {
-		w.void(&journal.Success{Members: []journal.Member{{Name: name}}})
+		w.void(&journal.TaskRecord{Members: []journal.Member{{Name: name}}})
 	}
 }
 
 // keepUnlisted handles a success whose items this run does not have. They may come back, as when the shell expands another glob. By then
 // another task may have replaced their outputs.
-func (w *rewrite) keepUnlisted(s *journal.Success, t *deps.Trace) {
+func (w *rewrite) keepUnlisted(s *journal.TaskRecord, t *deps.Trace) {
 	stdout, all := w.recorder.stdout, w.run.opts.Mode == All
 	mustNotRepeat := s.AnyMember(func(m *journal.Member) bool { return m.IsEdited() || m.Emptied || m.Pinned })
 	omitted := !all && !s.AnyMember(func(m *journal.Member) bool { return !w.run.plan.isOmitted(m.Name) })
@@ -153,7 +153,7 @@ func (w *rewrite) keepUnlisted(s *journal.Success, t *deps.Trace) {
 }
 
 // keepVoid keeps what is still needed of a success that was void before. It ignores others.
-func (w *rewrite) keepVoid(s *journal.Success) {
+func (w *rewrite) keepVoid(s *journal.TaskRecord) {
 	if !s.Void {
 		return
 	}
@@ -165,13 +165,13 @@ func (w *rewrite) keepVoid(s *journal.Success) {
 }
 
 // voidOutputs keeps nothing of a success but its outputs, as when a run of everything repeats its items.
-func (w *rewrite) voidOutputs(s *journal.Success) {
-	w.void(&journal.Success{Outputs: s.Outputs, Written: s.Written, Versions: s.Versions, Digests: s.Digests,
+func (w *rewrite) voidOutputs(s *journal.TaskRecord) {
+	w.void(&journal.TaskRecord{Outputs: s.Outputs, Written: s.Written, Versions: s.Versions, Digests: s.Digests,
 		OnlyCopies: s.HasOnlyCopies(), Members: w.neededMembers(s)})
 }
 
 // neededMembers returns the members that a run of everything must know. Whatever the tasks of the others wrote is an item now.
-func (w *rewrite) neededMembers(s *journal.Success) (needed []journal.Member) {
+func (w *rewrite) neededMembers(s *journal.TaskRecord) (needed []journal.Member) {
 	for _, m := range s.Members {
 		if w.list.has(m.Name) || (len(s.Outputs) > 0 && w.mayExist(m.Name)) {
 			needed = append(needed, m)
@@ -185,8 +185,8 @@ func (w *rewrite) mayExist(name string) bool { return w.run.plan.Objects || w.ru
 
 // void keeps the names of a success's outputs with the items that they belong to, and those of its unlisted items, which explain the files
 // that their tasks wrote. Only copies are forgotten, so that they never count as leftovers.
-func (w *rewrite) void(s *journal.Success) {
-	v := journal.Success{Void: true, Due: s.Due, Trace: w.remainingOutputs(s)}
+func (w *rewrite) void(s *journal.TaskRecord) {
+	v := journal.TaskRecord{Void: true, Due: s.Due, Trace: w.remainingOutputs(s)}
 	w.recorder.recorded.add(s)
 	if !s.HasOnlyCopies() {
 		versions := outputVersions(w.run.out, s)
@@ -232,7 +232,7 @@ func (w *rewrite) void(s *journal.Success) {
 
 // remainingOutputs returns a trace with only the files that a void success has written and that are still as it left them, or only in a
 // listing. It returns nil if there are none.
-func (w *rewrite) remainingOutputs(s *journal.Success) []byte {
+func (w *rewrite) remainingOutputs(s *journal.TaskRecord) []byte {
 	if w.run.opts.Mode == All { // a run of everything takes them for items
 		return nil
 	}

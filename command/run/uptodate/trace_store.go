@@ -8,9 +8,11 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // traceStore translates the traces of tasks into this machine's files, and stores the sets that they share.
@@ -171,7 +173,7 @@ func (s *traceStore) cutItem(t *deps.Trace, item string) (written, isKnown bool)
 		roots = append(roots, s.run.paths.ResolveDir(item))
 	}
 	isOwn := func(name string) bool {
-		return slices.ContainsFunc(roots, func(root string) bool { return deps.IsBelow(name, root) })
+		return slices.ContainsFunc(roots, func(root string) bool { return subpath.Within(name, root) })
 	}
 	disk := s.run.disk()
 	isTouched := slices.ContainsFunc(t.Accesses, func(a deps.Access) bool { return a.IsWritten() && isOwn(a.Path) })
@@ -212,5 +214,5 @@ func (s *traceStore) warnOverwritten() {
 		}
 	}
 	s.run.opts.warnAll(files.appendTo(nil, "several tasks have overwritten %s\n"+
-		"give each task its own file, as -o DIR and {out} do; if it does not matter, add -ignore PATH", "file"))
+		remedy.OwnFile+"; if it does not matter, add -ignore PATH", "file"))
 }

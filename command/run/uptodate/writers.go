@@ -12,7 +12,7 @@ func (e *Earlier) indexWriters() {
 	e.writers = &deps.Writers{}
 	e.fallback = untraced.New(&e.history, e.writers, e.paths, e.opts.Command.Args, e.opts.Command.Modules)
 	e.fallback.Accept = e.opts.Accept
-	e.visitTasks(nil, func(number int, s *journal.Success) {
+	e.visitTasks(nil, func(number int, s *journal.TaskRecord) {
 		if !s.Held {
 			e.addWriter(number, s)
 		}
@@ -20,7 +20,7 @@ func (e *Earlier) indexWriters() {
 	if !e.history.HasHeld {
 		return
 	}
-	e.visitTasks(nil, func(number int, s *journal.Success) {
+	e.visitTasks(nil, func(number int, s *journal.TaskRecord) {
 		if s.Held {
 			e.writers.AddHeld(number, s.DecodeTrace(), e.committedPaths(s))
 		}
@@ -28,8 +28,8 @@ func (e *Earlier) indexWriters() {
 }
 
 // visitTasks visits the list, and then the tasks that this run takes into account.
-func (e *Earlier) visitTasks(name func(string), visit func(number int, s *journal.Success)) {
-	e.history.VisitAll(name, func(number int, s *journal.Success) {
+func (e *Earlier) visitTasks(name func(string), visit func(number int, s *journal.TaskRecord)) {
+	e.history.VisitAll(name, func(number int, s *journal.TaskRecord) {
 		if !s.Held || e.opts.holdsSuccesses() {
 			visit(number, s)
 		}
@@ -37,7 +37,7 @@ func (e *Earlier) visitTasks(name func(string), visit func(number int, s *journa
 }
 
 // committedPaths returns the files that came through {out}, in the form of traces.
-func (e *Earlier) committedPaths(s *journal.Success) []string {
+func (e *Earlier) committedPaths(s *journal.TaskRecord) []string {
 	var committed []string
 	for _, name := range e.localOutputs(s) {
 		committed = append(committed, e.paths.Resolve(e.paths.OutputPath(name)))
@@ -46,14 +46,14 @@ func (e *Earlier) committedPaths(s *journal.Success) []string {
 }
 
 // localOutputs returns the outputs of a success if they are files, which tasks may read.
-func (e *Earlier) localOutputs(s *journal.Success) []string {
+func (e *Earlier) localOutputs(s *journal.TaskRecord) []string {
 	if e.opts.Bucket != nil {
 		return nil
 	}
 	return s.Outputs
 }
 
-func (e *Earlier) addWriter(number int, s *journal.Success) {
+func (e *Earlier) addWriter(number int, s *journal.TaskRecord) {
 	t, committed := s.DecodeTrace(), e.committedPaths(s)
 	if !s.Void && !s.Unlisted {
 		e.writers.Add(number, t, committed)

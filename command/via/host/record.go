@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/via/mirror"
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/wait"
 )
 
@@ -72,14 +73,11 @@ func (r record) write(name string, value any) error {
 	if err := gob.NewEncoder(&data).Encode(value); err != nil {
 		return err
 	}
-	err := os.WriteFile(r.path(name+".new"), data.Bytes(), 0o600)
+	err := durable.Replace(r.path(name), data.Bytes())
 	if mirror.IsFull(err) && r.reserve().release() {
-		err = os.WriteFile(r.path(name+".new"), data.Bytes(), 0o600)
+		err = durable.Replace(r.path(name), data.Bytes())
 	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(r.path(name+".new")))
-	}
-	return os.Rename(r.path(name+".new"), r.path(name))
+	return err
 }
 
 // reserve returns that of the record's mirror. A query has none.

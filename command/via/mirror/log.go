@@ -12,6 +12,8 @@ import (
 	"os"
 	"slices"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 const (
@@ -48,8 +50,8 @@ func (l *Log) Read() (Manifest, error) {
 			return nil, err
 		}
 	}
-	if frames > len(m)/maxFrameRecords+maxExtraFrames && l.rewrite(m) != nil { // the disk may be full
-		_ = os.Remove(l.Path + ".new")
+	if frames > len(m)/maxFrameRecords+maxExtraFrames {
+		_ = l.rewrite(m) // the disk may be full
 	}
 	return m, nil
 }
@@ -63,10 +65,7 @@ func (l *Log) rewrite(m Manifest) error {
 		}
 		data = appendFrame(data, records)
 	}
-	if err := os.WriteFile(l.Path+".new", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(l.Path+".new", l.Path)
+	return durable.Replace(l.Path, data)
 }
 
 // decodeLog also returns how many bytes follow the last whole frame.

@@ -7,6 +7,8 @@ package mirror
 import (
 	"io/fs"
 	"strings"
+
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // Kind is the type of a path. The values are stored.
@@ -77,7 +79,4 @@ func (m Manifest) Set(p string, r Record) {
 func parent(p string) string { return p[:max(strings.LastIndexByte(p, '/'), 0)] }
 
 // IsWithin reports whether a path is dir or is below it. "" is the top.
-func IsWithin(p, dir string) bool {
-	rest, ok := strings.CutPrefix(p, dir)
-	return ok && (dir == "" || rest == "" || rest[0] == '/')
-}
+func IsWithin(p, dir string) bool { return dir == "" || subpath.Within(p, dir) }

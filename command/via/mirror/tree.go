@@ -14,8 +14,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/run/place/move"
-	"github.com/sheaf-run/agent/sheaf"
+	"github.com/sheaf-run/agent/command/move"
+	"github.com/sheaf-run/agent/command/project"
 )
 
 var (
@@ -125,10 +125,7 @@ func (t *Tree) clear(p string, expected Stat, kind Kind) error {
 // removeCaches empties a directory that has nothing but caches. They do not travel, so nobody else would remove them.
 func removeCaches(dir string) {
 	entries, _ := os.ReadDir(dir) // the removal of dir reports errors
-	isOther := func(e fs.DirEntry) bool {
-		tag, _ := lstat(filepath.Join(dir, e.Name(), "CACHEDIR.TAG"))
-		return !e.IsDir() || !sheaf.IsCache(e.Name()) && tag.Kind != File
-	}
+	isOther := func(e fs.DirEntry) bool { return !e.IsDir() || !project.IsCacheDir(filepath.Join(dir, e.Name())) }
 	if !slices.ContainsFunc(entries, isOther) {
 		for _, e := range entries {
 			_ = os.RemoveAll(filepath.Join(dir, e.Name()))

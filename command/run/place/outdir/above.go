@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/userfile"
 )
 

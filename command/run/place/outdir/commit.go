@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
 )

@@ -15,7 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/userfile"
 )
 

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/aside"
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/onlycopy"
-	"github.com/sheaf-run/agent/command/run/place/move"
 )
 
 // Guard has what a commit needs to know about the files that it replaces. Each field may be nil.

@@ -14,7 +14,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/workdir"

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/remedy"
 )
 
 // maxKept bounds the paths of AddKept.
@@ -31,7 +32,7 @@ func (n *Notes) AddKept(p string) {
 func (r *Receiver) Warnings() []string {
 	n := &r.Notes
 	list := n.merged.AppendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
-		"no task sees what another one appends: print to stdout, or write one file for each item")
+		"no task sees what another one appends: "+remedy.PrintOrWrite+" for each item")
 	list = n.unseen.AppendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")
 	list = n.rewritten.AppendTo(list, "tasks did not see their earlier results, and wrote them anew: %s; to continue, add -with PATH")
@@ -47,5 +48,5 @@ func (r *Receiver) Warnings() []string {
 		}
 	}
 	return kept.AppendTo(list, "what a worker wrote before it was ready does not come back, such as %s\n"+
-		"write results to {out} or to a new file for each item, and logs to stderr")
+		remedy.WriteToOut)
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/openfiles"
-	"github.com/sheaf-run/agent/command/run/place/move"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/project"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/sheaf"
 )

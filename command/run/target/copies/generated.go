@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/run/project"
+	"github.com/sheaf-run/agent/command/project"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"

@@ -11,10 +11,10 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/project"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
-	"github.com/sheaf-run/agent/command/run/project"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"

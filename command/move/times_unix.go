@@ -2,7 +2,9 @@
 
 package move
 
-import "golang.org/x/sys/unix"
+import (
+	"golang.org/x/sys/unix"
+)
 
 // setLinkTime sets the times of a link itself.
 func setLinkTime(name string, ns int64) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // descent is the walk of one **. It follows links only after all real directories, so that it enters each directory once, and by its
@@ -45,7 +46,7 @@ func (w *walker) descend(ctx context.Context, dir string, segments []segment) er
 				return err
 			}
 			d.roots[target] = link
-			_, inside := below(start, target)
+			_, inside := subpath.Cut(start, target)
 			if !inside && len(w.list.values) > count {
 				outside = append(outside, link)
 			}

@@ -9,7 +9,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/run/place/move"
+	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -197,18 +198,10 @@ func (l *List) absolute(path string) string {
 	return filepath.Join(l.workDir, path)
 }
 
-// below returns a path relative to a directory that is or contains it. Both are absolute and clean.
-func below(dir, path string) (string, bool) {
-	if path == dir {
-		return "", true
-	}
-	return strings.CutPrefix(path, strings.TrimSuffix(dir, string(filepath.Separator))+string(filepath.Separator))
-}
-
 // commonDir returns the deepest directory that contains both a and b, which are absolute and clean.
 func commonDir(a, b string) string {
 	for a != filepath.Dir(a) {
-		if _, ok := below(a, b); ok {
+		if _, ok := subpath.Cut(a, b); ok {
 			break
 		}
 		a = filepath.Dir(a)

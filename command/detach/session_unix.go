@@ -2,7 +2,9 @@
 
 package detach
 
-import "syscall"
+import (
+	"syscall"
+)
 
 // NewSession returns the attributes of a process that outlives its terminal.
 func NewSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }

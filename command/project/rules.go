@@ -9,16 +9,14 @@ import (
 
 	"github.com/git-pkgs/gitignore"
 
+	"github.com/sheaf-run/agent/internal/toolpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // OwnIgnoreFile lists the paths that never travel.
 const OwnIgnoreFile = ".sheafignore"
 
-var (
-	ignoreFiles = []string{".gitignore", OwnIgnoreFile} // the later one overrides
-	toolDirs    = []string{".git", ".hg", ".svn", ".bzr", ".jj", "node_modules", ".cache"}
-)
+var ignoreFiles = []string{".gitignore", OwnIgnoreFile} // the later one overrides
 
 // rules are the ignore files that apply to a project.
 type rules struct {
@@ -103,11 +101,18 @@ func (r *rules) forbids(name string, isDir bool) bool {
 
 // IsToolDir reports whether a directory belongs to version control, is an environment, or is a cache.
 func IsToolDir(dir string) bool {
-	return HasToolName(filepath.Base(dir)) || IsEnvironment(dir) || hasMarker(dir, "CACHEDIR.TAG")
+	return HasToolName(filepath.Base(dir)) || IsEnvironment(dir) || hasCacheMarker(dir)
+}
+
+// IsCacheDir reports whether a directory has only what a tool can create again.
+func IsCacheDir(dir string) bool { return sheaf.IsCache(filepath.Base(dir)) || hasCacheMarker(dir) }
+
+func hasCacheMarker(dir string) bool {
+	return slices.ContainsFunc(toolpath.CacheMarker.Names(), func(marker string) bool { return hasMarker(dir, marker) })
 }
 
 // HasToolName is [IsToolDir] by the name alone.
-func HasToolName(name string) bool { return slices.Contains(toolDirs, name) || sheaf.IsCache(name) }
+func HasToolName(name string) bool { return toolpath.Unsent.Has(name) }
 
 func hasMarker(dir, marker string) bool {
 	_, err := os.Lstat(filepath.Join(dir, marker))

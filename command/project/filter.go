@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/toolpath"
 )
 
 // Filter applies the rules of a project to single paths, for callers that choose files themselves. Paths are slash-separated and relative
@@ -40,5 +40,5 @@ func (f *Filter) IsSecret(p string) bool {
 
 // IsEnvironment reports whether a directory is a virtualenv or a conda environment.
 func IsEnvironment(dir string) bool {
-	return slices.ContainsFunc(deps.EnvironmentMarkers, func(marker string) bool { return hasMarker(dir, marker) })
+	return slices.ContainsFunc(toolpath.EnvironmentMarker.Names(), func(marker string) bool { return hasMarker(dir, marker) })
 }

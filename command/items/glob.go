@@ -340,3 +340,19 @@ func (w *walker) add(dir, name string, mode fs.FileMode) error {
 	l.values = append(l.values, l.arena.join(dir, name))
 	return nil
 }
+
+// SlashPath replaces the separator of Windows in a path or a glob. Where a glob has slashes or escapes a closing bracket, a backslash is
+// an escape there too.
+func SlashPath(arg string) string {
+	hasEscapes := strings.Contains(arg, "/") || strings.Contains(arg, `\]`) || strings.Contains(arg, `\}`)
+	if strings.ContainsAny(arg, "*?[{") && hasEscapes {
+		return arg
+	}
+	return filepath.ToSlash(arg)
+}
+
+// MayComeFromStdin reports whether a command with these arguments, -rows and -sweep reads its items, or the input of its only task, from
+// stdin.
+func MayComeFromStdin(args []string, rows string, sweeps []string) bool {
+	return rows == "-" || slices.Contains(args, "-") || len(args) == 0 && rows == "" && len(sweeps) == 0
+}

@@ -7,7 +7,7 @@ import (
 )
 
 // DecodeTrace returns the decoded trace of a success, or nil. One that is invalid has a difference.
-func (s *Success) DecodeTrace() *deps.Trace {
+func (s *TaskRecord) DecodeTrace() *deps.Trace {
 	if len(s.Trace) == 0 {
 		return nil
 	}
@@ -19,13 +19,13 @@ func (s *Success) DecodeTrace() *deps.Trace {
 }
 
 // NeedsFallback reports whether a success is compared as a result without a trace. t is its trace.
-func (s *Success) NeedsFallback(t *deps.Trace) bool { return t == nil || t.Gap != "" || s.Continued }
+func (s *TaskRecord) NeedsFallback(t *deps.Trace) bool { return t == nil || t.Gap != "" || s.Continued }
 
 // HasResults reports whether a task has printed something or has written to {out}.
-func (s *Success) HasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }
+func (s *TaskRecord) HasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }
 
 // AnyMember reports whether f is true for a member.
-func (s *Success) AnyMember(f func(*Member) bool) bool {
+func (s *TaskRecord) AnyMember(f func(*Member) bool) bool {
 	for i := range s.Members {
 		if f(&s.Members[i]) {
 			return true
@@ -35,27 +35,27 @@ func (s *Success) AnyMember(f func(*Member) bool) bool {
 }
 
 // ModifiedItems reports whether a task has changed or deleted an item.
-func (s *Success) ModifiedItems() bool {
+func (s *TaskRecord) ModifiedItems() bool {
 	return s.AnyMember(func(m *Member) bool { return m.Modified || m.Pinned })
 }
 
 // ConsumedItems reports whether a task has moved, deleted or emptied an item. What it has made from that may be the only copy.
-func (s *Success) ConsumedItems() bool { return s.AnyMember((*Member).IsConsumed) }
+func (s *TaskRecord) ConsumedItems() bool { return s.AnyMember((*Member).IsConsumed) }
 
 // HasOnlyCopies reports whether the outputs of a task may be all that is left of its items, or of other originals.
-func (s *Success) HasOnlyCopies() bool { return s.OnlyCopies || s.ConsumedItems() }
+func (s *TaskRecord) HasOnlyCopies() bool { return s.OnlyCopies || s.ConsumedItems() }
 
 // Pins reports whether a member runs again only if it changes, because its task would work on what it has left. That is so if its trace
 // shows it, or if the task's only result is a changed file. In a directory, tasks more likely add their outputs.
-func (s *Success) Pins(m *Member) bool {
+func (s *TaskRecord) Pins(m *Member) bool {
 	return m.Pinned || len(s.Outputs) == 0 && m.IsEdited() && !runpath.IsDir(m.Name)
 }
 
 // IsPinned reports whether a task pins any of its members.
-func (s *Success) IsPinned() bool { return s.AnyMember(s.Pins) }
+func (s *TaskRecord) IsPinned() bool { return s.AnyMember(s.Pins) }
 
 // Digest returns the digest of the output with an index, or 0.
-func (s *Success) Digest(i int) uint64 {
+func (s *TaskRecord) Digest(i int) uint64 {
 	if len(s.Digests) != len(s.Outputs) {
 		return 0
 	}

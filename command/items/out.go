@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -54,12 +55,12 @@ func (o *outDir) locate(path string) (names []string) {
 		o.lastResolved, _ = filepath.EvalSymlinks(dir) // "" if it is missing, which matches nothing
 	}
 	path = filepath.Join(o.lastResolved, filepath.Base(path))
-	if name, ok := below(o.path, path); ok {
+	if name, ok := subpath.Cut(o.path, path); ok {
 		names = append(names, filepath.ToSlash(name))
 	}
 	if _, err := os.Readlink(path); err == nil {
 		target, _ := filepath.EvalSymlinks(path) // "" if the link dangles
-		if name, ok := below(o.path, target); ok {
+		if name, ok := subpath.Cut(o.path, target); ok {
 			names = append(names, filepath.ToSlash(name))
 		}
 	}
@@ -89,7 +90,7 @@ func (l *List) Out(item int) string {
 func (l *List) fileOut(item int) string {
 	path := l.values[item]
 	if l.skips[item] == listedPath {
-		path, _ = below(l.base, l.absolute(path))
+		path, _ = subpath.Cut(l.base, l.absolute(path))
 		if path == "" {
 			return escapeName("/")
 		}

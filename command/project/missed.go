@@ -8,6 +8,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/subpath"
 )
 
 // maxMissed bounds the paths that are kept. A warning names only a few.
@@ -120,7 +121,7 @@ func cover(paths []string) (covering []string) {
 		if dir := path.Dir(p); !IsAncestor(dir) && counts[dir] > 1 {
 			p = dir
 		}
-		if !slices.ContainsFunc(covering, func(other string) bool { return deps.IsBelow(p, other) }) {
+		if !slices.ContainsFunc(covering, func(other string) bool { return subpath.Within(p, other) }) {
 			covering = append(covering, p)
 		}
 	}

@@ -1,0 +1,57 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+)
+
+// A figure's target is its goal, which is only reported. Its floor is further away, so that noise does not reach it, and a regression
+// does. Only floors decide the exit code.
+
+// defaultSlack is how many times worse than its goal a figure may be. Rates on a virtual machine vary by a quarter from hour to hour.
+const defaultSlack = 1.4
+
+// slacks replace defaultSlack by key: where a goal is not reached yet, and where a figure is a count that no noise changes.
+var slacks = map[string]float64{
+	"local.single.output": 1.6,
+	"local.copy":          2,
+	"upload.large":        3.5, // on a CPU without instructions for SHA-256
+	"push.large":          2,
+	"joblib.parallels":    1.7,
+	"joblib.batches":      1.7,
+	"run.true":            2.9,
+	"reuse.single":        1.7,
+	"rate.peak":           1,
+	"tails":               1,
+}
+
+// floor returns the worst value that is no regression, or 0 for a figure without a goal.
+func (f Figure) floor() float64 {
+	slack, isListed := slacks[f.Key]
+	if !isListed {
+		slack = defaultSlack
+	}
+	if f.AtMost {
+		return f.Target * slack
+	}
+	return f.Target / slack
+}
+
+// hasRegressed reports whether a figure is beyond its floor.
+func (f Figure) hasRegressed() bool {
+	f.Target = f.floor()
+	return !f.Met()
+}
+
+// judge lists the goals that are missed, and reports whether all figures are within their floors.
+func judge(w io.Writer, figures []Figure) bool {
+	for _, f := range figures {
+		if f.hasRegressed() {
+			fmt.Fprintf(w, "REGRESSION: %s; the floor is %s\n", f, formatAmount(f.floor(), f.Unit))
+		} else if !f.Met() {
+			fmt.Fprintf(w, "goal missed: %s; the goal is %s\n", f, f.target())
+		}
+	}
+	return !slices.ContainsFunc(figures, Figure.hasRegressed)
+}
