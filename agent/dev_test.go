@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -93,6 +94,7 @@ func ping(t *testing.T, a *Agent) error {
 // TestDevIsPrivate: a dev agent runs any program for its callers, so other users of the machine get nothing from any of
 // its ports. Its own user needs no token.
 func TestDevIsPrivate(t *testing.T) {
+	needs.Root(t)
 	a := startDev(t, Options{}, nil)
 	if err := getSelf(t, api.Config{Address: a.HTTPAddress(), Token: "set by habit"}); err != nil {
 		t.Errorf("owner: got %v, want no error", err)
@@ -143,6 +145,7 @@ func sendRaftHeartbeat(t *testing.T, address string) error {
 
 // TestDevWithACL: others may use tokens, but only the agent's user can create the first one.
 func TestDevWithACL(t *testing.T) {
+	needs.Root(t)
 	a := startDev(t, Options{}, func(c *Config) { c.ACL = &ACLConfig{Enabled: true} })
 	got := runAsOtherUser(t, a.HTTPAddress())
 	if !strings.Contains(got, "submit: the request needs a token") || !strings.Contains(got, "bootstrap: this agent answers only") {
@@ -160,6 +163,7 @@ func TestDevWithACL(t *testing.T) {
 
 // TestOpenDev: with -open, every user of the machine can use the agent, and other agents can join it.
 func TestOpenDev(t *testing.T) {
+	needs.Root(t)
 	a := startDev(t, Options{Open: true}, nil)
 	if got := runAsOtherUser(t, a.HTTPAddress()); strings.Contains(got, "this agent answers only") {
 		t.Errorf("another user: got unexpected output %s", got)

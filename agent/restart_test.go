@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,6 +26,7 @@ func TestNoVerdictBeforeCatchUp(t *testing.T) {
 
 // TestRepairsNeedTheOwner: a recovery by root left files that the server could not read when it started again.
 func TestRepairsNeedTheOwner(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	for _, role := range []string{"server", "client"} {
 		if err := os.Mkdir(filepath.Join(dir, role), 0o700); err != nil {

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // openLog opens a log with a fake clock.
@@ -149,6 +151,7 @@ func TestReopen(t *testing.T) {
 
 // TestFullDisk: while the disk is full, records go to the agent's log, and no part of a line stays in the file.
 func TestFullDisk(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
 		t.Fatalf("mount a small disk: %v", err)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // createEnv is the environment variable that makes the test binary create a directory and end without removing it, like a
@@ -65,6 +67,7 @@ func TestRankLocations(t *testing.T) {
 
 // TestOnDisk: with /tmp in RAM, the data goes to a disk, and with nothing but RAM, the directory says so.
 func TestOnDisk(t *testing.T) {
+	needs.Root(t)
 	ram := t.TempDir()
 	if err := unix.Mount("tmpfs", ram, "tmpfs", 0, "size=1m"); err != nil {
 		t.Fatalf("mount a file system in RAM: %v", err)
@@ -95,6 +98,7 @@ func TestOnDisk(t *testing.T) {
 
 // TestClear: the directories of killed programs are deleted, and those of running ones and of other users are not.
 func TestClear(t *testing.T) {
+	needs.Root(t)
 	t.Setenv("TMPDIR", t.TempDir())
 	running, err := New()
 	if err != nil {

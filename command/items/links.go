@@ -46,7 +46,7 @@ func (w *walker) descend(ctx context.Context, dir string, segments []segment) er
 				return err
 			}
 			d.roots[target] = link
-			_, inside := subpath.Cut(start, target)
+			_, inside := subpath.Cut(target, start)
 			if !inside && len(w.list.values) > count {
 				outside = append(outside, link)
 			}

@@ -55,12 +55,12 @@ func (o *outDir) locate(path string) (names []string) {
 		o.lastResolved, _ = filepath.EvalSymlinks(dir) // "" if it is missing, which matches nothing
 	}
 	path = filepath.Join(o.lastResolved, filepath.Base(path))
-	if name, ok := subpath.Cut(o.path, path); ok {
+	if name, ok := subpath.Cut(path, o.path); ok {
 		names = append(names, filepath.ToSlash(name))
 	}
 	if _, err := os.Readlink(path); err == nil {
 		target, _ := filepath.EvalSymlinks(path) // "" if the link dangles
-		if name, ok := subpath.Cut(o.path, target); ok {
+		if name, ok := subpath.Cut(target, o.path); ok {
 			names = append(names, filepath.ToSlash(name))
 		}
 	}
@@ -90,7 +90,7 @@ func (l *List) Out(item int) string {
 func (l *List) fileOut(item int) string {
 	path := l.values[item]
 	if l.skips[item] == listedPath {
-		path, _ = subpath.Cut(l.base, l.absolute(path))
+		path, _ = subpath.Cut(l.absolute(path), l.base)
 		if path == "" {
 			return escapeName("/")
 		}

@@ -201,7 +201,7 @@ func (l *List) absolute(path string) string {
 // commonDir returns the deepest directory that contains both a and b, which are absolute and clean.
 func commonDir(a, b string) string {
 	for a != filepath.Dir(a) {
-		if _, ok := subpath.Cut(a, b); ok {
+		if _, ok := subpath.Cut(b, a); ok {
 			break
 		}
 		a = filepath.Dir(a)

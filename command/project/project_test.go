@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 type fataler interface{ Fatal(...any) }
@@ -51,6 +53,7 @@ func names(tree *Tree, layer Layer) (list []string) {
 
 // TestIgnoresWhatGitIgnores selects a subdirectory of a repository, with random patterns on three levels.
 func TestIgnoresWhatGitIgnores(t *testing.T) {
+	needs.Programs(t, "git")
 	repo := t.TempDir()
 	t.Chdir(repo)
 	git := func(args ...string) string {
@@ -87,6 +90,7 @@ func TestIgnoresWhatGitIgnores(t *testing.T) {
 
 // TestNestedRepositories has a submodule, another one in an ignored directory, and a repository that the outer one does not track.
 func TestNestedRepositories(t *testing.T) {
+	needs.Programs(t, "git")
 	t.Chdir(t.TempDir())
 	create(t, map[string]string{".gitignore": "*.csv\nlib/\n", ".sheafignore": "*.big\n", "z.csv": "", "lib/own.py": "",
 		"sub/.gitignore": "*.log\n", "sub/a.csv": "", "sub/lib/m.py": "", "sub/new.csv": "", "sub/tracked.log": "", "sub/other.log": "",

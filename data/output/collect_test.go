@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -104,6 +105,7 @@ func TestModifiedCanBeWritten(t *testing.T) {
 }
 
 func TestCollectRejects(t *testing.T) {
+	needs.Root(t)
 	outside := t.TempDir()
 	write(t, outside, "secret", "s")
 	symlink := func(target, name string) func(*testing.T, string) {

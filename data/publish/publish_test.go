@@ -31,6 +31,7 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -371,6 +372,7 @@ func TestPublishedFilesKeepTheirTimes(t *testing.T) {
 // TestSweepWithoutManifest checks that a run without a published result leaves nothing, and that other runs keep
 // their files.
 func TestSweepWithoutManifest(t *testing.T) {
+	needs.Root(t)
 	for kind, w := range testDestinations(t) {
 		t.Run(kind, func(t *testing.T) {
 			r := &result{}

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // counterEnv is the environment variable that makes TestWithoutLocks count in a directory.
@@ -17,6 +19,7 @@ const counterEnv = "SHEAF_TEST_COUNTS_IN"
 // TestWithoutLocks: several processes replace an object again and again, on a file system where their locks have no
 // effect on each other, like those of two clients of a file server. None overwrites a version that it has not read.
 func TestWithoutLocks(t *testing.T) {
+	needs.Programs(t, "strace")
 	const each, processes = 10, 3
 	if dir := os.Getenv(counterEnv); dir != "" {
 		p := openDestination(t, dir)

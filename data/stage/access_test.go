@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestStdinOfUserIsFixed: the user cannot redirect the standard input between the staging and the start.
 func TestStdinOfUserIsFixed(t *testing.T) {
+	needs.Root(t)
 	root, private := t.TempDir(), t.TempDir()
 	writeFile(t, root+"/dir/x", "public\n")
 	writeFile(t, private+"/x", "secret\n")
@@ -33,6 +35,7 @@ func TestStdinOfUserIsFixed(t *testing.T) {
 
 // TestModesApplyToTheUser: no way of staging gives a user a file in another's directory.
 func TestModesApplyToTheUser(t *testing.T) {
+	needs.Root(t)
 	const owner, other = 200610, 200611
 	root := filepath.Join(t.TempDir(), "hidden", "root")
 	writeFile(t, root+"/private/sub/x", "secret\n")

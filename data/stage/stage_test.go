@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -345,6 +346,7 @@ func TestChangesAreNamed(t *testing.T) {
 }
 
 func TestUnstageableEntries(t *testing.T) {
+	needs.Root(t)
 	d := t.TempDir()
 	writeFile(t, d+"/in/x/real", "r")
 	writeFile(t, d+"/secret", "s")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // sql returns a command that runs statements on d.db. Unless it closes the database, the journals stay.
@@ -21,6 +23,7 @@ func sql(statements string, closes bool) string {
 
 // TestReadDatabase: a task that only read a database returned it, or its journals.
 func TestReadDatabase(t *testing.T) {
+	needs.Programs(t, "python3")
 	const create = "pragma journal_mode=wal; create table t(v); insert into t values(zeroblob(99999)); delete from t; vacuum; " +
 		"insert into t values(1); pragma cache_size=1; begin; insert into t values(zeroblob(99999))" // the last frames have no commit
 	const read, write = "select * from t", "update t set v = 2"

@@ -9,10 +9,13 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestMain moves the test's process to a leaf cgroup, as an agent does.
 func TestMain(m *testing.M) {
+	needs.RequireForPackage(needs.CheckRoot())
 	if err := Settle(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

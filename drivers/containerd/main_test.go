@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/plugin"
 	"github.com/sheaf-run/agent/drivers/supervisor"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // daemon is the shared containerd of the tests. Tests that kill the daemon have their own.
@@ -32,6 +33,7 @@ func TestMain(m *testing.M) {
 		plugin.Serve(containerd.Name, containerd.New())
 		os.Exit(0)
 	}
+	needs.RequireForPackage(needs.CheckRoot(), needs.CheckPrograms("containerd", "runc", "/bin/busybox"))
 	os.Exit(runWithDaemon(m))
 }
 

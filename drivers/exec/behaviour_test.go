@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/plugin"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // open returns a session on a driver in this process. Its cgroups belong to the test.
@@ -33,6 +34,7 @@ func shell(t *testing.T, id, script string) *driverpb.Start {
 }
 
 func TestStartErrors(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir()
 	for name, content := range map[string]string{"plain": "x", "garbage": "\x01\x02\x03", "script": "#!/no/such/interpreter\n"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o644); err != nil {
@@ -99,6 +101,7 @@ func TestNothingIsLeftBehind(t *testing.T) {
 
 // The pages of files that a program has written stay in memory. They neither raise nor lower the peak of the next one.
 func TestPeakIsTheProgramsOwn(t *testing.T) {
+	needs.Root(t)
 	s := open(t)
 	file := filepath.Join(t.TempDir(), "written")
 	for i, tt := range []struct {
@@ -213,6 +216,7 @@ func TestOwnPathAndWorkDir(t *testing.T) {
 // A new mount point in a directory of the host keeps the directory's other entries, and the host never sees
 // it.
 func TestMountPointsInAHostsDirectory(t *testing.T) {
+	needs.Root(t)
 	parent, in := t.TempDir(), t.TempDir()
 	if err := os.WriteFile(filepath.Join(parent, "kept"), []byte("host's"), 0o644); err != nil {
 		t.Fatal(err)
@@ -253,6 +257,7 @@ func TestMountPointsInAHostsDirectory(t *testing.T) {
 
 // The programs of a killed driver end with it, and the next driver exits those that escaped.
 func TestKilledDriver(t *testing.T) {
+	needs.Root(t)
 	state := t.TempDir()
 	first := drivertest.Hosted(t, "exec")
 	recoverAt(t, first, state)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 func TestMain(m *testing.M) {
@@ -140,6 +141,7 @@ const project = `mkdir d bin; echo a >a; echo x >d/x; echo 1 >t.csv; ln -s d l; 
 const libc = `python3 -ISc 'import ctypes, os; c = ctypes.CDLL(None); `
 
 func TestAccesses(t *testing.T) {
+	needs.Programs(t, "python3")
 	for script, want := range map[string]string{
 		"cat a; test -e no; cat .cache/x /etc/passwd": "probe-absent:no read:a",
 		"cd d; cat ../a x":                            "probe:d read:a read:d/x",
@@ -220,6 +222,7 @@ func TestWorkerRequests(t *testing.T) {
 
 // TestGaps: a trace with a gap keeps what was seen.
 func TestGaps(t *testing.T) {
+	needs.Programs(t, "python3")
 	for want, script := range map[string]string{
 		"io_uring":                  libc + `c.syscall(425, 1, bytes(8) + bytes([2]) + bytes(111))'`,
 		"changes its mounts":        libc + `c.unshare(0x10000000); c.chroot(b"d"); open("x")'`,
@@ -255,6 +258,7 @@ func TestMaskedPaths(t *testing.T) {
 
 // TestLeakCheck: LeakSanitizer stops all threads with ptrace, and needs their registers to tell a leak from a pointer that is in use.
 func TestLeakCheck(t *testing.T) {
+	needs.Programs(t, "gcc")
 	const source = `#include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -289,6 +293,7 @@ func TestDeathOfTracer(t *testing.T) {
 }
 
 func TestAbort(t *testing.T) {
+	needs.Programs(t, "python3")
 	const ptrace = `python3 -ISc 'import ctypes; ctypes.CDLL(None).ptrace(0, 0, 0, 0)'`
 	for script, want := range map[string]string{"./setid": "", ptrace: "", "echo >out; ./setid": "", "echo >>log; ./setid": "log",
 		"sed -i p item; ./setid": "item", "echo x 1<>db; ./setid": "db", "echo x 1<>new; ./setid": "new", "sed -i p db; ./setid": "db",

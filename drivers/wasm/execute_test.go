@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // fixture is a driver with an open session.
@@ -196,6 +197,7 @@ func TestIdleWorkersEnd(t *testing.T) {
 // waitFor waits until is returns true. It polls because other processes change the state.
 // Long executions share the CPUs by their cpu, like those of other drivers.
 func TestCPUShareOfLongExecutions(t *testing.T) {
+	needs.Root(t)
 	if err := cgroup.Settle(); err != nil {
 		t.Fatal(err)
 	}

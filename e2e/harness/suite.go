@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/internal/needs"
 )
@@ -94,7 +95,7 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	if Dir, err = os.MkdirTemp("", fmt.Sprintf("%s%d-", prefix, os.Getpid())); err != nil {
 		return 0, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(Dir)) }()
+	defer func() { err = errors.Join(err, rmtree.Tree(Dir)) }()
 	Binary = filepath.Join(Dir, "agent")
 	checkCrashes, err := buildWithCrashLog(Binary, Module)
 	// Tasks and commands may run as other users.

@@ -91,6 +91,9 @@ var builds = map[string]struct{ pkg, goos, goarch string }{
 
 // copies are the files of this repository that machines get.
 var copies = map[string]string{
+	"readme/root/photos/image1.jpg":            examplesDir + "thumbnails/photos/image1.jpg",
+	"readme/root/photos/image2.jpg":            examplesDir + "thumbnails/photos/image2.jpg",
+	"readme/root/photos/image3.jpg":            examplesDir + "thumbnails/photos/image3.jpg",
 	"tables/root/events.parquet":               "../../data/parquet/testdata/duckdb.parquet",
 	"install/etc/sheaf.d/sheaf.hcl":            "../../packaging/sheaf.hcl",
 	"install/etc/systemd/system/sheaf.service": "../../packaging/sheaf.service",

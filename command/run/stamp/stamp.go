@@ -22,7 +22,7 @@ const (
 	sqlitePage = 512
 )
 
-// Stamp is the state of some files. It is zero if none exists. See "Stamps" in RATIONALE.md.
+// Stamp is the state of some files. It is zero if none exists.
 type Stamp struct {
 	Visible uint64 // of sizes and modification times
 	Inode   uint64 // of inodes and change times; while both stay, so does the content. 0 if they are too recent to prove that

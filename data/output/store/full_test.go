@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/output"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,6 +47,7 @@ func fill(t *testing.T, dir string, spare int64) (free func()) {
 }
 
 func TestFullDisk(t *testing.T) {
+	needs.Root(t)
 	dir := fullDisk(t, "8m")
 	s := open(t, filepath.Join(dir, "store"))
 	r := run(t, s)
@@ -100,6 +102,7 @@ func TestFullDisk(t *testing.T) {
 
 // TestLogsOnAFullDisk checks that stderr keeps its head and tail in the space that it already has.
 func TestLogsOnAFullDisk(t *testing.T) {
+	needs.Root(t)
 	dir := fullDisk(t, "8m")
 	s := open(t, filepath.Join(dir, "store"))
 	r := run(t, s)
@@ -143,6 +146,7 @@ func TestLogsOnAFullDisk(t *testing.T) {
 // TestStdoutOnAFullDisk checks that a full disk causes no gap in stdout: data that does not fit is rejected, and can
 // be written once there is space.
 func TestStdoutOnAFullDisk(t *testing.T) {
+	needs.Root(t)
 	dir := fullDisk(t, "8m")
 	s := open(t, filepath.Join(dir, "store"))
 	r := run(t, s)
@@ -177,6 +181,7 @@ func TestStdoutOnAFullDisk(t *testing.T) {
 }
 
 func TestMergedManifestOnAFullDisk(t *testing.T) {
+	needs.Root(t)
 	dir := fullDisk(t, "8m")
 	s := open(t, filepath.Join(dir, "store"))
 	defer s.Close()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/sourcetest"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -25,6 +26,7 @@ ln plain hard; ln -s run.sh link; ln -s v2 current
 // TestReadsLikeTheTools compares archives that tar and zip write with what tar and unzip extract from them. It guards against
 // zips from a pipe that were taken for devices, programs that lost their mode, and absolute names that were rejected.
 func TestReadsLikeTheTools(t *testing.T) {
+	needs.Programs(t, "zip", "unzip")
 	const untar, unzip = "tar -xf ../a", "unzip -qo ../a || [ $? = 1 ]" // 1 is a warning
 	dir := t.TempDir()
 	shell(t, dir, sample)
