@@ -243,7 +243,7 @@ func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
 	reused := make([]bool, s.Partitions.Total)
 	label := sync.OnceFunc(func() {
 		if len(p.Jobs) > 1 {
-			p.UI.Hintf("output of %s:", s.Name)
+			p.UI.Progressf("output of %s:", s.Name)
 		}
 	})
 	f := progress.Follower{Client: p.Client, Run: string(s.ID),

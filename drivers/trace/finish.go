@@ -177,7 +177,10 @@ func (r *recorder) findUnrepeatable(accesses map[string]deps.Access, items []str
 	}
 	for _, path := range slices.Sorted(maps.Keys(accesses)) {
 		a := accesses[path]
-		isItem := slices.ContainsFunc(paths, func(item string) bool { return subpath.Within(path, item) && !subpath.Within(r.scope.Dir, item) })
+		isItem := slices.ContainsFunc(paths, func(item string) bool {
+			return subpath.Within(path, item) && !subpath.Within(r.scope.Dir,
+				item)
+		})
 		isEarlier := a.Before.Kind.IsFile() || isItem && a.Before.Kind != deps.Absent
 		wasEmptied := a.Use&deps.Truncated != 0 && a.Use&deps.Replaced == 0
 		// A second attempt would add to a new log or database too.

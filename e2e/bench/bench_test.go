@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -34,6 +35,7 @@ func TestMain(m *testing.M) {
 // TestSmoke runs every part at a small scale. It checks that the work was done and measured, not how fast: parts fail
 // by themselves if a partition is missing.
 func TestSmoke(t *testing.T) {
+	needs.Require(t, needs.CheckRoot(), needs.CheckPrograms(debianPython, "rsync", "rclone", "sshd", "munged", "node"))
 	dir := t.TempDir()
 	agent := filepath.Join(dir, "agent")
 	if err := harness.Build(agent, harness.Module); err != nil {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // change is a run, an edit by the user, and a -resume. The items are c/a and c/b, and ../ext is an empty directory.
@@ -73,6 +75,7 @@ func (c change) run(p *project, flags string) {
 
 // TestChangedInputs: a task runs again if a file that it has used differs, wherever that is and however the task has found it.
 func TestChangedInputs(t *testing.T) {
+	needs.Programs(t, "python3")
 	const (
 		readK    = "echo 'cat k 2>/dev/null; :' >s.sh; "
 		versions = "mkdir v1 v2; echo x >v1/g; echo y >v2/g; "

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // variantCalling has the five stages of such a pipeline, with stand-ins that read and write the same kinds of files.
@@ -43,6 +45,7 @@ func TestVariantCallingScript(t *testing.T) {
 }
 
 func TestSiteInFreshClone(t *testing.T) {
+	needs.Programs(t, "git")
 	t.Parallel()
 	p := newProject(t, map[string]string{"pages/a.md": "a\n", "pages/b.md": "b\n", "layout": "top\n", ".gitignore": "site\n",
 		"build.sh": `agent run -resume -portable -prune 'pages/*.md' -o site -- \
@@ -116,6 +119,7 @@ func TestRenames(t *testing.T) {
 }
 
 func TestPortable(t *testing.T) {
+	needs.Programs(t, "zstd")
 	copying := resumeAs("-portable -o o", "cp {} {out}")
 	editing := resumeAs("-portable", "sed -i s/^/x/ {}")
 	const record = "f=$(echo o/.sheaf-state/*); "
@@ -216,7 +220,8 @@ func TestWhy(t *testing.T) {
 		{"agent why c/a.res", []string{"sh s.sh {}", "item     c/a\n", "c/a, k, s.sh", "its files are unchanged"}},
 		{"cd c; agent why ../o/b", []string{"-o o", "directory", "c/b", "trace"}},
 		{rename + "agent why c/a.res; mv ../moved ../work", []string{"its files are unchanged"}},
-		{"echo 2 | tee k c/b; agent why c/b.res", []string{`"c/b" changed, "k" changed`}},
+		{"touch c/a; agent why c/a.res", []string{`the time of "c/a" changed`}},
+		{"echo 3 | tee k c/b; agent why c/b.res", []string{`"c/b" changed, "k" changed`}},
 		{"agent why -t '{{.changes}}' o/b", []string{`["c/b" changed]`}},
 		{"agent why k 2>&1 || echo $?", []string{"no command is known", "2"}},
 	} {

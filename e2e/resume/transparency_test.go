@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestTransparency: a command has the same result with and without a trace. Where there can be none, one warning says so, once.
 func TestTransparency(t *testing.T) {
+	needs.Require(t, needs.CheckRoot(), needs.CheckPrograms("python3", "node", "strace"))
 	t.Parallel()
 	for _, c := range []struct {
 		name, flags, script, stdout string
@@ -49,6 +51,7 @@ func TestTransparency(t *testing.T) {
 
 // TestTracedCommand: under a debugger, tasks run without a trace.
 func TestTracedCommand(t *testing.T) {
+	needs.Programs(t, "strace")
 	t.Parallel()
 	p := newProject(t, map[string]string{"a": "1\n"})
 	got := p.run(`strace -f -qq -e trace=none -e signal=none "$0" run a -resume -- 'cat {}; echo {} >> $CALLS'`)
