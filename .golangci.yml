@@ -45,10 +45,13 @@ linters:
         sheaf:
           files: ["**/sheaf/*.go", "!$test"]
           list-mode: lax
-          allow: [github.com/sheaf-run/agent/internal/schemes]
+          allow:
+            - github.com/sheaf-run/agent/internal/schemes
+            - github.com/sheaf-run/agent/internal/subpath
+            - github.com/sheaf-run/agent/internal/toolpath
           deny:
             - pkg: github.com/sheaf-run/agent
-              desc: the domain imports nothing of ours but the table of schemes
+              desc: the domain imports nothing of ours but two tables and a test of paths
         scheduler:
           files: ["**/server/scheduler/*.go", "!$test"]
           list-mode: lax

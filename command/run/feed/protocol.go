@@ -129,8 +129,9 @@ func (s *sender) send(e event) error {
 // Tasks do not inherit the answer.
 var wantsCodes = sync.OnceValue(func() bool {
 	const variable = "SHEAF_FEED_CODES"
-	defer os.Unsetenv(variable)
-	return os.Getenv(variable) == "1"
+	value := os.Getenv(variable)
+	_ = os.Unsetenv(variable) // the name is valid
+	return value == "1"
 })
 
 // EncodeRemedies makes the messages on stderr have those codes too.

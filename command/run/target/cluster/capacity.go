@@ -72,7 +72,7 @@ func hasLevel(ctx context.Context, client *api.Client, nodes []sheaf.Node, requi
 	if err != nil {
 		return len(nodes) > 0
 	}
-	return int(levels.Level) >= required
+	return levels.Level >= required
 }
 
 // poolNodes returns the template of each pool, which counts also while the pool is at zero.
