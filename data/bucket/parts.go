@@ -20,10 +20,14 @@ const (
 	maxBorrowedBytes = 120 << 20
 )
 
-var (
-	borrowable = semaphore.NewWeighted(maxBorrowedBytes)
-	partPool   = sync.Pool{New: func() any { return new([minPartBytes]byte) }}
-)
+var borrowable = semaphore.NewWeighted(maxBorrowedBytes)
+
+// spare has the unused buffers of minPartBytes while any upload is under way. A sync.Pool would lose some, and exceed the bounds.
+var spare struct {
+	sync.Mutex
+	uploads int
+	buffers [][]byte
+}
 
 // putParts uploads an object in parts. The library's PutObject would send it to Google Cloud Storage in one request and buffer it in
 // memory.
@@ -95,6 +99,9 @@ type partBuffers struct {
 }
 
 func newPartBuffers(size int64) *partBuffers {
+	spare.Lock()
+	defer spare.Unlock()
+	spare.uploads++
 	return &partBuffers{size: size, idle: make(chan []byte, 1+maxBorrowedBytes/size)}
 }
 
@@ -103,9 +110,11 @@ func (p *partBuffers) take() []byte {
 	if len(p.idle) > 0 || len(p.all) > 0 && !borrowable.TryAcquire(p.size) {
 		return <-p.idle
 	}
+	spare.Lock()
+	defer spare.Unlock()
 	var buffer []byte
-	if p.size == minPartBytes {
-		buffer = partPool.Get().(*[minPartBytes]byte)[:]
+	if last := len(spare.buffers) - 1; p.size == minPartBytes && last >= 0 {
+		buffer, spare.buffers = spare.buffers[last], spare.buffers[:last]
 	} else {
 		buffer = make([]byte, p.size)
 	}
@@ -115,10 +124,12 @@ func (p *partBuffers) take() []byte {
 
 // release ends the use of all buffers.
 func (p *partBuffers) release() {
-	for _, buffer := range p.all {
-		if p.size == minPartBytes {
-			partPool.Put((*[minPartBytes]byte)(buffer))
-		}
+	spare.Lock()
+	defer spare.Unlock()
+	if spare.uploads--; spare.uploads == 0 {
+		spare.buffers = nil
+	} else if p.size == minPartBytes {
+		spare.buffers = append(spare.buffers, p.all...)
 	}
 	borrowable.Release(p.size * int64(max(len(p.all)-1, 0)))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 )
 
 const (
@@ -80,24 +81,25 @@ func (b *bench) largeObjects(ctx context.Context) error {
 
 // publishLargeObject returns how long a job takes on an agent that is running.
 func (s shellBench) publishLargeObject(ctx context.Context, endpoint string) (time.Duration, error) {
-	config := fmt.Sprintf("client {\n  s3 \"*\" {\n    endpoint = %q\n    region = \"us-east-1\"\n    path_style = true\n"+
-		"    credentials = [\"environment\"]\n    writable = true\n  }\n}\n", endpoint)
-	err := errors.Join(os.WriteFile(filepath.Join(s.dir, "s3.hcl"), []byte(config), 0o644),
-		os.WriteFile(filepath.Join(s.dir, "large.hcl"), []byte(largeObjectJob), 0o644))
+	secret, job := filepath.Join(s.dir, "secret"), filepath.Join(s.dir, "large.hcl")
+	if err := errors.Join(os.WriteFile(secret, []byte(s3test.Secret), 0o600), os.WriteFile(job, []byte(largeObjectJob),
+		0o644)); err != nil {
+		return 0, err
+	}
+	a, err := s.startCombined(ctx, `drivers = ["exec"]`, fmt.Sprintf(`s3 "*" {
+		endpoint        = %q
+		region          = "us-east-1"
+		path_style      = true
+		access_key      = %q
+		secret_key_file = %q
+		writable        = true
+	}`, endpoint, s3test.Key, secret))
 	if err != nil {
 		return 0, err
 	}
-	out, err := s.command(ctx, withEndpoint(endpoint, `$agent dev -config s3.hcl -clients 1 -data-dir dev -http-port 0 -rpc-port 0 \
-		-gossip-port 0 > dev.log 2>&1 & trap 'kill $!; wait' EXIT
-		until grep -qs '^ready at' dev.log; do kill -0 $! || { cat dev.log; exit 1; }; sleep 0.02; done
-		export SHEAF_ADDR=$(sed -n 's/^ready at \([^ ]*\).*/\1/p' dev.log)
-		start=$(date +%s%N); $agent job run large.hcl > job.log 2>&1 ||
-{ cat job.log; exit 1; }; echo $(($(date +%s%N) - start))`)).Output()
-	var took time.Duration
-	if _, scanErr := fmt.Sscan(string(out), &took); errors.Join(err, scanErr) != nil {
-		return 0, fmt.Errorf("publish a large object: %w: %s", errors.Join(err, scanErr), tail(string(out)))
-	}
-	return took, nil
+	defer a.stop()
+	used, err := s.runCommand(ctx, a, "job", "run", job)
+	return used.elapsed, err
 }
 
 // uploadLargeObjects measures the memory of many uploads. Their files are sparse.
