@@ -45,6 +45,9 @@ var tableHandlers = map[string]func(*deriver, state.Change){
 	"pools":       nil,
 	"join_tokens": nil,
 	"usage":       nil,
+
+	"members":        nil, // a machine that has joined is announced when it registers as a node
+	"cluster_tokens": nil,
 }
 
 // nameOnly returns a function for rows whose events contain only the row's name.

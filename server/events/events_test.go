@@ -234,7 +234,7 @@ var byRows = []string{
 	"set_image_digest", "advance_time", "delete_run", "reap_runs", "change_run", "write_secret", "change_node", "write_acl",
 	"write_namespace", "note_conflict",
 	"change_share", "region_silent", "remove_region", "accept_region",
-	"follow_access", "write_standing", "start_standing", "confirm_notices", "write_join_token", "write_upload",
+	"follow_access", "write_standing", "start_standing", "confirm_notices", "write_join_token", "write_upload", "write_member",
 }
 
 // byCommand lists the commands that the method command has a case for.
