@@ -1,12 +1,11 @@
 package pipeline
 
 import (
+	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
-
-	"maps"
-	"regexp"
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/ignored"

@@ -1,10 +1,9 @@
 package pipeline
 
 import (
+	"net/url"
 	"os"
 	"path/filepath"
-
-	"net/url"
 )
 
 // localPath returns the path of a source that is a file:// URL.
