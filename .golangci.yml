@@ -43,7 +43,7 @@ linters:
     depguard:
       rules:
         sheaf:
-          files: ["**/sheaf/*.go", "!$test"]
+          files: ["${base-path}/sheaf/*.go", "!$test"]
           list-mode: lax
           allow:
             - github.com/sheaf-run/agent/internal/schemes
@@ -53,18 +53,18 @@ linters:
             - pkg: github.com/sheaf-run/agent
               desc: the domain imports nothing of ours but two tables and a test of paths
         scheduler:
-          files: ["**/server/scheduler/*.go", "!$test"]
+          files: ["${base-path}/server/scheduler/*.go", "!$test"]
           list-mode: lax
           allow: [github.com/sheaf-run/agent/server/match]
           deny:
             - {pkg: github.com/sheaf-run/agent/server, desc: "the scheduler is pure: what it needs comes as a value"}
             - {pkg: github.com/sheaf-run/agent/internal, desc: "the scheduler is pure: what it needs comes as a value"}
         shard:
-          files: ["**/data/shard/*.go", "!$test"]
+          files: ["${base-path}/data/shard/*.go", "!$test"]
           deny:
             - {pkg: github.com/sheaf-run/agent/data/source, desc: "splitting is pure: the listing comes as a value"}
         server:
-          files: ["**/server/**/*.go", "!**/server/simtest/*.go", "!**/server/leader/conflict/*_test.go"] # the last compare it with the merge
+          files: ["${base-path}/server/**/*.go", "!**/server/simtest/*.go", "!**/server/leader/conflict/*_test.go"] # the last compare it with the merge
           list-mode: lax
           allow: [github.com/sheaf-run/agent/data/shard] # pure: the form of manifests, which runs are compared by
           deny:
@@ -73,7 +73,7 @@ linters:
             - {pkg: github.com/sheaf-run/agent/data, desc: "servers move no user data"}
             - {pkg: github.com/sheaf-run/agent/agent, desc: "the agent wires servers, not the other way"}
         simtest:
-          files: ["**/server/simtest/*.go"]
+          files: ["${base-path}/server/simtest/*.go"]
           list-mode: lax
           allow: [github.com/sheaf-run/agent/data/publish] # the model of clients publishes by the code that clients do it with
           deny:
@@ -82,12 +82,12 @@ linters:
             - {pkg: github.com/sheaf-run/agent/data, desc: "clients are a model here"}
             - {pkg: github.com/sheaf-run/agent/agent, desc: "the agent wires servers, not the other way"}
         client:
-          files: ["**/client/**/*.go"]
+          files: ["${base-path}/client/**/*.go"]
           deny:
             - {pkg: github.com/sheaf-run/agent/server, desc: "servers and clients meet only on the wire"}
             - {pkg: github.com/sheaf-run/agent/agent, desc: "the agent wires clients, not the other way"}
         api:
-          files: ["**/api/*.go"]
+          files: ["${base-path}/api/*.go"]
           deny:
             - {pkg: github.com/sheaf-run/agent/server, desc: "the API's client knows HTTP alone"}
             - {pkg: github.com/sheaf-run/agent/client, desc: "the API's client knows HTTP alone"}
