@@ -24,7 +24,7 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 			h := startHost(t, "", "")
 			decide := func(w execution) sheaf.Outcome {
 				switch {
-				case w.partition == 9 || w.partition == 7 && w.attempt == 1:
+				case w.partition == 9 || w.partition == 7 && w.attempt != 2: // a backup that fails may be followed by another
 					return 0
 				case w.partition == 7:
 					return backupOutcome
@@ -34,7 +34,9 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 			fakes := map[sheaf.NodeID]*fakeClient{"a": newFakeClient(t, h, "a", decide).connect(nil),
 				"b": newFakeClient(t, h, "b", decide).connect(nil)}
 			h.submit(t, "r", job(count(40), func(j *sheaf.Job) { j.Backups = true }))
-			r := h.awaitRun(t, "r", "two are left", func(r *state.Run) bool { return r.Counts().Succeeded == 38 })
+			r := h.awaitRun(t, "r", "two are left", func(r *state.Run) bool {
+				return r.Counts().Succeeded == 38 && r.Counts().Assigned == 2
+			})
 			first := execution{run: "r", generation: 1, partition: 7, attempt: 1}
 			slowID := h.Snapshot().NodeByNumber(r.Row(7).Node).ID
 			slow := fakes[slowID]
@@ -57,20 +59,20 @@ func TestASlowPartitionGetsABackup(t *testing.T) {
 			loser, lost := slow, first
 			switch backupOutcome {
 			case sheaf.OutcomeFailed:
-				h.awaitRun(t, "r", "the original continues alone", func(r *state.Run) bool {
-					return r.Backups == 0 && r.Row(7).Attempt == 1
-				})
+				h.awaitRun(t, "r", "the backup has failed", func(r *state.Run) bool { return r.Row(7).Failures == 1 })
 				finish(slow, first)
 				if row := last().Row(7); row.Attempt != 1 || row.Failures != 1 {
 					t.Errorf("got %+v, want attempt 1 committed after one failure", row)
 				}
 				return
 			case 0:
-				e, err := h.Explain("r", 7)
-				if err != nil || !strings.Contains(strings.Join(e.Summary, "; "), "is a backup on node "+other.id) ||
-					!strings.Contains(strings.Join(e.Summary, "; "), "had been running for") {
-					t.Errorf("got explanation %q, %v; want the backup and its reason", e.Summary, err)
-				}
+				// The node may get the backup before the leader has recorded the reason.
+				await(t, "the explanation names the backup and its reason", func() bool {
+					e, err := h.Explain("r", 7)
+					summary := strings.Join(e.Summary, "; ")
+					return err == nil && strings.Contains(summary, "is a backup on node "+other.id) &&
+						strings.Contains(summary, "had been running for")
+				})
 				loser, lost = other, backup
 				finish(slow, first)
 			}
