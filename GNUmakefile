@@ -16,8 +16,8 @@ export CGO_ENABLED ?= 0
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 # All commands build with the same flags, so that each package is compiled once.
 export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
-# `make lint` vets the tests.
-TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 45m
+# `make lint` vets the tests. With empty caches on a slow machine, e2e/upgrade takes 45 minutes: it first builds each release.
+TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 75m
 # The seed of all property tests; 0 draws a new one. Go's test cache does not see it.
 export RAPID_SEED ?= 1
 ifneq ($(RAPID_SEED),1)
