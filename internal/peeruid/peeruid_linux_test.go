@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // otherUID is another user than the one who runs the tests.
@@ -123,6 +125,7 @@ func mapped(t *testing.T) func(*net.TCPAddr) {
 }
 
 func TestLookup(t *testing.T) {
+	needs.Root(t) // to connect as another user
 	self := os.Getuid()
 	for _, c := range []struct {
 		name, listen string
@@ -214,6 +217,7 @@ func printOwners() error {
 // TestInUserNamespace: in a container with users of its own, a program distinguishes its own root from all users outside, which
 // have no ID there.
 func TestInUserNamespace(t *testing.T) {
+	needs.Root(t)
 	cmd := exec.Command("/proc/self/exe")
 	cmd.Env = []string{accepted + "=1"}
 	only := []syscall.SysProcIDMap{{ContainerID: 0, HostID: os.Getuid(), Size: 1}}
