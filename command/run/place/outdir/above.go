@@ -23,7 +23,7 @@ const (
 	// LinkMark precedes the last name in the target of a link of the mirror, which sets it apart from a task's own.
 	LinkMark = "/././"
 	// OwnNames matches what Sheaf puts in the staging directory of a run that has a mirror.
-	OwnNames = `(up|lock|items|results\.csv|link[0-9]+|file-[0-9]+-[0-9]+)`
+	OwnNames = `(up|lock|items|origin|results\.csv|link[0-9]+|file-[0-9]+-[0-9]+)`
 
 	mirrorName   = "up"
 	mirrorLevels = 3
@@ -96,7 +96,7 @@ func (d *Dir) OpenForTasks(confined bool) error {
 	if confined {
 		m.within = userfile.RealPath(".")
 	}
-	if err := os.MkdirAll(m.tasks, 0o777); err != nil {
+	if err := errors.Join(writeOrigin(d.absStaging), os.MkdirAll(m.tasks, 0o777)); err != nil {
 		return errors.Join(err, d.Close())
 	}
 	wd := userfile.RealPath(".")

@@ -119,9 +119,12 @@ func (r *rescuer) readFiles(partition int, withOthers bool) (files ItemFiles, er
 	line, err := r.readLine(partition)
 	if !withOthers {
 		files.Items, _ = parseFound(line)
+		r.moved.apply(files.Items)
 		return files, err
 	}
 	files = parseItemFiles(line)
+	r.moved.apply(files.Items)
+	r.moved.apply(files.Others)
 	if r.sharedFiles == nil || len(r.sharedFiles) > maxSharedLines {
 		r.sharedFiles = map[int][]FoundFile{}
 	}
@@ -131,6 +134,7 @@ func (r *rescuer) readFiles(partition int, withOthers bool) (files ItemFiles, er
 				break
 			}
 			r.sharedFiles[other] = parseItemFiles(line).Others
+			r.moved.apply(r.sharedFiles[other])
 		}
 		files.Others = append(files.Others, r.sharedFiles[other]...)
 	}

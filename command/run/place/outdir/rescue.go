@@ -29,6 +29,7 @@ var attemptName = regexp.MustCompile(`^(?:attempt-)?(\d+)(?:-\d+)?(` + TaskSuffi
 type rescuer struct {
 	staging string // absolute
 	mirror
+	moved relocation // since its run has died
 
 	mu       sync.Mutex
 	ends     []int64             // of the lines of itemsName; read on first use
@@ -200,7 +201,7 @@ func Recover(dir string) (restored []string) {
 			continue
 		}
 		if staging := userfile.RealPath(path); staging != "" {
-			r := &rescuer{staging: staging, mirror: newMirror(staging)}
+			r := newRecoverer(staging)
 			_ = r.discardAll(f, false, nil)
 			restored = append(restored, r.restored...)
 		}
