@@ -47,6 +47,7 @@ type history struct {
 	moves      bool // the project moves between runs
 	isPortable bool // all runs with -resume have -portable
 	isRecorded bool // the last run has saved its record
+	isDiverged bool // a run without -portable has come after the last one that saved its record
 }
 
 func newHistory(t *testing.T, seed int) *history {
@@ -177,6 +178,7 @@ func (h *history) loop(label string) string {
 func (h *history) execute(r *run) {
 	if h.moves {
 		h.move()
+		h.resolveDivergence(r)
 	}
 	h.check(os.RemoveAll(h.control))
 	h.write(h.control+"/events", "")
@@ -195,6 +197,7 @@ func (h *history) execute(r *run) {
 		h.killSaving(r, process)
 	}
 	h.isRecorded = h.isPortable && r.has("-resume") && (r.fault == noFault || r.fault == failure)
+	h.isDiverged = h.isPortable && !h.isRecorded && (h.isDiverged || !r.has("-resume"))
 	r.code = h.wait(process)
 	h.t.Logf("exit code %d\n%s", r.code, process.Log())
 	if r.fault == purgeAfter && r.code == 0 {

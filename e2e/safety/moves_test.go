@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -69,6 +70,22 @@ func (h *history) handOver(name string) {
 	}))
 	h.enter(home, name)
 }
+
+// resolveDivergence precedes a run. If a run without -portable has edited items in a new place, the record lacks their pins. The command
+// then rejects the record, and the user removes it, as the error says.
+func (h *history) resolveDivergence(r *run) {
+	if !h.isDiverged || !r.has("-resume") || h.task.effect != edits {
+		return
+	}
+	probe := h.start(h.commandLine(&run{label: r.label, flags: r.flags + " -dry-run"}))
+	code := h.wait(probe)
+	if record := rejectedRecord.FindStringSubmatch(probe.Log()); code == exitInvalid && record != nil {
+		h.t.Logf("remove %s after: %s", record[1], probe.Log())
+		h.check(os.Remove(h.path(record[1])))
+	}
+}
+
+var rejectedRecord = regexp.MustCompile(`cannot use the record "(.*)": it lacks the task that has changed`)
 
 // killSaving kills a command as soon as it begins to write its record, if it does.
 func (h *history) killSaving(r *run, process *harness.Process) {

@@ -47,7 +47,7 @@ type task struct {
 
 const (
 	editByRename   = `sed -i "\$a edited $version" $f`
-	editByTruncate = `old=$(cat $f); printf '%s\nedited %s\n' "$old" $version >$f`
+	editByTruncate = `old=$(cat $f); trap '' TERM; printf '%s\nedited %s\n' "$old" $version >$f; trap - TERM` // a run may stop meanwhile
 	writeOut       = `{ echo $label; render; } >$out/$base.res`
 )
 
