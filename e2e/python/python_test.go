@@ -62,7 +62,8 @@ func (i installation) pytest(t *testing.T, home string, env []string, enter func
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), suiteTimeout)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, i.python, append([]string{"-m", "pytest", "-v", "--tb=short", "--basetemp", home + "/t"}, args...)...)
+	common := []string{"-m", "pytest", "-v", "--tb=short", "--durations=20", "--basetemp", home + "/t"}
+	cmd := exec.CommandContext(ctx, i.python, append(common, args...)...)
 	cmd.Env = slices.Concat([]string{"PATH=/usr/bin:/bin", "LANG=C.UTF-8", "HOME=" + home, "PYTHONDONTWRITEBYTECODE=1"}, i.env, env)
 	cmd.Dir, cmd.WaitDelay = i.tests, time.Second
 	if enter != nil {
