@@ -142,7 +142,7 @@ race-test: system-packages ## run the concurrent packages, and a cluster under f
 	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/cluster -run TestLedger -agent-race
 
 e2e-single: system-packages ## compare the drivers, with one partition per file, and fetch 70,000 files; takes minutes
-	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs' ./e2e -long
+	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs|TestArbitraryFileNames' ./e2e -long
 
 e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them, resume 100 histories of a bucket, and list a real SeaweedFS; needs micromamba
 	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long
@@ -167,7 +167,7 @@ region-test: system-packages ## test three regions 80 ms apart under partitions,
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
-safety-test: system-packages ## check in 1,000 random histories that agent run destroys no only copy; takes minutes
+safety-test: system-packages ## check in 1,900 random histories that agent run destroys no only copy; takes 20 minutes
 	@tools/install-missing pdflatex=texlive-latex-base make python:h5py=python3-h5py
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/safety -long
 

@@ -15,17 +15,15 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// minFiles is the minimum number of files for a meaningful comparison.
-const minFiles = 5000
-
-// TestDriversAgree runs the demo's job on Go's source with each driver and several batch sizes: the merged table is
-// always the same, byte for byte. With SHEAF_BATCH_SIZES=1, it starts one container per file.
+// TestDriversAgree runs the demo's job on a part of Go's source, or with -long on all of it, with each driver and several batch sizes: the
+// merged table is always the same, byte for byte. With SHEAF_BATCH_SIZES=1, it starts one container per file.
 func TestDriversAgree(t *testing.T) {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	source := filepath.Join(strings.TrimSpace(string(root)), "src")
+	source := filepath.Join(strings.TrimSpace(string(root)), harness.Scale("src/crypto", "src"))
+	minFiles := harness.Scale(400, 5000) // for a meaningful comparison
 	native := buildProgram(t, "./demo/linecount")
 	program, err := os.ReadFile(native)
 	if err != nil {
@@ -36,7 +34,7 @@ func TestDriversAgree(t *testing.T) {
 	configs := []struct{ driver, sizes, config string }{
 		{"exec", "7,1000", `command = "` + native + `"`},
 		{"wasm", "7,1000", `module = "` + buildWasm(t, "./demo/linecount") + `"`},
-		// A hundred containers take as long as thousands of programs. `make e2e-single` starts one for each file.
+		// A container takes as long as dozens of programs. `make e2e-single` starts one for each file.
 		{"containerd", "70,1000", `image = "docker-archive:` + containerdtest.DockerArchive(t, linecount) + `"`},
 	}
 	a := harness.StartDev(t)

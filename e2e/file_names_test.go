@@ -21,6 +21,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -93,7 +94,7 @@ func sha256Tree(t *testing.T, dir string) map[string]string {
 }
 
 // TestArbitraryFileNames: any tree of files with any legal names, read from every source and by every driver, comes back with the
-// digests that sha256sum prints. SHEAF_SEED selects other trees.
+// digests that sha256sum prints. Only -long combines each source with each driver. SHEAF_SEED selects other trees.
 func TestArbitraryFileNames(t *testing.T) {
 	t.Parallel()
 	const files = 40
@@ -191,13 +192,15 @@ func TestArbitraryFileNames(t *testing.T) {
 		}},
 	} {
 		t.Run(source.name, func(t *testing.T) {
-			for _, d := range drivers {
+			for i, d := range drivers {
+				if seed++; i > 0 && source.name != "file" && !harness.Long {
+					continue
+				}
 				id, out := source.name+"-"+d[0], filepath.Join(t.TempDir(), "result")
 				dir := filepath.Join(data, id)
 				if err := os.Mkdir(dir, 0o755); err != nil {
 					t.Fatal(err)
 				}
-				seed++
 				r := rand.New(rand.NewPCG(seed, 0))
 				writeRandomTree(t, r, dir, files, func(name string) bool {
 					return source.legal(name) && (d[0] != "wasm" || isUTF8(name)) // WASI names are UTF-8

@@ -14,15 +14,12 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestLargeLogs: 100 MB of stdout from one partition and many files from another arrive byte for byte. If a stderr exceeds the limit, the
-// status, a warning and the manifest report how much is missing.
+// TestLargeLogs: 20 MB of stdout from one partition, or 100 MB with -long, and many files from another arrive byte for byte. If a stderr
+// exceeds the limit, the status, a warning and the manifest report how much is missing.
 func TestLargeLogs(t *testing.T) {
 	t.Parallel()
-	const lines, stderr = 6_250_000, 12 << 20 // a line has 16 bytes
-	files := 5_000
-	if harness.Long {
-		files = 70_000
-	}
+	const stderr = 12 << 20
+	lines, files := harness.Scale(1_250_000, 6_250_000), harness.Scale(2_500, 70_000) // a line has 16 bytes
 	a := harness.StartDev(t)
 	out := filepath.Join(t.TempDir(), "result")
 	script := fmt.Sprintf(`if [ $SHEAF_PARTITION_INDEX = 0 ]; then seq -f %%015.0f %d; head -c %d /dev/zero >&2

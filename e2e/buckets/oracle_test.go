@@ -35,7 +35,7 @@ type history struct {
 // writers. Without disturbances it runs exactly the items that have changed.
 func TestOracle(t *testing.T) {
 	t.Parallel()
-	for seed := range harness.Scale[uint64](4, 100) {
+	for seed := range harness.Scale[uint64](2, 100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
 			h := &history{user: newUser(t), random: rand.New(rand.NewPCG(seed, 0)), items: map[string]string{},

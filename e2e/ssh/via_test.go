@@ -1,6 +1,7 @@
 package ssh
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -219,8 +220,12 @@ var loginScenarios = []scenario{
 
 func TestVia(t *testing.T) { runScenarios(t, "", withPrelude(viaScenarios)) }
 
+// TestViaWithControlMaster repeats TestVia over shared connections. Without -long, it takes only the scenarios that are about connections.
 func TestViaWithControlMaster(t *testing.T) {
-	runScenarios(t, "Host *\nControlMaster auto\nControlPath SHARED/.master-%p\nControlPersist 1\n", withPrelude(viaScenarios))
+	short := []string{"files travel both ways", "streams, variables and the exit code", "cut, suspended and killed",
+		"a run that has ended is shown once", "ctrl-c", "detach and another command", "the host restarts", "logind kills processes"}
+	scenarios := slices.DeleteFunc(withPrelude(viaScenarios), func(s scenario) bool { return !harness.Long && !slices.Contains(short, s.name) })
+	runScenarios(t, "Host *\nControlMaster auto\nControlPath SHARED/.master-%p\nControlPersist 1\n", scenarios)
 }
 
 func TestLogins(t *testing.T) { runScenarios(t, "", withPrelude(loginScenarios)) }
