@@ -134,8 +134,9 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
-CONCURRENT := ./agent ./api ./client/... ./command/... ./data/cache ./data/output/store ./drivers/exec ./drivers/plugin ./drivers/trace \
-              ./internal/federation ./internal/gossip ./internal/tunnel ./server ./server/consensus ./server/dispatch \
+CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cache ./data/output/store ./data/source/s3 \
+              ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \
+              ./internal/membership ./internal/stall ./internal/tunnel ./server ./server/consensus ./server/dispatch \
               ./server/gateway ./server/leader/... ./server/multiregion/... ./server/rpc
 race-test: system-packages ## run the concurrent packages, and a cluster under faults, with the race detector; takes minutes
 	$(AS_ROOT) CGO_ENABLED=1 tools/private-tmp $(GO) test $(TEST_FLAGS) -race $(CONCURRENT)
