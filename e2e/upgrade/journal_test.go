@@ -3,9 +3,12 @@ package upgrade
 import (
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/level"
 )
 
 // taskScript prints its version and its name. The name consists of its arguments, where a file stands for its first word, or else it
@@ -33,6 +36,7 @@ type itemKind struct {
 	editsItems     bool     // each task appends " edited" to the line in its item
 	change         string   // a line of bash that replaces "b" with "x" in the second task's item
 	changesAll     bool     // the change affects all tasks
+	isIndirect     bool     // only a trace shows that a task has consumed no file
 }
 
 var (
@@ -81,7 +85,7 @@ var itemKinds = []itemKind{
 		name: "rows", files: map[string]string{"rows.csv": "word,n\na,1\nb,2\nc,3\n"},
 		items: `-rows rows.csv -o out`, command: `'./task {word} {n} | tee {out}'`,
 		tasks: []string{"a1", "b2", "c3"}, outputs: []string{"out/1", "out/2", "out/3"},
-		change: `sed -i s/^b/x/ rows.csv`,
+		change: `sed -i s/^b/x/ rows.csv`, isIndirect: true,
 	},
 	{
 		name: "sweep", files: map[string]string{"words": "a,b,c"},
@@ -178,6 +182,9 @@ type journalTest struct {
 	itemKind
 	on      string
 	version string // that the results have
+
+	canTrace, hasTraced bool              // of the release
+	onlyCopies          map[string]string // the release's outputs that may move aside, by path
 }
 
 func newJournalTest(t *testing.T, from *release, kind itemKind, on string) *journalTest {
@@ -186,9 +193,18 @@ func newJournalTest(t *testing.T, from *release, kind itemKind, on string) *jour
 	maps.Copy(files, kind.files)
 	kind.tasks = slices.Clone(kind.tasks)
 	kind.outputs = slices.Clone(kind.outputs)
-	j := &journalTest{project: newProject(t, from, files), itemKind: kind, on: on, version: "v1"}
+	j := &journalTest{project: newProject(t, from, files), itemKind: kind, on: on, version: "v1", canTrace: from.level >= level.Traces}
 	j.shell("chmod +x task")
 	return j
+}
+
+// upgrade installs this version, which takes outputs for only copies unless the release's records show that they are none.
+func (j *journalTest) upgrade() {
+	j.t.Helper()
+	if j.isIndirect && !j.hasTraced {
+		j.onlyCopies = j.readFiles("out")
+	}
+	j.project.upgrade()
 }
 
 func (j *journalTest) commandLine(flag string) string {
@@ -208,13 +224,14 @@ func (j *journalTest) stdout(tasks ...string) string {
 func (j *journalTest) checkRun(flag string, calls []string) {
 	j.t.Helper()
 	j.check(j.commandLine(flag), outcome{calls: calls, stdout: j.stdout(j.tasks...)})
+	j.hasTraced = j.canTrace && flag == "-resume"
 	j.checkOutputs()
 	if j.editsItems {
 		j.checkEditedOnce(j.tasks)
 	}
 }
 
-// checkOutputs checks that -o has the outputs of all tasks, and nothing that a killed run has left or that was moved aside.
+// checkOutputs checks that -o has the outputs of all tasks, nothing that a killed run has left, and nothing moved aside but only copies.
 func (j *journalTest) checkOutputs() {
 	j.t.Helper()
 	want := map[string]string{}
@@ -222,6 +239,11 @@ func (j *journalTest) checkOutputs() {
 		want[path] = j.stdout(j.tasks[i])
 	}
 	got := j.readFiles("out")
+	maps.DeleteFunc(got, func(path, content string) bool {
+		name := filepath.Base(path)
+		return j.onlyCopies != nil && strings.HasPrefix(path, "out/.sheaf-replaced-") &&
+			(name == ".gitignore" || j.onlyCopies["out/"+name] == content)
+	})
 	if table, ok := got["out/results.csv"]; ok {
 		delete(got, "out/results.csv")
 		for _, task := range j.tasks {
