@@ -224,7 +224,9 @@ func TestVia(t *testing.T) { runScenarios(t, "", withPrelude(viaScenarios)) }
 func TestViaWithControlMaster(t *testing.T) {
 	short := []string{"files travel both ways", "streams, variables and the exit code", "cut, suspended and killed",
 		"a run that has ended is shown once", "ctrl-c", "detach and another command", "the host restarts", "logind kills processes"}
-	scenarios := slices.DeleteFunc(withPrelude(viaScenarios), func(s scenario) bool { return !harness.Long && !slices.Contains(short, s.name) })
+	scenarios := slices.DeleteFunc(withPrelude(viaScenarios), func(s scenario) bool {
+		return !harness.Long && !slices.Contains(short, s.name)
+	})
 	runScenarios(t, "Host *\nControlMaster auto\nControlPath SHARED/.master-%p\nControlPersist 1\n", scenarios)
 }
 
