@@ -207,7 +207,7 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 bench-peers: ## install the Debian packages that make bench compares with
 	@./e2e/bench/install-peers
 
-bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes up to an hour
+bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes about an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
 	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,placement,files,containers,tails
 
