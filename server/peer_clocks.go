@@ -58,15 +58,15 @@ func (p *peers) clockOffset(ctx context.Context, address string) (ahead time.Dur
 // ScheduleProblem returns why no job starts on schedule, or "". Only the leader knows.
 func (s *Server) ScheduleProblem() string {
 	if t := s.term.Load(); t != nil {
-		return t.Schedules.Skew.Problem()
+		return t.Skew.Problem()
 	}
 	return ""
 }
 
-// scheduleTime returns the time from which the next start of a schedule is computed.
+// scheduleTime returns the time from which the next start of a schedule is computed, and which a start by request gets.
 func (s *Server) scheduleTime(ctx context.Context) time.Time {
 	if t := s.term.Load(); t != nil {
-		return t.Schedules.Now(ctx)
+		return t.Skew.Now(ctx)
 	}
-	return time.UnixMilli(s.AccessMs()) // the write will name the leader
+	return time.Now() // the write will name the leader
 }

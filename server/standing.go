@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
@@ -118,7 +117,7 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	if err != nil {
 		return RunResult{}, err
 	}
-	run, err := periodic.JobForRun(job, time.UnixMilli(s.AccessMs()))
+	run, err := periodic.JobForRun(job, s.scheduleTime(ctx))
 	if err == nil && opts.Check != nil && len(opts.Params) > 0 { // the defaults were checked with the job
 		err = opts.Check(run)
 	}

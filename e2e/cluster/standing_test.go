@@ -16,10 +16,13 @@ import (
 // beforeMinute is how long before a full minute the servers' clocks are set, so that no test waits for one.
 const beforeMinute = 4 * time.Second
 
-// standingJobs: twenty jobs are due every minute, and around that moment their leader dies. Each starts exactly one run for each minute. A
-// leader whose clock is an hour ahead starts none of them before their time.
+// firstJump is how far all clocks jump before the jobs are submitted: too far for a wait to hide a leader that ignores it.
+const firstJump = 5 * time.Minute
+
+// standingJobs: twenty jobs are due every minute, and around that moment their leader dies. Each starts exactly one run for each minute,
+// by clocks that jump ahead together. A leader whose clock alone is an hour ahead starts none of them before their time.
 func standingJobs(c *cluster, t *testing.T) {
-	l := &schedules{cluster: c, jobs: 20, due: map[sheaf.RunID]time.Time{}}
+	l := &schedules{cluster: c, jobs: 20, ahead: firstJump, due: map[sheaf.RunID]time.Time{}}
 	l.advance()
 	first := l.now().Truncate(time.Minute).Add(time.Minute)
 	l.submit(50)

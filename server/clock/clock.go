@@ -84,8 +84,8 @@ func (a *Anchor) Observe(logMs int64, now Instant) {
 	a.set, a.logMs, a.mono = true, logMs, now.Mono
 }
 
-// WallMs returns the time by which tokens expire and schedules start, in Unix milliseconds. It is the wall clock's, unless that has
-// jumped ahead in this process. Cluster time would not do: it never goes back, so it stays ahead once a leader's clock was.
+// WallMs returns the time by which tokens expire, in Unix milliseconds. It is the wall clock's, unless that has jumped ahead in this
+// process. Cluster time would not do: it never goes back, so it stays ahead once a leader's clock was.
 func (a *Anchor) WallMs(now Instant) int64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -94,6 +94,13 @@ func (d *SkewDetector) Check(ctx context.Context) time.Duration {
 	return skew
 }
 
+// Now returns the time of schedules: the wall clock's, or the servers' median if this clock is skewed. Unlike [Anchor.WallMs], it follows
+// a jump that the other servers' clocks have made too: that is how a correction looks, or the end of a machine's sleep.
+func (d *SkewDetector) Now(ctx context.Context) time.Time {
+	skew := d.Check(ctx)
+	return time.Now().Add(-skew)
+}
+
 // Problem returns why no job starts on schedule, or "". It does not contact other servers.
 func (d *SkewDetector) Problem() string {
 	if skew, _ := d.estimate(Now()); skew.Abs() > maxSkew {

@@ -91,6 +91,7 @@ type Term struct {
 	Recovery  *recovery.Controller
 	Conflicts *conflict.Detector
 	Schedules *standing.Scheduler
+	Skew      *clock.SkewDetector
 	Triggers  *standing.Poller
 	Regions   *multiregion.Monitor
 	Links     *link.Links // nil outside of a federation
@@ -148,9 +149,10 @@ func New(c Config) *Term {
 	t.Conflicts = conflict.NewDetector(env, c.Node)
 	t.retention = retention.New(env, t.Hub, c.Retention)
 	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes)
-	t.Triggers = standing.NewPoller(env,
+	t.Skew = &clock.SkewDetector{Peers: c.PeerClocks, Logger: env.Logger}
+	t.Triggers = standing.NewPoller(env, t.Skew,
 		standing.Cluster{Node: c.Node, Grant: t.Hub.Grant, FindReader: t.Evaluator.FindReader, Federation: c.Federation})
-	t.Schedules = standing.NewScheduler(env, t.Triggers, c.PeerClocks, t.Tracker.HasRunning)
+	t.Schedules = standing.NewScheduler(env, t.Skew, t.Triggers, t.Tracker.HasRunning)
 	t.deadlines = &deadlineTimer{Loop: control.NewLoop(env)}
 	if c.Federation != nil {
 		t.Links = link.New(link.Config{Federation: c.Federation, Log: t, Store: c.Store, Placement: t.Evaluator, Admission: c.Admission,

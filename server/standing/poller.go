@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/control"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/scheduler"
@@ -49,6 +50,7 @@ type Cluster struct {
 // Poller polls the inputs of jobs with a trigger, and starts a run when they have changed.
 type Poller struct {
 	control.Loop
+	skew    *clock.SkewDetector
 	cluster Cluster
 	home    string // name of this region in its federation, or ""
 
@@ -70,8 +72,10 @@ type polledJob struct {
 }
 
 // NewPoller returns a poller that knows the standing jobs in the state.
-func NewPoller(env control.Env, cluster Cluster) *Poller {
-	p := &Poller{Loop: control.NewLoop(env), cluster: cluster, jobs: map[jobKey]*polledJob{}, followers: map[jobKey]map[jobKey]bool{}}
+func NewPoller(env control.Env, skew *clock.SkewDetector, cluster Cluster) *Poller {
+	p := &Poller{
+		Loop: control.NewLoop(env), skew: skew, cluster: cluster, jobs: map[jobKey]*polledJob{}, followers: map[jobKey]map[jobKey]bool{},
+	}
 	if cluster.Federation != nil {
 		p.home = cluster.Federation.Name()
 	}
@@ -267,7 +271,7 @@ func (p *Poller) poll(ctx context.Context, key jobKey, j *polledJob) {
 // nothing to log.
 func (p *Poller) decide(ctx context.Context, snap *state.Snapshot, x *state.Standing, j *polledJob) (*fsm.StartStanding, error) {
 	c := &fsm.StartStanding{Namespace: x.Namespace, Name: x.Name, Version: x.Version, Changed: true}
-	newest, err := periodic.JobForRun(x.Job(), p.Clock.Wall())
+	newest, err := periodic.JobForRun(x.Job(), p.skew.Now(ctx))
 	if err != nil {
 		return p.pollFailed(x, j, err, c), nil
 	}

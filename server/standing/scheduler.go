@@ -25,28 +25,15 @@ const (
 // Scheduler starts the runs of jobs with a schedule.
 type Scheduler struct {
 	control.Env
-	// Skew suspends all starts while this server's clock disagrees with the others.
-	Skew clock.SkewDetector
 
+	skew       *clock.SkewDetector // suspends all starts while this server's clock disagrees with the others
 	poller     *Poller
 	hasRunning func(sheaf.RunID) bool
 }
 
-// NewScheduler returns the scheduler of a term. peerClocks is for [clock.SkewDetector]. hasRunning reports whether a client is known to
-// execute a run.
-func NewScheduler(
-	env control.Env, poller *Poller, peerClocks func(context.Context) ([]time.Duration, int), hasRunning func(sheaf.RunID) bool,
-) *Scheduler {
-	return &Scheduler{env, clock.SkewDetector{Peers: peerClocks, Logger: env.Logger}, poller, hasRunning}
-}
-
-// Now returns the time from which the next start of a schedule is computed: this server's clock, or the servers' median if that clock is
-// skewed.
-func (s *Scheduler) Now(ctx context.Context) time.Time {
-	if skew := s.Skew.Check(ctx); skew != 0 {
-		return time.Now().Add(-skew)
-	}
-	return s.Clock.Wall()
+// NewScheduler returns the scheduler of a term. hasRunning reports whether a client is known to execute a run.
+func NewScheduler(env control.Env, skew *clock.SkewDetector, poller *Poller, hasRunning func(sheaf.RunID) bool) *Scheduler {
+	return &Scheduler{env, skew, poller, hasRunning}
 }
 
 // Run starts runs when they are due, until ctx is done.
@@ -62,14 +49,17 @@ func (s *Scheduler) Run(ctx context.Context) error {
 
 // startDue starts all jobs that are due, and returns the time until the next check; 0 if no job has a schedule.
 func (s *Scheduler) startDue(ctx context.Context, snap *state.Snapshot) (next time.Duration) {
-	now := s.Clock.Wall()
+	var now time.Time
 	limiter := &startLimiter{snapshot: s.Snapshot, hasRunning: s.hasRunning}
 	var starts errgroup.Group
 	starts.SetLimit(maxConcurrentStarts)
 	defer func() { _ = starts.Wait() }()
 	for x := range snap.Due() {
-		if next == 0 && s.Skew.Check(ctx) != 0 {
-			return clock.SkewRecheck
+		if now.IsZero() {
+			if s.skew.Check(ctx) != 0 {
+				return clock.SkewRecheck
+			}
+			now = time.Now()
 		}
 		if delay := time.UnixMilli(x.NextMs).Sub(now); delay > 0 || ctx.Err() != nil {
 			return delay
