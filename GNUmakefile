@@ -159,10 +159,10 @@ windows-test: build system-packages ## run the Windows command line under Wine, 
 	@./e2e/wine/install
 	$(AS_ROOT) $(GO) run ./e2e/wine -agent bin/agent
 
-cluster-test: system-packages ## test three servers and five clients under every fault; takes about an hour
+cluster-test: system-packages ## test three servers and five clients under every fault; takes 45 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
 
-region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes about half an hour
+region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes 15 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -long -logs $(CURDIR)/bin/logs
 
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
@@ -195,7 +195,7 @@ upgrade-test: system-packages $(TOOLS)/versitygw ## upgrade clusters of each rel
 
 CONTAINERDS := $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd
 
-vm-test: $(CONTAINERDS) ## test the package, its unit and the drivers in a virtual machine with cgroup v2; takes about an hour
+vm-test: $(CONTAINERDS) ## test the package, its unit and the drivers in a virtual machine with cgroup v2; takes about half an hour
 	@./e2e/vm/install-packages
 	$(MAKE) packages ARCHS=amd64 FORMATS=deb
 	$(GO) test -tags $(TAGS),vm -timeout 2h -count 1 -v ./e2e/vm
