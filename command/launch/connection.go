@@ -55,6 +55,8 @@ type ServeFunc func(ctx context.Context, pipe io.ReadWriteCloser, token string, 
 type Connector struct {
 	Binaries []*Binary
 	Serve    ServeFunc
+	// HasOneHost is set if all logins are to the same host.
+	HasOneHost bool
 	// OnCopy is called when a host does not have its binary yet.
 	OnCopy func(host string)
 	// OnMessage, if set, is called with each line that a login prints while it waits, as for a second factor.

@@ -26,7 +26,8 @@ const (
 // hostFacts is what the shell on a host reports.
 type hostFacts struct{ system, machine, path string }
 
-// login starts a shell on a host. Logins run concurrently, except those that may need the terminal.
+// login starts a shell on a host. Logins run concurrently, except those that may need the terminal. A first attempt without prompts finds
+// out which do. But OpenSSH 9.8 and later count its failure against the user, so a single host gets none.
 func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Connection, hostFacts, error) {
 	if host == LocalHost {
 		cmd := exec.Command("sh")
@@ -43,11 +44,18 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 			c.OnMessage(message)
 		}
 	}
-	// BatchMode does not reach the login to a jump host, and a timeout would run while the user types.
-	if !mayPrompt || !config.hasProxy() {
-		timeout, began := config.connectTimeout(), time.Now()
-		batch := []string{"-o", "BatchMode=yes", "-o", fmt.Sprintf("ConnectTimeout=%.0f", timeout.Seconds())}
-		conn, facts, err := startShell(ctx, sshCommand(config.options(), batch, destination), attendant{show})
+	timeout := config.connectTimeout()
+	limit := []string{"-o", fmt.Sprintf("ConnectTimeout=%.0f", timeout.Seconds())}
+	attempt := func(more []string) (*Connection, hostFacts, error) {
+		return startShell(ctx, sshCommand(config.options(), more, destination), attendant{show})
+	}
+	switch {
+	case mayPrompt && config.hasProxy(): // BatchMode does not reach the login to a jump host, and a timeout would run while the user types
+	case mayPrompt && c.HasOneHost:
+		return attempt(limit)
+	default:
+		began := time.Now()
+		conn, facts, err := attempt(append([]string{"-o", "BatchMode=yes"}, limit...))
 		exit, exited := errors.AsType[*exitError](err)
 		rejected := exited && exit.code == sshFailed && time.Since(began) < timeout
 		if !rejected || !mayPrompt {
@@ -59,7 +67,7 @@ func (c *Connector) login(ctx context.Context, host string, mayPrompt bool) (*Co
 	if err := ctx.Err(); err != nil {
 		return nil, hostFacts{}, err
 	}
-	conn, facts, err := startShell(ctx, sshCommand(config.options(), nil, destination), attendant{show})
+	conn, facts, err := attempt(nil)
 	if err == nil {
 		conn.mayHavePrompted = true
 	}

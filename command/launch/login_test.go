@@ -15,7 +15,7 @@ import (
 
 // firstLogin returns the settings that ssh derives from a user's configuration and from the arguments of the first login to a host.
 // Nothing connects: the stand-in only lets the real ssh print them.
-func firstLogin(t *testing.T, host, config string, mayPrompt bool) []string {
+func firstLogin(t *testing.T, host, config string, mayPrompt, hasOneHost bool) []string {
 	t.Helper()
 	ssh, err := exec.LookPath("ssh")
 	needs.Require(t, err)
@@ -27,7 +27,7 @@ func firstLogin(t *testing.T, host, config string, mayPrompt bool) []string {
 		%[2]s -F config -G "$@" > settings; exit 1`, dir, ssh))
 	t.Setenv("SSH_ASKPASS", "false") // prompts need this or a terminal
 	node := Node{Token: func(context.Context) (string, error) { return "token", nil }}
-	_, loginErr := new(Connector).Connect(t.Context(), host, "launch", node, mayPrompt)
+	_, loginErr := (&Connector{HasOneHost: hasOneHost}).Connect(t.Context(), host, "launch", node, mayPrompt)
 	settings, err := os.ReadFile(filepath.Join(dir, "settings"))
 	if err != nil || len(settings) == 0 {
 		t.Fatalf("got %v and no settings, want an attempt to log in", loginErr)
@@ -57,14 +57,24 @@ func TestLoginSettings(t *testing.T) {
 		"IPv6 with a port":          {"ann@[::1]:2222", "", true, []string{"user ann", "hostname ::1", "port 2222"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			settings := firstLogin(t, tc.host, tc.config, tc.mayPrompt)
-			for _, want := range tc.want {
-				key, _, _ := strings.Cut(want, " ")
-				got := slices.DeleteFunc(slices.Clone(settings), func(line string) bool { return !strings.HasPrefix(line, key+" ") })
-				if !slices.Equal(got, []string{want}) {
-					t.Errorf("got %q, want %q", got, want)
-				}
-			}
+			wantSettings(t, firstLogin(t, tc.host, tc.config, tc.mayPrompt, false), tc.want...)
 		})
+	}
+}
+
+// TestOneHostGetsNoAttemptWithoutPrompts: OpenSSH 9.8 counted that attempt as a failed login, and after a few locked the user out.
+func TestOneHostGetsNoAttemptWithoutPrompts(t *testing.T) {
+	wantSettings(t, firstLogin(t, "box", "", true, true), "batchmode no", "connecttimeout 10")
+	wantSettings(t, firstLogin(t, "box", "", false, true), "batchmode yes")
+}
+
+func wantSettings(t *testing.T, settings []string, want ...string) {
+	t.Helper()
+	for _, setting := range want {
+		key, _, _ := strings.Cut(setting, " ")
+		got := slices.DeleteFunc(slices.Clone(settings), func(line string) bool { return !strings.HasPrefix(line, key+" ") })
+		if !slices.Equal(got, []string{setting}) {
+			t.Errorf("got %q, want %q", got, setting)
+		}
 	}
 }

@@ -58,6 +58,7 @@ func newCommand(ui *output.UI, c *cobra.Command, value string) (_ *command, err 
 	if cmd.connector.Binaries, err = launch.OpenBinaries(cmd.line.values(binaryFlag)); err != nil {
 		return nil, exit.Usagef("%v", err)
 	}
+	cmd.connector.HasOneHost = true
 	cmd.connector.OnCopy = func(string) { ui.Progressf("copying the agent to %s, which keeps it", cmd.hostName()) }
 	cmd.connector.OnMessage = func(line string) { ui.Notef("%s", line) }
 	output.IgnoreSIGPIPE() // the run must be stopped after `| head`

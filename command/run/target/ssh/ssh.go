@@ -124,6 +124,7 @@ func (s *supplier) supply(ctx context.Context, a *localagent.Agent, _ []*sheaf.J
 // connectAll returns a connection for each host, or the first error with those that exist.
 func (s *supplier) connectAll(ctx context.Context) ([]*launch.Connection, error) {
 	var copying atomic.Bool
+	s.connector.HasOneHost = len(s.hosts) == 1
 	s.connector.OnCopy = func(string) { copying.Store(true) }
 	defer time.AfterFunc(copyHintDelay, func() {
 		if copying.Load() {
