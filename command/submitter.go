@@ -250,7 +250,7 @@ func (r *submitter) finish(ctx context.Context, client *api.Client, s sheaf.RunS
 	}
 	progress.FetchLogGaps(ctx, client, &s)
 	if ok, printErr := r.ui.Encode(s, id); ok {
-		progress.WarnIfQuiet(r.ui, s)
+		progress.PrintProblems(r.ui, s, runArgs)
 		return errors.Join(err, printErr, exit.ForRun(s.RunStub))
 	}
 	progress.PrintOutcome(r.ui, r.ui.Stderr, s, runArgs)

@@ -113,7 +113,7 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	}
 	encoded, printErr := p.UI.Encode(runs, ids...)
 	if encoded {
-		p.printProblems(runs, dir, printsLogs)
+		p.printProblems(runs, dir)
 	} else {
 		p.printOutcomes(ctx, conn, runs, dir)
 	}
@@ -143,14 +143,10 @@ func (p *Pipeline) writeOutputs(ctx context.Context, conn *connection.Settings, 
 	return err
 }
 
-// printProblems prints only what went wrong, for -q, -json and templates. With failures, it prints the outcome of each failed run.
-func (p *Pipeline) printProblems(runs []sheaf.RunSummary, dir string, failures bool) {
+// printProblems prints only what went wrong, for -q, -json and templates.
+func (p *Pipeline) printProblems(runs []sheaf.RunSummary, dir string) {
 	for i, s := range runs {
-		if failures && s.Status != sheaf.RunSucceeded {
-			progress.PrintOutcome(p.UI, p.UI.Stderr, s, "")
-		} else {
-			progress.WarnIfQuiet(p.UI, s)
-		}
+		progress.PrintProblems(p.UI, s, "")
 		p.explainFailure(p.Jobs[i], s, dir)
 	}
 }

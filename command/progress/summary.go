@@ -18,9 +18,14 @@ import (
 // maxRangesBytes limits how much of a list of partitions is shown.
 const maxRangesBytes = 60
 
-// WarnIfQuiet prints the warnings of a run when -q or -t replaces its outcome, because they may report skipped input. JSON includes them.
-func WarnIfQuiet(ui *output.UI, s sheaf.RunSummary) {
-	if !ui.JSON {
+// PrintProblems prints to stderr what -q and -t leave out of a run's outcome: why it did not succeed, and its warnings, which may report
+// skipped input. JSON includes both. runArgs is as for [PrintOutcome].
+func PrintProblems(ui *output.UI, s sheaf.RunSummary, runArgs string) {
+	switch {
+	case ui.JSON:
+	case s.Status != sheaf.RunSucceeded:
+		PrintOutcome(ui, ui.Stderr, s, runArgs)
+	default:
 		ui.WarnEscaped(s.Warnings...)
 	}
 }
