@@ -10,13 +10,21 @@ import (
 	"github.com/sheaf-run/agent/drivers/wasm/guestfs"
 )
 
-// errnoNoSpace is ENOSPC in WASI preview 1.
-const errnoNoSpace = 51
+// Errors of WASI preview 1. wazero's file systems can return neither ENOSPC nor EXDEV.
+const (
+	errnoNoSpace      = 51
+	errnoNotSupported = 58
+	errnoCrossDevice  = 75
+)
 
 // allocatingCalls are the functions of WASI that may fail at the limit of /tmp.
 var allocatingCalls = []string{"fd_write", "fd_pwrite", "path_open", "path_create_directory", "path_symlink"}
 
-// instantiateWASI adds wazero's WASI to a runtime, and makes it report a full /tmp.
+// crossingCalls are the functions of WASI for which ENOTSUP means that two paths are in different mounts. Programs that move a file copy
+// it after EXDEV.
+var crossingCalls = []string{"path_rename", "path_link"}
+
+// instantiateWASI adds wazero's WASI to a runtime, and makes it report a full /tmp and paths in different mounts.
 func instantiateWASI(ctx context.Context, runtime wazero.Runtime, tmp *guestfs.Tmp) error {
 	builder := runtime.NewHostModuleBuilder(wasi_snapshot_preview1.ModuleName)
 	wasi_snapshot_preview1.NewFunctionExporter().ExportFunctions(builder)
@@ -25,17 +33,29 @@ func instantiateWASI(ctx context.Context, runtime wazero.Runtime, tmp *guestfs.T
 		return err
 	}
 	definitions := original.ExportedFunctions()
-	for _, name := range allocatingCalls {
-		def := definitions[name]
-		call := def.GoFunction().(api.GoModuleFunction)
-		wrapper := api.GoModuleFunc(func(ctx context.Context, guest api.Module, stack []uint64) {
-			call.Call(ctx, guest, stack)
-			if tmp.TakeFull() {
-				stack[0] = errnoNoSpace
-			}
-		})
-		builder.NewFunctionBuilder().WithGoModuleFunction(wrapper, def.ParamTypes(), def.ResultTypes()).Export(name)
+	correctErrors := func(names []string, correct func(errno uint64) uint64) {
+		for _, name := range names {
+			def := definitions[name]
+			call := def.GoFunction().(api.GoModuleFunction)
+			wrapper := api.GoModuleFunc(func(ctx context.Context, guest api.Module, stack []uint64) {
+				call.Call(ctx, guest, stack)
+				stack[0] = correct(stack[0])
+			})
+			builder.NewFunctionBuilder().WithGoModuleFunction(wrapper, def.ParamTypes(), def.ResultTypes()).Export(name)
+		}
 	}
+	correctErrors(allocatingCalls, func(errno uint64) uint64 {
+		if tmp.TakeFull() {
+			return errnoNoSpace
+		}
+		return errno
+	})
+	correctErrors(crossingCalls, func(errno uint64) uint64 {
+		if errno == errnoNotSupported {
+			return errnoCrossDevice
+		}
+		return errno
+	})
 	if err := original.Close(ctx); err != nil {
 		return err
 	}
