@@ -203,6 +203,10 @@ func (d *decoder) resolveConfig(field string, task *sheaf.Task) {
 		if !ok || s == "" || !a.URL && a.Name != "image" {
 			continue
 		}
+		if a.Name == "image" && task.IsContainer() {
+			s = sheaf.TrimImageScheme(s)
+			task.Config[a.Name] = s
+		}
 		// Use the literal path, because a URL escapes braces. A path with a reference that differs between partitions
 		// has no literal form.
 		s, restore := sheaf.ShieldTemplate(s)

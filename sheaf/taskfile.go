@@ -16,6 +16,9 @@ type TaskFile struct {
 // ImageArchives lists the prefixes that mark the value of image as an archive instead of a reference.
 var ImageArchives = []string{"oci-archive:", "docker-archive:"}
 
+// TrimImageScheme removes the docker:// with which Apptainer and Podman mark the reference of an image.
+func TrimImageScheme(image string) string { return strings.TrimPrefix(image, "docker://") }
+
 // CutArchive splits the value of image if it names an archive.
 func CutArchive(image string) (prefix, location string, ok bool) {
 	for _, prefix := range ImageArchives {

@@ -167,7 +167,7 @@ func (f *jobFlags) setTask(j *sheaf.Job, command []any) error {
 	program := ""
 	switch {
 	case f.image != "":
-		image := absoluteImage(f.image)
+		image := absoluteImage(sheaf.TrimImageScheme(f.image))
 		j.Task = sheaf.Task{Driver: "containerd", Config: map[string]any{"image": sheaf.EscapeTemplate(image), "args": command}}
 		program = f.image[strings.LastIndex(f.image, "/")+1:]
 	case f.wasm != "":

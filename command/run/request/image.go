@@ -95,7 +95,7 @@ func (f *Image) parseName() (err error) {
 	if err == nil && !info.IsDir() && strings.Contains(f.text, ".t") { // .tar, .tgz
 		return exit.Usagef("-image %q: it is a file\nwrite -image %s", f.text, output.ShellQuote("docker-archive:"+f.text))
 	}
-	f.Name = strings.TrimPrefix(f.text, "docker://")
+	f.Name = sheaf.TrimImageScheme(f.text)
 	return nil
 }
 
