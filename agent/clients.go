@@ -173,7 +173,11 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		if a.opts.Job != nil && !uses(a.opts.Job) && !slices.ContainsFunc(a.opts.MoreJobs, uses) {
 			continue
 		}
-		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: cc.driverEnv(d),
+		env := cc.driverEnv(d)
+		if a.opts.Job != nil && d == "containerd" { // the user's variables lead to their logins, and credential helpers need them
+			env = slices.Concat(os.Environ(), env, []string{schema.UserLoginsVariable + "=1"})
+		}
+		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: env,
 			Socket: cc.driverSocket(d), InProcess: a.opts.Job != nil && (d == "exec" || d == "apptainer")})
 	}
 	plugins, err := cc.plugins()

@@ -143,12 +143,11 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 	if err != nil {
 		return v1.Descriptor{}, "", unreadableArchive(err)
 	}
-	matcher := platforms.Default()
 	byPlatform := func(a, b candidate) int {
 		switch {
-		case matcher.Less(a.platform, b.platform):
+		case machinePlatform.Less(a.platform, b.platform):
 			return -1
-		case matcher.Less(b.platform, a.platform):
+		case machinePlatform.Less(b.platform, a.platform):
 			return 1
 		}
 		return 0
@@ -161,7 +160,7 @@ func selectImage(ctx context.Context, store content.Provider, index v1.Descripto
 			return v1.Descriptor{}, "", unreadableArchive(err)
 		}
 		all = append(all, found...)
-		found = slices.DeleteFunc(found, func(c candidate) bool { return !matcher.Match(c.platform) })
+		found = slices.DeleteFunc(found, func(c candidate) bool { return !machinePlatform.Match(c.platform) })
 		if len(found) > 0 {
 			runnable = append(runnable, slices.MinFunc(found, byPlatform))
 		}

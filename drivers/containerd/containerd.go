@@ -30,6 +30,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
+	"github.com/sheaf-run/agent/drivers/internal/kernel"
 	"github.com/sheaf-run/agent/drivers/schema"
 )
 
@@ -86,7 +87,7 @@ func New() *Driver {
 	return &Driver{
 		daemon: daemon{address: schema.ContainerdSocket()}, configuredSnapshotter: os.Getenv(SnapshotterVariable),
 		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable),
-			retryBudget: pullRetryBudget},
+			userLogins: os.Getenv(schema.UserLoginsVariable) != "", retryBudget: pullRetryBudget},
 		slots: make(chan struct{}, concurrencyLimit(runtime.NumCPU())), imageTTL: imageTTL(), idleTTL: defaultIdleTTL,
 		prepared: map[string]*preparedImage{},
 	}
@@ -95,6 +96,10 @@ func New() *Driver {
 // Fingerprint queries containerd for its version, and searches for a snapshotter that works. It reports a missing daemon immediately.
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
 	out := &driverpb.FingerprintResponse{Name: Name}
+	if !kernel.HasOpenat2() {
+		out.Reason = "containerd's containers need Linux 5.6, and this kernel has no openat2"
+		return out, nil
+	}
 	ctx, stop := context.WithTimeout(ctx, fingerprintTimeout)
 	defer stop()
 	conn, ctx, err := d.daemon.connect(ctx)

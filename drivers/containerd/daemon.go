@@ -59,7 +59,7 @@ func (d *daemon) connect(ctx context.Context) (*client.Client, context.Context, 
 				WithHint("start containerd, or set its socket in client.containerd.address, or " + AddressVariable)
 		}
 		_ = probe.Close() // nothing was written
-		conn, err := client.New(d.address, client.WithDialOpts([]grpc.DialOption{
+		conn, err := client.New(d.address, client.WithDefaultPlatform(machinePlatform), client.WithDialOpts([]grpc.DialOption{
 			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 				return dial.DialContext(ctx, "unix", d.address)

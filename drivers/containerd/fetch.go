@@ -10,7 +10,6 @@ import (
 	"github.com/containerd/containerd/v2/core/images"
 	"github.com/containerd/containerd/v2/core/images/archive"
 	"github.com/containerd/containerd/v2/core/remotes"
-	"github.com/containerd/platforms"
 	"github.com/distribution/reference"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 
@@ -31,6 +30,9 @@ func NewFetcher() *Fetcher {
 	return &Fetcher{TTL: imageTTL(),
 		registries: registries{hostsDir: os.Getenv(HostsVariable), dockerConfig: os.Getenv(DockerConfigVariable)}}
 }
+
+// UseUserLogins makes a fetcher that has not been used yet pull with what `docker login` and `podman login` have stored for this user.
+func (f *Fetcher) UseUserLogins() { f.registries.userLogins = true }
 
 // Source is an image that has been named, but not read yet.
 type Source struct {
@@ -136,8 +138,7 @@ func (f *Fetcher) resolve(ctx context.Context, store content.Store, name, domain
 		defer r.external.CloseIdleConnections()
 		fetcher, err := r.Fetcher(ctx, name)
 		if err == nil {
-			matcher := platforms.Default()
-			children := images.LimitManifests(images.FilterPlatforms(images.ChildrenHandler(store), matcher), matcher, 1)
+			children := images.LimitManifests(images.FilterPlatforms(images.ChildrenHandler(store), machinePlatform), machinePlatform, 1)
 			err = images.Dispatch(ctx, images.Handlers(images.HandlerFunc(r.visit), remotes.FetchHandler(store, fetcher), children), nil,
 				desc)
 		}
@@ -149,7 +150,7 @@ func (f *Fetcher) resolve(ctx context.Context, store content.Store, name, domain
 }
 
 func readManifest(ctx context.Context, store content.Provider, desc v1.Descriptor) (v1.Manifest, error) {
-	manifest, err := images.Manifest(ctx, store, desc, platforms.Default())
+	manifest, err := images.Manifest(ctx, store, desc, machinePlatform)
 	if err != nil {
 		return manifest, unsupportedPlatform()
 	}
@@ -160,7 +161,7 @@ func readManifest(ctx context.Context, store content.Provider, desc v1.Descripto
 	if err != nil {
 		return manifest, invalid("its config cannot be read: "+err.Error(), "build the image again")
 	}
-	if !platforms.Default().Match(platform) {
+	if !machinePlatform.Match(platform) {
 		return manifest, unsupportedPlatform()
 	}
 	return manifest, nil

@@ -140,7 +140,7 @@ func validateImage(ctx context.Context, img client.Image) error {
 		return invalid("its config cannot be read: "+err.Error(), "build the image again")
 	}
 	blob, err := images.Platforms(ctx, img.ContentStore(), desc)
-	if err == nil && len(blob) > 0 && !platforms.Default().Match(blob[0]) {
+	if err == nil && len(blob) > 0 && !machinePlatform.Match(blob[0]) {
 		return unsupportedPlatform()
 	}
 	image, err := imageConfig(ctx, img)

@@ -38,6 +38,7 @@ type keychain struct {
 	job    credentials
 	node   dockerConfig
 	id     string // equal for equal credentials
+	isUser bool   // the node is a user's machine, and its config that of `docker login`
 }
 
 // newKeychain reads the job's secret and the node's docker config. Both may be empty.
@@ -82,12 +83,16 @@ func (k *keychain) lookup(ctx context.Context, host string) (credentials, error)
 	return found, nil
 }
 
-// hint adds to the remedy for a denied pull if the node has a helper that was not used.
-func (k *keychain) hint() string {
-	if k.node.CredsStore == "" || k.node.helper(k.domain) != "" {
-		return ""
+// remedy says how to pull an image that the registry denies.
+func (k *keychain) remedy() string {
+	if k.isUser {
+		return fmt.Sprintf("run `docker login %[1]s` or `podman login %[1]s`", k.domain)
 	}
-	return fmt.Sprintf(", or list %s under credHelpers in the node's docker config", k.domain)
+	remedy := "give config { " + sheaf.RegistrySecret + " = … } a secret that may read it"
+	if k.node.CredsStore != "" && k.node.helper(k.domain) == "" { // the node has a helper that was not used
+		remedy += fmt.Sprintf(", or list %s under credHelpers in the node's docker config", k.domain)
+	}
+	return remedy
 }
 
 // runHelper gets credentials by Docker's protocol for helpers. They are not cached: tokens expire, and helpers have caches.

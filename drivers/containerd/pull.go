@@ -152,7 +152,7 @@ func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, nam
 	r := d.registries.newResolver(route)
 	defer r.external.CloseIdleConnections()
 	img, err := conn.Pull(ctx, name, client.WithPullUnpack, client.WithPullSnapshotter(snapshotter), client.WithResolver(r),
-		client.WithImageHandler(images.HandlerFunc(r.visit)))
+		client.WithPlatformMatcher(machinePlatform), client.WithImageHandler(images.HandlerFunc(r.visit)))
 	if err != nil {
 		return nil, r.classify(err, route)
 	}
@@ -167,20 +167,29 @@ func (d *Driver) pull(ctx context.Context, conn *client.Client, snapshotter, nam
 // resolver records how far a pull got, because containerd has the same error for everything that is not found.
 type resolver struct {
 	remotes.Resolver
+	route    *route
 	external *http.Client // for the URLs in descriptors
 	index    bool         // the name resolved to an index
 	manifest atomic.Bool  // a manifest suits this machine
 }
 
 func (r *registries) newResolver(route *route) *resolver {
-	return &resolver{external: r.externalClient(), Resolver: docker.NewResolver(docker.ResolverOptions{
-		Hosts: func(string) ([]docker.RegistryHost, error) { return route.hosts, nil },
-	})}
+	return &resolver{Resolver: route.newResolver(), route: route, external: r.externalClient()}
+}
+
+func (rt *route) newResolver() remotes.Resolver {
+	return docker.NewResolver(docker.ResolverOptions{Hosts: func(string) ([]docker.RegistryHost, error) { return rt.hosts, nil }})
 }
 
 // Resolve rejects Docker's format from before 2017, which containerd 2 cannot unpack.
 func (r *resolver) Resolve(ctx context.Context, ref string) (string, v1.Descriptor, error) {
 	name, desc, err := r.Resolver.Resolve(ctx, ref)
+	if err != nil && r.route.anonymous != nil && r.route.outage.Load() == nil {
+		anonymous := r.route.anonymous.newResolver()
+		if publicName, public, anonymousErr := anonymous.Resolve(ctx, ref); anonymousErr == nil {
+			r.Resolver, name, desc, err = anonymous, publicName, public, nil
+		}
+	}
 	if errdefs.IsNotImplemented(err) || desc.MediaType == images.MediaTypeDockerSchema1Manifest {
 		return "", v1.Descriptor{}, invalid("its manifest has Docker's old format, schema 1", "push the image again with a current tool")
 	}
@@ -214,15 +223,14 @@ func (r *resolver) classify(err error, route *route) error {
 		return &outage{host: silence.Host, cause: "it was silent for " + silence.Limit.String()}
 	}
 	status, _ := errors.AsType[remoteerrors.ErrUnexpectedStatus](err)
-	giveSecret := "give config { " + sheaf.RegistrySecret + " = … }"
 	switch {
 	case errdefs.IsNotFound(err) && r.index && !r.manifest.Load():
 		return unsupportedPlatform()
 	case errdefs.IsNotFound(err), errors.Is(err, docker.ErrInvalidAuthorization):
 		return invalid("the registry has no such image, or denies access to it",
-			"check the name and the tag; for an image that is not public "+giveSecret+route.keys.hint()+saveHint)
+			"check the name and the tag; for an image that is not public "+route.keys.remedy()+saveHint)
 	case status.StatusCode == http.StatusUnauthorized, status.StatusCode == http.StatusForbidden:
-		return invalid("the registry rejects the credentials for it", giveSecret+" a secret that may read it"+route.keys.hint())
+		return invalid("the registry rejects the credentials for it", route.keys.remedy())
 	}
 	return sheaf.Unavailable.New("pull it").WithCause(err)
 }

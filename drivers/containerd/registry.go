@@ -61,6 +61,7 @@ var metadataIPv6 = netip.MustParseAddr("fd00:ec2::254")
 type registries struct {
 	hostsDir     string        // "" for the default
 	dockerConfig string        // file with the node's credentials; "" for none
+	userLogins   bool          // without that file and a job's secret, use the user's login
 	retryBudget  time.Duration // total wait of one Prepare; see pullRetryBudget
 	stallLimit   time.Duration // 0 for stallTimeout
 	throttle     httpio.Throttle
@@ -88,11 +89,32 @@ type route struct {
 	keys     *keychain
 	throttle *httpio.Throttle
 	outage   atomic.Pointer[outage] // of a host other than a mirror
+	// anonymous is the same route without the user's login, if this one has it. A login may have expired, and a public image needs none.
+	anonymous *route
 }
 
 // newRoute reads the node's settings for a registry. They may change between pulls.
 func (r *registries) newRoute(ctx context.Context, domain string, secret []byte) (*route, error) {
-	keys, err := newKeychain(domain, secret, r.dockerConfig)
+	rt, err := r.routeWith(ctx, domain, secret, r.dockerConfig)
+	if err != nil || !r.userLogins || r.dockerConfig != "" || len(secret) > 0 {
+		return rt, err
+	}
+	rt.keys.isUser = true
+	file := findLogin(domain)
+	if file == "" {
+		return rt, nil
+	}
+	loggedIn, err := r.routeWith(ctx, domain, nil, file)
+	if err != nil {
+		return nil, err
+	}
+	loggedIn.keys.isUser, loggedIn.anonymous = true, rt
+	return loggedIn, nil
+}
+
+// routeWith returns the route with a job's secret and the credentials in a docker config. Both may be empty.
+func (r *registries) routeWith(ctx context.Context, domain string, secret []byte, dockerConfig string) (*route, error) {
+	keys, err := newKeychain(domain, secret, dockerConfig)
 	if err != nil {
 		return nil, err
 	}

@@ -13,14 +13,16 @@ import (
 
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/internal/kernel"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
 
 // detachedMount is a detached mount of an execution that waits to be moved into a container.
 type detachedMount struct {
-	target string
-	file   bool
-	fd     int
+	target   string
+	file     bool
+	readOnly bool
+	fd       int
 }
 
 // detachMounts opens all mounts of an execution, in the order in which they are put in place. The caller must
@@ -31,13 +33,17 @@ func detachMounts(e *execution) ([]detachedMount, error) {
 		list = append(list, &driverpb.Mount{Source: dir, Target: "/tmp"})
 	}
 	slices.SortStableFunc(list, func(a, b *driverpb.Mount) int { return strings.Compare(a.GetTarget(), b.GetTarget()) })
+	open := mount.Hold
+	if !kernel.HasMountSetattr() {
+		open = mount.Clone // attachMounts restricts it
+	}
 	var all []detachedMount
 	for _, m := range list {
-		fd, file, err := mount.Hold(m, mount.WithoutBelow)
+		fd, file, err := open(m, mount.WithoutBelow)
 		if err != nil {
 			return all, fmt.Errorf("mount %s: %w", m.GetTarget(), err)
 		}
-		all = append(all, detachedMount{target: m.GetTarget(), file: file, fd: fd})
+		all = append(all, detachedMount{target: m.GetTarget(), file: file, readOnly: m.GetReadOnly(), fd: fd})
 	}
 	return all, nil
 }
@@ -99,12 +105,30 @@ func (w *worker) attachMounts(all []detachedMount, dir string) (int, error) {
 		}
 		_ = unix.Close(h.fd) // an open descriptor would keep it busy when it is unmounted
 		all[i].fd = -1
+		if !kernel.HasMountSetattr() {
+			if err := restrictAttached(h); err != nil {
+				return i + 1, fmt.Errorf("restrict mount %s: %w", h.target, err)
+			}
+		}
 	}
 	// The programs' working directory may be in a scratch file system or in an output.
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return len(all), fmt.Errorf("create the working directory: %w", err)
 	}
 	return len(all), nil
+}
+
+// restrictAttached gives a mount what [mount.Hold] would have. No program runs in the container meanwhile.
+func restrictAttached(h detachedMount) error {
+	var source unix.Statfs_t
+	if err := unix.Statfs(h.target, &source); err != nil {
+		return err
+	}
+	flags := uintptr(source.Flags)&(unix.MS_RDONLY|unix.MS_NOEXEC) | unix.MS_NOSUID | unix.MS_NODEV
+	if h.readOnly {
+		flags |= unix.MS_RDONLY
+	}
+	return errors.Join(unix.Mount("", h.target, "", unix.MS_PRIVATE, ""), unix.Mount("", h.target, "", unix.MS_REMOUNT|unix.MS_BIND|flags, ""))
 }
 
 func createMountPoint(h detachedMount) error {

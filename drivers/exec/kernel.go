@@ -44,11 +44,6 @@ func openExitFD(pid int) (int, error) {
 	return ends[0], nil
 }
 
-// hasMountAPI reports whether the kernel has mount_setattr (Linux 5.12), the newest call that views need.
-func hasMountAPI() bool {
-	return unix.MountSetattr(-1, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}) == unix.EBADF
-}
-
 // canCloneIntoCgroup reports whether a child can start in a group of cgroup v2 (Linux 5.7). The probe names no open descriptor, so it
 // creates no process.
 func canCloneIntoCgroup() bool {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/drivers/internal/kernel"
 	"github.com/sheaf-run/agent/drivers/mount"
 )
 
@@ -44,7 +45,7 @@ type viewCache struct {
 func newViewCache() *viewCache {
 	v := &viewCache{mountinfo: -1, templates: map[string]int{}}
 	v.canMount = sync.OnceValue(func() bool {
-		if os.Geteuid() != 0 || !hasMountAPI() {
+		if os.Geteuid() != 0 || !kernel.HasMountSetattr() {
 			return false
 		}
 		fd, err := createTemplate(nil, nil)

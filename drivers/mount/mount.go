@@ -23,10 +23,33 @@ const (
 	WithoutBelow Below = false
 )
 
+func (b Below) flag() uint {
+	if b {
+		return unix.AT_RECURSIVE
+	}
+	return 0
+}
+
 // Hold opens a detached mount of m's source. Nobody sees it until it is moved into place. It is read-only if
 // m is, and allows no devices and no set-user-ID programs. It is private: mounts below the source that come later
 // are not below it, and mounts below it do not appear at the source.
 func Hold(m *driverpb.Mount, below Below) (fd int, file bool, err error) {
+	if fd, file, err = Clone(m, below); err != nil {
+		return -1, false, err
+	}
+	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV, Propagation: unix.MS_PRIVATE}
+	if m.GetReadOnly() {
+		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
+	}
+	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH|below.flag(), attr); err != nil {
+		_ = unix.Close(fd)
+		return -1, false, fmt.Errorf("source %s read-only: %w", m.GetSource(), err)
+	}
+	return fd, file, nil
+}
+
+// Clone is like [Hold], but the mount has the flags and the propagation of its source. It works before Linux 5.12.
+func Clone(m *driverpb.Mount, below Below) (fd int, file bool, err error) {
 	if t := m.GetTarget(); !filepath.IsAbs(t) || filepath.Clean(t) != t || t == "/" || strings.IndexByte(t, 0) >= 0 {
 		return -1, false, errors.New("not an absolute, clean path below the root")
 	}
@@ -43,21 +66,9 @@ func Hold(m *driverpb.Mount, below Below) (fd int, file bool, err error) {
 	if err := unix.Fstatat(dir, name, &st, emptyPath); err != nil {
 		return -1, false, fmt.Errorf("source %s: %w", m.GetSource(), err)
 	}
-	recursive := uint(0)
-	if below {
-		recursive = unix.AT_RECURSIVE
-	}
-	fd, err = unix.OpenTree(dir, name, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|recursive|uint(emptyPath))
+	fd, err = unix.OpenTree(dir, name, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|below.flag()|uint(emptyPath))
 	if err != nil {
 		return -1, false, fmt.Errorf("source %s: %w", m.GetSource(), err)
-	}
-	attr := &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_NOSUID | unix.MOUNT_ATTR_NODEV, Propagation: unix.MS_PRIVATE}
-	if m.GetReadOnly() {
-		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
-	}
-	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH|recursive, attr); err != nil {
-		_ = unix.Close(fd)
-		return -1, false, fmt.Errorf("source %s read-only: %w", m.GetSource(), err)
 	}
 	return fd, st.Mode&unix.S_IFMT != unix.S_IFDIR, nil
 }
