@@ -10,14 +10,12 @@ package apptainer
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	osexec "os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
-	"syscall"
 
 	"github.com/containerd/log"
 
@@ -26,7 +24,6 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
-	"github.com/sheaf-run/agent/drivers/proctree"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -80,8 +77,10 @@ func New() *Driver {
 	return d
 }
 
-// AllowOCIRuntime lets a driver that has not been used yet start runc or crun, if Apptainer is not installed.
+// AllowOCIRuntime prepares a driver that has not been used yet for the commands of its user. It starts runc or crun if Apptainer is not
+// installed, and pulls with the user's logins.
 func (d *Driver) AllowOCIRuntime() {
+	d.fetcher.UseUserLogins()
 	if _, err := d.findProgram(); err != nil {
 		d.ociRuntime = schema.FindOCIRuntime()
 		d.WithoutCgroups = d.ociRuntime != "" // as root, runc would move the task out of the driver's
@@ -101,21 +100,7 @@ func (d *Driver) findProgram() (string, error) {
 
 // Fingerprint reports Apptainer's version, and whether limits are enforced.
 func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse, error) {
-	program, err := d.findProgram()
-	var version strings.Builder
-	if err == nil {
-		cmd := osexec.CommandContext(ctx, program, "--version")
-		cmd.Stdout = &version
-		if d.ociRuntime != "" {
-			cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWUSER}
-		}
-		var wait func() error
-		if wait, err = proctree.StartHelper(cmd); err == nil {
-			err = wait()
-		} else if d.ociRuntime != "" {
-			err = fmt.Errorf("containers without root need user namespaces, and this machine does not allow them: %w", errors.Unwrap(err))
-		}
-	}
+	version, err := d.version(ctx)
 	if err != nil {
 		return &driverpb.FingerprintResponse{Name: Name, Reason: err.Error()}, nil //nolint:nilerr // it is the reason
 	}
@@ -123,8 +108,7 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	if err != nil {
 		return nil, err
 	}
-	firstLine, _, _ := strings.Cut(strings.TrimSpace(version.String()), "\n")
-	attrs := map[string]string{"version": strings.TrimPrefix(firstLine, "apptainer version ")}
+	attrs := map[string]string{"version": strings.TrimPrefix(version, "apptainer version ")}
 	for name, value := range base.GetAttributes() {
 		attrs[strings.Replace(name, "exec", Name, 1)] = value
 	}
@@ -149,6 +133,7 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	if err != nil {
 		return nil, fmt.Errorf("image %s: %w", conf.Image, err)
 	}
+	img.addWorkingDir()
 	if len(img.argv(conf)) == 0 {
 		img.close()
 		return nil, sheaf.Invalid.Errorf("the image %s has no entrypoint or command", conf.Image).WithField("config.image").

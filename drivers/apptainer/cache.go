@@ -1,8 +1,8 @@
 package apptainer
 
 import (
-	"archive/tar"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/containerd/containerd/v2/core/content"
-	"github.com/containerd/containerd/v2/pkg/archive"
-	"github.com/containerd/containerd/v2/pkg/archive/compression"
 	"github.com/containerd/containerd/v2/plugins/content/local"
 	"github.com/opencontainers/go-digest"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
@@ -42,8 +40,8 @@ const (
 //
 //	HEX/root, HEX/config.json   an image, by its digest; users hold a shared lock of config.json, whose time is that of the last use
 //	ref-HEX                     a link to the digest that a reference or an archive had last
-//	lock                        held by the process that downloads, so that others do not repeat its work
-//	tmp-N                       one download
+//	lock-HEX                    held by the process that downloads an image, so that others do not repeat its work
+//	tmp-N                       one download, or an image that is being removed
 //
 // In a shared home directory, locks may hold only within each node, or not at all. So an image appears by a rename, and is never replaced.
 type cache struct {
@@ -51,19 +49,25 @@ type cache struct {
 	fetcher *containerd.Fetcher
 }
 
-// image is an unpacked image in use.
+// image is an image in use.
 type image struct {
 	digest string
-	lock   *os.File // config.json
 	config v1.ImageConfig
-	users  int // guarded by Driver.mu
+	dir    string   // in the cache
+	lock   *os.File // config.json
+	users  int      // guarded by Driver.mu
 }
 
-func (img *image) root() string { return filepath.Join(filepath.Dir(img.lock.Name()), "root") }
+func (img *image) root() string { return filepath.Join(img.dir, "root") }
 
 func (img *image) close() {
 	_ = os.Chtimes(img.lock.Name(), time.Time{}, time.Now()) // otherwise it is removed earlier
 	_ = img.lock.Close()
+}
+
+// link returns the path of the link to the digest that a source had last.
+func (c cache) link(source *containerd.Source) string {
+	return filepath.Join(c.dir, "ref-"+digest.FromString(source.Key).Encoded())
 }
 
 // get returns the image that a task names. It downloads and unpacks it only if its digest is new.
@@ -72,9 +76,17 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 	if err != nil {
 		return nil, "", err
 	}
-	link, pinned := filepath.Join(c.dir, "ref-"+digest.FromString(source.Key).Encoded()), req.GetPinnedDigest()
+	link, pinned := c.link(source), req.GetPinnedDigest()
+	_, _, isArchive := sheaf.CutArchive(ref)
+	if isArchive { // finding its digest reads all of it
+		unlock, err := c.lock(ctx, source.Key)
+		if err != nil {
+			return nil, "", err
+		}
+		defer unlock()
+	}
 	last, _ := os.Readlink(link) // missing at the first use
-	if _, _, isArchive := sheaf.CutArchive(ref); pinned != "" && !isArchive {
+	if pinned != "" && !isArchive {
 		last = pinned // the registry has granted this run access
 	}
 	if source.Fixed && (pinned == "" || pinned == last) {
@@ -82,12 +94,10 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 			return img, "", nil
 		}
 	}
-	unlock, err := c.lock(ctx)
-	if err != nil {
-		return nil, "", fmt.Errorf("lock the cache of images: %w", err)
+	c.removeUnused(last) // which stands in if the registry is down
+	if err := os.MkdirAll(c.dir, 0o700); err != nil {
+		return nil, "", err
 	}
-	defer unlock()
-	c.removeKilledDownloads()
 	tmp, err := os.MkdirTemp(c.dir, downloadPrefix+"-")
 	if err != nil {
 		return nil, "", err
@@ -110,33 +120,45 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 		return nil, "", sheaf.Invalid.Errorf("it is %s now, and the run began with %s", found.Digest, pinned).WithField("config.image").
 			WithHint("submit the job again")
 	}
-	img, err := c.open(found.Digest)
+	img, err := c.openOrAdd(ctx, store, found, filepath.Join(tmp, "image"))
 	if err != nil {
-		if err := c.add(ctx, store, found, filepath.Join(tmp, "image")); err != nil {
-			return nil, "", err
-		}
-		if img, err = c.open(found.Digest); err != nil {
-			return nil, "", err
-		}
+		return nil, "", err
 	}
 	_ = os.Remove(link)
 	if found.Warning == "" { // which the next run must get too
 		_ = os.Symlink(found.Digest, link) // without it, the next run reads the source again
 	}
-	if err := c.removeUnused(tmp); err != nil {
-		slog.Warn("unused images not removed", "error", err)
-	}
 	return img, found.Warning, nil
 }
 
-func (c cache) removeKilledDownloads() {
-	entries, _ := os.ReadDir(c.dir) // the download reports the error
-	for _, e := range entries {
-		info, err := e.Info()
-		if err == nil && strings.HasPrefix(e.Name(), downloadPrefix) && time.Since(info.ModTime()) > maxDownloadAge {
-			_ = rmtree.Tree(filepath.Join(c.dir, e.Name())) // the next download tries again
-		}
+// openOrAdd returns an image. If the cache does not have it, it unpacks it into tmp first, and renames that into the cache.
+func (c cache) openOrAdd(ctx context.Context, store content.Provider, found *containerd.Image, tmp string) (*image, error) {
+	if img, err := c.open(found.Digest); err == nil {
+		return img, nil
 	}
+	unlock, err := c.lock(ctx, found.Digest)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if img, err := c.open(found.Digest); err == nil { // another process has downloaded it meanwhile
+		return img, nil
+	}
+	c.removeUnused("")
+	manifest, err := found.Fetch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := unpack(ctx, store, manifest, tmp); err != nil {
+		return nil, err
+	}
+	if err := syncTree(tmp); err != nil {
+		return nil, err
+	}
+	if err := c.publish(tmp, found.Digest); err != nil {
+		return nil, err
+	}
+	return c.open(found.Digest)
 }
 
 // flock locks a file, if its file system has locks.
@@ -147,24 +169,25 @@ func flock(f *os.File, how int) error {
 	return nil
 }
 
-// lock waits until no other download changes the cache.
-func (c cache) lock(ctx context.Context) (unlock func(), err error) {
+// lock waits until no other process gets the image with a key. unlock removes the lock's file, so a third process may not wait for a
+// second one. That only repeats work.
+func (c cache) lock(ctx context.Context, key string) (unlock func(), err error) {
 	if err := os.MkdirAll(c.dir, 0o700); err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(c.dir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := os.OpenFile(filepath.Join(c.dir, "lock-"+digest.FromString(key).Encoded()), os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, err
 	}
 	for {
 		if err = flock(f, unix.LOCK_EX|unix.LOCK_NB); err == nil {
-			return func() { _ = f.Close() }, nil
+			return func() { _, _ = os.Remove(f.Name()), f.Close() }, nil
 		}
 		if errors.Is(err, unix.EWOULDBLOCK) {
 			err = wait.Sleep(ctx, lockPoll)
 		}
 		if err != nil {
-			return nil, errors.Join(err, f.Close())
+			return nil, errors.Join(fmt.Errorf("wait for another download of it: %w", err), f.Close())
 		}
 	}
 }
@@ -188,29 +211,7 @@ func (c cache) open(id string) (*image, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &image{digest: id, lock: f, config: spec.Config}, nil
-}
-
-// add unpacks an image into tmp, and renames that into the cache.
-func (c cache) add(ctx context.Context, store content.Store, found *containerd.Image, tmp string) error {
-	manifest, err := found.Fetch(ctx)
-	if err != nil {
-		return err
-	}
-	config, err := content.ReadBlob(ctx, store, manifest.Config)
-	root := filepath.Join(tmp, "root")
-	if err = errors.Join(err, os.MkdirAll(root, 0o755)); err != nil {
-		return err
-	}
-	for _, layer := range manifest.Layers {
-		if err := applyLayer(ctx, store, layer, root); err != nil {
-			return fmt.Errorf("unpack layer %s into %s: %w", layer.Digest, c.dir, err)
-		}
-	}
-	if err := errors.Join(addMountPoints(root), os.WriteFile(filepath.Join(tmp, "config.json"), config, 0o600), syncTree(tmp)); err != nil {
-		return err
-	}
-	return c.publish(tmp, found.Digest)
+	return &image{digest: id, config: spec.Config, dir: filepath.Dir(f.Name()), lock: f}, nil
 }
 
 // publish renames an unpacked image into the cache, unless another node has been faster. It replaces only one that cannot be used.
@@ -240,69 +241,57 @@ func syncTree(dir string) error {
 	return unix.Syncfs(int(f.Fd()))
 }
 
-func applyLayer(ctx context.Context, store content.Provider, layer v1.Descriptor, root string) error {
-	blob, err := store.ReaderAt(ctx, layer)
-	if err != nil {
-		return err
-	}
-	defer blob.Close()
-	stream, err := compression.DecompressStream(content.NewReader(blob))
-	if err != nil {
-		return err
-	}
-	defer stream.Close()
-	_, err = archive.Apply(ctx, root, stream, archive.WithNoSameOwner(), archive.WithFilter(unprivileged))
-	return err
-}
-
-// unprivileged reduces an entry to what a user without root can create, and then change and delete.
-func unprivileged(h *tar.Header) (keep bool, _ error) {
-	h.Mode, h.PAXRecords = h.Mode&0o1777|0o600, nil
-	if h.Typeflag == tar.TypeDir {
-		h.Mode |= 0o700
-	}
-	return h.Typeflag != tar.TypeChar && h.Typeflag != tar.TypeBlock, nil
-}
-
-// addMountPoints creates what Apptainer expects in an image. An entry that exists, also as a link that leaves the image, stays as it is.
-func addMountPoints(dir string) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
-	for _, name := range []string{"dev", "proc", "sys", "tmp", "etc", "run", "var", "var/tmp", workPath[1:]} {
-		_ = root.Mkdir(name, 0o755)
-	}
-	for _, name := range []string{"etc/passwd", "etc/group", "etc/hosts", "etc/resolv.conf", initPath[1:]} {
-		if f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644); err == nil {
-			_ = f.Close() // it is empty
+// removeUnused removes the images that were not used within their TTL, except for the one with the digest keep. It also removes the
+// downloads of killed processes, and the links to missing images. It needs no free space.
+func (c cache) removeUnused(keep string) {
+	_, keepName, _ := strings.Cut(keep, ":")
+	entries, _ := os.ReadDir(c.dir) // the download reports the error
+	for _, e := range entries {     // sorted, so links come after images
+		var err error
+		path := filepath.Join(c.dir, e.Name())
+		switch {
+		case e.Type() == fs.ModeSymlink:
+			err = c.removeIfDangling(path)
+		case strings.HasPrefix(e.Name(), downloadPrefix):
+			if info, statErr := e.Info(); statErr == nil && time.Since(info.ModTime()) > maxDownloadAge {
+				err = rmtree.Tree(path)
+			}
+		case e.IsDir() && e.Name() != keepName:
+			err = c.removeIfExpired(path)
 		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // another process may be faster
+			slog.Warn("unused image not removed", "error", err)
+		}
+	}
+}
+
+func (c cache) removeIfDangling(link string) error {
+	id, err := os.Readlink(link)
+	if err != nil {
+		return err
+	}
+	_, name, _ := strings.Cut(id, ":")
+	if _, err := os.Stat(filepath.Join(c.dir, name)); errors.Is(err, fs.ErrNotExist) {
+		return os.Remove(link)
 	}
 	return nil
 }
 
-// removeUnused moves the images that were not used within their TTL into trash, and removes the links to missing images.
-func (c cache) removeUnused(trash string) error {
-	entries, err := os.ReadDir(c.dir)
-	for _, e := range entries { // sorted, so links come last
-		name := filepath.Join(c.dir, e.Name())
-		if id, linkErr := os.Readlink(name); linkErr == nil {
-			_, hex, _ := strings.Cut(id, ":")
-			if _, statErr := os.Stat(filepath.Join(c.dir, hex)); errors.Is(statErr, fs.ErrNotExist) {
-				err = errors.Join(err, os.Remove(name))
-			}
-			continue
-		}
-		f, openErr := os.OpenFile(filepath.Join(name, "config.json"), os.O_RDWR, 0)
-		if openErr != nil {
-			continue // not an image
-		}
-		if info, statErr := f.Stat(); statErr == nil && time.Since(info.ModTime()) > c.fetcher.TTL &&
-			flock(f, unix.LOCK_EX|unix.LOCK_NB) == nil {
-			err = errors.Join(err, os.MkdirAll(trash, 0o700), os.Rename(name, filepath.Join(trash, e.Name())))
-		}
-		_ = f.Close() // nothing was written
+// removeIfExpired renames an image before it removes it, so that nobody finds a part of it.
+func (c cache) removeIfExpired(dir string) error {
+	f, err := os.OpenFile(filepath.Join(dir, "config.json"), os.O_RDWR, 0)
+	if err != nil {
+		return err
 	}
-	return err
+	info, err := f.Stat()
+	isExpired := err == nil && time.Since(info.ModTime()) > c.fetcher.TTL && flock(f, unix.LOCK_EX|unix.LOCK_NB) == nil
+	trash := filepath.Join(c.dir, downloadPrefix+"-"+rand.Text())
+	if isExpired {
+		err = os.Rename(dir, trash)
+	}
+	_ = f.Close() // nothing was written
+	if !isExpired || err != nil {
+		return err
+	}
+	return rmtree.Tree(trash)
 }

@@ -30,8 +30,9 @@ const (
 // task is the program of a container. Apptainer itself would add variables, evaluate the image's scripts, and replace bytes that are not
 // UTF-8. Its failures could not be distinguished from the exit code 255.
 type task struct {
-	Argv, Env []string
+	Argv, Env []string // without Argv, init only shows that a container starts
 	Dir       string
+	Umask     int
 	Mounts    []checkedMount
 	// Supervise keeps init as PID 1, where a program would ignore signals and reap no orphans.
 	Supervise, AwaitBackground bool
@@ -51,7 +52,11 @@ func execute(control *os.File) error {
 	if err := errors.Join(err, control.Truncate(0), unix.Dup3(stderrFD, 2, 0), unix.Close(stderrFD)); err != nil {
 		return fmt.Errorf("start the container: %w", err)
 	}
+	if len(t.Argv) == 0 {
+		os.Exit(0)
+	}
 	unix.CloseOnExec(controlFD)
+	unix.Umask(t.Umask)
 	for _, m := range t.Mounts {
 		if err := m.verify(); err != nil {
 			return fmt.Errorf("mount %s: %w", m.Target, err)

@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -29,6 +30,8 @@ const (
 	gpuLibraries = "/.singularity.d/libs"
 	// maxMessage bounds the bytes of an error from Apptainer or from init.
 	maxMessage = 2 << 10
+	// usualUmask is that of all tasks but those that run in a user's own directory.
+	usualUmask = 0o022
 )
 
 // netNamespaceLimitFile is the setting with which sites disable network namespaces. Tests replace it.
@@ -56,17 +59,25 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	if img == nil {
 		return nil, fmt.Errorf("image %s is not prepared", conf.Image)
 	}
-	c := &container{Launch: l, conf: conf, img: img, program: program}
-	if err := c.resolve(r.ociRuntime != ""); err != nil {
+	return r.command(&container{Launch: l, conf: conf, img: img, program: program})
+}
+
+// command returns the command that has the driver's runtime run a container.
+func (d *Driver) command(c *container) (*exec.Command, error) {
+	if err := c.resolve(d.ociRuntime != ""); err != nil {
 		return nil, err
 	}
-	if l.Start.GetNetwork() != sheaf.NetworkHost {
+	c.task.Umask = usualUmask
+	if d.Local != nil && c.conf.WorkDir != "" {
+		c.task.Umask = userUmask()
+	}
+	if c.Start.GetNetwork() != sheaf.NetworkHost {
 		if err := checkNetNamespaces(); err != nil {
 			return nil, err
 		}
 	}
 	build := c.apptainerCommand
-	if r.ociRuntime != "" {
+	if d.ociRuntime != "" {
 		build = c.ociCommand
 	}
 	command, err := build()
@@ -75,6 +86,16 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 	}
 	return command, err
 }
+
+// userUmask returns the umask of this process. The system call would change it for a moment.
+var userUmask = sync.OnceValue(func() int {
+	umask := usualUmask
+	status, _ := os.ReadFile("/proc/self/status")
+	if _, rest, ok := strings.Cut(string(status), "\nUmask:"); ok {
+		_, _ = fmt.Sscanf(rest, "%o", &umask)
+	}
+	return umask
+})
 
 // apptainerCommand returns the command that has Apptainer run the container.
 func (c *container) apptainerCommand() (*exec.Command, error) {

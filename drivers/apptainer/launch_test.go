@@ -30,7 +30,7 @@ func launch(t *testing.T, script string, start *driverpb.Start) *driverpb.Exited
 	}
 	dir, d := t.TempDir(), New()
 	d.program = filepath.Join(dir, Name)
-	d.prepared[""] = &image{lock: os.Stdin} // only its name is used
+	d.prepared[""] = &image{}
 	if err := os.WriteFile(d.program, []byte(script+"\nexec '"+self+"' plugin "+InitName), 0o600); err != nil {
 		t.Fatal(err)
 	}

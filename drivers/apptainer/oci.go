@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
@@ -22,8 +21,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// With runc or crun, the user is root in a user namespace. The root is an overlay on the cached image, so that mount points never alter
-// the cache. Without root there is no cgroup to find the container's processes, so it has a PID namespace, which ends with init.
+// With runc or crun, the user is root in a user namespace. Without root there is no cgroup to find the container's processes, so it has
+// a PID namespace, which ends with init.
 
 // ociCommand writes a bundle, and returns the command that has runc or crun run it.
 func (c *container) ociCommand() (*exec.Command, error) {
@@ -67,10 +66,10 @@ func (c *container) ociCommand() (*exec.Command, error) {
 }
 
 func (c *container) writeBundle() error {
-	for _, name := range []string{"rootfs", "upper", "work"} {
-		if err := os.Mkdir(filepath.Join(c.privateDir, name), 0o755); err != nil {
-			return err
-		}
+	root := bundleRoot{image: c.img.root(), bundle: c.privateDir, writable: c.conf.WritableRoot}
+	mounts, err := root.build(c.ociMounts(), c.task.Dir)
+	if err != nil {
+		return err
 	}
 	namespaces := []specs.LinuxNamespace{
 		{Type: specs.UserNamespace}, {Type: specs.MountNamespace}, {Type: specs.IPCNamespace}, {Type: specs.PIDNamespace},
@@ -82,7 +81,7 @@ func (c *container) writeBundle() error {
 		Version: "1.0.2", // Debian 12's runtimes know no later one
 		Root:    &specs.Root{Path: "rootfs", Readonly: !c.conf.WritableRoot},
 		Process: &specs.Process{Args: []string{initPath, "plugin", InitName}, Env: c.runtimeEnv(), Cwd: c.task.Dir, NoNewPrivileges: true},
-		Mounts:  c.ociMounts(),
+		Mounts:  mounts,
 		Linux: &specs.Linux{
 			Namespaces:  namespaces,
 			UIDMappings: []specs.LinuxIDMapping{{HostID: uint32(os.Geteuid()), Size: 1}},
@@ -95,16 +94,8 @@ func (c *container) writeBundle() error {
 	return os.WriteFile(filepath.Join(c.privateDir, "config.json"), data, 0o600)
 }
 
-// escapeOverlay escapes a path in the options of an overlay.
-var escapeOverlay = strings.NewReplacer(`\`, `\\`, `,`, `\,`, `:`, `\:`).Replace
-
 func (c *container) ociMounts() []specs.Mount {
-	private := escapeOverlay(c.privateDir)
 	mounts := []specs.Mount{
-		{Destination: "/", Type: "overlay", Source: "overlay", Options: []string{
-			"lowerdir=" + escapeOverlay(c.img.root()), "upperdir=" + private + "/upper", "workdir=" + private + "/work", "userxattr",
-			"volatile", // otherwise unmounting syncs the whole disk
-		}},
 		{Destination: "/proc", Type: "proc", Source: "proc"},
 		tmpfs("/dev", "755"),
 		{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666"}},

@@ -20,10 +20,11 @@ const backgroundPoll = 10 * time.Millisecond
 // supervise runs the program as a child of PID 1, and exits with its exit code. The kernel then kills all other processes of the
 // container. It returns only if the program cannot start.
 func supervise(program string, t task) error {
-	goruntime.LockOSThread() // the setting below belongs to a thread
+	goruntime.LockOSThread() // the settings below belong to a thread
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
 		return err
 	}
+	_ = ignoreChown() // without seccomp, only the programs that call chown fail
 	// The driver signals the program itself. These only have to leave init alive.
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGABRT, unix.SIGALRM, unix.SIGUSR1, unix.SIGUSR2)

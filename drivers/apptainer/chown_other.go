@@ -1,0 +1,8 @@
+//go:build !amd64 && !arm64
+
+package apptainer
+
+// On other architectures, the filter matches no call.
+const auditArch = 0
+
+var chownCalls []uint32
