@@ -28,6 +28,7 @@ import (
 	"github.com/sheaf-run/agent/agent/monitor"
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/launcher"
@@ -52,6 +53,8 @@ type Options struct {
 	MoreJobs []*sheaf.Job
 	// Shell, if set, makes the exec tasks of Job behave like commands of the caller's shell.
 	Shell *launcher.Shell
+	// Engine, if set, starts the containers of Job.
+	Engine *engine.Engine
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.
 	ServerDir string
 	// ClientDir is where the first client of such an agent keeps its data. If empty, that is in a temporary directory.

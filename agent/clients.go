@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/client/fingerprint"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -161,9 +162,9 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		}
 	}
 	conf.StopsOnFullDisk = a.opts.Job != nil
-	conf.KeepDrivers, conf.Shell = a.opts.Job != nil, a.opts.Shell
-	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) && a.opts.Job != nil { // these outlive a local run
-		conf.SetupDir, conf.ImageDir = filepath.Join(dir, "sheaf", "setup"), filepath.Join(dir, "sheaf", "images")
+	conf.KeepDrivers, conf.Shell, conf.Engine = a.opts.Job != nil, a.opts.Shell, a.opts.Engine
+	if a.opts.Job != nil {
+		conf.SetupDir, conf.ImageDir = launcher.CacheDir("setup"), launcher.CacheDir("images")
 	}
 	if job := a.opts.Job; job != nil && job.Parallelism != nil && a.opts.MoreJobs == nil {
 		conf.MaxConcurrent = job.Parallelism.Constant

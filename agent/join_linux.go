@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"time"
@@ -125,9 +124,7 @@ func runInPlace(cc *client.Config) {
 	for i, d := range cc.Drivers {
 		cc.Drivers[i].InProcess = d.Name == "exec" || d.Name == "apptainer"
 	}
-	if dir, err := os.UserCacheDir(); err == nil && filepath.IsAbs(dir) { // these outlive the allocation
-		cc.SetupDir, cc.ImageDir = filepath.Join(dir, "sheaf", "setup"), filepath.Join(dir, "sheaf", "images")
-	}
+	cc.SetupDir, cc.ImageDir = launcher.CacheDir("setup"), launcher.CacheDir("images") // these outlive the allocation
 }
 
 // openPipe is [tunnel.OpenPipe] with a context: nothing interrupts a read from stdin.

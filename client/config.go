@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/users"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -118,6 +119,8 @@ type Config struct {
 	SetupDir string
 	// ImageDir is where the apptainer driver stores images, if it runs in process. Default: under the driver's state directory.
 	ImageDir string
+	// Engine, if set, starts that driver's containers. No configuration file sets it: access to a daemon is as good as root.
+	Engine *engine.Engine
 
 	// DiskLimits sets how full the disk of DataDir may get before the client frees space; zero fields are DefaultDiskLimits.
 	// GCInterval is the interval between checks; 0 is DefaultGCInterval.

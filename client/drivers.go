@@ -43,7 +43,7 @@ func (c *Client) newInProcessDriver(d Driver) drivers.Driver {
 	}
 	if d.Name == apptainer.Name {
 		a := apptainer.New()
-		a.CacheDir = c.cfg.ImageDir
+		a.CacheDir, a.Engine = c.cfg.ImageDir, c.cfg.Engine
 		a.AllowOCIRuntime() // transient clients offer the driver only with Apptainer
 		configure(a.Driver)
 		return a

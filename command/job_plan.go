@@ -92,7 +92,7 @@ func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Jo
 	}
 	p := &plan.Planner{UI: e.ui, Conn: e.conn}
 	if local {
-		var opts localagent.Options
+		opts := localagent.Options{OnlyPlans: true}
 		if job.Task.IsShell() { // most likely for `agent run FILE`
 			opts.Shell = localagent.PipelineShell(0)
 		}

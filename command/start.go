@@ -283,10 +283,8 @@ func (e *env) withAgent(ctx context.Context, job *sheaf.Job, opts localagent.Opt
 	} else {
 		paceCollector(usualGCPercent)
 	}
-	if !opts.NoDrivers {
-		if runtime := localagent.ReplaceContainerd(ctx, append([]*sheaf.Job{job}, opts.MoreJobs...)...); runtime != "" {
-			e.ui.Hintf("containerd is not usable, so %s runs the containers as you, without seccomp or limits on resources", runtime)
-		}
+	if err := localagent.PrepareContainers(ctx, e.ui, &opts, append([]*sheaf.Job{job}, opts.MoreJobs...)...); err != nil {
+		return err
 	}
 	e.hostsAgent.Store(true)
 	return runLocalAgent(ctx, job, opts, use)

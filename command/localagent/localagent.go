@@ -56,6 +56,11 @@ type Options struct {
 	NoDrivers bool
 	// HTTPPort is the port of the API; 0 picks a free one.
 	HTTPPort int
+	// Engine, if set, starts the containers. [PrepareContainers] sets it, unless HasChosenEngine says that the caller has.
+	Engine          *Engine
+	HasChosenEngine bool
+	// OnlyPlans means that no task will run, so no image is needed.
+	OnlyPlans bool
 }
 
 // Agent is a running temporary agent.
@@ -163,7 +168,7 @@ func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent
 	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
 	if opts.NoDrivers {
 		conf.Client.Drivers = []string{}
-	} else if !slices.Contains(conf.Client.Drivers, "apptainer") && schema.FindOCIRuntime() != "" {
+	} else if !slices.Contains(conf.Client.Drivers, "apptainer") && (opts.Engine != nil || schema.FindOCIRuntime() != "") {
 		conf.Client.Drivers = append(conf.Client.Drivers, "apptainer")
 	}
 	return agent.New(conf, agent.Options{
@@ -176,6 +181,7 @@ func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent
 		ServerDir: serverDir,
 		ClientDir: clientDir,
 		Shell:     opts.Shell,
+		Engine:    opts.Engine,
 	})
 }
 

@@ -4,7 +4,7 @@
 // An image is unpacked into a directory once for each digest (cache.go): unlike a SIF file, that runs without FUSE and without setuid. The
 // first program in a container is this binary (init.go), which executes the task's program with exactly its arguments and variables.
 //
-// A local run without Apptainer uses rootless runc or crun in its place (oci.go).
+// A local run without Apptainer uses rootless runc or crun in its place (oci.go), or else Docker or Podman (engine.go).
 package apptainer
 
 import (
@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/containerd/log"
 
@@ -25,6 +27,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
 	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -60,6 +63,10 @@ type Driver struct {
 	*exec.Driver
 	// CacheDir has the unpacked images; "" is a directory in the state directory. Several processes may share it.
 	CacheDir string
+	// Engine, if set before AllowOCIRuntime, has the images and starts the containers.
+	Engine *engine.Engine
+
+	lastStart atomic.Pointer[time.Time] // of a container of the engine
 
 	fetcher    *containerd.Fetcher
 	ociRuntime string // the path of runc or crun, if that replaces Apptainer
@@ -81,13 +88,18 @@ func New() *Driver {
 // installed, and pulls with the user's logins.
 func (d *Driver) AllowOCIRuntime() {
 	d.fetcher.UseUserLogins()
-	if _, err := d.findProgram(); err != nil {
+	if d.Engine != nil {
+		d.WithoutCgroups, d.RuntimeHasDaemon = true, true
+	} else if _, err := d.findProgram(); err != nil {
 		d.ociRuntime = schema.FindOCIRuntime()
 		d.WithoutCgroups = d.ociRuntime != "" // as root, runc would move the task out of the driver's
 	}
 }
 
 func (d *Driver) findProgram() (string, error) {
+	if d.Engine != nil {
+		return d.Engine.Program, nil
+	}
 	if d.ociRuntime != "" {
 		return d.ociRuntime, nil
 	}
@@ -125,15 +137,10 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	if err != nil {
 		return nil, err
 	}
-	dir, err := filepath.Abs(cmp.Or(d.CacheDir, filepath.Join(req.GetStateDir(), "images")))
-	if err != nil {
-		return nil, err
-	}
-	img, warning, err := cache{dir, d.fetcher}.get(ctx, conf.Image, req)
+	img, warning, err := d.getImage(ctx, conf.Image, req)
 	if err != nil {
 		return nil, fmt.Errorf("image %s: %w", conf.Image, err)
 	}
-	img.addWorkingDir()
 	if len(img.argv(conf)) == 0 {
 		img.close()
 		return nil, sheaf.Invalid.Errorf("the image %s has no entrypoint or command", conf.Image).WithField("config.image").
@@ -152,6 +159,32 @@ func (d *Driver) Prepare(ctx context.Context, req *driverpb.PrepareRequest) (*dr
 	img.users++
 	d.program, d.prepared[img.digest] = program, img
 	return resp, nil
+}
+
+func (d *Driver) getImage(ctx context.Context, ref string, req *driverpb.PrepareRequest) (_ *image, warning string, _ error) {
+	if d.Engine != nil {
+		img, err := engineImage(ctx, d.Engine, ref, req.GetPinnedDigest())
+		return img, "", err
+	}
+	dir, err := filepath.Abs(cmp.Or(d.CacheDir, filepath.Join(req.GetStateDir(), "images")))
+	if err != nil {
+		return nil, "", err
+	}
+	img, warning, err := cache{dir, d.fetcher}.get(ctx, ref, req)
+	if err == nil {
+		img.addWorkingDir()
+	}
+	return img, warning, err
+}
+
+// CachedDigest returns the digest that a reference had when CacheDir got it last, or "".
+func (d *Driver) CachedDigest(_ context.Context, ref string) string {
+	source, err := d.fetcher.Source(ref, &driverpb.PrepareRequest{})
+	if err != nil || d.CacheDir == "" {
+		return ""
+	}
+	id, _ := os.Readlink(cache{dir: d.CacheDir}.link(source)) // it goes with its image
+	return id
 }
 
 // Release lets the cache remove an image that no run uses.

@@ -53,14 +53,17 @@ type cache struct {
 type image struct {
 	digest string
 	config v1.ImageConfig
-	dir    string   // in the cache
-	lock   *os.File // config.json
+	dir    string   // in the cache; "" if an engine has it
+	lock   *os.File // its config.json
 	users  int      // guarded by Driver.mu
 }
 
 func (img *image) root() string { return filepath.Join(img.dir, "root") }
 
 func (img *image) close() {
+	if img.lock == nil {
+		return
+	}
 	_ = os.Chtimes(img.lock.Name(), time.Time{}, time.Now()) // otherwise it is removed earlier
 	_ = img.lock.Close()
 }

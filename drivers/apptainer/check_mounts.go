@@ -1,6 +1,8 @@
 package apptainer
 
 import (
+	"fmt"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -12,6 +14,7 @@ import (
 type checkedMount struct {
 	Source, Target string
 	Device, Inode  uint64
+	ByEngine       bool // any mount of an engine, whose daemon may see other files
 }
 
 func newCheckedMount(m *driverpb.Mount) (checkedMount, error) {
@@ -31,8 +34,11 @@ func (m checkedMount) verify() error {
 	if err := unix.Stat(m.Target, &st); err != nil {
 		return err
 	}
-	if st.Dev != m.Device || st.Ino != m.Inode {
-		return mount.ReplacedError(m.Source)
+	switch {
+	case st.Dev == m.Device && st.Ino == m.Inode:
+		return nil
+	case m.ByEngine:
+		return fmt.Errorf("the container has got another file than your %s", m.Source)
 	}
-	return nil
+	return mount.ReplacedError(m.Source)
 }

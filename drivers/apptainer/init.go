@@ -36,34 +36,86 @@ type task struct {
 	Mounts    []checkedMount
 	// Supervise keeps init as PID 1, where a program would ignore signals and reap no orphans.
 	Supervise, AwaitBackground bool
+
+	// The rest is for engines.
+	MemoryLimit int64
+	Volumes     []string            // to make read-only
+	User        *syscall.Credential // if init is another user
+	MayWriteAll bool                // the task keeps CAP_DAC_OVERRIDE
 }
 
-// InitMain is the first program in a container. It returns only if it cannot become the task's program.
+// descriptors are those that init has inherited, or received from the driver.
+type descriptors struct{ control, stderr, stdin, stdout int }
+
+// InitMain is the first program in a container. It becomes the task's program, or returns an exit code.
 func InitMain() int {
-	control := os.NewFile(controlFD, "control")
-	err := execute(control)
-	_, _ = control.WriteAt([]byte(err.Error()), 0) // nothing else can report it
-	return 1
-}
-
-func execute(control *os.File) error {
-	var t task
-	err := gob.NewDecoder(io.NewSectionReader(control, int64(len(pending)), math.MaxInt32)).Decode(&t)
-	if err := errors.Join(err, control.Truncate(0), unix.Dup3(stderrFD, 2, 0), unix.Close(stderrFD)); err != nil {
-		return fmt.Errorf("start the container: %w", err)
-	}
-	if len(t.Argv) == 0 {
-		os.Exit(0)
-	}
-	unix.CloseOnExec(controlFD)
-	unix.Umask(t.Umask)
-	for _, m := range t.Mounts {
-		if err := m.verify(); err != nil {
-			return fmt.Errorf("mount %s: %w", m.Target, err)
+	fds := descriptors{control: controlFD, stderr: stderrFD, stdin: stdinFD, stdout: stdoutFD}
+	var driver *driverConn // nil without an engine
+	if socket := os.Getenv(socketVariable); socket != "" {
+		var err error
+		if driver, fds, err = connectToDriver(socket); err != nil {
+			fmt.Fprintln(os.Stderr, "connect to the mounted socket:", err)
+			return 1
 		}
 	}
+	control := os.NewFile(uintptr(fds.control), "control")
+	code, err := execute(control, fds, driver)
+	if err != nil {
+		_, _ = control.WriteAt([]byte(err.Error()), 0) // nothing else can report it
+		return 1
+	}
+	if driver != nil {
+		driver.sendReport(code)
+	}
+	return code
+}
+
+// execute runs the task in the control file. It returns an error if its program cannot start.
+func execute(control *os.File, fds descriptors, driver *driverConn) (exitCode int, _ error) {
+	var t task
+	err := gob.NewDecoder(io.NewSectionReader(control, int64(len(pending)), math.MaxInt32)).Decode(&t)
+	if err := errors.Join(err, control.Truncate(0), unix.Dup3(fds.stderr, 2, 0), unix.Close(fds.stderr)); err != nil {
+		return 0, fmt.Errorf("start the container: %w", err)
+	}
+	if len(t.Argv) == 0 {
+		return 0, nil
+	}
+	unix.CloseOnExec(fds.control)
+	program, err := t.prepare()
+	if err != nil {
+		return 0, err
+	}
+	if t.Supervise {
+		exitCode, err = supervise(program, t, fds, driver)
+	} else {
+		err = syscall.Exec(program, t.Argv, t.Env)
+	}
+	switch {
+	case err == nil:
+		return exitCode, nil
+	case errors.Is(err, syscall.ENOENT):
+		return 0, fmt.Errorf("command %q needs an interpreter or a loader that the image does not have", t.Argv[0])
+	case errors.Is(err, syscall.ENOEXEC):
+		return 0, fmt.Errorf("command %q is neither a program for this machine nor a script with a #! line", t.Argv[0])
+	}
+	return 0, fmt.Errorf("start command %q: %w", t.Argv[0], err)
+}
+
+// prepare checks the container, gives this process what the task inherits, and returns the path of its program.
+func (t task) prepare() (program string, _ error) {
+	for _, m := range t.Mounts {
+		if err := m.verify(); err != nil {
+			return "", fmt.Errorf("mount %s: %w", m.Target, err)
+		}
+	}
+	for _, volume := range t.Volumes {
+		if err := protectVolume(volume, t.Mounts); err != nil {
+			return "", fmt.Errorf("make the image's volume %s read-only: %w", volume, err)
+		}
+	}
+	unix.Umask(t.Umask)
 	if err := os.Chdir(t.Dir); err != nil {
-		return fmt.Errorf("enter the working directory: %w", err)
+		return "", fmt.Errorf("enter the working directory: %w", err)
 	}
 	for _, v := range t.Env {
 		if path, ok := strings.CutPrefix(v, "PATH="); ok {
@@ -72,18 +124,7 @@ func execute(control *os.File) error {
 	}
 	program, err := osexec.LookPath(t.Argv[0])
 	if err != nil && !errors.Is(err, osexec.ErrDot) {
-		return fmt.Errorf("start command %q in the image: %w", t.Argv[0], errors.Unwrap(err))
+		return "", fmt.Errorf("start command %q in the image: %w", t.Argv[0], errors.Unwrap(err))
 	}
-	if t.Supervise {
-		err = supervise(program, t)
-	} else {
-		err = syscall.Exec(program, t.Argv, t.Env)
-	}
-	switch {
-	case errors.Is(err, syscall.ENOENT):
-		return fmt.Errorf("command %q needs an interpreter or a loader that the image does not have", t.Argv[0])
-	case errors.Is(err, syscall.ENOEXEC):
-		return fmt.Errorf("command %q is neither a program for this machine nor a script with a #! line", t.Argv[0])
-	}
-	return fmt.Errorf("start command %q: %w", t.Argv[0], err)
+	return program, nil
 }

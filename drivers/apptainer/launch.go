@@ -64,14 +64,14 @@ func (r runtime) Command(l exec.Launch) (*exec.Command, error) {
 
 // command returns the command that has the driver's runtime run a container.
 func (d *Driver) command(c *container) (*exec.Command, error) {
-	if err := c.resolve(d.ociRuntime != ""); err != nil {
+	if err := c.resolve(d.ociRuntime != "" || d.Engine != nil); err != nil {
 		return nil, err
 	}
 	c.task.Umask = usualUmask
 	if d.Local != nil && c.conf.WorkDir != "" {
 		c.task.Umask = userUmask()
 	}
-	if c.Start.GetNetwork() != sheaf.NetworkHost {
+	if c.Start.GetNetwork() != sheaf.NetworkHost && d.Engine == nil {
 		if err := checkNetNamespaces(); err != nil {
 			return nil, err
 		}
@@ -79,6 +79,8 @@ func (d *Driver) command(c *container) (*exec.Command, error) {
 	build := c.apptainerCommand
 	if d.ociRuntime != "" {
 		build = c.ociCommand
+	} else if d.Engine != nil {
+		build = func() (*exec.Command, error) { return c.engineCommand(d) }
 	}
 	command, err := build()
 	if err != nil {
@@ -115,11 +117,7 @@ func (c *container) apptainerCommand() (*exec.Command, error) {
 		argv = append(argv, "--overlay", c.privateDir)
 	}
 	for _, m := range c.mounts {
-		spec := "type=bind," + quote("source="+m.GetSource()) + "," + quote("destination="+m.GetTarget())
-		if m.GetReadOnly() {
-			spec += ",ro"
-		}
-		argv = append(argv, "--mount", spec)
+		argv = append(argv, "--mount", mountSpec(m))
 	}
 	return c.newCommand(append(argv, c.img.root(), initPath, "plugin", InitName))
 }
@@ -136,6 +134,15 @@ func checkNetNamespaces() error {
 	}
 	return errors.New("cannot isolate the task from the network: this node disables network namespaces (user.max_net_namespaces is 0)\n" +
 		`set network = "host" in the task to give it the node's network, or have an administrator raise that limit`)
+}
+
+// mountSpec returns the value of --mount, for Apptainer, Docker and Podman.
+func mountSpec(m *driverpb.Mount) string {
+	spec := "type=bind," + quote("source="+m.GetSource()) + "," + quote("destination="+m.GetTarget())
+	if m.GetReadOnly() {
+		spec += ",ro"
+	}
+	return spec
 }
 
 // quote quotes a field of --mount, which is CSV.

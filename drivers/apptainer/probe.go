@@ -22,11 +22,21 @@ import (
 // probeTimeout bounds the start of an empty container, which takes a fraction of a second.
 const probeTimeout = 30 * time.Second
 
+// Probe returns why the driver cannot start a container, or nil. Only starting one shows that: AppArmor, for one, decides by the runtime's
+// path, and only at a mount.
+func (d *Driver) Probe(ctx context.Context) error {
+	program, err := d.findProgram()
+	if err != nil {
+		return errors.New("apptainer, runc and crun are not installed")
+	}
+	return d.startEmptyContainer(ctx, program)
+}
+
 // version returns the first line of the runtime's version, or why the runtime cannot start containers on this machine.
 func (d *Driver) version(ctx context.Context) (string, error) {
 	program, err := d.findProgram()
-	if err != nil {
-		return "", err
+	if err != nil || d.Engine != nil { // an engine has just responded
+		return program, err
 	}
 	var stdout, stderr strings.Builder
 	cmd := osexec.CommandContext(ctx, program, "--version")

@@ -86,11 +86,7 @@ func (r bundleRoot) addMountPoint(target string, isFile bool) error {
 	if _, err := os.Lstat(inImage); err == nil {
 		return nil
 	}
-	own := r.path(strings.TrimPrefix(inImage, r.image))
-	if !isFile {
-		return os.MkdirAll(own, 0o755)
-	}
-	return errors.Join(os.MkdirAll(filepath.Dir(own), 0o755), os.WriteFile(own, nil, 0o644))
+	return createMountPoint(r.path(strings.TrimPrefix(inImage, r.image)), !isFile)
 }
 
 func overlay(target string, options ...string) specs.Mount {

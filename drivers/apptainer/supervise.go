@@ -17,35 +17,61 @@ import (
 // backgroundPoll is how often init checks whether the background processes of a program have ended.
 const backgroundPoll = 10 * time.Millisecond
 
-// supervise runs the program as a child of PID 1, and exits with its exit code. The kernel then kills all other processes of the
-// container. It returns only if the program cannot start.
-func supervise(program string, t task) error {
+// supervise runs the program as a child of PID 1, and returns its exit code. When init exits, the kernel kills all other processes of the
+// container. driver is nil without an engine.
+func supervise(program string, t task, fds descriptors, driver *driverConn) (int, error) {
 	goruntime.LockOSThread() // the settings below belong to a thread
-	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
-		return err
+	sys, err := restrictThread(t)
+	if err != nil {
+		return 0, err
 	}
-	_ = ignoreChown() // without seccomp, only the programs that call chown fail
 	// The driver signals the program itself. These only have to leave init alive.
 	stopped := make(chan os.Signal, 1)
 	signal.Notify(stopped, unix.SIGTERM, unix.SIGINT, unix.SIGQUIT, unix.SIGHUP, unix.SIGABRT, unix.SIGALRM, unix.SIGUSR1, unix.SIGUSR2)
-	unix.CloseOnExec(stdinFD)
-	unix.CloseOnExec(stdoutFD)
-	pid, err := syscall.ForkExec(program, t.Argv, &syscall.ProcAttr{Env: t.Env, Files: []uintptr{stdinFD, stdoutFD, 2},
-		Sys: &syscall.SysProcAttr{Setsid: true}})
+	unix.CloseOnExec(fds.stdin)
+	unix.CloseOnExec(fds.stdout)
+	files := []uintptr{uintptr(fds.stdin), uintptr(fds.stdout), 2}
+	pid, err := syscall.ForkExec(program, t.Argv, &syscall.ProcAttr{Env: t.Env, Files: files, Sys: sys})
 	if err != nil {
-		return err
+		return 0, err
 	}
-	_ = unix.Close(stdinFD) // so that its writer notices when the program stops reading
+	_ = unix.Close(fds.stdin) // so that its writer notices when the program stops reading
+	if driver != nil {
+		go driver.runSignals(stopped)
+		go driver.runMeter(t.MemoryLimit)
+	}
 	code := awaitExit(pid)
 	for t.AwaitBackground && hasSession(pid) {
 		select {
 		case s := <-stopped:
-			os.Exit(max(code, exitCode(s.(syscall.Signal)))) // its files may be incomplete, so it has not succeeded
+			return max(code, exitCode(s.(syscall.Signal))), nil // its files may be incomplete, so it has not succeeded
 		case <-time.After(backgroundPoll):
 		}
 	}
-	os.Exit(code)
-	return nil
+	return code, nil
+}
+
+// restrictThread gives the calling thread the restrictions that the task inherits, and returns the attributes of the task's process.
+func restrictThread(t task) (*syscall.SysProcAttr, error) {
+	err := errors.Join(unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	if err != nil {
+		return nil, err
+	}
+	sys := &syscall.SysProcAttr{Setsid: true, Credential: t.User}
+	if t.User != nil { // it loses init's capabilities with its user
+		if t.MayWriteAll {
+			sys.AmbientCaps = []uintptr{unix.CAP_DAC_OVERRIDE}
+		}
+		return sys, nil
+	}
+	if os.Geteuid() == 0 {
+		_ = ignoreChown() // without seccomp, only the programs that call chown fail
+	}
+	var keep [2]unix.CapUserData
+	if t.MayWriteAll {
+		keep[0] = unix.CapUserData{Effective: 1 << unix.CAP_DAC_OVERRIDE, Permitted: 1 << unix.CAP_DAC_OVERRIDE}
+	}
+	return sys, unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &keep[0])
 }
 
 // exitCode returns the code with which shells report a signal.

@@ -234,3 +234,21 @@ func (r *resolver) classify(err error, route *route) error {
 	}
 	return sheaf.Unavailable.New("pull it").WithCause(err)
 }
+
+// CachedDigest returns the digest of the node's copy of an image from a registry, or "".
+func (d *Driver) CachedDigest(ctx context.Context, ref string) string {
+	parsed, err := parseReference(ref, nil)
+	if err != nil {
+		return ""
+	}
+	ctx, stop := context.WithTimeout(ctx, fingerprintTimeout)
+	defer stop()
+	conn, ctx, err := d.daemon.connect(ctx)
+	if err != nil {
+		return ""
+	}
+	if img := cachedImage(ctx, conn, parsed.String(), nil); img != nil {
+		return img.Target().Digest.String()
+	}
+	return ""
+}

@@ -81,6 +81,10 @@ type Driver struct {
 	// Runtime, if set before the first use, starts the programs.
 	Runtime Runtime
 
+	// RuntimeHasDaemon means that the Runtime's command only requests a container, whose processes the driver cannot see. The driver
+	// neither signals nor measures that command, and lets it outlive this process, so that it can always remove its container.
+	RuntimeHasDaemon bool
+
 	// WithoutCgroups, if set before the first use, makes the driver follow processes as it does without root.
 	WithoutCgroups bool
 

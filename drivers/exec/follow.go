@@ -39,7 +39,7 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	closeFD(c.pidfd)
 	c.pidfd = -1
 	status, usage, err := e.wait(c.pid)
-	if (c.inPlace || e.start.GetAwaitBackground()) && e.start.GetWorker() == nil {
+	if (c.inPlace || e.start.GetAwaitBackground()) && e.start.GetWorker() == nil && !t.session.driver.RuntimeHasDaemon {
 		if signal := t.awaitBackground(e, c); signal != 0 && status == 0 {
 			status = syscall.WaitStatus(signal) // its files may be incomplete, so it has not succeeded
 		}

@@ -115,6 +115,8 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if feed != nil {
 		stdin = feed.reader
 	}
+	hasDaemon := t.session.driver.RuntimeHasDaemon
+	foreground = foreground && !hasDaemon
 	logs, err := drivers.OpenWorkerLogs(e.start)
 	if err != nil {
 		return nil, err
@@ -203,8 +205,12 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	c.startTime = time.Now()
 	stdout, stderr := logs.Or(out[1], errs[1])
 	attr := &syscall.ProcAttr{Dir: dir, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
+	if hasDaemon {
+		attr.Dir, sys.Pdeathsig = "/", 0
+	}
 	if runtime != nil {
-		err = c.forkRuntime(runtime, Launch{Start: e.start, Dir: dir, Tmp: t.tmp.path, Stdio: attr.Files}, attr)
+		l := Launch{Start: e.start, Dir: dir, Tmp: t.tmp.path, Stdio: attr.Files, MemoryLimit: t.sampledLimit(e), Kill: e.killChild}
+		err = c.forkRuntime(runtime, l, attr)
 	} else if isolated {
 		err = t.forkIsolated(e.start, c, attr, cfg, defaults)
 		c.dir = hostDir
@@ -227,19 +233,28 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 		return nil, err
 	}
 	c.session = c.pid
-	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
 	e.tracing = t.tracing
-	e.setPid(c.pid, foreground, runtime != nil)
+	if hasDaemon {
+		e.setChild(c)
+		return c, nil
+	}
+	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
+	e.setChild(c)
 	if t.group == nil && (t.session.driver.Local != nil || e.start.GetSampleMemory()) {
-		var limit int64
-		if shell != nil || e.start.GetSampleMemory() { // other jobs have a limit by default, which must not begin to kill them
-			limit = e.start.GetMemoryBytes()
-		}
-		c.sampler = startSampler(e, t.orphans, c.pid, limit)
+		c.sampler = startSampler(e, t.orphans, c.pid, t.sampledLimit(e))
 	} else {
 		t.raiseOOMScores(c.pid)
 	}
 	return c, nil
+}
+
+// sampledLimit returns the limit of memory that holds without cgroups, or 0. Other jobs than these have a limit by default, which must not
+// begin to kill them.
+func (t *slot) sampledLimit(e *execution) int64 {
+	if t.session.driver.shell() != nil || e.start.GetSampleMemory() {
+		return e.start.GetMemoryBytes()
+	}
+	return 0
 }
 
 // fork finds and starts a task's own program.

@@ -255,11 +255,8 @@ func processEnv(pid int) []byte {
 	return append([]byte{0}, env...)
 }
 
-// Fields of proc_pid_stat(5).
-const (
-	statParent    = 4
-	statStartTime = 22 // in clock ticks since the machine's boot
-)
+// statStartTime is a field of proc_pid_stat(5), in clock ticks since the machine's boot.
+const statStartTime = 22
 
 // statField returns a number in /proc/PID/stat; 0 if the process is gone.
 func statField(pid, field int) uint64 {

@@ -20,12 +20,17 @@ type Launch struct {
 	Start    *driverpb.Start
 	Dir, Tmp string // the working directory, with the job's files, and one for temporary files
 	Stdio    []uintptr
+	// MemoryLimit and Kill are for a runtime with a daemon. It must enforce the limit, unless that is 0. Kill kills its command.
+	MemoryLimit int64
+	Kill        func()
 }
 
 // Command is the command line of a [Runtime].
 type Command struct {
 	Argv, Env []string
 	Files     []uintptr
+	// Signal passes a signal to the task, if the runtime has a daemon. It must not block.
+	Signal func(syscall.Signal)
 	// Finish is called once, with the result. It may correct that, and releases Files.
 	Finish func(*driverpb.Exited)
 }

@@ -49,7 +49,7 @@ type execution struct {
 
 	mu         sync.Mutex
 	foreground bool           // the program is in this process's group, and has none of its own
-	contained  bool           // the program is a Runtime's command
+	command    *Command       // the program, if it is a Runtime's
 	pid        int            // 0 before the fork and after the wait: only a living child gets signals
 	signal     syscall.Signal // requested by Stop; 0 is none yet
 	killTimer  *time.Timer    // fires after Stop's grace
@@ -221,19 +221,32 @@ func (e *execution) sendSignal(signal syscall.Signal) {
 	}
 }
 
-// setPid makes the child known to Stop, which may have come before it.
-func (e *execution) setPid(pid int, foreground, contained bool) {
+// setChild makes the child known to Stop, which may have come before it.
+func (e *execution) setChild(c *child) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.pid, e.foreground, e.contained = pid, foreground, contained
+	e.pid, e.foreground, e.command = c.pid, c.foreground, c.command
 	if e.signal != 0 {
 		e.kill(e.signal)
 	}
 }
 
+// killChild kills the child and its group, unless it has been reaped.
+func (e *execution) killChild() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.pid > 0 {
+		_ = syscall.Kill(-e.pid, syscall.SIGKILL)
+	}
+}
+
 // kill sends a signal to the running program's group, or to its descendants if it has no group of its own.
 func (e *execution) kill(signal syscall.Signal) {
-	spareRuntime := e.contained && signal != syscall.SIGKILL // it would pass the signal on, and the task would get it twice
+	if e.command != nil && e.command.Signal != nil {
+		e.command.Signal(signal)
+		return
+	}
+	spareRuntime := e.command != nil && signal != syscall.SIGKILL // it would pass the signal on, and the task would get it twice
 	if !e.foreground && !spareRuntime {
 		_ = syscall.Kill(-e.pid, signal)
 		return

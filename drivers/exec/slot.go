@@ -103,7 +103,7 @@ func (t *slot) setUp() {
 			slog.Warn("executions run without limits", "error", err)
 		}
 	}
-	if t.group == nil {
+	if t.group == nil && !t.session.driver.RuntimeHasDaemon {
 		t.orphans = t.session.orphanReaper()
 	}
 	if d := t.session.driver; d.Runtime == nil && d.views.canMount() {

@@ -72,7 +72,7 @@ func (f *Flags) Parse(ui *output.UI, c *cobra.Command, args []string, on Traits,
 		return nil, err
 	}
 	if c.Flags().Changed("image") {
-		return r, r.checkImage(c.Context())
+		return r, r.checkImage(c.Context(), ui)
 	}
 	if r.Image.WritableRoot {
 		return nil, exit.Usagef("-writable-root needs -image")

@@ -10,7 +10,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/hostpath"
@@ -32,12 +34,15 @@ type Image struct {
 	Driver string
 	// WritableRoot lets each task change the image's files.
 	WritableRoot bool
+	// Engine is set if Docker or Podman starts the containers of a local run. ID is then that of its image.
+	Engine *localagent.Engine
+	ID     string
 
 	text string
 }
 
 func (f *Image) bind(flags *pflag.FlagSet) {
-	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with the target's Apptainer, containerd or runc")
+	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with the target's Docker, Podman, Apptainer or containerd")
 	flags.BoolVar(&f.WritableRoot, "writable-root", false, "with -image, let each task change the image's files; the changes end with it")
 }
 
@@ -45,7 +50,7 @@ func (f *Image) bind(flags *pflag.FlagSet) {
 func (f *Image) IsSet() bool { return f.Driver != "" }
 
 // checkImage parses -image, and chooses the runtime of a local run.
-func (r *Request) checkImage(ctx context.Context) error {
+func (r *Request) checkImage(ctx context.Context, ui *output.UI) error {
 	f := &r.Image
 	switch {
 	case f.text == "":
@@ -59,15 +64,36 @@ func (r *Request) checkImage(ctx context.Context) error {
 		return err
 	}
 	f.Driver = Apptainer
-	if !r.On.Local || r.Output.DryRun {
-		return nil
+	switch {
+	case !r.On.Local:
+	case !r.Output.DryRun:
+		return r.chooseRuntime(ctx, ui)
+	case r.Resume.Mode != uptodate.All: // the image's ID decides what is done
+		_ = r.chooseRuntime(ctx, ui) // a dry run needs no runtime
+		f.Driver = Apptainer
 	}
-	if _, err := exec.LookPath(Apptainer); err == nil {
-		return nil
+	return nil
+}
+
+// chooseRuntime chooses what starts the containers of a local run.
+func (r *Request) chooseRuntime(ctx context.Context, ui *output.UI) (err error) {
+	f := &r.Image
+	_, err = exec.LookPath(Apptainer)
+	hasApptainer := err == nil
+	if !hasApptainer && schema.CanUseContainerd(ctx) {
+		f.Driver = Containerd
+	}
+	if f.Engine, err = localagent.ChooseEngine(ctx, ui, f.Driver, []string{f.Name}, r.Output.DryRun); err != nil {
+		return err
 	}
 	switch {
-	case schema.CanUseContainerd(ctx):
-		f.Driver = Containerd
+	case f.Engine != nil && r.Tasks.GPUs > 0:
+		return exit.Errorf(exit.Unplaced, "-image with -gpus needs Apptainer or containerd, and %s would run this image\n"+
+			"install Apptainer, which needs no root, and name an archive or an image in a registry", f.Engine.Program)
+	case f.Engine != nil:
+		f.Driver = Apptainer
+		return f.findID(ctx)
+	case hasApptainer, f.Driver == Containerd:
 	case schema.FindOCIRuntime() == "":
 		return exit.Errorf(exit.Unplaced,
 			"-image needs a container runtime: apptainer, runc and crun are not in PATH, and you cannot use containerd at %s\n"+
@@ -77,6 +103,21 @@ func (r *Request) checkImage(ctx context.Context) error {
 			"install Apptainer, which needs no root")
 	}
 	return nil
+}
+
+// findID has the engine get the image.
+func (f *Image) findID(ctx context.Context) error {
+	img, err := f.Engine.Image(ctx, f.Name)
+	switch {
+	case err == nil:
+		f.ID = img.ID
+		return nil
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case sheaf.ClassOf(err) == sheaf.Invalid:
+		return exit.Usagef("-image %q: %s", f.text, output.WithHint(err))
+	}
+	return exit.Errorf(exit.RunFailed, "-image %q: %v", f.text, err)
 }
 
 func (f *Image) parseName() (err error) {

@@ -201,5 +201,8 @@ func describeCommand(req *request.Request, env *software.Environment) uptodate.C
 	if req.Image.IsSet() {
 		c.Env = append(c.Env, "-image="+req.Image.Name)
 	}
+	if req.Image.ID != "" {
+		c.Env = append(c.Env, "-image (ID)="+req.Image.ID)
+	}
 	return c
 }

@@ -58,7 +58,7 @@ func (r *run) Close() {}
 func (r *run) executeOnNewAgent(ctx context.Context, job *sheaf.Job, follow target.FollowFunc) error {
 	var late lateOutput
 	defer late.print(r.env.UI, r.req.Feed)
-	opts := localagent.Options{Shell: r.newShell(ctx)}
+	opts := localagent.Options{Shell: r.newShell(ctx), Engine: r.req.Image.Engine, HasChosenEngine: true}
 	opts.Shell.OnLateOutput = late.add
 	r.checkpoints.UseInPlace(job)
 	state, err := statedir.OpenTemporary()

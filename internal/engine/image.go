@@ -1,0 +1,159 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distribution/reference"
+	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// pullSilence is how long a pull may print nothing. Without a terminal, engines print a line only when a whole layer has arrived.
+const pullSilence = 30 * time.Minute
+
+// Image is an image that an engine has.
+type Image struct {
+	ID          string
+	RepoDigests []string
+	Config      v1.ImageConfig
+}
+
+// Image returns the image that a reference names: one that the user has built, or else the registry's. It pulls that if the engine does
+// not have it, and falls back to the engine's copy if the registry does not respond.
+func (e *Engine) Image(ctx context.Context, ref string) (*Image, error) {
+	e.mu.Lock()
+	img := e.images[ref]
+	e.mu.Unlock()
+	if img != nil {
+		return img, nil
+	}
+	img, err := e.findImage(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.images[ref] == nil {
+		e.images[ref] = img
+	}
+	return e.images[ref], nil
+}
+
+func (e *Engine) findImage(ctx context.Context, ref string) (*Image, error) {
+	if _, _, isArchive := sheaf.CutArchive(ref); isArchive { // loading it would move the user's tags
+		return nil, sheaf.Invalid.Errorf("%s runs no archives", e.Program).WithField("config.image").
+			WithHintf("run `%s load -i FILE`, and use the name that it prints", e.Program)
+	}
+	local, err := inspect(ctx, e.Program, ref)
+	if errors.Is(err, errNoResponse) {
+		return nil, err
+	}
+	named, err := reference.ParseDockerRef(ref)
+	switch {
+	case local == nil && err != nil:
+		return nil, sheaf.Invalid.Errorf("this is not an image reference: %v", err).WithField("config.image").
+			WithHint(`write it as in "docker.io/library/alpine:3"`)
+	case local == nil:
+		return e.pull(ctx, named.String()) // Podman rejects short names
+	}
+	current, isPulled := local.findInRegistry(ctx, e.options.Registry, ref)
+	if !isPulled || slices.Contains(local.digests(ref), current) {
+		return local, nil
+	}
+	pinned := named.Name() + "@" + current // so that the user's tag stays
+	if img, err := inspect(ctx, e.Program, pinned); err == nil {
+		return img, nil
+	}
+	return e.pull(ctx, pinned)
+}
+
+// digests returns the digests that an image has in the repository of a reference.
+func (img *Image) digests(ref string) (digests []string) {
+	named, err := reference.ParseNormalizedNamed(ref)
+	if err != nil {
+		return nil
+	}
+	for _, repoDigest := range img.RepoDigests {
+		if name, digest, _ := strings.Cut(repoDigest, "@"); name == named.Name() || name == reference.FamiliarName(named) {
+			digests = append(digests, digest)
+		}
+	}
+	return digests
+}
+
+// findInRegistry reports whether the registry has this very image, and returns the digest that the reference has there now. Only the
+// registry can tell: Podman and newer Docker give digests also to images that were never pushed.
+func (img *Image) findInRegistry(ctx context.Context, registry Registry, ref string) (current string, ok bool) {
+	digests := img.digests(ref)
+	if len(digests) == 0 {
+		return "", false
+	}
+	current, err := registry.Resolve(ctx, ref, "")
+	if err != nil {
+		return "", false
+	}
+	return current, slices.Contains(digests, current) || slices.ContainsFunc(digests, func(digest string) bool {
+		_, err := registry.Resolve(ctx, ref, digest)
+		return err == nil
+	})
+}
+
+// inspect returns an image that the engine has.
+func inspect(ctx context.Context, program, ref string) (*Image, error) {
+	var list []*Image
+	if err := query(ctx, &list, program, "image", "inspect", "--", ref); err != nil {
+		return nil, err
+	}
+	if len(list) != 1 || list[0] == nil {
+		return nil, fmt.Errorf("%s image inspect: got %d images for %q", program, len(list), ref)
+	}
+	list[0].ID = "sha256:" + strings.TrimPrefix(list[0].ID, "sha256:") // Podman's has no prefix
+	return list[0], nil
+}
+
+// ErrNotPulled is the error of an engine with [Options.NoPull] that does not have an image.
+var ErrNotPulled = errors.New("the image has not been pulled")
+
+func (e *Engine) pull(ctx context.Context, ref string) (*Image, error) {
+	if e.options.NoPull {
+		return nil, ErrNotPulled
+	}
+	pulling, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(pullSilence, func() { cancel(fmt.Errorf("no progress for %s", pullSilence)) })
+	defer silence.Stop()
+	var last string
+	output := &lineWriter{onLine: func(line string) {
+		last = line
+		silence.Reset(pullSilence)
+		e.options.Progress(line)
+	}}
+	e.options.Progress(fmt.Sprintf("pulling %s with %s", ref, e.Program))
+	if err := run(pulling, output, output, e.Program, "pull", "--", ref); err != nil {
+		return nil, commandError(e.Program, "pull", last, err)
+	}
+	return inspect(ctx, e.Program, ref)
+}
+
+// lineWriter calls a function with each line that is not empty.
+type lineWriter struct {
+	onLine func(string)
+	rest   string
+}
+
+func (w *lineWriter) Write(p []byte) (int, error) {
+	lines := strings.Split(w.rest+string(p), "\n")
+	w.rest = lines[len(lines)-1]
+	for _, line := range lines[:len(lines)-1] {
+		if line = strings.TrimSpace(line); line != "" {
+			w.onLine(line)
+		}
+	}
+	return len(p), nil
+}
