@@ -101,7 +101,8 @@ def plain_globals(function: object) -> dict[str, object]:
 def _globals(function: types.FunctionType) -> dict[str, object]:
     names = {op.argval for code in nested_code(function.__code__) for op in dis.get_instructions(code)
              if op.opname in ("LOAD_GLOBAL", "LOAD_NAME")}
-    return {name: function.__globals__[name] for name in sorted(names) if name in function.__globals__} | spelled_globals(function)
+    named = {name: _objects.resolved(function.__globals__[name]) for name in sorted(names) if name in function.__globals__}
+    return named | spelled_globals(function)
 
 
 def digest(data: bytes) -> bytes:

@@ -9,11 +9,12 @@ import gc
 import itertools
 import sys
 import types
-from typing import Any
+from typing import Any, get_args, get_origin
 
 PLAIN = frozenset([type(None), bool, int, float, str, bytes])
 VIRTUAL = "_abc_impl"  # the name of the classes that are registered with an abstract one
 _OF_FUNCTOOLS = "cache_parameters", "register", "dispatch", "registry", "_clear_cache"
+_DECLARATIONS = "NewType", "ParamSpec", "TypeAliasType", "TypeVarTuple"
 _MAX_CACHED = 1000  # the entries of a cache that are compared
 
 
@@ -32,6 +33,36 @@ def is_importable(value: Any) -> bool:
     for name in getattr(value, "__qualname__", "").split("."):
         found = getattr(found, name, None)
     return found is value and value.__module__ != "__main__"
+
+
+def is_lazy_import(value: object) -> bool:
+    return type(value).__name__ == "lazy_import" and type(value).__module__ == "builtins"  # since Python 3.15
+
+
+def resolved(value: Any) -> Any:
+    """Returns what code gets from a variable with this value. A lazy import that fails stays, since no call may need it."""
+    if is_lazy_import(value):
+        with contextlib.suppress(Exception):
+            return value.resolve()
+    return value
+
+
+def is_local_declaration(value: Any) -> bool:
+    """Reports whether it declares a type, and pickle would name it although workers cannot import it."""
+    kind = type(value)
+    if kind.__module__ not in ("typing", "typing_extensions") or kind.__name__ not in _DECLARATIONS:
+        return False
+    return value.__module__ == "__main__" or getattr(sys.modules.get(value.__module__), value.__name__, None) is not value
+
+
+def is_recursive(alias: Any) -> bool:
+    """Reports whether the value of a `type` statement leads back to it."""
+    seen, todo = {}, [alias.__value__]
+    while todo and (part := todo.pop()) is not alias:
+        if id(part) not in seen:
+            seen[id(part)] = part
+            todo += [part.__value__] if type(part) is type(alias) else part if type(part) is list else [get_origin(part), *get_args(part)]
+    return part is alias
 
 
 def has_lazy_annotations(owner: object) -> bool:

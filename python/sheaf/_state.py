@@ -250,8 +250,8 @@ class Survey:
         known = space.keys() | file.variables if module and (file := source(owner)) else space  # the script may have deleted some
         names = [name for name in self.names.intersection(known) if not name.startswith("__")]
         if not module or self._reflects or self._loads_unknown_code or self._is_value(owner.__name__):
-            names += [name for name, value in space.items()
-                      if name[0] != "_" and not callable(value) and not issubclass(type(value), types.ModuleType)]
+            public = {name: _objects.resolved(value) for name, value in list(space.items()) if name[0] != "_"}
+            names += [name for name, value in public.items() if not callable(value) and not issubclass(type(value), types.ModuleType)]
         if isinstance(owner, type):
             names += [name for name, value in space.items() if type(_objects.unwrap(value)) is _worker.FUNCTION and "annotate" not in name]
             names += ["__subclasses__"] if "__subclasses__" in self.names else []
@@ -352,7 +352,7 @@ class Survey:
             for code in nested_code(function.__code__):
                 self._whole |= used_whole(code)
                 for name in code.co_names + code.co_freevars:
-                    if is_own(held := closure.get(name, function.__globals__.get(name))):
+                    if is_own(held := _objects.resolved(closure.get(name, function.__globals__.get(name)))):
                         self._aliases.setdefault(held.__name__, set()).add(name)
                 names, reflects, imports, assigned = uses(code)
                 self._assigned.update((function.__globals__.get("__name__", ""), name) for name in assigned)

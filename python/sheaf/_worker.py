@@ -106,7 +106,9 @@ def read(owner: Any, name: str) -> Any:
         return settings.read(owner)
     if name == objects.VIRTUAL:
         return objects.virtual_subclasses(owner)
-    return dict(owner.registry) if name == "registry" and objects.is_dispatcher(owner) else objects.space(owner).get(name, "\0deleted")
+    if name == "registry" and objects.is_dispatcher(owner):
+        return dict(owner.registry)
+    return objects.resolved(objects.space(owner).get(name, "\0deleted"))
 
 
 def write(owner: Any, name: str, value: Any) -> None:
@@ -194,6 +196,34 @@ def pickler() -> Any:
         held = {name: objects.attributes(member) for name, member in members.items()}
         return create_once, (create, *args), (rest[-1], state, held), None, None, fill_enum
 
+    def lazy_alias(name: str, parameters: str, cell: list[object]) -> Any:
+        """Returns an alias for what a list will hold. Only the statement creates one without its value."""
+        variables = {"__name__": "__main__", " cell": cell}
+        exec(f"type {name}{parameters} = globals()[' cell'][0]", variables)
+        return variables[name]
+
+    def fill_alias(alias: object, state: tuple[list[object], list[object]]) -> None:
+        cell, value = state
+        cell += value
+
+    def declaration(obj: Any) -> Any:
+        """Reduces what objects.is_local_declaration finds."""
+        kind = type(obj)
+        if kind.__name__ == "NewType":
+            return kind, (obj.__name__, obj.__supertype__), vars(obj)
+        if kind.__name__ != "TypeAliasType":
+            return kind, (obj.__name__,)
+        try:
+            if not objects.is_recursive(obj):
+                return functools.partial(kind, type_params=obj.__type_params__), (obj.__name__, obj.__value__)
+            value = [obj.__value__]
+        except NameError:  # it names what only type checkers import
+            value = []
+        cell: list[object] = []
+        stars = {"TypeVarTuple": "*", "ParamSpec": "**"}
+        parameters = ", ".join(stars.get(type(parameter).__name__, "") + parameter.__name__ for parameter in obj.__type_params__)
+        return lazy_alias, (obj.__name__, parameters and f"[{parameters}]", cell), (cell, value), None, None, fill_alias
+
     class AnnotationPickler(cloudpickle.CloudPickler):  # type: ignore[misc]
         """Since Python 3.14 annotations are lazy. cloudpickle drops those of classes, and fails if those of a function are undefined."""
 
@@ -201,6 +231,10 @@ def pickler() -> Any:
             kind = type(obj)
             if kind.__name__ == "ForwardRef" and kind.__module__ == "annotationlib":  # it holds all variables of its module
                 return functools.partial(kind, module=obj.__forward_module__), (obj.__forward_arg__,)
+            if objects.is_local_declaration(obj):
+                return declaration(obj)
+            if kind.__name__ in ("ParamSpecArgs", "ParamSpecKwargs") and kind.__module__ == "typing" and not hasattr(obj, "__dict__"):
+                return kind, (obj.__origin__,)
             if kind is FUNCTION and objects.has_lazy_annotations(obj) and not objects.is_importable(obj):
                 obj = objects.with_evaluated_annotations(obj)
             reduced = super().reducer_override(obj)
@@ -238,6 +272,8 @@ def pickler() -> Any:
                 return cache, (obj.__wrapped__, obj.cache_parameters()), objects.attributes(obj)
             elif kind.__module__ == "dataclasses" and (names := [k for k, v in vars(sys.modules["dataclasses"]).items() if v is obj]):
                 return by_name("dataclasses:" + names[0])  # a marker such as MISSING
+            elif objects.is_lazy_import(obj):
+                return operator.getitem, ([obj.resolve()], 0)
             elif obj is sys.stdout or obj is sys.stderr:
                 return by_name("sys:stdout" if obj is sys.stdout else "sys:stderr")
             elif issubclass(kind, (collections.defaultdict, collections.Counter)) and getattr(obj, "__dict__", None):

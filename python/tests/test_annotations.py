@@ -51,3 +51,31 @@ def test_reading_annotations_is_no_change_of_code():
         print(*sheaf.map(lambda x: (Row.default, os.urandom(8)), [1], resume="v1"))
         """
     assert run_script(script) == run_script(script)
+
+
+def test_declared_types_travel():
+    """Pickle named them, and a worker's __main__ is not the script."""
+    declarations = {
+        'Number = typing.NewType("Number", int)': "Number.__supertype__ is int",
+        'P = typing.ParamSpec("P"); Number = P.args': "Number.__origin__.__name__ == 'P'",
+        'Number = typing.TypeVarTuple("Number")': "Number.__name__ == 'Number'",
+    }
+    if sys.version_info >= (3, 12):
+        declarations |= {
+            "type Number = int | float": "Number.__value__ == int | float",
+            "type Number[T, **P] = typing.Callable[P, T]": "Number.__value__.__args__[1] is Number.__type_params__[0]",
+            "type Number = int | list[Number]": "Number.__value__ == int | list[Number]",
+            "type Number[T, *Ts] = T | list[Number[T, *Ts]]": "len(Number.__type_params__) == 2",
+            "type Number = KnownToTypeCheckers": "Number.__name__ == 'Number'",
+        }
+    for declaration, check in declarations.items():
+        script = f"""
+            import os, sheaf, typing
+            {declaration}
+            def work(x: Number):
+                return {check}, os.urandom(8)
+            print(*sheaf.map(work, [1], resume="v1"))
+            """
+        first = run_script(script)
+        assert first.startswith("(True, "), declaration
+        assert run_script(script) == first, declaration

@@ -80,13 +80,17 @@ USES = [
 
 
 def test_ways_to_use_a_file(monkeypatch):
+    def version(*args, **kwargs):
+        # SQLite checks its file when it closes. The garbage collector would do that during a later call, which then depends on the file.
+        with contextlib.closing(sqlite3.connect(*args, **kwargs)) as connection:
+            return connection.execute("PRAGMA user_version").fetchone()
+
     def work(pair):
         import pathlib
         item, alias = pair
         for ending in "", ".option", ".v", ".a", ".db", ".é b", ". in", ".k":  # so that it does not inherit the files of other items
             os.path.exists(alias + ending)
-        space = {"os": os, "pathlib": pathlib, "subprocess": subprocess, "sys": sys,
-                 "version": lambda *args, **kwargs: sqlite3.connect(*args, **kwargs).execute("PRAGMA user_version").fetchone()}
+        space = {"os": os, "pathlib": pathlib, "subprocess": subprocess, "sys": sys, "version": version}
         os.chdir(directory)
         return eval(USES[item][1].replace("@", str(item)), space), os.urandom(8)
 

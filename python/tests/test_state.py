@@ -200,3 +200,23 @@ def test_exceptions_come_back_unchanged():
     for want, failure in zip(errors, sheaf.map(fail, errors, errors="return"), strict=True):
         vars(failure.error).pop("__notes__", None)
         assert (type(failure.error), str(failure.error), vars(failure.error)) == (type(want), str(want), vars(want))
+
+
+def test_state_behind_lazy_imports():
+    """With Python 3.15, workers silently used the values of their own import. Earlier versions import at once."""
+    lazy = "lazy " if sys.version_info >= (3, 15) else ""
+    write("config.py", "RATE = 1")
+    write("tool.py", f"""
+        {lazy}import config as settings
+        {lazy}import helpers
+        def work(x):
+            return x * settings.RATE, x * helpers.config.RATE
+        """)
+    write("helpers.py", f"{lazy}import config")
+    for rate in 7, 8:
+        assert run_script(f"""
+            {lazy}import config, tool
+            import sheaf
+            config.RATE = {rate}
+            print(*sheaf.map(lambda x: tool.work(x), [1], resume="v1"))
+            """) == f"({rate}, {rate})\n"
