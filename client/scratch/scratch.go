@@ -57,6 +57,9 @@ func New() (*Dir, error) {
 // locations lists the candidates, the default first. If TMPDIR is set, it is the only one: the user chose it.
 func locations() []string {
 	if chosen := os.Getenv("TMPDIR"); chosen != "" {
+		if absolute, err := filepath.Abs(chosen); err == nil { // tasks and runtimes have other working directories
+			chosen = absolute
+		}
 		return []string{chosen}
 	}
 	list := []string{os.TempDir(), "/var/tmp"}

@@ -7,11 +7,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/engine"
+	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -27,12 +29,13 @@ func ChooseEngine(ctx context.Context, ui *output.UI, driver string, images []st
 	})
 	e, reason, err := chooseEngine(ctx, driver, refs, engine.Options{
 		NoPull:   noPull,
+		CacheDir: launcher.CacheDir("engines"),
 		Progress: func(line string) { ui.Progressf("%s", output.Escape(line)) },
 		Warn:     func(message string) { ui.WarnEscaped(message) },
 	})
 	switch {
 	case ctx.Err() != nil:
-		return nil, ctx.Err()
+		return nil, &exit.Error{Code: exit.Code(ctx.Err())}
 	case err != nil && sheaf.ClassOf(err) != sheaf.Invalid:
 		return nil, exit.Errorf(exit.Unplaced, "no container can start on this machine\n%v", err)
 	case err != nil:
@@ -66,7 +69,8 @@ func PrepareContainers(ctx context.Context, ui *output.UI, opts *Options, jobs .
 		if !wantsContainerd || driver == "containerd" || runtime == "" {
 			return nil
 		}
-		ui.Hintf("containerd is not usable, so %s runs the containers as you, without seccomp or limits on resources", filepath.Base(runtime))
+		ui.Hintf("containerd is not usable, so %s runs the containers as you, without seccomp or limits on resources",
+			filepath.Base(runtime))
 	}
 	for _, t := range tasks {
 		t.Driver = "apptainer"
@@ -74,20 +78,20 @@ func PrepareContainers(ctx context.Context, ui *output.UI, opts *Options, jobs .
 	return nil
 }
 
-// containerTasks returns the tasks of jobs that name an image, and the images that are known before a run and need no secret of the job.
+// containerTasks returns the tasks of jobs that name an image, and those images with the values of the jobs' parameters.
 func containerTasks(jobs []*sheaf.Job) (tasks []*sheaf.Task, images []string) {
 	for _, job := range jobs {
 		if job == nil {
 			continue
 		}
-		for _, t := range job.Tasks() {
-			template, ok := t.Config["image"].(string)
+		filled := job.Sample(sheaf.StartTime{At: time.Now()}).Tasks()
+		for i, t := range job.Tasks() {
+			template, ok := filled[i].Config["image"].(string)
 			if !ok || !t.IsContainer() {
 				continue
 			}
 			tasks = append(tasks, t)
-			image, err := sheaf.Expand(template, func(string) (string, bool) { return "", false })
-			if err == nil && t.Config[sheaf.RegistrySecret] == nil {
+			if image, err := sheaf.Expand(template, func(string) (string, bool) { return "", false }); err == nil {
 				images = append(images, image)
 			}
 		}

@@ -97,19 +97,18 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 			return img, "", nil
 		}
 	}
-	c.removeUnused(last) // which stands in if the registry is down
-	if err := os.MkdirAll(c.dir, 0o700); err != nil {
-		return nil, "", err
+	if isArchive { // it is written to the disk before its digest is known
+		c.removeUnused("")
 	}
-	tmp, err := os.MkdirTemp(c.dir, downloadPrefix+"-")
+	tmp, store, err := c.newDownload()
+	if err != nil { // the disk may be full. Otherwise nothing is removed before the registry has replied: it may be down
+		c.removeUnused(last)
+		tmp, store, err = c.newDownload()
+	}
 	if err != nil {
 		return nil, "", err
 	}
 	defer func() { _ = rmtree.Tree(tmp) }() // otherwise a later download removes it
-	store, err := local.NewStore(filepath.Join(tmp, "content"))
-	if err != nil {
-		return nil, "", err
-	}
 	found, err := source.Resolve(ctx, store)
 	if err != nil {
 		if sheaf.ClassOf(err) == sheaf.Unavailable && req.GetReportsWarning() {
@@ -134,8 +133,24 @@ func (c cache) get(ctx context.Context, ref string, req *driverpb.PrepareRequest
 	return img, found.Warning, nil
 }
 
+// newDownload creates the directory of a download, with a store for its blobs.
+func (c cache) newDownload() (dir string, _ content.Store, err error) {
+	if err := os.MkdirAll(c.dir, 0o700); err != nil {
+		return "", nil, err
+	}
+	if dir, err = os.MkdirTemp(c.dir, downloadPrefix+"-"); err != nil {
+		return "", nil, err
+	}
+	store, err := local.NewStore(filepath.Join(dir, "content"))
+	if err != nil {
+		return "", nil, errors.Join(err, rmtree.Tree(dir))
+	}
+	return dir, store, nil
+}
+
 // openOrAdd returns an image. If the cache does not have it, it unpacks it into tmp first, and renames that into the cache.
 func (c cache) openOrAdd(ctx context.Context, store content.Provider, found *containerd.Image, tmp string) (*image, error) {
+	c.removeUnused(found.Digest)
 	if img, err := c.open(found.Digest); err == nil {
 		return img, nil
 	}
@@ -147,7 +162,6 @@ func (c cache) openOrAdd(ctx context.Context, store content.Provider, found *con
 	if img, err := c.open(found.Digest); err == nil { // another process has downloaded it meanwhile
 		return img, nil
 	}
-	c.removeUnused("")
 	manifest, err := found.Fetch(ctx)
 	if err != nil {
 		return nil, err

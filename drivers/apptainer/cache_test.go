@@ -1,12 +1,17 @@
 package apptainer
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/opencontainers/go-digest"
+	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/sheaf-run/agent/drivers/containerd"
 )
 
 // TestPublishFromTwoNodes: where locks hold only within a node, the second node that unpacked an image deleted the one that the first was
@@ -43,5 +48,50 @@ func TestPublishFromTwoNodes(t *testing.T) {
 	}
 	if _, got := unpack("third"); got != "third" {
 		t.Errorf("after corruption: got the image of the %s node, want that of the third", got)
+	}
+}
+
+// blockingImage returns an image whose download calls a function, and then fails.
+func blockingImage(name string, during func()) *containerd.Image {
+	return &containerd.Image{Digest: digest.FromString(name).String(), Fetch: func(context.Context) (v1.Manifest, error) {
+		during()
+		return v1.Manifest{}, errDownload
+	}}
+}
+
+var errDownload = errors.New("the download has failed")
+
+// TestDownloads: expired images went only after a download, which a full disk prevented; and one download blocked all other images.
+func TestDownloads(t *testing.T) {
+	c := cache{dir: t.TempDir(), fetcher: &containerd.Fetcher{TTL: time.Hour}}
+	add := func(name string, age time.Duration) string {
+		config := filepath.Join(c.dir, digest.FromString(name).Encoded(), "config.json")
+		err := errors.Join(os.Mkdir(filepath.Dir(config), 0o700), os.WriteFile(config, []byte("{}"), 0o600),
+			os.Chtimes(config, time.Time{}, time.Now().Add(-age)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return config
+	}
+	expired, recent := add("expired", 2*time.Hour), add("recent", time.Minute)
+	get := func(ctx context.Context, name string, during func()) error {
+		_, err := c.openOrAdd(ctx, nil, blockingImage(name, during), t.TempDir())
+		return err
+	}
+	err := get(t.Context(), "large", func() {
+		_, expiredErr := os.Stat(expired)
+		if _, recentErr := os.Stat(recent); expiredErr == nil || recentErr != nil {
+			t.Errorf("got %v for the expired image and %v for the recent one, want only the first removed", expiredErr, recentErr)
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel() // so that a wait fails
+		for name, want := range map[string]error{"recent": nil, "other": errDownload, "large": context.Canceled} {
+			if err := get(ended, name, func() {}); !errors.Is(err, want) {
+				t.Errorf("%s during a download: got %v, want %v", name, err, want)
+			}
+		}
+	})
+	if !errors.Is(err, errDownload) {
+		t.Errorf("got %v, want a download", err)
 	}
 }

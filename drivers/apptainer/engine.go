@@ -28,6 +28,10 @@ import (
 // pass (relay.go). So arguments, variables, streams and exit codes never pass through the engine. Init exits when the socket closes, and
 // `run --rm` then removes the container, also after this process was killed.
 
+// waitScript runs the engine's command. To stop waiting for a slow engine, the driver kills only this shell: killing the command could
+// leave a container that was created and never started, which --rm does not remove.
+const waitScript = `"$@"; exit $?`
+
 // sameFilesHint follows the errors of an engine that cannot mount a path.
 const sameFilesHint = "the engine must see your files, $TMPDIR and Sheaf's binary at the same paths as you: " +
 	"one on another machine, in a virtual machine, in a snap or outside of your container does not"
@@ -54,8 +58,11 @@ func (c *container) engineCommand(d *Driver) (*exec.Command, error) {
 		return nil, err
 	}
 	mounts = append(mounts, "--mount", mountSpec(&driverpb.Mount{Source: socket, Target: socketPath}))
-	argv := slices.Concat([]string{program, "run"}, c.engineFlags(d.Engine), c.engineUser(d.Engine), mounts,
-		[]string{c.img.digest, "plugin", InitName})
+	if m, dir := findMount(c.mounts, c.task.Dir); m != nil && !m.GetReadOnly() {
+		_ = os.MkdirAll(dir, 0o755) // otherwise a daemon creates it, as root
+	}
+	argv := slices.Concat([]string{"/bin/sh", "-c", waitScript, "sh", program, "run"}, c.engineFlags(d.Engine), c.engineUser(d.Engine),
+		mounts, []string{c.img.digest, "plugin", InitName})
 	command, err := c.newCommand(argv)
 	if err != nil {
 		return nil, err
@@ -70,8 +77,11 @@ func (c *container) engineCommand(d *Driver) (*exec.Command, error) {
 		Finish: func(x *driverpb.Exited) {
 			r.finish(x, d.Engine.Program)
 			finish(x)
-			if x.GetNotStarted() && strings.Contains(strings.ToLower(x.GetError()), "mount") {
-				x.Error += "\n" + sameFilesHint
+			if x.GetNotStarted() {
+				x.Signal = "" // init has exited without a report
+				if strings.Contains(strings.ToLower(x.GetError()), "mount") {
+					x.Error += "; " + sameFilesHint
+				}
 			}
 		}}, nil
 }
@@ -83,17 +93,21 @@ func (c *container) engineFlags(e *engine.Engine) []string {
 	if c.Start.GetNetwork() == sheaf.NetworkHost {
 		network = "host"
 	}
+	shared := uint64(machine.Totalram) * uint64(machine.Unit) / 2 //nolint:unconvert // it has 32 bits on some machines
 	flags := []string{"--rm", "--pull=never", "--log-driver=none", "--no-healthcheck", "--init=false", "--cap-drop=all",
-		"--userns=host", "--uts=host", "--network=" + network,
-		"--security-opt=label=disable",                                             // with SELinux, the alternative is to relabel the user's files
-		fmt.Sprint("--shm-size=", uint64(machine.Totalram)*uint64(machine.Unit)/2), //nolint:unconvert // 32 bits on some machines
-		"--label=run.sheaf/execution=" + c.Start.GetExecution(), "--env=" + socketVariable + "=" + socketPath,
-		"--workdir=" + c.task.Dir, "--entrypoint=" + initPath}
+		"--userns=host", "--uts=host", "--ipc=private", "--network=" + network, fmt.Sprint("--shm-size=", shared),
+		"--security-opt=label=disable", // with SELinux, the alternative is to relabel the user's files
+		"--label=run.sheaf/execution=" + c.Start.GetExecution(), "--env=" + socketVariable + "=" + socketPath, "--entrypoint=" + initPath}
+	if c.task.Dir != path.Clean("/"+c.img.config.WorkingDir) { // Podman creates a missing one only for the image
+		flags = append(flags, "--workdir="+c.task.Dir)
+	}
 	if !c.conf.WritableRoot {
 		flags = append(flags, "--read-only", "--tmpfs=/run:exec,mode=1777")
 	}
 	if e.IsPodman {
-		flags = append(flags, "--image-volume=ignore")
+		flags = append(flags, "--image-volume=ignore", "--pid=private")
+	} else if name, err := os.Hostname(); err == nil && network == "none" { // Podman does this by itself
+		flags = append(flags, "--add-host="+name+":127.0.1.1")
 	}
 	return flags
 }
@@ -105,12 +119,12 @@ func (c *container) engineUser(e *engine.Engine) (flags []string) {
 	if c.conf.WritableRoot { // the image's files belong to others
 		capabilities, c.task.MayWriteAll = []string{"dac_override"}, true
 	} else if len(c.task.Volumes) > 0 {
-		capabilities = []string{"dac_override", "fowner"}
+		capabilities = []string{"chown", "dac_override", "fowner"}
 	}
 	user := "0:0"
 	groups, _ := os.Getgroups() // the task then has none
 	switch uid, gid := os.Geteuid(), os.Getegid(); {
-	case e.IsRootless && e.IsPodman:
+	case e.IsRootless && e.IsPodman && !e.IsService:
 		flags = append(flags, "--group-add=keep-groups")
 	case e.IsRootless:
 	case len(capabilities) > 0 && uid != 0:
@@ -142,7 +156,7 @@ func (c *container) handleVolumes() {
 		volume = path.Clean("/" + volume)
 		parent, source := findMount(c.mounts, volume)
 		switch {
-		case parent == nil && !c.conf.WritableRoot && !subpath.Within(volume, "/run"):
+		case parent == nil && !subpath.Within(volume, "/run"):
 			c.task.Volumes = append(c.task.Volumes, volume)
 		case parent != nil && parent.GetTarget() != volume:
 			if !parent.GetReadOnly() {

@@ -39,7 +39,7 @@ type task struct {
 
 	// The rest is for engines.
 	MemoryLimit int64
-	Volumes     []string            // to make read-only
+	Volumes     []string            // that Docker has mounted
 	User        *syscall.Credential // if init is another user
 	MayWriteAll bool                // the task keeps CAP_DAC_OVERRIDE
 }
@@ -109,8 +109,8 @@ func (t task) prepare() (program string, _ error) {
 		}
 	}
 	for _, volume := range t.Volumes {
-		if err := protectVolume(volume, t.Mounts); err != nil {
-			return "", fmt.Errorf("make the image's volume %s read-only: %w", volume, err)
+		if err := t.protectVolume(volume); err != nil {
+			return "", fmt.Errorf("the image's VOLUME %s: %w", volume, err)
 		}
 	}
 	unix.Umask(t.Umask)

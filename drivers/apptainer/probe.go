@@ -67,6 +67,9 @@ func (d *Driver) version(ctx context.Context) (string, error) {
 // startEmptyContainer has the runtime start init in an image without files.
 func (d *Driver) startEmptyContainer(ctx context.Context, program string) error {
 	dir, err := os.MkdirTemp("", "sheaf-probe-")
+	if err == nil {
+		dir, err = filepath.Abs(dir)
+	}
 	if err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ var (
 type relay struct {
 	listener    *net.UnixListener
 	files       []int  // for init; closed once they are sent
-	killCommand func() // of the engine
+	killCommand func() // ends the wait for the engine
 	done        chan struct{}
 
 	// These are valid after done.
@@ -160,7 +160,7 @@ func (r *relay) signal(signal syscall.Signal) {
 	}
 }
 
-// limitRemoval ends the wait for the engine's command after a while. Killing that at once could leave a container that was only created.
+// limitRemoval ends the wait for the engine's command after a while.
 func (r *relay) limitRemoval() {
 	if r.removal == nil && !r.finished {
 		r.removal = time.AfterFunc(removalTimeout, r.killCommand)

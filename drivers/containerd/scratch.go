@@ -128,7 +128,8 @@ func restrictAttached(h detachedMount) error {
 	if h.readOnly {
 		flags |= unix.MS_RDONLY
 	}
-	return errors.Join(unix.Mount("", h.target, "", unix.MS_PRIVATE, ""), unix.Mount("", h.target, "", unix.MS_REMOUNT|unix.MS_BIND|flags, ""))
+	return errors.Join(unix.Mount("", h.target, "", unix.MS_PRIVATE, ""),
+		unix.Mount("", h.target, "", unix.MS_REMOUNT|unix.MS_BIND|flags, ""))
 }
 
 func createMountPoint(h detachedMount) error {

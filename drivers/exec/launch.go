@@ -235,6 +235,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	c.session = c.pid
 	e.tracing = t.tracing
 	if hasDaemon {
+		c.session = 0 // what is left of it is not killed
 		e.setChild(c)
 		return c, nil
 	}

@@ -20,7 +20,8 @@ type Launch struct {
 	Start    *driverpb.Start
 	Dir, Tmp string // the working directory, with the job's files, and one for temporary files
 	Stdio    []uintptr
-	// MemoryLimit and Kill are for a runtime with a daemon. It must enforce the limit, unless that is 0. Kill kills its command.
+	// MemoryLimit and Kill are for a runtime with a daemon. It must enforce the limit, unless that is 0. Kill kills its command,
+	// but not that command's children.
 	MemoryLimit int64
 	Kill        func()
 }

@@ -1,6 +1,7 @@
 package exec
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -55,6 +56,9 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 			err = errors.Join(err, r.remove())
 		}
 	}()
+	if temp, err = filepath.Abs(cmp.Or(temp, os.TempDir())); err != nil { // tasks have other working directories
+		return nil, err
+	}
 	if r.tmp, err = os.MkdirTemp(temp, tmpPrefix); err == nil {
 		err = os.Symlink(r.tmp, r.work+linkSuffix)
 	} else {

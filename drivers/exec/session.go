@@ -231,12 +231,12 @@ func (e *execution) setChild(c *child) {
 	}
 }
 
-// killChild kills the child and its group, unless it has been reaped.
+// killChild kills the child alone, unless it has been reaped.
 func (e *execution) killChild() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.pid > 0 {
-		_ = syscall.Kill(-e.pid, syscall.SIGKILL)
+		_ = syscall.Kill(e.pid, syscall.SIGKILL)
 	}
 }
 

@@ -10,7 +10,7 @@ const (
 	ContainerdDefault = "/run/containerd/containerd.sock"
 	// ContainerdVariable is the environment variable that overrides ContainerdDefault.
 	ContainerdVariable = "CONTAINERD_ADDRESS"
-	// UserLoginsVariable, if set, makes the driver containerd pull with what `docker login` and `podman login` have stored for its user.
+	// UserLoginsVariable is set to make the driver containerd pull with its user's `docker login` or `podman login`.
 	UserLoginsVariable = "SHEAF_CONTAINERD_USER_LOGINS"
 )
 

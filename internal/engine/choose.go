@@ -34,6 +34,8 @@ type Launcher interface {
 // Options are what an engine needs from the command.
 type Options struct {
 	Registry Registry
+	// CacheDir keeps what registries have replied about the engine's images; "" keeps nothing.
+	CacheDir string
 	// Progress gets the lines of a pull.
 	Progress func(line string)
 	Warn     func(message string)
@@ -115,7 +117,7 @@ func (c *chooser) isPulledCopy(ctx context.Context, img *Image, ref string) bool
 	if digests := img.digests(ref); len(digests) > 0 && slices.Contains(digests, c.launcher.CachedDigest(ctx, ref)) {
 		return true
 	}
-	_, ok := img.findInRegistry(ctx, c.options.Registry, ref)
+	_, ok := img.findInRegistry(ctx, c.options, ref)
 	return ok
 }
 

@@ -26,6 +26,7 @@ type Engine struct {
 	IsPodman bool   // a program named docker may be Podman
 	// IsRootless reports that root in a container is the user. Otherwise it is the machine's root.
 	IsRootless bool
+	IsService  bool // Podman's command is only the client of a service
 
 	options Options
 
@@ -36,8 +37,11 @@ type Engine struct {
 // open returns the engine behind a program, if it responds.
 func open(ctx context.Context, program string, options Options) (*Engine, error) {
 	var info struct {
-		SecurityOptions, ServerErrors []string                                    // Docker's
-		Host                          *struct{ Security struct{ Rootless bool } } // Podman's
+		SecurityOptions, ServerErrors []string  // Docker's
+		Host                          *struct { // Podman's
+			Security        struct{ Rootless bool }
+			ServiceIsRemote bool
+		}
 	}
 	if err := query(ctx, &info, program, "info", "--format", "{{json .}}"); err != nil {
 		return nil, err
@@ -47,6 +51,7 @@ func open(ctx context.Context, program string, options Options) (*Engine, error)
 	}
 	e := &Engine{Program: program, IsPodman: info.Host != nil, options: options, images: map[string]*Image{}}
 	e.IsRootless = slices.Contains(info.SecurityOptions, "name=rootless") || e.IsPodman && info.Host.Security.Rootless
+	e.IsService = e.IsPodman && info.Host.ServiceIsRemote
 	return e, nil
 }
 

@@ -2,8 +2,11 @@ package engine
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +14,7 @@ import (
 	"github.com/distribution/reference"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -62,7 +66,7 @@ func (e *Engine) findImage(ctx context.Context, ref string) (*Image, error) {
 	case local == nil:
 		return e.pull(ctx, named.String()) // Podman rejects short names
 	}
-	current, isPulled := local.findInRegistry(ctx, e.options.Registry, ref)
+	current, isPulled := local.findInRegistry(ctx, e.options, ref)
 	if !isPulled || slices.Contains(local.digests(ref), current) {
 		return local, nil
 	}
@@ -70,7 +74,12 @@ func (e *Engine) findImage(ctx context.Context, ref string) (*Image, error) {
 	if img, err := inspect(ctx, e.Program, pinned); err == nil {
 		return img, nil
 	}
-	return e.pull(ctx, pinned)
+	img, err := e.pull(ctx, pinned)
+	if err != nil && ctx.Err() == nil && !e.options.NoPull {
+		e.options.Warn(fmt.Sprintf("image %s may be out of date: %v; using the copy of %s", ref, err, e.Program))
+		return local, nil
+	}
+	return img, err
 }
 
 // digests returns the digests that an image has in the repository of a reference.
@@ -88,20 +97,33 @@ func (img *Image) digests(ref string) (digests []string) {
 }
 
 // findInRegistry reports whether the registry has this very image, and returns the digest that the reference has there now. Only the
-// registry can tell: Podman and newer Docker give digests also to images that were never pushed.
-func (img *Image) findInRegistry(ctx context.Context, registry Registry, ref string) (current string, ok bool) {
+// registry can tell: Podman and newer Docker give digests also to images that were never pushed. While it is down, its last reply stands.
+// Otherwise an outage would make an old copy count as a build, and -resume would replace finished outputs with that copy's.
+func (img *Image) findInRegistry(ctx context.Context, options Options, ref string) (current string, ok bool) {
 	digests := img.digests(ref)
 	if len(digests) == 0 {
 		return "", false
 	}
-	current, err := registry.Resolve(ctx, ref, "")
-	if err != nil {
-		return "", false
+	current, err := options.Registry.Resolve(ctx, ref, "")
+	if err == nil && !slices.Contains(digests, current) {
+		for _, digest := range digests {
+			if _, err = options.Registry.Resolve(ctx, ref, digest); err == nil {
+				break
+			}
+		}
 	}
-	return current, slices.Contains(digests, current) || slices.ContainsFunc(digests, func(digest string) bool {
-		_, err := registry.Resolve(ctx, ref, digest)
-		return err == nil
-	})
+	if options.CacheDir == "" {
+		return current, err == nil
+	}
+	lastReply := filepath.Join(options.CacheDir, fmt.Sprintf("%x", sha256.Sum256([]byte(ref+" "+img.ID))))
+	last, _ := os.ReadFile(lastReply) // missing before the first reply
+	if sheaf.ClassOf(err) == sheaf.Unavailable {
+		return string(last), len(last) > 0
+	}
+	if err == nil && string(last) != current && os.MkdirAll(options.CacheDir, 0o700) == nil {
+		_ = durable.WriteFile(lastReply, []byte(current)) // otherwise an outage makes the image count as a build
+	}
+	return current, err == nil
 }
 
 // inspect returns an image that the engine has.

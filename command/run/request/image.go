@@ -42,7 +42,7 @@ type Image struct {
 }
 
 func (f *Image) bind(flags *pflag.FlagSet) {
-	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with the target's Docker, Podman, Apptainer or containerd")
+	flags.StringVar(&f.text, "image", "", "run the command in this container `IMAGE`, with Docker, Podman, Apptainer or containerd")
 	flags.BoolVar(&f.WritableRoot, "writable-root", false, "with -image, let each task change the image's files; the changes end with it")
 }
 
@@ -113,7 +113,7 @@ func (f *Image) findID(ctx context.Context) error {
 		f.ID = img.ID
 		return nil
 	case ctx.Err() != nil:
-		return ctx.Err()
+		return &exit.Error{Code: exit.Code(ctx.Err())}
 	case sheaf.ClassOf(err) == sheaf.Invalid:
 		return exit.Usagef("-image %q: %s", f.text, output.WithHint(err))
 	}
