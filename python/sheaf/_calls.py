@@ -59,7 +59,7 @@ def _members(value: object) -> Iterable[object]:
     if isinstance(value, dict):
         return value.values()
     has_attributes = type(value).__dictoffset__ != 0
-    return vars(value).values() if has_attributes else ()
+    return getattr(value, "__dict__", {}).values() if has_attributes else ()  # typing's classes in C hide theirs
 
 
 def content_key(path: str, inputs: dict[str, str]) -> bytes:

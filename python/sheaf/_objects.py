@@ -39,10 +39,17 @@ def is_lazy_import(value: object) -> bool:
     return type(value).__name__ == "lazy_import" and type(value).__module__ == "builtins"  # since Python 3.15
 
 
+def lazy_target(value: object) -> str:
+    """Returns the full name of what a lazy import gets. Only its text has that."""
+    return repr(value).split("'")[1]
+
+
 def resolved(value: Any) -> Any:
-    """Returns what code gets from a variable with this value. A lazy import that fails stays, since no call may need it."""
+    """Returns what code gets from a variable with this value. A lazy import stays if it would run a module, which then has no state yet."""
     if is_lazy_import(value):
-        with contextlib.suppress(Exception):
+        module, _, name = lazy_target(value).rpartition(".")
+        member = getattr(sys.modules.get(module), "__dict__", {}).get(name, value)
+        if lazy_target(value) in sys.modules or member is not value and not is_lazy_import(resolved(member)):
             return value.resolve()
     return value
 

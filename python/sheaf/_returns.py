@@ -23,6 +23,7 @@ _MAX_DESCRIBED = 100  # characters of a string
 
 _ids: weakref.WeakKeyDictionary[Any, bytes] = weakref.WeakKeyDictionary()  # of what this process has sent
 _tags: weakref.WeakKeyDictionary[Any, _Tag] = weakref.WeakKeyDictionary()  # of what it has received as a worker
+_declarations: dict[str, object] = {}  # the NewTypes, aliases and the like that this process has sent or received, by their definitions
 _loading: contextvars.ContextVar[Sent | None] = contextvars.ContextVar("loading", default=None)
 
 
@@ -146,5 +147,18 @@ def _named(tag: _Tag | None, name: str) -> Any:
     return _create(tag, pkgutil.resolve_name, ("__main__:" + name,))
 
 
-for _function in _create, _fill, _in_script, _named:
+def reduce_declaration(obj: Any, definition: str, create: Any, args: Any, *state: Any) -> Any:
+    """Declared types compare by identity, so a process must have one for the function, the items and the results."""
+    definition = next((known for known, held in list(_declarations.items()) if held is obj), definition)  # a copy has another module
+    _declarations[definition] = obj
+    return (_declare, (definition, create, args), *state)
+
+
+def _declare(definition: str, create: Any, args: Any) -> object:
+    if definition not in _declarations:
+        _declarations[definition] = create(*args)
+    return _declarations[definition]
+
+
+for _function in _create, _declare, _fill, _in_script, _named:
     _function.__module__ = NAME

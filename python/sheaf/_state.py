@@ -282,6 +282,10 @@ class Survey:
         action = ASSIGN if name in _objects.space(owner) and name != "__dict__" else COMPARE
         if name == CACHED and not value:
             return action, b""
+        if _objects.is_lazy_import(value):  # like an import within a function
+            with contextlib.suppress(ImportError, ValueError):
+                self._visit_import(_objects.lazy_target(value), ())
+            return action, b""
         if isinstance(owner, type) and hasattr(type(value), "__get__") and not _holds_values(type(value)):
             method = _objects.unwrap(value)
             if type(method) is not _worker.FUNCTION or _module_of(method) is not sys.modules["__main__"]:

@@ -20,6 +20,7 @@ import json
 import operator
 import os
 import pickle
+import re
 import struct
 import sys
 import types
@@ -209,20 +210,24 @@ def pickler() -> Any:
     def declaration(obj: Any) -> Any:
         """Reduces what objects.is_local_declaration finds."""
         kind = type(obj)
+        name = f"{kind.__name__} {obj.__module__}.{obj.__name__}"
         if kind.__name__ == "NewType":
-            return kind, (obj.__name__, obj.__supertype__), vars(obj)
+            return returns.reduce_declaration(obj, f"{name} = {obj.__supertype__!r}", kind, (obj.__name__, obj.__supertype__), vars(obj))
         if kind.__name__ != "TypeAliasType":
-            return kind, (obj.__name__,)
+            return returns.reduce_declaration(obj, name, kind, (obj.__name__,))
         try:
-            if not objects.is_recursive(obj):
-                return functools.partial(kind, type_params=obj.__type_params__), (obj.__name__, obj.__value__)
-            value = [obj.__value__]
-        except NameError:  # it names what only type checkers import
-            value = []
+            value, is_lazy = [obj.__value__], objects.is_recursive(obj)
+        except Exception:  # it names what only type checkers import
+            value, is_lazy = [], True
+        definition = re.sub(" at 0x[0-9a-f]+", "", f"{name}{obj.__type_params__} = {value}")
+        if not is_lazy:
+            create = functools.partial(kind, type_params=obj.__type_params__)
+            return returns.reduce_declaration(obj, definition, create, (obj.__name__, *value))
         cell: list[object] = []
         stars = {"TypeVarTuple": "*", "ParamSpec": "**"}
         parameters = ", ".join(stars.get(type(parameter).__name__, "") + parameter.__name__ for parameter in obj.__type_params__)
-        return lazy_alias, (obj.__name__, parameters and f"[{parameters}]", cell), (cell, value), None, None, fill_alias
+        args = obj.__name__, parameters and f"[{parameters}]", cell
+        return returns.reduce_declaration(obj, definition, lazy_alias, args, (cell, value), None, None, fill_alias)
 
     class AnnotationPickler(cloudpickle.CloudPickler):  # type: ignore[misc]
         """Since Python 3.14 annotations are lazy. cloudpickle drops those of classes, and fails if those of a function are undefined."""

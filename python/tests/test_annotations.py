@@ -54,7 +54,7 @@ def test_reading_annotations_is_no_change_of_code():
 
 
 def test_declared_types_travel():
-    """Pickle named them, and a worker's __main__ is not the script."""
+    """Pickle named them, and a worker's __main__ is not the script. The function, its item and its result must have the same one."""
     declarations = {
         'Number = typing.NewType("Number", int)': "Number.__supertype__ is int",
         'P = typing.ParamSpec("P"); Number = P.args': "Number.__origin__.__name__ == 'P'",
@@ -66,6 +66,7 @@ def test_declared_types_travel():
             "type Number[T, **P] = typing.Callable[P, T]": "Number.__value__.__args__[1] is Number.__type_params__[0]",
             "type Number = int | list[Number]": "Number.__value__ == int | list[Number]",
             "type Number[T, *Ts] = T | list[Number[T, *Ts]]": "len(Number.__type_params__) == 2",
+            "type Number = os.known_to_type_checkers": "Number.__name__ == 'Number'",
             "type Number = KnownToTypeCheckers": "Number.__name__ == 'Number'",
         }
     for declaration, check in declarations.items():
@@ -73,8 +74,9 @@ def test_declared_types_travel():
             import os, sheaf, typing
             {declaration}
             def work(x: Number):
-                return {check}, os.urandom(8)
-            print(*sheaf.map(work, [1], resume="v1"))
+                return {check} and x == Number, Number, os.urandom(8)
+            (is_same, returned, token), = sheaf.map(work, [Number], resume="v1")
+            print((is_same and returned == Number, token))
             """
         first = run_script(script)
         assert first.startswith("(True, "), declaration

@@ -220,3 +220,13 @@ def test_state_behind_lazy_imports():
             config.RATE = {rate}
             print(*sheaf.map(lambda x: tool.work(x), [1], resume="v1"))
             """) == f"({rate}, {rate})\n"
+
+
+def test_unused_lazy_imports_do_not_run():
+    write("unused.py", "raise SystemExit")
+    write("tool.py", "lazy import unused\nlazy import missing\nRATE = 1" if sys.version_info >= (3, 15) else "RATE = 1")
+    assert run_script("""
+        import sheaf, tool
+        tool.RATE = 2
+        print(*sheaf.map(lambda x, module=tool: x * getattr(module, "RA" + "TE"), [1]))
+        """) == "2\n"
