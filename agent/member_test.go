@@ -207,3 +207,23 @@ func TestOwnCACannotSign(t *testing.T) {
 		t.Errorf("got %v, want an explanation that the servers cannot sign", err)
 	}
 }
+
+// TestJoinNeedsTheSecret tries the public part of a token, for a new name and for that of a member.
+func TestJoinNeedsTheSecret(t *testing.T) {
+	c := startSigningCluster(t, "eu", nil)
+	c.join(sheaf.MemberClient, "member", c.clientToken)
+	key := c.server.server.Snapshot().Member(sheaf.MemberClient, "member").Key
+	guessed := c.clientToken
+	guessed.Secret = c.serverToken.Secret
+	for _, name := range []string{"newcomer", "member"} {
+		m := memberConfig(t, sheaf.MemberClient, name).Member()
+		_, err := m.Join(t.Context(), c.server.conf.Endpoints().RPC, guessed, func() error { return nil })
+		if sheaf.ClassOf(err) != sheaf.Denied {
+			t.Errorf("%s: got %v, want a rejection", name, err)
+		}
+	}
+	snap := c.server.server.Snapshot()
+	if snap.Member(sheaf.MemberClient, "newcomer") != nil || snap.Member(sheaf.MemberClient, "member").Key != key {
+		t.Error("the members have changed")
+	}
+}

@@ -64,8 +64,10 @@ func TestLoginSettings(t *testing.T) {
 
 // TestOneHostGetsNoAttemptWithoutPrompts: OpenSSH 9.8 counted that attempt as a failed login, and after a few locked the user out.
 func TestOneHostGetsNoAttemptWithoutPrompts(t *testing.T) {
-	wantSettings(t, firstLogin(t, "box", "", true, true), "batchmode no", "connecttimeout 10")
-	wantSettings(t, firstLogin(t, "box", "", false, true), "batchmode yes")
+	t.Run("attended", func(t *testing.T) {
+		wantSettings(t, firstLogin(t, "box", "", true, true), "batchmode no", "connecttimeout 10")
+	})
+	t.Run("unattended", func(t *testing.T) { wantSettings(t, firstLogin(t, "box", "", false, true), "batchmode yes") })
 }
 
 func wantSettings(t *testing.T, settings []string, want ...string) {

@@ -98,6 +98,9 @@ func testMounts(t *testing.T, s *fixture) {
 			t.Errorf("file calls in /tmp: got %s, want no failures", got)
 		}
 	}
+	if got := run([]*driverpb.Mount{{Source: out, Target: "/out"}}, "move", "/out"); got != "" { // programs copy the file after EXDEV
+		t.Errorf("from /tmp to an output: got %s, want EXDEV", got)
+	}
 	if got := run([]*driverpb.Mount{{Source: out, Target: "/tmp/out"}}, "posix", "/tmp/out"); got != "" {
 		t.Errorf("special cases: got %s, want no failures", got)
 	}

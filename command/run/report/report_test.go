@@ -46,6 +46,16 @@ func TestOutcome(t *testing.T) {
 	}
 }
 
+// TestLostOutputIsNotTolerated: -tolerate is for tasks that fail, not for files that cannot be stored.
+func TestLostOutputIsNotTolerated(t *testing.T) {
+	tally := report.NewTally(requesttest.Work(t, requesttest.Local, "--tolerate 1 -- echo x", "a", "b"), nil)
+	tally.Add(ended(0, 0))
+	tally.AddUncommitted(ended(1, 0), syscall.ENOSPC)
+	if got := exit.Code(tally.Outcome(report.Ending{})); got != exit.RunFailed {
+		t.Errorf("got exit code %d, want %d", got, exit.RunFailed)
+	}
+}
+
 // TestSummaryGroupsFailures: messages that differ only in their item and in numbers have one cause.
 func TestSummaryGroupsFailures(t *testing.T) {
 	tally := report.NewTally(requesttest.Work(t, requesttest.Local, "-- check {}", "one", "two", "three"), nil)

@@ -23,6 +23,10 @@ func main() {
 		files(os.Args[2])
 	case "posix":
 		posix(os.Args[2])
+	case "move":
+		want("create", os.WriteFile("/tmp/file", nil, 0o644) == nil)
+		want("rename to another mount", errors.Is(os.Rename("/tmp/file", os.Args[2]+"/moved"), syscall.EXDEV))
+		want("link to another mount", errors.Is(os.Link("/tmp/file", os.Args[2]+"/linked"), syscall.EXDEV))
 	case "fill":
 		fill()
 	}
