@@ -10,6 +10,7 @@ import (
 // TestAttributesOfResults: an index that a task writes after its data stays newer, in a downloaded result and as
 // another job's input. That job can also run a program from the result, and sees its linked directories.
 func TestAttributesOfResults(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 1)
 	dir := filepath.Join(t.TempDir(), "result")
 	f.server.MustRun("job", "run", "-o", dir, jobspec(t, `

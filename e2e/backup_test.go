@@ -11,6 +11,7 @@ import (
 
 // TestBackup: a partition that hangs on one node is completed by another, and committed once.
 func TestBackup(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	const n, slow = 12, 5
 	f.server.MustRun("job", "run", "-q", "-id", "r",

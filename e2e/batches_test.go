@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -26,6 +27,7 @@ func execJobspec(blocks, command, args string) string {
 
 // TestBatchesAndStream uses one agent for batches of items and the stream of ended partitions.
 func TestBatchesAndStream(t *testing.T) {
+	t.Parallel()
 	a := startCombined(t, execOnly, `file_root "/" {}`)
 	t.Run("rows of any bytes", func(t *testing.T) { testRowBatches(t, a) })
 	t.Run("files", func(t *testing.T) { testFileBatches(t, a) })
@@ -108,6 +110,7 @@ func testRowBatches(t *testing.T, a *harness.Agent) {
 }
 
 func testFileBatches(t *testing.T, a *harness.Agent) {
+	needs.Root(t) // for the mounts of its tasks
 	dir := t.TempDir()
 	for _, name := range []string{"a 1", "a2", "b\xe9"} {
 		write(t, filepath.Join(dir, name), "x")

@@ -11,10 +11,12 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestBroadcast: every partition sees the same single copy of a broadcast input, and the glob ignores it.
 func TestBroadcast(t *testing.T) {
+	t.Parallel()
 	dir := harness.TempDir(t)
 	for i := range 4 {
 		write(t, filepath.Join(dir, "in", fmt.Sprint(i)), "")
@@ -32,7 +34,7 @@ func TestBroadcast(t *testing.T) {
 		}
 	}
 	a := harness.StartDev(t)
-	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t))
+	image := "docker-archive:" + imageArchive(t, containerdtest.Busybox(t))
 	for id, driver := range map[string][]string{"programs": {"-exec"}, "containers": {"-image", image}} {
 		out := filepath.Join(t.TempDir(), id)
 		a.MustRun(slices.Concat([]string{"job", "run", "-id", id, "-o", out}, driver, flags(report))...)
@@ -57,6 +59,8 @@ func TestBroadcast(t *testing.T) {
 // TestReplacedBroadcast: between two tasks, a link replaces the parent of a broadcast input. The other directory has the same names,
 // sizes and times, so only its path shows the change.
 func TestReplacedBroadcast(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	dir := harness.TempDir(t)
 	for name, content := range map[string]string{"in/0": "", "in/1": "", "a/ref/x": "public", "other/ref/x": "secret"} {
 		write(t, filepath.Join(dir, name), content)

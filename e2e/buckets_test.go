@@ -13,11 +13,14 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestBuckets: objects are split, staged, read by tasks and merged like files. Every tenth request fails, and nothing
 // is fetched twice.
 func TestBuckets(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	backend := s3mem.New()
 	if err := backend.CreateBucket("data"); err != nil {
 		t.Fatal(err)

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
@@ -21,4 +22,11 @@ func buildProgram(t *testing.T, pkg string, env ...string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// imageArchive writes an image for the suite's containerd as a file, and skips a test without that daemon.
+func imageArchive(t testing.TB, image containerdtest.Image) string {
+	t.Helper()
+	harness.NeedContainerd(t)
+	return containerdtest.DockerArchive(t, image)
 }

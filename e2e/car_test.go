@@ -11,11 +11,15 @@ import (
 
 	"github.com/ipfs/go-cid"
 	"github.com/ipld/go-car/v2/storage"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestContentAddressed: a directory is packed into a CAR file with a CID, and read by path from that file and from a
 // gateway. A corrupted block is rejected because of its CID.
 func TestContentAddressed(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	dir := t.TempDir()
 	var want strings.Builder
 	for i := range 30 {

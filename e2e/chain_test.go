@@ -65,6 +65,7 @@ job "second" {
 // TestChain: a job reads the result of another, whose partitions ran on several nodes. The submission determines which
 // run it reads. When a file changes, both jobs run only the partitions concerned.
 func TestChain(t *testing.T) {
+	t.Parallel()
 	const n = 12
 	f := startFleet(t, 2)
 	for i := range n {

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 var checkoutSeed = flag.Uint64("checkout-seed", 1, "seed of TestCheckoutRepeatsPartition")
@@ -73,6 +74,8 @@ func checkoutFiles(t *testing.T, dir string) map[string]string {
 
 // TestCheckoutRepeatsPartition: for each kind of split over odd names, run.sh gives the stdout and the outputs of its partition.
 func TestCheckoutRepeatsPartition(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	r := rand.New(rand.NewPCG(*checkoutSeed, 0))
 	a, root := harness.StartDev(t), t.TempDir()
 	odd := func() string { return oddNames[r.IntN(len(oddNames))] }
@@ -141,6 +144,8 @@ func TestCheckoutRepeatsPartition(t *testing.T) {
 
 // TestCheckoutGuards: a checkout reports changed inputs, has no secrets, and replaces nothing.
 func TestCheckoutGuards(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	a, in, dir := harness.StartDev(t), t.TempDir(), t.TempDir()
 	for _, name := range []string{"changed", "gone", "same"} {
 		write(t, filepath.Join(in, name), name)
@@ -181,6 +186,7 @@ func TestCheckoutGuards(t *testing.T) {
 
 // TestCheckoutCallsRuntime: the script of a container or a module passes the partition to its runtime.
 func TestCheckoutCallsRuntime(t *testing.T) {
+	t.Parallel()
 	a, root := harness.StartDev(t), t.TempDir()
 	write(t, filepath.Join(root, "in", "a b"), "")
 	write(t, filepath.Join(root, "m.wasm"), (&history{}).nextModule())
@@ -193,7 +199,7 @@ func TestCheckoutCallsRuntime(t *testing.T) {
 		flag, value string
 		want        []string
 	}{
-		{"-image", "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t)),
+		{"-image", "docker-archive:" + imageArchive(t, containerdtest.Busybox(t)),
 			[]string{"[-v][DIR/root/in:/in:ro]", "[-e][SHEAF_ITEM=/in/a b]", "[busybox][cat][/in/a b]"}},
 		{"-wasm", filepath.Join(root, "m.wasm"),
 			[]string{"[--dir][DIR/root/in::/in]", "[--env][SHEAF_ITEM=/in/a b]", "[DIR/program/m.wasm][cat][/in/a b]"}},
@@ -212,6 +218,7 @@ func TestCheckoutCallsRuntime(t *testing.T) {
 
 // TestCheckoutOfLocalRun: after `agent run`, a checkout needs no agent, has a copy of its item, and writes {out} to its own directory.
 func TestCheckoutOfLocalRun(t *testing.T) {
+	t.Parallel()
 	dir := harness.TempDir(t)
 	for _, name := range oddNames[:6] {
 		write(t, filepath.Join(dir, "in", name), name)
@@ -249,6 +256,7 @@ func TestCheckoutOfLocalRun(t *testing.T) {
 // runUnprivileged runs the agent as another user than root, in a directory that this user owns.
 func runUnprivileged(t *testing.T, dir string, args ...string) (stdout, stderr string, err error) {
 	t.Helper()
+	needs.Root(t)
 	const nobody = 65534
 	if err := os.Chown(dir, nobody, nobody); err != nil {
 		t.Fatal(err)

@@ -48,6 +48,7 @@ job "tuples" {
 // TestCombine: tuples that share atoms reach the tasks of every driver, with each atom once, and the shard file lists
 // the tuples.
 func TestCombine(t *testing.T) {
+	t.Parallel()
 	samples, models := t.TempDir(), t.TempDir()
 	for _, name := range []string{"a.txt", "a.ref", "b.txt", "b.ref", "c.txt", "d.ref"} {
 		write(t, filepath.Join(samples, name), name)
@@ -62,7 +63,7 @@ func TestCombine(t *testing.T) {
 	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
-		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
+		"containerd": `image = "docker-archive:` + imageArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
 			`args = ["sh", "-c", "` + script + `"]`,
 	} {
 		spec := jobspec(t,

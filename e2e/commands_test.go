@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,6 +22,8 @@ func waitForFile(gate string) string { return "while [ ! -e " + gate + " ]; do s
 
 // TestFileChanges: a file that changes between split and run fails only its own partition, with the reason.
 func TestFileChanges(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	a := harness.StartDev(t)
 	inputDir := t.TempDir()
 	for i := range 3 {
@@ -64,6 +67,8 @@ job "changes" {
 // TestStop: a cancelled run ends its tasks, keeps committed outputs, and exits waiting commands with code 4. Cancelling
 // it again is not an error.
 func TestStop(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
 	a := harness.StartDev(t)
 	inputDir := t.TempDir()
 	held := filepath.Join(inputDir, "held")
@@ -88,6 +93,7 @@ func TestStop(t *testing.T) {
 
 // TestJobTimeout: a run that exceeds its own timeout fails with that reason.
 func TestJobTimeout(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	r := a.Run("job", "run", jobspec(t, shellJob("late", 3, "sleep 1000", `timeout = "500ms"`)))
 	if s := a.Status("late"); r.Code != 3 || s.Status != sheaf.RunFailed || !strings.Contains(r.Stderr, "500ms") {
@@ -97,6 +103,7 @@ func TestJobTimeout(t *testing.T) {
 
 // TestStopAfter: after stop_after failures, the remaining partitions are cancelled without starting.
 func TestStopAfter(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	started := t.TempDir()
 	r := a.Run("job", "run", "-id", "hopeless",
@@ -117,6 +124,7 @@ func TestStopAfter(t *testing.T) {
 
 // TestRunReferences: a run is named by its ID, a unique prefix of it, its job's name or `last`; one ID is one run.
 func TestRunReferences(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	spec := jobspec(t, shellJob("named", 1, "true", ""))
 	a.MustRun("job", "run", "-id", "first-1", spec)
@@ -151,6 +159,7 @@ func TestRunReferences(t *testing.T) {
 
 // TestRetryCommand: only the failed or the named partitions run again, in the same run.
 func TestRetryCommand(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	dir := t.TempDir()
 	script := `echo try >> ` + dir + `/$SHEAF_PARTITION_INDEX
@@ -194,6 +203,7 @@ func TestRetryCommand(t *testing.T) {
 // TestPartialResults: committed outputs can be downloaded during the run, all or by partition. A wait that times out exits
 // with 124. Logs of running and failed partitions are readable.
 func TestPartialResults(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	dir := t.TempDir()
 	gate := filepath.Join(dir, "gate")
@@ -281,6 +291,7 @@ func follow(a *harness.Agent, args ...string) <-chan string {
 
 // TestUnplaceable: a job that fits on no node waits and reports why; -local exits with code 5.
 func TestUnplaceable(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	spec := jobspec(t, `
 job "giant" {

@@ -33,6 +33,7 @@ if [ $SHEAF_PARTITION_INDEX -lt 2 ]; then echo $SHEAF_PARTITION_INDEX > $SHEAF_O
 // TestConflictIsReported: two partitions have written the same path. This is visible as soon as the second is committed,
 // while others still run. The agent is killed in between, so it must read the first one's manifest again.
 func TestConflictIsReported(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	second, gate := filepath.Join(t.TempDir(), "second"), filepath.Join(t.TempDir(), "gate")
 	a.MustRun("job", "run", "-detach", "-id", "m", jobspec(t, conflictJob(second, gate, "")))
@@ -89,6 +90,7 @@ func TestConflictIsReported(t *testing.T) {
 
 // TestConflictEndsRun: a job configured to stop at a conflict does, and gives the conflict as the reason.
 func TestConflictEndsRun(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	second, gate := filepath.Join(t.TempDir(), "second"), filepath.Join(t.TempDir(), "gate")
 	write(t, second, "")
@@ -104,6 +106,7 @@ func TestConflictEndsRun(t *testing.T) {
 
 // TestConflictWithReused: a reused output conflicts with a new one, and no other pair is reported.
 func TestConflictWithReused(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	inputDir, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
 	write(t, filepath.Join(inputDir, "1"), "x")

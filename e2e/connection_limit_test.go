@@ -14,6 +14,7 @@ import (
 // TestOutOfConnections: an agent with a low limit on open files rejects callers early, keeps working, and accepts
 // connections again when they have closed.
 func TestOutOfConnections(t *testing.T) {
+	t.Parallel()
 	a := harness.NewDev(t)
 	a.Binary, a.Args = "sh", append([]string{"-c", `ulimit -n 256 && exec "$0" "$@"`, harness.Binary}, a.Args...)
 	a.Start()

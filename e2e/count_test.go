@@ -7,22 +7,24 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestCount: count = 3 with an echo of the partition's index prints 0, 1, 2 in order, with every driver that has a
 // shell, and also with isolation = "run".
 func TestCount(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
-	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
 	for _, c := range []struct{ driver, isolation, config string }{
 		{"exec", "partition", `command = "sh"` + "\n" + `args = ["-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
 		{"exec", "run", `command = "sh"` + "\n" + `args = ["-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
-		{"containerd", "partition",
-			`image = "docker-archive:` + image + `"` + "\n" + `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
-		{"containerd", "run",
-			`image = "docker-archive:` + image + `"` + "\n" + `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
+		{"containerd", "partition", `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
+		{"containerd", "run", `args = ["sh", "-c", "echo Partition=$SHEAF_PARTITION_INDEX"]`},
 	} {
 		t.Run(c.driver+" "+c.isolation, func(t *testing.T) {
+			if c.driver == "containerd" {
+				c.config += "\n" + `image = "docker-archive:` + imageArchive(t, containerdtest.Busybox(t)) + `"`
+			}
 			spec := jobspec(t, `
 job "count" {
   count     = 3
@@ -51,6 +53,7 @@ job "count" {
 		})
 	}
 	t.Run("tasks keep the usual timer slack", func(t *testing.T) {
+		needs.Root(t) // to read that of another thread
 		want := strings.Repeat(read(t, "/proc/self", "timerslack_ns"), 8)
 		for _, mode := range []string{"-local", "-unordered"} {
 			if r := a.Run("job", "run", mode, "-exec", "-count", "8", "--", "cat", "/proc/self/timerslack_ns"); r.Code != 0 ||

@@ -51,6 +51,7 @@ func diffTrees(a, b map[string]string) (diff string) {
 // TestDataDirectories: a data directory that belongs to another agent or is unusable is rejected with the reason, and
 // nothing in it changes.
 func TestDataDirectories(t *testing.T) {
+	t.Parallel()
 	server, client := harness.ServerBlock(), harness.ClientBlock(`drivers = ["mock"]`)
 	inRegion := func(region, roles string) string { return fmt.Sprintf("region = %q\n%s", region, roles) }
 	start := func(dir, body string, join ...string) harness.Result {

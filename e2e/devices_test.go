@@ -25,6 +25,7 @@ devices:
 // TestDevices: a container keeps its device when the agent is killed, so that other tasks get the other one. A device that
 // vanishes takes no new work until it returns.
 func TestDevices(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	shared, file := filepath.Join(dir, "shared"), filepath.Join(dir, "cdi", "example.yaml")
 	for _, d := range []string{shared, filepath.Dir(file)} {
@@ -34,7 +35,7 @@ func TestDevices(t *testing.T) {
 	}
 	write(t, file, fmt.Sprintf(cdiSpec, shared))
 	a := startCombined(t, `drivers = ["containerd"]`, fmt.Sprintf("device_dirs = [%q]", filepath.Dir(file)))
-	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
+	image := imageArchive(t, containerdtest.Busybox(t))
 	run := func(name string, count int) {
 		t.Helper()
 		a.MustRun("job", "run", "-detach", "-id", name, jobspec(t, fmt.Sprintf(`

@@ -11,12 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // mountTmpfs returns the directory of a new in-memory file system.
 func mountTmpfs(t *testing.T, mib int) (dir string) {
 	t.Helper()
+	needs.Root(t)
 	dir = t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", mib)); err != nil {
 		t.Fatalf("mount a file system of %d MiB: %v", mib, err)
@@ -32,6 +34,7 @@ func mountTmpfs(t *testing.T, mib int) (dir string) {
 // TestClientDiskGC: when a client's disk exceeds its limit, the oldest finished runs are deleted with their outputs,
 // only as many as necessary. Newer runs and those in progress are untouched.
 func TestClientDiskGC(t *testing.T) {
+	t.Parallel()
 	// All runs together fit on the disk, in case deletion is late. Three of them and the live one fill a third of it.
 	const disk, full, outputMiB, runs = 96, 33, 8, 7 // MiB, percent, MiB, and number of runs
 	dir := mountTmpfs(t, disk)

@@ -13,11 +13,13 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestDriversAgree runs the demo's job on a part of Go's source, or with -long on all of it, with each driver and several batch sizes: the
 // merged table is always the same, byte for byte. With SHEAF_BATCH_SIZES=1, it starts one container per file.
 func TestDriversAgree(t *testing.T) {
+	t.Parallel()
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -31,18 +33,12 @@ func TestDriversAgree(t *testing.T) {
 	}
 	linecount := containerdtest.Image{Ref: "sheaf.test/linecount:1", Files: map[string][]byte{"bin/linecount": program},
 		Entrypoint: []string{"/bin/linecount"}}
-	configs := []struct{ driver, sizes, config string }{
-		{"exec", "7,1000", `command = "` + native + `"`},
-		{"wasm", "7,1000", `module = "` + buildWasm(t, "./demo/linecount") + `"`},
-		// A container takes as long as dozens of programs. `make e2e-single` starts one for each file.
-		{"containerd", "70,1000", `image = "docker-archive:` + containerdtest.DockerArchive(t, linecount) + `"`},
-	}
 	a := harness.StartDev(t)
 	var want [sha256.Size]byte
 	first := ""
-	for _, c := range configs {
-		for _, size := range strings.Split(cmp.Or(os.Getenv("SHEAF_BATCH_SIZES"), c.sizes), ",") {
-			name := c.driver + "-" + size
+	compare := func(t *testing.T, driver, sizes, config string) {
+		for _, size := range strings.Split(cmp.Or(os.Getenv("SHEAF_BATCH_SIZES"), sizes), ",") {
+			name := driver + "-" + size
 			out := filepath.Join(t.TempDir(), name)
 			a.MustRun("job", "run", "-id", name, "-o", out, jobspec(t, fmt.Sprintf(`
 job "linecount" {
@@ -64,7 +60,7 @@ job "linecount" {
     path  = "/counts"
     merge = "concat"
   }
-}`, source, size, c.driver, c.config)))
+}`, source, size, driver, config)))
 			table := []byte(read(t, out, "outputs", "counts", "counts.tsv"))
 			if n := bytes.Count(table, []byte("\n")); n < minFiles {
 				t.Fatalf("%s: got %d files, want at least %d", name, n, minFiles)
@@ -81,4 +77,13 @@ job "linecount" {
 			a.MustRun("job", "delete", name)
 		}
 	}
+	t.Run("exec", func(t *testing.T) {
+		needs.Root(t) // for its mounts
+		compare(t, "exec", "7,1000", `command = "`+native+`"`)
+	})
+	compare(t, "wasm", "7,1000", `module = "`+buildWasm(t, "./demo/linecount")+`"`)
+	t.Run("containerd", func(t *testing.T) {
+		// A container takes as long as dozens of programs. `make e2e-single` starts one for each file.
+		compare(t, "containerd", "70,1000", `image = "docker-archive:`+imageArchive(t, linecount)+`"`)
+	})
 }

@@ -11,6 +11,7 @@ import (
 // TestOutputsOfFailedAttempts: a partition fails once and then succeeds. Its first output can be listed and fetched until
 // the run is deleted. The run explains how, and warns that files in working directories are not kept.
 func TestOutputsOfFailedAttempts(t *testing.T) {
+	t.Parallel()
 	a, dir := harness.StartDev(t), filepath.Join(t.TempDir(), "failed")
 	spec := jobspec(t,
 		shellJob("half", 2,

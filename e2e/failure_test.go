@@ -37,6 +37,7 @@ const quickRetry = `retry {
 
 // TestRetries: one of five partitions fails twice and succeeds on its third attempt, while the others run once.
 func TestRetries(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	attempts := t.TempDir()
 	script := `echo try >> ` + attempts + `/$SHEAF_PARTITION_INDEX
@@ -64,6 +65,7 @@ const outBlock = `output "out" {
 // TestPoison: a partition that always fails ends the run with exit code 3. Its stderr is shown and the others' outputs
 // are kept. With tolerate = 1, the run succeeds.
 func TestPoison(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	for _, c := range []struct {
 		name, failure string

@@ -105,7 +105,7 @@ func TestArbitraryFileNames(t *testing.T) {
 	drivers := [][2]string{
 		{"exec", fmt.Sprintf("command = %q", digester)},
 		{"wasm", fmt.Sprintf("module = %q", buildWasm(t, "./testdata/digester"))},
-		{"containerd", fmt.Sprintf("image = %q", "docker-archive:"+containerdtest.DockerArchive(t, image))},
+		{"containerd", fmt.Sprintf("image = %q", "docker-archive:"+imageArchive(t, image))},
 	}
 	copier := fmt.Sprintf("command = %q", buildProgram(t, "./testdata/copier"))
 	data, web := t.TempDir(), t.TempDir()

@@ -11,6 +11,7 @@ import (
 )
 
 func TestFilesSentWithJob(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t, "-clients", "3")
 	t.Run("to three nodes", func(t *testing.T) { testScriptOnThreeNodes(t, a) })
 	t.Run("into a container", func(t *testing.T) { testCollectFromContainer(t, a) })
@@ -69,7 +70,7 @@ job "greet" {
 func testCollectFromContainer(t *testing.T, a *harness.Agent) {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "lib/words.txt"), "hello\n")
-	image, out := "docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)), filepath.Join(dir, "out")
+	image, out := "docker-archive:"+imageArchive(t, containerdtest.Busybox(t)), filepath.Join(dir, "out")
 	a.MustRun("job", "run", "-image", image, "-file", filepath.Join(dir, "lib"), "-collect", "-o", out, "--", "sh", "-c",
 		"cp lib/words.txt made.txt; ls /bin/busybox >>made.txt; echo x >>lib/words.txt; true")
 	if content := read(t, out, "outputs/files/made.txt"); content != "hello\n/bin/busybox\n" {

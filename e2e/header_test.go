@@ -41,6 +41,7 @@ job "tables" {
 // TestOneHeader: joined tables have their header once, in the result, for the next job and where it is published,
 // although most outputs are reused from a run without a header.
 func TestOneHeader(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	inputDir, dir, to := t.TempDir(), filepath.Join(t.TempDir(), "result"), t.TempDir()
 	for name, content := range map[string]string{"a": "", "b": "name,n\n", "c": "name,n\nx,1", "d": "name,n\ny,2\n",

@@ -41,6 +41,7 @@ func shellConfig(script string) string {
 // TestHostileTasks: misbehaving tasks, images, modules and outputs end their run with exit code 3, and the run's error
 // names the cause.
 func TestHostileTasks(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	native := buildProgram(t, "./testdata/hostile")
 	module := buildWasm(t, "./testdata/hostile")
@@ -55,15 +56,15 @@ func TestHostileTasks(t *testing.T) {
 	write(t, filepath.Join(dir, "startless.wasm"), "\x00asm\x01\x00\x00\x00")
 	write(t, filepath.Join(dir, "imports.wasm"), "\x00asm\x01\x00\x00\x00"+"\x01\x04\x01\x60\x00\x00"+"\x02\x0a\x01\x03env\x02no\x00\x00"+
 		"\x03\x02\x01\x00"+"\x07\x0a\x01\x06_start\x00\x01"+"\x0a\x04\x01\x02\x00\x0b")
-	busybox := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
+	busybox := imageArchive(t, containerdtest.Busybox(t))
 	foreign := containerdtest.Busybox(t)
 	foreign.Arch = "s390x"
-	wrongArch := containerdtest.DockerArchive(t, foreign)
+	wrongArch := imageArchive(t, foreign)
 	program, err := os.ReadFile(native)
 	if err != nil {
 		t.Fatal(err)
 	}
-	grower := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/hostile:1",
+	grower := imageArchive(t, containerdtest.Image{Ref: "sheaf.test/hostile:1",
 		Files: map[string][]byte{"bin/hostile": program}, Entrypoint: []string{"/bin/hostile"}})
 	write(t, filepath.Join(dir, "broken.tar"), read(t, busybox)[:100000])
 	wasm := func(file, arg string) string {

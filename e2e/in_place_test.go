@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // userCommand returns a command of the agent that runs as a user in a new directory, which is also its home, with TMPDIR below it.
 func userCommand(t *testing.T, uid uint32, args ...string) *exec.Cmd {
 	t.Helper()
+	needs.Root(t)
 	dir := harness.TempDir(t)
 	tmp := filepath.Join(dir, "tmp")
 	if err := os.Mkdir(tmp, 0o755); err != nil {
@@ -43,6 +45,7 @@ func isAlive(pid int) bool {
 
 // TestNoTaskOutlivesLocalRun: after SIGHUP or SIGKILL, the children of tasks kept running.
 func TestNoTaskOutlivesLocalRun(t *testing.T) {
+	t.Parallel()
 	// One process stays in the session without variables, and one leaves the session with them. Neither keeps its parent.
 	const script = `echo x >"$TMPDIR/file"; cd "$1"; (env -i sleep 600 & echo $! >>p); (setsid sleep 600 & echo $! >>p)
 		sleep 600 & echo $! $$ >>p; mv p pids; wait`
@@ -88,6 +91,7 @@ func TestNoTaskOutlivesLocalRun(t *testing.T) {
 
 // TestTasksInPlace: tasks share an existing directory, whose files stay. The end of one task does not kill the helper of another.
 func TestTasksInPlace(t *testing.T) {
+	t.Parallel()
 	cmd := userCommand(t, nobody, "job", "run", "-local", "job.hcl")
 	// Partition 2 starts only after partition 0 has ended.
 	write(t, filepath.Join(cmd.Dir, "task.sh"), `case $SHEAF_PARTITION_INDEX in
@@ -121,6 +125,8 @@ func TestTasksInPlace(t *testing.T) {
 
 // TestUnlimitedResources: a task may exceed what it reserves only if the job says so.
 func TestUnlimitedResources(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	for unlimited, want := range map[string]bool{`["memory", "disk", "pids"]`: true, `["disk", "pids"]`: false,
 		`["memory", "pids"]`: false} {
 		r := harness.Run("job", "run", "-local", jobspec(t, `job "j" {
@@ -148,6 +154,7 @@ func TestUnlimitedResources(t *testing.T) {
 
 // TestRunInheritsTheShell: a task of `agent run` sees what the same command sees in the shell.
 func TestRunInheritsTheShell(t *testing.T) {
+	t.Parallel()
 	const probe = `umask; ulimit -n; ulimit -c; pwd; grep -E "SigIgn|SigBlk" /proc/self/status
 		env | grep -av -e ^SHEAF_ -e ^_= -e ^SHLVL | sort`
 	for _, uid := range []uint32{0, nobody} {
@@ -166,6 +173,7 @@ func TestRunInheritsTheShell(t *testing.T) {
 
 // TestRunSamplesMemory: without cgroups, a limit counts all processes of a task, and there is none unless it is set.
 func TestRunSamplesMemory(t *testing.T) {
+	t.Parallel()
 	const hold = `dd if=/dev/zero bs=100M count=1 2>/dev/null | ` // dd keeps its buffer until the reader ends
 	out, err := userCommand(t, nobody, "run", "-memory", "150M", "--", "sh", "-c", hold+"sleep 600 & "+hold+"sleep 600").CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "memory") {
@@ -178,6 +186,7 @@ func TestRunSamplesMemory(t *testing.T) {
 
 // TestRunExceedsTheCores has tasks that end only if all of them run concurrently.
 func TestRunExceedsTheCores(t *testing.T) {
+	t.Parallel()
 	n := strconv.Itoa(runtime.NumCPU() + 3)
 	cmd := userCommand(t, nobody, "run", "-j", n, "-timeout", "1m", "-sweep", "i=1.."+n, "--", "sh", "-c",
 		`touch started{i}; until [ $(ls started* | wc -l) = `+n+` ]; do sleep 0.05; done`)

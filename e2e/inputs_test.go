@@ -70,6 +70,7 @@ var wantShards = [][]string{
 
 // TestPreview: the preview prints the partitions of the example with two volumes, one JSON line each.
 func TestPreview(t *testing.T) {
+	t.Parallel()
 	one, two := createVolumes(t)
 	spec := jobspec(t, twoVolumesJob(one, two, `task "t" {
     driver = "exec"
@@ -131,13 +132,14 @@ func TestPreview(t *testing.T) {
 
 // TestTasksSeeTheirOwnFiles: with each driver, a task sees only the files of its shard, and cannot change them.
 func TestTasksSeeTheirOwnFiles(t *testing.T) {
+	t.Parallel()
 	one, two := createVolumes(t)
 	script := `find /input_images -type f; for f in $(find /input_images -type f); do if echo changed 2>/dev/null > $f; ` +
 		`then echo WROTE $f; fi; done; if touch /input_images/volume1/new 2>/dev/null; then echo MADE; fi`
 	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"exec": `command = "sh"` + "\n" + `args = ["-c", "` + script + `"]`,
-		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
+		"containerd": `image = "docker-archive:` + imageArchive(t, containerdtest.Busybox(t)) + `"` + "\n" +
 			`args = ["sh", "-c", "` + script + `"]`,
 		"wasm": `module = "` + buildWasm(t, "./testdata/lister") + `"`,
 	} {

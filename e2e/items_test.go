@@ -16,6 +16,7 @@ import (
 // TestOneFilePerProgram: each file of a directory reaches a program of its own, whatever its name is: with root, without, and in a
 // container.
 func TestOneFilePerProgram(t *testing.T) {
+	t.Parallel()
 	dir := harness.TempDir(t)                                                                          // another user reads it
 	names := []string{"$HOME `id`${x}", "-rf", "a b", "caf\xe9", "it's \"quoted\"", "new\nline", "{}"} // in order
 	want := ""
@@ -28,7 +29,7 @@ func TestOneFilePerProgram(t *testing.T) {
 		"sh", "{}", "{#}", "{/}"}
 
 	a := harness.StartDev(t)
-	image := "docker-archive:" + containerdtest.DockerArchive(t, containerdtest.Busybox(t))
+	image := "docker-archive:" + imageArchive(t, containerdtest.Busybox(t))
 	for id, kind := range map[string][]string{"programs": {"-exec"}, "containers": {"-image", image}} {
 		out := filepath.Join(t.TempDir(), id)
 		a.MustRun(append(append([]string{"job", "run", "-id", id, "-o", out}, kind...), command...)...)

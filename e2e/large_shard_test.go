@@ -9,11 +9,14 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestShardLargerThanAChunk checks a shard whose list of files spans several chunks of the manifest, also in the run's
 // last partition.
 func TestShardLargerThanAChunk(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	const files = 12_000
 	dir := t.TempDir()
 	for i := range files {

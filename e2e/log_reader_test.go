@@ -13,6 +13,7 @@ import (
 
 // TestLogReaderEnds: an agent and its runs survive when the program that reads its log through a pipe ends.
 func TestLogReaderEnds(t *testing.T) {
+	t.Parallel()
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

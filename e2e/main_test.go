@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-func TestMain(m *testing.M) { harness.Suite{Root: true, Containerd: true}.Main(m) }
+func TestMain(m *testing.M) { harness.Suite{Containerd: true}.Main(m) }
 
 // Nearly every test writes inputs and reads results.
 var write, read = harness.WriteFile, harness.ReadFile

@@ -20,6 +20,7 @@ const monitoringDir = "../packaging/monitoring"
 
 // TestAlerts: each alert fires when it should and only then, and its link leads to its section.
 func TestAlerts(t *testing.T) {
+	t.Parallel()
 	promtool := exec.Command(harness.Tool(t, "promtool"), "test", "rules", "alerts_test.yml")
 	promtool.Dir = monitoringDir
 	if out, err := promtool.CombinedOutput(); err != nil {
@@ -108,6 +109,7 @@ var metricNames = regexp.MustCompile(`\b(sheaf|process)_[a-zA-Z0-9_]+\b`)
 // TestMonitoring: Prometheus knows every metric of the dashboard, the alerts and the manual from real agents. Each
 // expression of the dashboard returns data, and each alert can be evaluated.
 func TestMonitoring(t *testing.T) {
+	t.Parallel()
 	keys := t.TempDir()
 	harness.Command{}.MustRun(t, "tls", "init", "-dir", keys)
 	newRegion := func(name, body string) *harness.Agent {

@@ -102,6 +102,7 @@ func (f *fleet) partitionsOn(run, name string) (list []sheaf.Partition) {
 // TestDrain: a node is drained during a run. Its executions end there, nothing new starts, and the outputs of this and
 // an earlier run move. When the node is gone permanently, nothing is missing.
 func TestDrain(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 3)
 	write(t, f.gate(), "")
 	f.server.MustRun("job", "run", "-q", "-id", "earlier", f.gatedJob("earlier", 12, 12))
@@ -167,6 +168,7 @@ func TestDrain(t *testing.T) {
 // TestDrainForced: the executions on a node are killed immediately and run elsewhere, without counting as retries. A node
 // whose drain is cancelled is used again.
 func TestDrainForced(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "held", f.gatedJob("held", 4, 0))
 	f.server.WaitRun("held", "all slots are full", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })
@@ -196,6 +198,7 @@ func TestDrainForced(t *testing.T) {
 // TestMissingOutputs: if the merge finds a corrupt record, the node reports it and the output is recreated. Outputs found missing after the
 // run are counted, and recreated on request.
 func TestMissingOutputs(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 8, 7))
 	f.server.WaitRun("r", "all but one are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 7 })
@@ -261,6 +264,7 @@ func TestMissingOutputs(t *testing.T) {
 
 // TestLostNodeOutputs: a merge that needs outputs on a lost node waits for the grace period, and then has them recreated.
 func TestLostNodeOutputs(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 8, 6))
 	f.server.WaitRun("r", "all but two are committed", func(s sheaf.RunSummary) bool { return s.Partitions.Succeeded == 6 })
@@ -277,6 +281,7 @@ func TestLostNodeOutputs(t *testing.T) {
 
 // TestDeletedRunsLeaveNodes: the outputs of deleted runs disappear from every node's disk, even if the node was away at that time.
 func TestDeletedRunsLeaveNodes(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	write(t, f.gate(), "")
 	dirs := func() (n int) {
@@ -301,6 +306,7 @@ func TestDeletedRunsLeaveNodes(t *testing.T) {
 // TestDuplicateNodes: of two live nodes with the same name, the second is rejected with the reason. So is a second agent with
 // a copy of the first one's data directory, even while the first is away, until an operator adopts the copy.
 func TestDuplicateNodes(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 1)
 	spawn := func(name, dataDir string) *harness.Agent {
 		a := f.NewClient(name)
@@ -351,6 +357,7 @@ func TestDuplicateNodes(t *testing.T) {
 // TestFrozenClient: an agent and its children are frozen for longer than the lease, and then continue. By then, its work has
 // run elsewhere: each partition is committed once, and the outputs of the thawed agent are deleted.
 func TestFrozenClient(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	f.server.MustRun("job", "run", "-detach", "-id", "r", f.gatedJob("r", 4, 0))
 	f.server.WaitRun("r", "all run", func(s sheaf.RunSummary) bool { return s.Partitions.Running == 4 })

@@ -16,6 +16,7 @@ import (
 // TestNotifications: the receiver of a job's notifications rejects them, and the agent is killed. After both work again, the
 // receiver learns of each end once or more, with the same ID, and neither the status nor the request shows anything secret.
 func TestNotifications(t *testing.T) {
+	t.Parallel()
 	var mu sync.Mutex
 	ids, rejected, healthy := map[string]map[string]bool{}, 0, false // IDs by event and run
 	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

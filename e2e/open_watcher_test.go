@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // openWatcher gets the kernel's events for every opening and closing of some files, by any process, container or sandbox,
@@ -124,6 +125,8 @@ func (w *openWatcher) check() {
 
 // TestOpenWatcher: opening a file that is already open is an overlap; opening it again later is not.
 func TestOpenWatcher(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
 	path := filepath.Join(t.TempDir(), "file")
 	write(t, path, "")
 	w := watchOpens(t, path)

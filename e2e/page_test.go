@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -10,11 +11,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestPage drives the web page in a browser, against three servers that require tokens. e2e/page/tour.mjs has the steps.
 func TestPage(t *testing.T) {
 	t.Parallel()
+	needBrowser(t)
 	c := startTrio(t, true)
 	c.mustRetry(c.Servers[0], "namespace", "apply", "lab")
 	token := func(namespace, level string) string {
@@ -88,4 +91,13 @@ func createPageRuns(c *trio, fixed string) {
 	}
 	c.mustRetry(a, "job", "run", "-id", "train-1", "-exec", "-sweep", "seed=1..4", "--", "sh", "-c",
 		`set -- 9 10 -1 NaN; shift $SHEAF_PARTITION_INDEX; printf '{"score": %s}\n' $1`)
+}
+
+// needBrowser skips a test that cannot run the scripts in page.
+func needBrowser(t *testing.T) {
+	t.Helper()
+	needs.Programs(t, "chromium", "node")
+	if _, err := os.Stat("page/node_modules"); err != nil {
+		needs.Require(t, errors.New("needs e2e/page/node_modules"))
+	}
 }

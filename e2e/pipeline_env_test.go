@@ -22,7 +22,7 @@ job "box" {
       args  = ["sh", "-c", "echo $A $B $TZ | cat"]
     }
   }
-}`, containerdtest.DockerArchive(t, containerdtest.Busybox(t))))
+}`, imageArchive(t, containerdtest.Busybox(t))))
 	for _, want := range []string{"1 2", "3 2", "3 4"} {
 		valueA, valueB, _ := strings.Cut(want, " ")
 		got := harness.Command{Env: append(a.Env(), "A="+valueA, "TZ=UTC")}.

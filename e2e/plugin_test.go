@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 func pluginBlock(name, sum, more string) string {
@@ -102,6 +103,8 @@ func nodeName(t *testing.T, a *harness.Agent) string {
 
 // TestPluginConfiguration: the agent does not start if others could replace its plugins.
 func TestPluginConfiguration(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
 	ok := strings.Repeat("ab", 32)
 	open := t.TempDir()
 	writePlugin(t, open, "p", []byte("#!/bin/sh\n"))

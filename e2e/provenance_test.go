@@ -60,6 +60,7 @@ func provenance(a *harness.Agent, run, path string, more ...string) provenanceRe
 // TestProvenance: for every file of a result, the reported partition, attempt, node and inputs are those that produced it, also if an
 // earlier run did.
 func TestProvenance(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	inputDir := t.TempDir()
 	names := []string{"a", "b", "c", "d", "e"}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // carJob returns a job that writes files and publishes them as CAR files in a directory.
@@ -29,6 +30,8 @@ func carJob(t *testing.T, name, script, to, blocks string) string {
 // TestPublishAsCar: a result published as a CAR file always has the same CID, that of its files. Other jobs can read it
 // from the file, and by its CID from a gateway.
 func TestPublishAsCar(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	to := filepath.Join(t.TempDir(), "cars")
 	if err := os.Mkdir(to, 0o755); err != nil {
 		t.Fatal(err)
@@ -109,6 +112,7 @@ func checkCar(t *testing.T, dir, run, cid string) {
 // TestCarPublisherIsKilled: a client is killed while it writes a CAR file. It leaves no file that looks like a result.
 // Another client writes the whole file, and nothing of the first one's remains.
 func TestCarPublisherIsKilled(t *testing.T) {
+	t.Parallel()
 	to := t.TempDir()
 	worker := harness.StartAgent(t, harness.Config{Name: "worker", Body: harness.ServerBlock(shortLease) + harness.ClientBlock(execOnly)})
 	publisher := func(name string) *harness.Agent {

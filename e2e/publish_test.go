@@ -163,6 +163,7 @@ func listFiles(t *testing.T, dir string) (files []string) {
 // request fails. All digests match, and nothing else remains there. SHEAF_OBJECTS sets the number of objects, and also
 // enables the wasm and containerd drivers.
 func TestPublishToBucket(t *testing.T) {
+	t.Parallel()
 	n := objectCount(t, 2000)
 	copier := buildProgram(t, "./testdata/copier")
 	configs := [][2]string{{"exec", `command = "` + copier + `"`}}
@@ -175,7 +176,7 @@ func TestPublishToBucket(t *testing.T) {
 			Entrypoint: []string{"/bin/copier"}}
 		configs = append(configs,
 			[2]string{"wasm", `module = "` + buildWasm(t, "./testdata/copier") + `"`},
-			[2]string{"containerd", `image = "docker-archive:` + containerdtest.DockerArchive(t, image) + `"`})
+			[2]string{"containerd", `image = "docker-archive:` + imageArchive(t, image) + `"`})
 	}
 	g := s3test.Start(t, "data", "results")
 	want := fillBucket(t, g, "data", n)
@@ -204,6 +205,7 @@ const shortLease = `heartbeat {
 // TestPublisherIsKilled: a client is killed while it publishes, with some files written and one incomplete. It leaves
 // nothing that looks like a result. Another client publishes everything, and nothing of the first one's remains.
 func TestPublisherIsKilled(t *testing.T) {
+	t.Parallel()
 	n := objectCount(t, 400)
 	// The publisher is killed after this many puts. While the first file waits, at most publish.ahead others follow it.
 	killAfterPuts := int64(min(n/8, 200))
@@ -295,6 +297,7 @@ func TestPublisherIsKilled(t *testing.T) {
 
 // TestPublishToDirectory: cancelled and failed runs publish nothing, and deleting a run keeps its publication.
 func TestPublishToDirectory(t *testing.T) {
+	t.Parallel()
 	a, to := harness.StartDev(t), t.TempDir()
 	publishJob := func(name, script string) string {
 		return jobspec(t, shellJob(name, 3, script, fmt.Sprintf(`

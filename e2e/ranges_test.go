@@ -22,6 +22,7 @@ import (
 // TestRanges: HTTP clients can read parts of a result's file, which its digest identifies. Ranges outside the file are
 // rejected.
 func TestRanges(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "file",
 		jobspec(t, shellJob("file", 1, `printf 0123456789 > $SHEAF_OUTPUT_OUT/f; : > $SHEAF_OUTPUT_OUT/empty`, outBlock)))
@@ -126,6 +127,7 @@ func TestRanges(t *testing.T) {
 
 // TestResumedDownloads: a result arrives complete through a server that cuts off each transfer of a file.
 func TestResumedDownloads(t *testing.T) {
+	t.Parallel()
 	const lines, limit = 40_000, 100_000 // bytes per transfer
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "cut", jobspec(t, shellJob("cut", 2, fmt.Sprintf(`seq -f "%%07.0f" %d > $SHEAF_OUTPUT_OUT/all`, lines), `

@@ -16,6 +16,7 @@ import (
 // TestReduceOfDrivers: every driver can run a reduce, which sees the merged outputs at their paths and whose output is
 // kept.
 func TestReduceOfDrivers(t *testing.T) {
+	t.Parallel()
 	native := buildProgram(t, "./testdata/adder")
 	program, err := os.ReadFile(native)
 	if err != nil {
@@ -24,7 +25,7 @@ func TestReduceOfDrivers(t *testing.T) {
 	a := harness.StartDev(t)
 	for driver, config := range map[string]string{
 		"wasm": `module = "` + buildWasm(t, "./testdata/adder") + `"`,
-		"containerd": `image = "docker-archive:` + containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/adder:1",
+		"containerd": `image = "docker-archive:` + imageArchive(t, containerdtest.Image{Ref: "sheaf.test/adder:1",
 			Files: map[string][]byte{"bin/adder": program}, Entrypoint: []string{"/bin/adder"}}) + `"`,
 	} {
 		out := filepath.Join(t.TempDir(), driver)
@@ -108,6 +109,7 @@ func (f *fleet) finishReduce(run string) *sheaf.Partition {
 // TestReduceThroughFaults: during a reduce, its node is drained, its agent is killed and restarted, or its node is lost permanently with
 // its outputs. Each time, the reduce runs again without counting as a failure, exactly one result is kept, and another job can read it.
 func TestReduceThroughFaults(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 2)
 	name := func(i int) string { return "w" + strconv.Itoa(i) }
 

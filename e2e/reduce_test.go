@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -61,6 +62,8 @@ echo reduced $WHICH as $SHEAF_ATTEMPT`)
 // TestReduce: a reduce reads the merged outputs of all partitions once they are complete, and the result contains its
 // output. A failing reduce is retried, and finally fails the run without losing the partitions' outputs.
 func TestReduce(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	a := harness.StartDev(t)
 	dir := t.TempDir()
 	out := filepath.Join(dir, "sum")

@@ -22,6 +22,7 @@ import (
 // TestRegistryLimit: the node's mirror and credential helper are used. At a rate limit a run takes the node's copy with a warning, and a
 // run of another image waits, reports why, and sends no further requests.
 func TestRegistryLimit(t *testing.T) {
+	harness.NeedContainerd(t)
 	inner := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	direct := httptest.NewServer(inner)
 	defer direct.Close()

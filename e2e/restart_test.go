@@ -209,7 +209,7 @@ func gatedConfigs(t *testing.T) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive := containerdtest.DockerArchive(t,
+	archive := imageArchive(t,
 		containerdtest.Image{Ref: "sheaf.test/gated:1", Files: map[string][]byte{"bin/gated": program}, Entrypoint: []string{"/bin/gated"}})
 	return map[string]string{
 		"exec":       `command = "` + native + `"`,
@@ -307,6 +307,7 @@ func (g *gatedRun) checkReattached(running map[string]int32) {
 // TestEndsWhileDead: containers that end while no agent runs do not run again, and their outputs are complete. Output
 // that they print in the meantime may be lost.
 func TestEndsWhileDead(t *testing.T) {
+	t.Parallel()
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
 	g.waitCheckpoint()
 	before, running := g.agent.Partitions("gated"), g.running()

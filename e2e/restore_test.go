@@ -13,6 +13,7 @@ import (
 // TestClientFromOldBackup: a client's disk is restored from a backup older than the last run. The loss is counted before anybody reads the
 // result, and one retry recreates everything.
 func TestClientFromOldBackup(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 1)
 	write(t, f.gate(), "")
 	f.server.MustRun("job", "run", "-q", "-id", "old", f.gatedJob("old", 6, 6))
@@ -45,6 +46,7 @@ func TestClientFromOldBackup(t *testing.T) {
 // TestWrongSnapshot: an operator restores an old snapshot by mistake, and then the right one. All results are still
 // there.
 func TestWrongSnapshot(t *testing.T) {
+	t.Parallel()
 	f := startFleet(t, 1)
 	write(t, f.gate(), "")
 	invalid, right := filepath.Join(t.TempDir(), "wrong"), filepath.Join(t.TempDir(), "right")

@@ -9,11 +9,14 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestResultTree lists a result's directories a page at a time, and reads a joined file. A corrupt part is an error.
 func TestResultTree(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	a := harness.StartDev(t)
 	a.MustRun("job", "run", "-id", "tree",
 		jobspec(t, shellJob("tree", 3, `cd /out; n=$SHEAF_PARTITION_INDEX; mkdir a; echo $n | tee a/$n a.txt a-$n > a0`,

@@ -41,7 +41,7 @@ var imageEdits = []edit{
 		image := containerdtest.Busybox(h.a.T)
 		h.served = h.next()
 		image.Ref, image.Files["version"] = "sheaf.test/history:1", []byte(h.served)
-		h.put("image.tar", read(h.a.T, containerdtest.DockerArchive(h.a.T, image)))
+		h.put("image.tar", read(h.a.T, imageArchive(h.a.T, image)))
 		h.useTask("containerd", "image = \"docker-archive:DIR/image.tar\"\nargs = [\"cat\", \"/version\"]")
 	}},
 }

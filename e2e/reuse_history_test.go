@@ -28,6 +28,7 @@ var historySeed = flag.Uint64("history-seed", 1, "seed of TestReuseEqualsRerun")
 // TestReuseEqualsRerun: after any history of changes, a run with reuse has the result of the same run with -rerun. Each kind of
 // split goes through all edits that apply to it, in a random order. Every edit keeps all sizes, times and ETags.
 func TestReuseEqualsRerun(t *testing.T) {
+	t.Parallel()
 	web := &etagSite{files: map[string]string{}}
 	s := httptest.NewTLSServer(web)
 	t.Cleanup(s.Close)

@@ -44,6 +44,7 @@ job "sums" {
 // TestReuse: of 10,000 files, one is added, one changes and one is removed, and only the partitions concerned run. The
 // result is the same as without reuse, byte for byte. Outputs of a cancelled run are reused, too.
 func TestReuse(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	inputDir, gate := t.TempDir(), filepath.Join(t.TempDir(), "gate")
 	for i := range 10_000 {
@@ -138,6 +139,7 @@ func TestReuse(t *testing.T) {
 // TestReuseOverNodes: outputs on two nodes are reused and published again without running anything. When one of the
 // nodes is gone, only its partitions run again, and the publication is the same.
 func TestReuseOverNodes(t *testing.T) {
+	t.Parallel()
 	const partitions, batch = 20, 2
 	f := startFleet(t, 2)
 	want := map[string]string{}
@@ -206,6 +208,7 @@ job "over" {
 
 // TestReuseOfCounts: without a split, partitions are just numbers, and each reads all inputs.
 func TestReuseOfCounts(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	inputDir := t.TempDir()
 	write(t, filepath.Join(inputDir, "word"), "one\n")

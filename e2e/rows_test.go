@@ -12,6 +12,7 @@ import (
 // TestRows: each row of a table becomes a partition, whose values reach the program unchanged. The result has a table
 // with what each of them printed. With reuse, only new rows run.
 func TestRows(t *testing.T) {
+	t.Parallel()
 	a := harness.StartDev(t)
 	dir := t.TempDir()
 	table := filepath.Join(dir, "runs.csv")

@@ -13,11 +13,14 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestRunServesPage: with -ui, a local run can be watched while it runs and after it has failed, at one address. Ctrl-C then ends the
 // command with the run's exit code.
 func TestRunServesPage(t *testing.T) {
+	t.Parallel()
+	needs.Programs(t, "tmux")
 	dir := t.TempDir()
 	tmux := func(args ...string) string {
 		t.Helper()

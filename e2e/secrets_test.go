@@ -26,6 +26,7 @@ var logPrefix = regexp.MustCompile(`(?m)^\d+@[0-9a-f]+\| `)
 // TestSecrets: tasks of every driver get a secret as a variable and as a file. It appears nowhere else: in no log,
 // status or file of the agent.
 func TestSecrets(t *testing.T) {
+	t.Parallel()
 	token, key := "tok-4f1e-never-to-be-seen", "-----BEGIN KEY-----\nc2VjcmV0IGxpbmUgb25l\n-----END KEY-----\n"
 	a := harness.StartDev(t)
 	put := func(name, value string, more ...string) harness.Result {
@@ -62,9 +63,9 @@ job %q {
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets:1",
+	archive := imageArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets:1",
 		Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}})
-	user := containerdtest.DockerArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets-user:1",
+	user := imageArchive(t, containerdtest.Image{Ref: "sheaf.test/secrets-user:1",
 		Files: map[string][]byte{"bin/secrets": program}, Entrypoint: []string{"/bin/secrets"}, User: "1234:1234"})
 	configs := map[string]struct{ driver, config string }{
 		"exec":       {"exec", `command = "` + native + `"`},

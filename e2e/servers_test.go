@@ -100,6 +100,7 @@ func isUnavailable(r harness.Result) bool {
 
 // TestOperatingServers performs an operator's tasks on three servers, with only the command line.
 func TestOperatingServers(t *testing.T) {
+	t.Parallel()
 	c := startTrio(t, false)
 	ids, leader := c.waitVoters(c.Servers...)
 	c.mustRetry(leader, "operator", "autopilot", "set-config", "-server-stabilization-time", "0s")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // setupProject is a job whose installer logs its calls, fails on nodes with a broken mirror, and hangs while the file "hang" exists.
@@ -87,6 +88,8 @@ func (p setupProject) hang(server *harness.Agent, id string) (pid int) {
 }
 
 func TestSetup(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
 	for _, uid := range []uint32{0, nobody} {
 		t.Run(fmt.Sprint("user ", uid), func(t *testing.T) {
 			t.Parallel()
@@ -135,6 +138,8 @@ func TestSetup(t *testing.T) {
 }
 
 func TestSetupFailure(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
 	p := newSetupProject(t)
 	server := harness.StartAgent(t, harness.Config{Body: harness.ServerBlock()})
 	p.startClient(server, "broken", 0)

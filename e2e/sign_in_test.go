@@ -55,6 +55,8 @@ acl {
 
 // TestSignIn signs in at a real provider, through an agent that forwards the requests. page/sign_in.mjs has the steps with device codes.
 func TestSignIn(t *testing.T) {
+	t.Parallel()
+	needBrowser(t)
 	dir, port := t.TempDir(), harness.FreePort(t)
 	issuer := fmt.Sprint("http://127.0.0.1:", port)
 	cmd := exec.Command("node", "page/provider.mjs")

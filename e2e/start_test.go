@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,6 +47,8 @@ job %q {
 // TestServerAndClient: a server and a client run as two daemons. Jobs run on the client, whichever of the two receives
 // them, and cannot read files outside the client's configured roots.
 func TestServerAndClient(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	allowed, forbidden := t.TempDir(), t.TempDir()
 	for i, name := range []string{"a", "b", "c"} {
 		write(t, filepath.Join(allowed, name), fmt.Sprintf("content %d\n", i))
@@ -122,6 +125,8 @@ func TestChildrenEndWithTheAgent(t *testing.T) {
 
 // TestServerKilled: while the server is dead, its client's tasks keep running; nothing starts twice.
 func TestServerKilled(t *testing.T) {
+	t.Parallel()
+	needs.Root(t)
 	inputDir := t.TempDir()
 	held := filepath.Join(inputDir, "held")
 	write(t, held, "")
@@ -152,6 +157,7 @@ func TestServerKilled(t *testing.T) {
 
 // TestConfiguration: errors in a configuration are reported with their position, and the agent does not start.
 func TestConfiguration(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ config, want string }{
 		"no role":          {``, "no role"},
 		"unknown argument": {"colour = \"red\"\n", "colour"},

@@ -68,6 +68,7 @@ func writeTable(to io.Writer, suffix string, size int64) (rows, sum int64, err e
 // TestHugeTable: the pieces of one table have the same rows as the table, from disk and from a bucket, and it is read
 // once to cut it and once for the tasks. SHEAF_TABLE_MIB sets its size, and adds compressed tables.
 func TestHugeTable(t *testing.T) {
+	t.Parallel()
 	size, piece, suffixes := int64(6), "1MiB", []string{""}
 	if value := os.Getenv("SHEAF_TABLE_MIB"); value != "" {
 		var err error

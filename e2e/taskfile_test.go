@@ -20,10 +20,11 @@ import (
 // TestTaskFiles: modules and image archives can come from every source of inputs, and are verified against their
 // digest.
 func TestTaskFiles(t *testing.T) {
+	t.Parallel()
 	inputDir, site, data := t.TempDir(), t.TempDir(), t.TempDir()
 	write(t, filepath.Join(inputDir, "word"), "a word\n")
 	module := []byte(read(t, buildWasm(t, "./testdata/copier")))
-	image := []byte(read(t, containerdtest.DockerArchive(t, containerdtest.Busybox(t))))
+	image := []byte(read(t, imageArchive(t, containerdtest.Busybox(t))))
 	backend := s3mem.New()
 	if err := backend.CreateBucket("data"); err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 // A result without its tolerated partitions looked complete where it was published, and two jobs downstream.
 func TestToleratedFailuresAreReportedDownstream(t *testing.T) {
+	t.Parallel()
 	a, to := harness.StartDev(t), t.TempDir()
 	a.MustRun("job", "run", "-id", "first",
 		jobspec(t, shellJob("first", 3, "echo x > $SHEAF_OUTPUT_OUT/all; test $SHEAF_PARTITION_INDEX != 1",

@@ -9,10 +9,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestTop uses `agent top` in a real terminal.
 func TestTop(t *testing.T) {
+	t.Parallel()
+	needs.Programs(t, "tmux")
 	a := harness.StartDev(t)
 	a.Run("job", "run", "-id", "broken", "-count", "3", "-q", "--", "sh", "-c",
 		`[ $SHEAF_PARTITION_INDEX != 1 ] || { echo fine; printf 'no \033[2Jgood\n' >&2; exit 3; }`)

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -262,6 +263,7 @@ func TestTransientClients(t *testing.T) {
 // TestTransientClientsOfDevAgents: a private dev agent has TLS with keys in memory, and an open one has no TLS.
 func TestTransientClientsOfDevAgents(t *testing.T) {
 	t.Parallel()
+	needs.Root(t)
 	for _, flags := range [][]string{nil, {"-open"}} {
 		t.Run(fmt.Sprint(flags), func(t *testing.T) {
 			t.Parallel()

@@ -45,6 +45,7 @@ job %q {
 // TestChainOfTriggers: of three jobs over a bucket, one changed object runs one partition each. The same data, objects that no
 // job matches, and a new result with the same files start nothing.
 func TestChainOfTriggers(t *testing.T) {
+	t.Parallel()
 	const objects = 8
 	perFile := "\n  split {\n    glob = \"/*.txt\"\n  }"
 	names := []string{"thumbs", "index", "report"}

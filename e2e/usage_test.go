@@ -10,11 +10,14 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // TestUsage: usage equals the sum of the records that the nodes keep of each attempt, after retries, the deletion of the run and a restore.
 func TestUsage(t *testing.T) {
+	t.Parallel()
+	needs.Programs(t, "curl")
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: execOnly, ACL: true})
 	a, dir := c.Servers[0], c.Dir
 	write(t, dir+"/lab.hcl", "namespace \"lab\" {\n policy = \"write\"\n}\n")

@@ -16,6 +16,7 @@ import (
 // TestVersionsOfObjects: in a versioned bucket, objects that are overwritten or deleted between the split and the tasks
 // are read as they were listed. A job may also name a version of an object.
 func TestVersionsOfObjects(t *testing.T) {
+	t.Parallel()
 	g := s3test.StartWith(t, []string{"posix", "--versioning-dir", t.TempDir()}, "data", "results")
 	c := g.Client(t)
 	if err := c.EnableVersioning(t.Context(), "data"); err != nil {

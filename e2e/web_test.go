@@ -15,6 +15,8 @@ import (
 	"testing"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // startFlakyWebServer serves a directory over TLS. Every seventh request fails and every eleventh is cut off, but never three times
@@ -56,6 +58,8 @@ func startFlakyWebServer(t *testing.T, dir string) (url, ca string) {
 // TestWeb: a file, a list of URLs and an archive on a web server work like other inputs, and a job cannot read URLs
 // that the configuration denies.
 func TestWeb(t *testing.T) {
+	t.Parallel()
+	needs.Root(t) // for the mounts of its tasks
 	dir := t.TempDir()
 	var list, want strings.Builder
 	var packed bytes.Buffer

@@ -87,6 +87,7 @@ job "worker" {
 
 // TestWorkerFaults: each fault costs only its partition. All others are committed once, with their own files and logs.
 func TestWorkerFaults(t *testing.T) {
+	t.Parallel()
 	// The items in order, each with the number of partitions that its worker has had then, or with its failure.
 	items := [][2]string{
 		{"ok", "1"}, {"ok", "2"}, {"ok", "3"}, {"ok", "1"}, {"crash", "139"}, {"ok", "1"}, {"fail", "failed   7"}, {"ok", "3"},
@@ -98,7 +99,7 @@ func TestWorkerFaults(t *testing.T) {
 	a := harness.StartDev(shared)
 	const execConfig = "command = \"sh\"\nargs = [\"worker.sh\"]"
 	image := fmt.Sprintf("image = %q\nargs = [\"sh\", \"worker.sh\"]",
-		"docker-archive:"+containerdtest.DockerArchive(t, containerdtest.Busybox(t)))
+		"docker-archive:"+imageArchive(t, containerdtest.Busybox(t)))
 	for name, config := range map[string]string{"exec": execConfig, "containerd": image, "unprivileged": execConfig} {
 		shared.Subtest(name, func(t *testing.T) {
 			items, dir, driver := items, harness.TempDir(t), strings.Replace(name, "unprivileged", "exec", 1)
@@ -169,11 +170,12 @@ done <"$SHEAF_WORKER_IN"
 // TestWorkersHoldDevices: the next run of a job gets its idle workers with their devices, and another job gets the devices. A worker
 // that hangs is replaced.
 func TestWorkersHoldDevices(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write(t, dir+"/cdi/example.yaml", fmt.Sprintf(cdiSpec, t.TempDir()))
 	write(t, dir+"/worker.sh", identifyingWorker)
 	a := startCombined(t, `drivers = ["containerd"]`, fmt.Sprintf("device_dirs = [%q]", dir+"/cdi"))
-	image := containerdtest.DockerArchive(t, containerdtest.Busybox(t))
+	image := imageArchive(t, containerdtest.Busybox(t))
 	// run returns the distinct lines that the partitions have printed.
 	run := func(count int, settings string) []string {
 		t.Helper()
@@ -219,6 +221,7 @@ job "cards" {
 // TestIdleWorkerWithOldCode: the next run gets an idle worker only if its program is the same.
 // It warns then. A job with reuse never gets one, so neither does a pipeline.
 func TestIdleWorkerWithOldCode(t *testing.T) {
+	t.Parallel()
 	a := startCombined(t, execOnly, `file_root "/" {}`)
 	for _, reuse := range []bool{false, true} {
 		dir := t.TempDir()
@@ -283,6 +286,7 @@ done <"$SHEAF_WORKER_IN"`)
 
 // TestIdleWorkerWithOldModel: a worker that had cached a file of a whole input served the next run, in which that had changed.
 func TestIdleWorkerWithOldModel(t *testing.T) {
+	t.Parallel()
 	a, dir := startCombined(t, execOnly, `file_root "/" {}`), t.TempDir()
 	write(t, dir+"/worker.sh", `echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
 while read -r line; do
@@ -316,6 +320,7 @@ job "idle" {
 
 // TestWorkerLosesItsDriver: its partition runs again without a charge, and no partition counts twice.
 func TestWorkerLosesItsDriver(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write(t, dir+"/worker.sh", `echo '{"ready":1}' >"$SHEAF_WORKER_OUT"
 while read -r line; do

@@ -68,6 +68,7 @@ job "workspace" {
 
 // TestWorkspace: each partition finds the project, the shared files and only its own items, and its changes are its output.
 func TestWorkspace(t *testing.T) {
+	t.Parallel()
 	dir := harness.TempDir(t)
 	for name, content := range map[string]string{
 		"job.hcl": workspaceJob, "project/lib/x": "x", "with/src/model": "m", "items/p1": "one", "items/p2": "two",
@@ -122,6 +123,7 @@ echo $1 >out/$1/result
 
 // TestWorkspaceOfWorker: one process serves all partitions, and finds its directory restored for each.
 func TestWorkspaceOfWorker(t *testing.T) {
+	t.Parallel()
 	dir := harness.TempDir(t)
 	write(t, dir+"/project/state", "0\n")
 	write(t, dir+"/items/a", "a")

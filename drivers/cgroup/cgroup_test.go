@@ -15,10 +15,11 @@ import (
 
 // TestMain moves the test's process to a leaf cgroup, as an agent does.
 func TestMain(m *testing.M) {
-	needs.RequireForPackage(needs.CheckRoot())
-	if err := Settle(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	if os.Geteuid() == 0 {
+		if err := Settle(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	}
 	os.Exit(m.Run())
 }
@@ -114,6 +115,7 @@ func TestNoSwapBeyondTheLimit(t *testing.T) {
 
 // A child of an attached program starts in the v2 group and is killed with it.
 func TestChildStartsInV2Group(t *testing.T) {
+	needs.Root(t)
 	mount := "/sys/fs/cgroup"
 	if _, err := os.Stat(mount + "/cgroup.controllers"); err != nil {
 		mount += "/unified"
@@ -152,6 +154,7 @@ func TestChildStartsInV2Group(t *testing.T) {
 }
 
 func TestLimitsCanGrowAndShrink(t *testing.T) {
+	needs.Root(t)
 	g := newTestGroup(t)
 	for _, l := range []Limits{
 		{Memory: 64 << 20, Pids: 10, CPUMHz: 100},
@@ -192,6 +195,7 @@ func newTestGroup(t *testing.T) *Group {
 }
 
 func TestKillAll(t *testing.T) {
+	needs.Root(t)
 	g := newTestGroup(t)
 	// It waits for a line: only children that it starts after it was added are in the group.
 	cmd := exec.Command("sh", "-c", "read go; sleep 1000 & sleep 1000 & wait")
@@ -230,6 +234,7 @@ func TestKillAll(t *testing.T) {
 
 // TestConcurrentAreas: the last area removes the tree, even while another process creates its own area in it.
 func TestConcurrentAreas(t *testing.T) {
+	needs.Root(t)
 	dir := t.TempDir() // no other area uses this tree
 	tree := &Tree{mounts: map[string]string{"memory": dir + "/memory", "pids": dir + "/pids"}}
 	for _, mount := range tree.dirs("") {

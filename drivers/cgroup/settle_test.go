@@ -8,10 +8,13 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestSettle moves real processes in the v2 tree, which has no controllers on machines with v1.
 func TestSettle(t *testing.T) {
+	needs.Root(t)
 	all, err := mountedHierarchies()
 	if err != nil {
 		t.Fatal(err)

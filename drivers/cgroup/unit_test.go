@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // unifiedFiles creates plain files as the kernel has them in a v2 tree with these groups.
@@ -68,6 +70,7 @@ func newV2Tree(t *testing.T, mount, group string) *Tree {
 }
 
 func TestTreeBelongsToTheUnit(t *testing.T) {
+	needs.Root(t)
 	const unit, plain, manager = "/system.slice/sheaf.service", "/system.slice/plain.service", "/user.slice/user@7.service"
 	mount := unifiedFiles(t, unit+"/sheaf-agent", plain, manager+"/other.service")
 	delegate(t, mount+unit)
@@ -93,6 +96,7 @@ func TestTreeBelongsToTheUnit(t *testing.T) {
 }
 
 func TestContainersAreBesideTheUnit(t *testing.T) {
+	needs.Root(t)
 	const unit = "/batch.slice/sheaf.service"
 	mount := unifiedFiles(t, unit)
 	delegate(t, mount+unit)
@@ -119,6 +123,7 @@ func TestContainersAreBesideTheUnit(t *testing.T) {
 
 // TestUnit uses the cgroups of this machine, with a unit as systemd creates it.
 func TestUnit(t *testing.T) {
+	needs.Root(t)
 	found, err := findTree()
 	if err != nil {
 		t.Fatal(err)

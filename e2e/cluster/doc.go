@@ -3,6 +3,6 @@
 // a ledger job with the expected one. A scenario fails if an intended fault did not happen, or if too little work was
 // done.
 //
-// The short form is part of `make test` and checks no times. The long form (`make cluster-test`, the flag -long)
+// The short form is part of `make test-system` and checks no times. The long form (`make cluster-test`, the flag -long)
 // compares its measurements with e2e/GUARANTEES.md.
 package cluster

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,18 +17,27 @@ const crashSource = `package main
 import (
 	"os"
 	"runtime/debug"
+	"strings"
 )
+
+var crashLog = %q
 
 func init() {
 	if os.Getenv("GOTRACEBACK") == "none" {
 		return
 	}
-	if f, err := os.OpenFile(%q, os.O_WRONLY|os.O_APPEND, 0); err == nil {
+	if f, err := os.OpenFile(strings.TrimRight(crashLog, " "), os.O_WRONLY|os.O_APPEND, 0); err == nil {
 		_ = debug.SetCrashOutput(f, debug.CrashOptions{})
 		_ = f.Close()
 	}
 }
 `
+
+// crashLogPlaceholder stands for the path of the log while the program is built, so that all suites share one build. Each writes its own
+// path into its copy. A variable would not reach the processes that tests start with an environment of their own.
+var crashLogPlaceholder = pad("<the path of the crash log>")
+
+func pad(path string) string { return fmt.Sprintf("%-512s", path) }
 
 // buildWithCrashLog is Build for a program whose processes also write their panics and fatal errors to a file, whatever a script does
 // with their stderr and exit code. check returns them.
@@ -50,6 +60,28 @@ func buildWithCrashLog(out, pkg string) (check func() error, err error) {
 	if detectRaces {
 		env, flags = []string{"CGO_ENABLED=1"}, append(flags, "-race")
 	}
-	return check, errors.Join(os.WriteFile(log, nil, 0o600), os.Chmod(log, 0o666), os.WriteFile(overlay, files, 0o600),
-		os.WriteFile(source, fmt.Appendf(nil, crashSource, log), 0o600), build(out, pkg, env, flags...))
+	err = errors.Join(os.WriteFile(log, nil, 0o600), os.Chmod(log, 0o666), os.WriteFile(overlay, files, 0o600),
+		os.WriteFile(source, fmt.Appendf(nil, crashSource, crashLogPlaceholder), 0o600), build(out, pkg, env, flags...))
+	if err != nil {
+		return nil, err
+	}
+	return check, replaceInFile(out, crashLogPlaceholder, pad(log))
+}
+
+// replaceInFile overwrites a string by one of the same length.
+func replaceInFile(path, old, replacement string) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	offset := bytes.Index(content, []byte(old))
+	if offset < 0 || len(replacement) != len(old) {
+		return fmt.Errorf("%s has no place for %q", path, replacement)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	_, err = f.WriteAt([]byte(replacement), int64(offset))
+	return errors.Join(err, f.Close())
 }

@@ -19,9 +19,10 @@ const Module = "github.com/sheaf-run/agent"
 // target, such as GOOS=wasip1. Errors contain the compiler's output.
 func Build(out, pkg string, env ...string) error { return build(out, pkg, env) }
 
+// build has `go run` copy the program, because that keeps it in the build cache: `go build` would link it again for each test.
 func build(out, pkg string, env []string, flags ...string) error {
-	cmd := exec.Command("go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-w -buildid=", "-o", out)
-	cmd.Args = append(append(cmd.Args, flags...), pkg)
+	cmd := exec.Command("go", "run", "-exec", "install -D", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-w")
+	cmd.Args = append(append(cmd.Args, flags...), pkg, out)
 	cmd.Env = append(append(os.Environ(), "CGO_ENABLED=0"), env...)
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w\n%s", pkg, err, output)
@@ -29,7 +30,7 @@ func build(out, pkg string, env []string, flags ...string) error {
 	return nil
 }
 
-// FindTool returns the path of a program that `make test` installs in bin/tools.
+// FindTool returns the path of a program that `make test COMPLETE=1` or `make test-system` installs in bin/tools.
 func FindTool(name string) (string, error) {
 	goMod, err := exec.Command("go", "env", "GOMOD").Output()
 	path := filepath.Join(filepath.Dir(strings.TrimSpace(string(goMod))), "bin", "tools", name)
@@ -37,7 +38,7 @@ func FindTool(name string) (string, error) {
 		_, err = os.Stat(path)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: run `make test-tools`", err)
+		return "", fmt.Errorf("needs bin/tools/%s", name)
 	}
 	return path, nil
 }

@@ -45,7 +45,7 @@ type Suite struct {
 	Root         bool          // the tests create mounts, namespaces or cgroups
 	OwnNetwork   bool          // run in a new network namespace, as [NewNetwork] requires; needs root
 	Tools        []string      // programs that must be in PATH
-	Containerd   bool          // start a private containerd; needs root
+	Containerd   bool          // start a private containerd. Without Root, tests that use it call [NeedContainerd]
 	ProbeTimeout time.Duration // of Probe; default: 10 s
 	Setup        func() error  // runs before the first test
 	Teardown     func() error  // runs after the last test
@@ -67,7 +67,7 @@ func (s Suite) Main(m *testing.M) {
 	if s.Root {
 		needs.RequireForPackage(needs.CheckRoot())
 	}
-	if s.Containerd {
+	if s.Root && s.Containerd {
 		s.Tools = append(s.Tools, "containerd", "runc")
 	}
 	needs.RequireForPackage(needs.CheckPrograms(s.Tools...))
@@ -85,7 +85,7 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 			return 0, err
 		}
 	}
-	if s.Root {
+	if s.Root || s.Containerd && os.Geteuid() == 0 {
 		stop, startErr := startJanitor()
 		if startErr != nil {
 			return 0, startErr
@@ -102,8 +102,12 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	if err := errors.Join(err, os.Chmod(Dir, 0o755)); err != nil {
 		return 0, err
 	}
-	if err := os.Setenv("XDG_STATE_HOME", filepath.Join(Dir, "state")); err != nil { // local runs write there
-		return 0, err
+	for name, value := range map[string]string{ // local runs would use the developer's
+		"XDG_STATE_HOME": filepath.Join(Dir, "state"), "CONTAINERD_ADDRESS": filepath.Join(Dir, "no-containerd"), "SHEAF_ENGINE": "none",
+	} {
+		if err := os.Setenv(name, value); err != nil {
+			return 0, err
+		}
 	}
 	if detectRaces {
 		checkRaces, setupErr := logRaces(Dir)
@@ -112,7 +116,7 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 		}
 		defer func() { err = errors.Join(err, checkRaces()) }()
 	}
-	if s.Containerd {
+	if s.Containerd && checkContainerd() == nil {
 		if Containerd, err = containerdtest.Start(); err != nil {
 			return 0, err
 		}
@@ -135,6 +139,16 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 		err = errors.Join(err, fmt.Errorf("processes outlived their agents:\n%s", orphans))
 	}
 	return code, errors.Join(err, checkCrashes())
+}
+
+func checkContainerd() error {
+	return cmp.Or(needs.CheckRoot(), needs.CheckPrograms("containerd", "runc"))
+}
+
+// NeedContainerd skips a test if its suite could not start containerd.
+func NeedContainerd(t testing.TB) {
+	t.Helper()
+	needs.Require(t, checkContainerd())
 }
 
 // agentProcesses lists the processes that run Binary, one per line.

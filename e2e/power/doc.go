@@ -4,5 +4,5 @@
 // mounted again, and the agent starts on what is left. Every run, output and result that the agent had reported to the
 // test must still be there, byte for byte.
 //
-// The short form is part of `make test`. The long form is `make power-test`, the flag -long.
+// The short form is part of `make test-all`. The long form is `make power-test`, the flag -long.
 package power

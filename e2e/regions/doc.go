@@ -2,5 +2,5 @@
 // of its own, run in network namespaces with 80 ms between them. They are cut off, slowed down, frozen and killed while users use any
 // region from anywhere.
 //
-// The short form is part of `make test`. The long form (`make region-test`, the flag -long) takes about half an hour.
+// The short form is part of `make test-all`. The long form (`make region-test`, the flag -long) takes about half an hour.
 package regions

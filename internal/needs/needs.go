@@ -1,23 +1,25 @@
-// Package needs lets a test skip where it lacks root, a program or the history of Git, so that `go test ./...` passes for anybody. Under
-// `make test`, which provides all of them, each such skip is a failure.
+// Package needs lets a test skip where it has no root, program or history of Git, so that `make test` passes for anybody. That counts the
+// skipped tests by these messages. In the targets that provide everything, each such skip is a failure.
 package needs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"testing"
 )
 
-// allVariable is set by the targets of make that run all tests.
+// allVariable is set by the targets of make that provide everything.
 const allVariable = "SHEAF_TEST_ALL"
 
 // CheckRoot returns an error unless this process is root.
 func CheckRoot() error {
 	if os.Geteuid() != 0 {
-		return errors.New("this needs root: `make test` uses sudo")
+		return errors.New("needs root")
 	}
 	return nil
 }
@@ -30,7 +32,7 @@ func CheckPrograms(names ...string) error {
 			_, err = os.Stat(name)
 		}
 		if err != nil {
-			return fmt.Errorf("this needs %s: `make test` installs it", name)
+			return fmt.Errorf("needs %s", name)
 		}
 	}
 	return nil
@@ -39,15 +41,15 @@ func CheckPrograms(names ...string) error {
 // CheckHistory returns an error unless the source is in a clone that has a commit.
 func CheckHistory(commit string) error {
 	if exec.Command("git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		return fmt.Errorf("this needs Git, and a clone with the commit %.12s: `git fetch --unshallow` completes a shallow one", commit)
+		return fmt.Errorf("needs a clone of Git with the commit %.12s: `git fetch --unshallow` completes a shallow one", commit)
 	}
 	return nil
 }
 
-// Require skips a test if a check has failed.
+// Require skips a test with the first check that has failed.
 func Require(t testing.TB, checks ...error) {
 	t.Helper()
-	if err := errors.Join(checks...); err != nil && os.Getenv(allVariable) != "" {
+	if err := cmp.Or(checks...); err != nil && os.Getenv(allVariable) != "" {
 		t.Fatal(err)
 	} else if err != nil {
 		t.Skip(err)
@@ -66,13 +68,11 @@ func Programs(t testing.TB, names ...string) {
 	Require(t, CheckPrograms(names...))
 }
 
-// RequireForPackage is Require for TestMain: it ends the process.
+// RequireForPackage is Require for the TestMain of a system suite. If a check has failed, it reports one skipped test in place of the
+// package's, and ends the process. The packages of `make test` ask in each test instead, so that each is counted.
 func RequireForPackage(checks ...error) {
-	if err := errors.Join(checks...); err != nil && os.Getenv(allVariable) != "" {
-		fmt.Println("FAIL:", err)
-		os.Exit(1)
-	} else if err != nil {
-		fmt.Println("SKIP:", err)
-		os.Exit(0)
+	if cmp.Or(checks...) != nil {
+		suite := testing.InternalTest{Name: "TestWholeSuite", F: func(t *testing.T) { Require(t, checks...) }}
+		testing.Main(regexp.MatchString, []testing.InternalTest{suite}, nil, nil)
 	}
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/empty"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 func withNamespace(ctx context.Context, ns string) context.Context {
@@ -36,9 +38,10 @@ type Image struct {
 // Busybox describes an image with Debian's busybox-static under the usual names.
 func Busybox(t testing.TB) Image {
 	t.Helper()
+	needs.Programs(t, "/bin/busybox")
 	program, err := os.ReadFile("/bin/busybox")
 	if err != nil {
-		t.Fatalf("the tests need Debian's busybox-static (make system-packages): %v", err)
+		t.Fatal(err)
 	}
 	img := Image{Ref: "sheaf.test/busybox:1", Files: map[string][]byte{"bin/busybox": program}, Links: map[string]string{}}
 	for _, applet := range []string{"sh", "echo", "ls", "cat", "sleep", "touch", "find", "env", "head", "sha256sum", "expr", "test", "true",
