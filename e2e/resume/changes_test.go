@@ -48,7 +48,7 @@ func (c change) run(p *project, flags string) {
 		task += "; sh ../gate"
 		first += " & until [ -e ~/.cache/waiting ]; do kill -0 $!; sleep 0.01; done; " + c.during + "; touch ~/.cache/go; wait $!"
 	}
-	prelude := `set -e; r() { "$0" run -j 1 ` + flags + ` "$@" ` + cmp.Or(c.args, "'c/*'") + ` -- '` + task + `'; }; `
+	prelude := `r() { agent run -j 1 ` + flags + ` "$@" ` + cmp.Or(c.args, "'c/*'") + ` -- '` + task + `'; }; `
 	p.mustRun(prelude + "mkdir ../ext ../.cache\n" + c.setup + "\n" + first + "\n" + c.edit)
 
 	got := p.mustRun(prelude + "r -resume")
@@ -164,7 +164,7 @@ func TestChangedOutputs(t *testing.T) {
 	runChanges(t, "", map[string]change{
 		"deleted": {setup: "mkdir res", task: computed, edit: "rm res/xb", ran: "b", reason: `"res/xb" is gone`},
 		"by another command": {setup: "mkdir res", task: computed, ran: "a", reason: `"res/xa" changed`,
-			edit: `"$0" run c/a -resume -- 'echo other {} >res/xa'`},
+			edit: `agent run c/a -resume -- 'echo other {} >res/xa'`},
 		"same content":       {setup: "mkdir res", task: computed, edit: "rm res/xa; cp c/a res/xa"},
 		"outside":            {task: "split {} ../ext/{/}", edit: "rm ../ext/aaa", ran: "a", reason: `ext/aaa" is gone`},
 		"in a new directory": {task: "mkdir -p ../ext/n; cp {} ../ext/n/", edit: "rm ../ext/n/a", ran: "a"},

@@ -38,18 +38,19 @@ if [ "$1" = "$BLOCK" ]; then touch ../blocked; while :; do sleep 0.05; done; fi
 	})
 	p.check(cmd.Process.Signal(syscall.SIGINT))
 	harness.WaitFor(t, "the command exits", func() bool { return !process.Running() })
+	checkSignaled(t, process, syscall.SIGINT)
 	expect("a\nbsb\n", true)
 	expect("a\nbsb\n", true) // from the journal
 
 	p.write("task.sh", task+"# changed\n")
-	p.run(line, "FAIL=a")
+	p.mustRun("exits 3 "+line, "FAIL=a")
 	p.write("task.sh", task+"# changed again\n")
 	expect("a\nb\n", false)
 
 	const files = `agent run 'in/*' -checkpoint -resume -- 's=$SHEAF_CHECKPOINT_DIR/s; cat {} >> $s; ! printenv FAIL && cat $s'`
 	p.write("in/changed", "old ")
 	p.write("in/same", "same ")
-	p.run(files, "FAIL=1")
+	p.mustRun("exits 3 "+files, "FAIL=1")
 	p.write("in/changed", "newer ")
 	if got, want := p.mustRun(files).Stdout, "newer same same "; got != want {
 		t.Errorf("got %q, want %q", got, want)
@@ -62,13 +63,13 @@ func TestCheckpointsAndSettings(t *testing.T) {
 	const line = `agent run a.in -env V -checkpoint -resume -- ` +
 		`'s=$SHEAF_CHECKPOINT_DIR/s; echo $V >> $s; cat $s {}; [ -z $(printenv FAIL) ]'`
 	p := newProject(t, map[string]string{"a.in": "", "params.cfg": "old"})
-	p.run(line, "V=1", "FAIL=1")
+	p.mustRun("exits 3 "+line, "V=1", "FAIL=1")
 	p.write("params.cfg", "newer")
-	if got := p.run(line, "V=1", "FAIL=1"); got.Stdout != "1\n1\n" || strings.Contains(got.Stderr, "warning") {
+	if got := p.mustRun("exits 3 "+line, "V=1", "FAIL=1"); got.Stdout != "1\n1\n" || strings.Contains(got.Stderr, "warning") {
 		t.Errorf("got %q and %q, want a task that continues, and no warning", got.Stdout, got.Stderr)
 	}
 	for _, value := range []string{"2", "3"} {
-		if got := p.run(line, "V="+value); got.Stdout != value+"\n" ||
+		if got := p.mustRun(line, "V="+value); got.Stdout != value+"\n" ||
 			strings.Contains(got.Stderr, "discarded the checkpoints") != (value == "2") {
 			t.Errorf("V=%s: got %q and %q, want a new start, and a note if there was a checkpoint", value, got.Stdout, got.Stderr)
 		}
@@ -81,12 +82,12 @@ func TestCheckpointsAndDerivedFiles(t *testing.T) {
 	const line = `agent run '*.in' -checkpoint -resume -- ` +
 		`'s=$SHEAF_CHECKPOINT_DIR/s; cat {.}.conf >> $s; echo >> {.}.log; [ -z "$(printenv FAIL)" ] && cat $s'`
 	p := newProject(t, map[string]string{"a.in": "", "a.conf": "old ", "b.in": "", "b.conf": "same ", "b.log": ""})
-	p.run(line, "FAIL=1")
+	p.mustRun("exits 3 "+line, "FAIL=1")
 	p.write("a.conf", "newer ")
 	if got, want := p.mustRun(line).Stdout, "newer same same "; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := p.run(`agent run a.in -checkpoint -retries 1 -- false`).Stderr; strings.Contains(got, "continued") {
+	if got := p.mustRun(`exits 3 agent run a.in -checkpoint -retries 1 -- false`).Stderr; strings.Contains(got, "continued") {
 		t.Errorf("got %q, want no mention of a checkpoint that was never saved", got)
 	}
 }

@@ -152,7 +152,7 @@ func (h *history) play() {
 		item := h.pickItem()
 		h.check(os.Remove(h.path("res/r" + strings.TrimSuffix(filepath.Base(item), ".txt"))))
 	}
-	loud, quiet := h.run(h.withFlags("-resume -dry-run")).Stderr, h.run(h.withFlags("-resume -dry-run -q")).Stderr
+	loud, quiet := h.mustRun(h.withFlags("-resume -dry-run")).Stderr, h.mustRun(h.withFlags("-resume -dry-run -q")).Stderr
 	if want := countLine.ReplaceAllString(loud, ""); quiet != want {
 		h.t.Errorf("-q: got %q, want %q", quiet, want)
 	}
@@ -306,11 +306,14 @@ func (h *history) attempt() {
 	item := h.pickItem()
 	switch h.random.IntN(6) {
 	case 0:
-		if got := h.run(h.withFlags(flags)); got.Code != 0 && (!h.deleted || !strings.Contains(got.Stderr, "the list lacks")) {
-			h.t.Fatalf("got exit code %d, want 0", got.Code)
-		}
+		got := h.run(h.withFlags(flags))
+		h.checkCode(got.Code, 0, got.Stderr)
 	case 1:
-		h.run(h.withFlags(flags), "FAIL="+item)
+		got, want := h.run(h.withFlags(flags), "FAIL="+item), 0
+		if slices.Contains(got.calls, item) {
+			want = 3
+		}
+		h.checkCode(got.Code, want, got.Stderr)
 	case 2, 3:
 		h.interrupt(flags, item, syscall.SIGINT)
 	default:
@@ -320,6 +323,17 @@ func (h *history) attempt() {
 		if strings.HasPrefix(name, "out/") && !strings.HasSuffix(content, "end\n") && content != "staging" && name != "out/results.csv" {
 			h.t.Errorf("%s: got %q, want a whole file", name, content)
 		}
+	}
+}
+
+// checkCode checks the exit code of an attempt. -only-failed rejects a list from which an unfinished item was deleted.
+func (h *history) checkCode(got, want int, stderr string) {
+	h.t.Helper()
+	if h.deleted && strings.Contains(stderr, "the list lacks") {
+		want = 2
+	}
+	if got != want {
+		h.t.Fatalf("got exit code %d, want %d", got, want)
 	}
 }
 
@@ -342,4 +356,9 @@ func (h *history) interrupt(flags, item string, signal syscall.Signal) {
 	_ = cmd.Process.Signal(signal) // it may have ended
 	harness.WaitFor(h.t, "the command to exit", func() bool { return !process.Running() })
 	h.t.Logf("$ %s, %s at %s: %s\n%s", h.withFlags(flags), signal, item, process.State(), process.Log())
+	if h.exists("../blocked") {
+		checkSignaled(h.t, process, signal)
+	} else {
+		h.checkCode(process.State().ExitCode(), 0, process.Log())
+	}
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // variantCalling has the five stages of such a pipeline, with stand-ins that read and write the same kinds of files.
-const variantCalling = `set -e; exec < /dev/null
+const variantCalling = `exec < /dev/null
 run() { agent run -resume -portable -prune -ignore $CALLS "$@"; }
 run -o index -- 'echo index >> $CALLS; md5sum < ref.fa > {out}/ref.bwt'
 run 'reads/*.fq' -o trimmed -- 'echo trim {/} >> $CALLS; cut -c 1-8 {} > {out}'
@@ -18,12 +18,9 @@ run -o calls -- 'echo call >> $CALLS; cat ref.fa bams/*.bam | grep -a read > {ou
 run -o report -- 'echo report >> $CALLS; wc -l < calls/all.vcf > {out}/summary'
 `
 
-// withAgent lets a line run the binary more than once.
-const withAgent = `agent() { "$0" "$@"; }; `
-
 func (p *project) wantCalls(line string, want ...string) {
 	p.t.Helper()
-	if got := p.mustRun(withAgent + line).calls; !slices.Equal(got, want) {
+	if got := p.mustRun(line).calls; !slices.Equal(got, want) {
 		p.t.Fatalf("got the calls %q, want %q", got, want)
 	}
 }
@@ -49,7 +46,7 @@ func TestSiteInFreshClone(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, map[string]string{"pages/a.md": "a\n", "pages/b.md": "b\n", "layout": "top\n", ".gitignore": "site\n",
 		"build.sh": `agent run -resume -portable -prune 'pages/*.md' -o site -- \
-			'echo {/} >&2; cat layout {} > {out.}.html' 2>&1 | tee /dev/stderr | sed -n '/^..md$/p' > $CALLS`})
+			'echo {/} >&2; cat layout {} > {out.}.html' 2>&1 | awk '{ print > "/dev/stderr" } /^..md$/' > $CALLS`})
 	p.wantCalls(`. build.sh; tar -cf ../cache.tar site
 		git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm a`, "a.md", "b.md")
 	const runner = `export HOME=$(mktemp -d) CI=true; git clone -q . ~/repo; cache=$PWD/../cache.tar; cd ~/repo; tar -xmf $cache; `
@@ -58,18 +55,20 @@ func TestSiteInFreshClone(t *testing.T) {
 	p.wantCalls(runner+"echo edit > site/a.html; . build.sh", "a.md")
 }
 
-// resumeAs defines r, which resumes a command on both items and prints how many have to run. It runs it once.
+// resumeAs defines run, which resumes a command on both items, and r, which prints the tally of that. It runs the command once.
 func resumeAs(flags, command string) string {
-	return `set -e; r() { agent run 'c/?' -j 1 -resume ` + flags + ` "$@" -- '` + command +
-		`' 2>&1 | grep -o '[0-9] to run'; }; r >/dev/null; `
+	if strings.Contains(flags, "-pipe") { // such a command has no placeholder
+		command = "echo ran:piece >&2; " + command
+	} else {
+		command = announce + command
+	}
+	return `run() { agent run 'c/?' -j 1 -resume ` + flags + ` "$@" -- '` + command + `'; }; r() { run "$@" 2>&1 | ` + tally + `; }; ` +
+		`[[ $(r) = [12]' to run: '* ]]; `
 }
 
 const (
 	rename   = "mv ../work ../moved; cd ../moved; "
 	copyAway = "mkdir -p ~/other/deep; cp -r . ~/other/deep/copy; export HOME=~/other; cd ~/deep/copy; "
-	none     = "0 to run\n"
-	one      = "1 to run\n"
-	both     = "2 to run\n"
 )
 
 func TestRenames(t *testing.T) {
@@ -82,8 +81,8 @@ func TestRenames(t *testing.T) {
 		"old path reused": {line: plain + rename + "r; mkdir ../work; cp -a c o ../work; cd ../work; r; r; cd ../moved; r",
 			stdout: none + both + none + none},
 		"by hand":          {line: plain + "cp -a . ../copy; cd ../copy; agent state move ../work; r", stdout: none},
-		"by hand, unknown": {line: "! agent state move ../nowhere", want: "no state belongs"},
-		"by hand, too late": {line: plain + "cp -a . ../copy; cd ../copy; r; ! agent state move ../work", stdout: both,
+		"by hand, unknown": {line: "exits 2 agent state move ../nowhere", want: "no state belongs"},
+		"by hand, too late": {line: plain + "cp -a . ../copy; cd ../copy; r; exits 2 agent state move ../work", stdout: both,
 			want: "agent state remove"},
 		"dry run": {line: plain + rename + "r -dry-run; r", stdout: none + none},
 		"outside file stays": {line: "echo 1 >~/k; echo 'cat ~/k' >s; " + resumeAs("", "sh s {}") + "mkdir ~/d; mv ../work ~/d; r; " +
@@ -92,7 +91,7 @@ func TestRenames(t *testing.T) {
 			"mkdir ~/d; echo 2 >~/d/k; mv ../work ~/d; cd ~/d/work; r", stdout: both},
 		"sought in parents": {line: "echo 'cat ../k || true' >s; " + resumeAs("", "sh s {}") +
 			"mkdir -p ~/d/e; mv ../work ~/d/e; cd ~/d/e/work; r; touch ~/d/k; r", stdout: none + both},
-		"mention in an output":   {line: resumeAs("-o o", "[ {/} = b ] || pwd >{out}") + rename + "r; r", stdout: one + none},
+		"mention in an output":   {line: resumeAs("-o o", "[ {/} = b ] || pwd >{out}") + rename + "r; r", stdout: onlyA + none},
 		"mention in stdout":      {line: resumeAs("", "realpath {}") + rename + "r", stdout: both},
 		"mention in a link":      {line: resumeAs("-o o", "ln -s $PWD/{} {out}") + rename + "r", stdout: both},
 		"mention through a link": {line: "ln -s . ~/l; cd ~/l/work; " + resumeAs("", "echo $PWD/{}") + rename + "r", stdout: both},
@@ -110,7 +109,7 @@ func TestRenames(t *testing.T) {
 		"mention and an edit": {line: resumeAs("", "pwd | tee -a {}") + rename + "r; wc -l <c/a", stdout: none + "2\n"},
 		"only copies": {line: "agent run 'c/?' -o o -- mv {} {out}; " + rename + "echo 3 >c/a; agent run c/a -o o -- cp {} {out}; " +
 			"cat o/.sheaf-replaced-*/a", stdout: "1\n"},
-		"pipeline": {line: `set -e; echo 'job "j" {
+		"pipeline": {line: `echo 'job "j" {
 				input "i" { source = "./c" }
 				split { glob = "*" }
 				shell = "od -N 8 /dev/urandom"
@@ -123,25 +122,29 @@ func TestPortable(t *testing.T) {
 	copying := resumeAs("-portable -o o", "cp {} {out}")
 	editing := resumeAs("-portable", "sed -i s/^/x/ {}")
 	const record = "f=$(echo o/.sheaf-state/*); "
+	// noSecrets searches the record, also decompressed. The name of an item shows that the search can find anything.
+	const noSecrets = "tail -c +16 .sheaf-state/* | zstd -d >~/plain; grep -aq c/a ~/plain; " +
+		"exits 1 grep -aF -e first-secret -e second-secret -e other-secret -e API_KEY -e 'cat {}' ~/plain .sheaf-state/*; "
 	// rejected checks that a changed record is an error here and in a copy, and that neither changes anything.
 	rejected := func(change string) string {
 		return copying + record + change + "; rm o/a; sum() { cat $f ~/.local/state/sheaf/runs/*/journal | md5sum; }; s=$(sum); " +
-			"! agent run 'c/?' -resume -portable -o o -- 'cp {} {out}'; [[ $(sum) = $s && ! -e o/a ]]"
+			"exits 2 run; [[ $(sum) = $s && ! -e o/a ]]"
 	}
 	runScripts(t, map[string]script{
 		"after a plain run": {line: resumeAs("-o o", "cp {} {out}") + "r -portable; " + copyAway + "r -portable", stdout: none + none},
-		"another -o":        {line: copying + "mv o p; r -o p; echo 3 >p/a; r -o p", stdout: none + one},
-		"executable bits":   {line: copying + "chmod -x c/a; chmod g+w c/b; r; chmod -x o/b; r; r", stdout: one + one + none},
+		"another -o":        {line: copying + "mv o p; r -o p; echo 3 >p/a; r -o p", stdout: none + onlyA},
+		"executable bits":   {line: copying + "chmod -x c/a; chmod g+w c/b; r; chmod -x o/b; r; r", stdout: onlyA + onlyB + none},
 		"pinned in a copy":  {line: editing + copyAway + "touch c/*; r -rerun; cat c/a", stdout: none + "x1\n"},
 		"pinned, and chmod by a task": {line: resumeAs("-portable", "sed -i s/^/x/ {}; chmod -R a+r c; cat c/a >/dev/null") + copyAway +
-			"echo 3 >c/c; r; r; cat c/a", stdout: one + none + "x1\n"},
-		"pinned, and away":       {line: editing + "mv c/a ~; r; mv ~/a c; " + copyAway + "r; cat c/a", stdout: none + none + "x1\n"},
-		"pinned, and unreadable": {line: editing + copyAway + "chmod 0 c/a; r; chmod 644 c/a; r; cat c/a", stdout: one + none + "x1\n"},
+			"echo 3 >c/c; r; r; cat c/a", stdout: onlyC + none + "x1\n"},
+		"pinned, and away": {line: editing + "mv c/a ~; r; mv ~/a c; " + copyAway + "r; cat c/a", stdout: none + none + "x1\n"},
+		"pinned, and unreadable": {line: editing + copyAway + "chmod 0 c/a; exits 3 r; chmod 644 c/a; r; cat c/a",
+			stdout: onlyA + none + "x1\n"},
 		"pinned, and an older record": {line: editing + "cp -r .sheaf-state ~/old; echo 3 >c/c; r; cp ~/old/* .sheaf-state; " +
-			"! agent run 'c/?' -resume -portable -- 'sed -i s/^/x/ {}'; cat c/c", stdout: one + "x3\n", want: "would run again"},
+			"exits 2 run; cat c/c", stdout: onlyC + "x3\n", want: "would run again"},
 		"corrupt state": {line: editing + "for f in journal contents; do : >$(echo ~/.local/state/sheaf/runs/*/$f); r; done",
 			stdout: none + none},
-		"-o behind a link": {line: "mkdir ~/o; ln -s ~/o o; ! agent run 'c/?' -resume -portable -prune -o o -- cp {} {out}",
+		"-o behind a link": {line: "mkdir ~/o; ln -s ~/o o; exits 2 agent run 'c/?' -resume -portable -prune -o o -- cp {} {out}",
 			want: "only another checkout"},
 		"only copies in a copy": {line: resumeAs("-portable -o o", "mv {} {out}") + copyAway +
 			"echo 3 >c/a; agent run c/a -o o -- cp {} {out}; cat o/.sheaf-replaced-*/a", stdout: "1\n"},
@@ -164,40 +167,41 @@ func TestPortable(t *testing.T) {
 			stdout: "3\n"},
 		"shared file": {line: "cp -r . ../second; " + resumeAs("-portable", "cat {} >>all") +
 			"cp -r . ../full; cp -r .sheaf-state ../second; cd ../full; echo more >>all; r; cd ../second; r", stdout: none + both},
-		"settings": {line: copying + "TZ=Asia/Tokyo r; r >/dev/null; LC_ALL=de_DE r; r >/dev/null; PYTHONPATH=~/x r; " + copyAway +
-			"PYTHONPATH=~/x r", stdout: both + both + both + none},
-		"credentials": {line: "export API_KEY=hunter OTHER=1; " + resumeAs("-portable -env API_KEY", "cat {}") + copyAway +
-			"API_KEY=x r; ! tail -c +16 .sheaf-state/* | zstd -d | grep -ae API_KEY -e 'cat {}'", stdout: none},
+		"settings": {line: copying + "TZ=Asia/Tokyo r; r; LC_ALL=de_DE r; r; PYTHONPATH=~/x r; " + copyAway +
+			"PYTHONPATH=~/x r", stdout: strings.Repeat(both, 5) + none},
+		"credentials": {line: "export API_KEY=first-secret OTHER=other-secret; " + resumeAs("-portable -env API_KEY", "cat {}") +
+			noSecrets + copyAway + "API_KEY=second-secret r; echo 3 >c/a; API_KEY=second-secret r; " + noSecrets, stdout: none + onlyA},
 		"shared -o": {line: resumeAs("-portable -o ../o", "cp {} {out}") + "cp -r . ../part; cd ../part; rm c/b; r; " +
-			"! agent run 'c/?' -resume -portable -prune -o ../o -- 'cp {} {out}'; cd ../work; r", stdout: none + none,
+			"exits 2 run -prune; cd ../work; r", stdout: none + none,
 			want: "only another checkout"},
-		"edit with a shared -o": {line: "! agent run 'c/?' -resume -portable -o ../o -- 'echo >>{}; cp {} {out}'", want: "each checkout"},
+		"edit with a shared -o": {line: "exits 2 agent run 'c/?' -resume -portable -o ../o -- 'echo >>{}; cp {} {out}'",
+			want: "each checkout"},
 		"one run at a time": {line: "cp -r . ../b; r() { agent run 'c/?' -resume -portable -o ~/o -- " +
-			"'touch ~/began {out}; until [ -e ~/end ]; do sleep 0.05; done'; }; r & until [ -e ~/began ]; do sleep 0.05; done; " +
-			"cd ../b; r; echo $?; touch ~/end; wait", stdout: "2\n", want: "already running"},
-		"cannot be saved": {line: "mkdir -p o/.sheaf-state; chmod 555 o/.sheaf-state; ! agent run 'c/?' -resume -portable -o o -- cp " +
-			"{} {out}",
-			want: "cannot save the record"},
+			"'touch ~/began {out}; until [ -e ~/end ]; do sleep 0.05; done'; }; trap 'touch ~/end' EXIT; " +
+			"r & until [ -e ~/began ]; do kill -0 $!; sleep 0.05; done; cd ../b; exits 2 r; touch ~/end; wait $!", want: "already running"},
+		"cannot be saved": {line: "mkdir -p o/.sheaf-state; chmod 555 o/.sheaf-state; " +
+			"exits 2 agent run 'c/?' -resume -portable -o o -- cp {} {out}", want: "cannot save the record"},
 		"skipped in lists": {line: resumeAs("-portable", "cat {}") + "find . -type f | sort | agent run -- echo {}",
 			stdout: "./c/a\n./c/b\n"},
 		"cut off": {line: rejected("truncate -s -9 $f"), want: "corrupt"},
 		"flipped": {line: rejected("printf xx | dd of=$f bs=1 seek=200 conv=notrunc status=none"), want: "corrupt"},
 		"empty":   {line: rejected(": >$f"), want: "corrupt"},
 		"newer":   {line: rejected("sed -i '1s/record 1/record 2/' $f"), want: "use that release"},
-		"oversized": {line: rejected("truncate -s 2G journal; { head -1 $f; tar -c journal | head -c 1M | zstd; } >new; " +
-			"mv new $f"), want: "exceeds the limit of 1 GiB"},
-		"jobspec": {line: "touch p.hcl; ! agent run p.hcl -portable", want: "as a script"},
+		"oversized": {line: rejected("truncate -s 2G journal; { head -1 $f; exits 141 tar -c journal | " +
+			"dd bs=1M count=1 iflag=fullblock status=none | zstd; } >new; mv new $f"), want: "exceeds the limit of 1 GiB"},
+		"jobspec": {line: "touch p.hcl; exits 2 agent run p.hcl -portable", want: "as a script"},
 	})
 }
 
 func TestOneTask(t *testing.T) {
-	const run = `set -e; exec </dev/null; r() { agent run -resume "$@"; }; `
+	const run = `exec </dev/null; r() { agent run -resume "$@"; }; `
 	runScripts(t, map[string]script{
 		"stdout is replayed": {line: run + "for i in 1 2; do r -ignore n -- 'cat c/a; echo >>n'; done; wc -l <n", stdout: "1\n1\n1\n"},
-		"own key":            {line: run + "r c/a -- echo; r -- echo; r c/a -- echo", stdout: "c/a\n\nc/a\n", want: "1 of 1 item done"},
-		"pipe":               {line: "! echo 1 | agent run -resume -- cat", want: "from /dev/null"},
-		"lines are items":    {line: "echo x | agent run -o o -- 'echo 1 >{out}'; ls o", stdout: "1\n"},
-		"failure":            {line: run + "for i in 1 2; do r -- 'echo; exit 7' || echo $?; done", stdout: "\n7\n\n7\n"},
+		"own key": {line: run + `echo 'echo ran:$# >&2; echo "$@"' >e; r c/a -- sh e; r -- sh e; r c/a -- sh e`,
+			stdout: "c/a\n\nc/a\n", calls: "0 1", want: "1 of 1 item done"},
+		"pipe":            {line: "exits 2 agent run -resume -- cat < <(echo 1)", want: "from /dev/null"},
+		"lines are items": {line: "echo x | agent run -o o -- 'echo 1 >{out}'; ls o", stdout: "1\n"},
+		"failure":         {line: run + "for i in 1 2; do exits 7 r -- 'echo ran:x >&2; echo; exit 7'; done", stdout: "\n\n", calls: "x x"},
 		"appends": {line: run + "for i in 1 2; do r -- 'cat c/a >all'; r -- 'cat c/b >>all'; done; cat all", stdout: "1\n2\n",
 			want: "runs it every time"},
 		"never pinned": {line: run + "for i in 1 2; do echo $i >k; r -- 'sed -i s/^/$(cat k)/ c/a'; done; " +
@@ -212,7 +216,7 @@ func TestOneTask(t *testing.T) {
 func TestWhy(t *testing.T) {
 	t.Parallel()
 	p := newProject(t, map[string]string{"c/a": "1\n", "c/b": "2\n", "k": "1\n", "s.sh": "cat k $1 >$1.res\n"})
-	p.mustRun(withAgent + "agent run -resume 'c/?' -- sh s.sh {}; agent run 'c/?' -o o -- cp {} {out}")
+	p.mustRun("agent run -resume 'c/?' -- sh s.sh {}; agent run 'c/?' -o o -- cp {} {out}")
 	for _, c := range []struct {
 		line string
 		want []string
@@ -223,9 +227,9 @@ func TestWhy(t *testing.T) {
 		{"touch c/a; agent why c/a.res", []string{`the time of "c/a" changed`}},
 		{"echo 3 | tee k c/b; agent why c/b.res", []string{`"c/b" changed, "k" changed`}},
 		{"agent why -t '{{.changes}}' o/b", []string{`["c/b" changed]`}},
-		{"agent why k 2>&1 || echo $?", []string{"no command is known", "2"}},
+		{"exits 2 agent why k 2>&1", []string{"no command is known"}},
 	} {
-		got := p.mustRun(withAgent + c.line).Stdout
+		got := p.mustRun(c.line).Stdout
 		if slices.ContainsFunc(c.want, func(part string) bool { return !strings.Contains(got, part) }) {
 			t.Errorf("%s: got\n%s\nwant %q", c.line, got, c.want)
 		}

@@ -222,6 +222,7 @@ func (o *oracle) interrupt(signal syscall.Signal) {
 	o.check(syscall.Kill(process.PID(), signal))
 	harness.WaitFor(o.t, "the command to exit", func() bool { return !process.Running() })
 	o.t.Logf("%s at %s: %s\n%s", signal, want[finished], process.State(), process.Log())
+	checkSignaled(o.t, process, signal)
 	o.check(os.Remove(o.path(block)))
 	o.finish(strings.Fields(o.read("../calls")), want[:finished+1], finished)
 }

@@ -29,7 +29,7 @@ func TestOriginals(t *testing.T) {
 			stdout: "x0\nx1\nx2\nc/0\nc/a\n"},
 		"member of a batch returns": {line: `r() { agent run 'c/*' -n 2 -resume -o o -- mv {} {out}; }; r; echo 3 >c/a; r; ` +
 			"cat o/a o/.sheaf-replaced-*/a", stdout: "3\n1\n"},
-		"killed after packing": {line: `agent run c/ -o o -- 'cat {}/* >{out}; rm {}/*; kill -9 $PPID'; ` +
+		"killed after packing": {line: `exits 137 agent run c/ -o o -- 'cat {}/* >{out}; rm {}/*; kill -9 $PPID'; ` +
 			"agent run c/ -o o -- 'true >{out}'; cat o/.sheaf-kept-*/{0/c,.gitignore}", stdout: "1\n2\n*\n"},
 		"another command with a deeper -o": {line: `agent run c/ -o o -- 'mv {}/* {out}/'; echo 3 >a; ` +
 			"agent run a -o o/c -- cp {} {out}; cat o/c/.sheaf-replaced-*/a", stdout: "1\n"},
@@ -47,15 +47,16 @@ func TestOriginals(t *testing.T) {
 
 // TestOriginalsInOtherShapes: each of these lost an only copy, or applied an edit twice.
 func TestOriginalsInOtherShapes(t *testing.T) {
-	// task defines r, which resumes a command, and runs it once.
-	task := func(items, command string) string {
-		return `r() { agent run ` + items + ` -j 1 -resume "$@" -- '` + command + `'; }; r; `
+	// define defines r, which resumes a command. task also runs it once.
+	define := func(items, command string) string {
+		return `r() { agent run ` + items + ` -j 1 -resume "$@" -- '` + command + `'; }; `
 	}
+	task := func(items, command string) string { return define(items, command) + "r; " }
 	const edit, cut = "sed -i --follow-symlinks s/^/x/ ", "cp {} {out}; echo head >{}"
 	runScripts(t, map[string]script{
-		"a name returns after a kill": {line: task("c/a -o o", "cat {} >{out}; rm {}; [ -e ok ] || kill -9 $PPID") +
-			"touch ok; echo 33 >c/a; r; cat o/a o/.sheaf-kept-*/0/a", stdout: "33\n1\n"},
-		"a file arrives during the run": {line: "mkdir d; agent run c/ d/ -j 1 -o o -- " +
+		"a name returns after a kill": {line: define("c/a -o o", "cat {} >{out}; rm {}; [ -e ok ] || kill -9 $PPID") +
+			"exits 137 r; touch ok; echo 33 >c/a; r; cat o/a o/.sheaf-kept-*/0/a", stdout: "33\n1\n"},
+		"a file arrives during the run": {line: "mkdir d; exits 3 agent run c/ d/ -j 1 -o o -- " +
 			"'if [ {/} = c ]; then sleep 0.02; echo 3 >d/x; else mv d/x {out}; false; fi'; cat o/.sheaf-kept-*/1/d", stdout: "3\n"},
 		"cut from the item": {line: task("'c/*' -o o", cut) + "echo 3 >c/a; rm c/b; r -prune; cat o/* o/.sheaf-replaced-*/a",
 			stdout: "3\n2\n1\n"},
@@ -70,8 +71,8 @@ func TestOriginalsInOtherShapes(t *testing.T) {
 		"a link to a deleted item is pruned": {line: task("'c/*' -o o", "ln -sr {} {out}") + "rm c/a; r -prune; ls o", stdout: "b\n"},
 		"a journal is no original": {line: "echo | tee db >db-wal; " + task("'c/*' -o o", "cat db* >{out}; rm -f db-wal") +
 			"rm c/a; r -prune; ls -A o", stdout: "b\n"},
-		"cut, and failed": {line: task("c/a -o o", cut+"; false") + "cat o/.sheaf-kept-*/0/a", stdout: "1\n"},
-		"rows share a directory": {line: `agent run -sweep d=c -sweep n=a,b -o o -- 'cd {d}; cat {n} >{out}; rm {n}; false'; ` +
+		"cut, and failed": {line: define("c/a -o o", cut+"; false") + "exits 3 r; cat o/.sheaf-kept-*/0/a", stdout: "1\n"},
+		"rows share a directory": {line: `exits 3 agent run -sweep d=c -sweep n=a,b -o o -- 'cd {d}; cat {n} >{out}; rm {n}; false'; ` +
 			"cat o/.sheaf-kept-*/*/*", stdout: "1\n2\n"},
 		"a row names a directory": {line: task("-sweep d=c", "cat {d}/* >all; rm -f {d}/*") + "r -rerun; cat all; echo 3 >c/a; r; cat all",
 			stdout: "1\n2\n3\n"},
@@ -99,10 +100,10 @@ func TestState(t *testing.T) {
 	runScripts(t, map[string]script{
 		"list and remove": {line: counted + "r; agent state list | grep -c 'work.*echo ran'; agent state remove $(agent state list -q); " +
 			"r; cat ../log", stdout: "1\nran\nran\n"},
-		"newer journal": {line: counted + "j=$(echo ~/.local/state/sheaf/runs/*/journal); echo 'sheaf journal 9' >$j; ! r && cat $j ../log",
-			stdout: "sheaf journal 9\nran\n", want: "newer release"},
+		"newer journal": {line: counted + "j=$(echo ~/.local/state/sheaf/runs/*/journal); echo 'sheaf journal 9' >$j; " +
+			"exits 2 r; cat $j ../log", stdout: "sheaf journal 9\nran\n", want: "newer release"},
 		"newer pipeline": {line: pipeline + `f=$(grep -rlIi '"format"' ~/.local/state/sheaf/runs/*/agent/server); ` +
-			`sed -Ei 's/("format": *)[0-9]+/\1999/I' $f; ! agent run p.hcl && grep -c 'ormat": *999' $f`,
+			`sed -Ei 's/("format": *)[0-9]+/\1999/I' $f; exits 2 agent run p.hcl; grep -c 'ormat": *999' $f`,
 			stdout: "1\n", want: "newer release"},
 		"large": {line: counted + "truncate -s 11G $(echo ~/.local/state/sheaf/runs/*/journal).big; { r; r; } 2>&1 | grep -c 'state list'",
 			stdout: "1\n"},

@@ -42,29 +42,31 @@ func TestEarlierFilesInOut(t *testing.T) {
 // TestChangedLists: a run has other items than the one before it.
 func TestChangedLists(t *testing.T) {
 	const (
-		copying = `r() { agent run "$@" -o o -- 'cat {} | tee {out}'; }; `
-		waiting = `run 'c/*' -resume -o o -- 'cp {} {out}; [ {/} != w ] || cat ../fifo'`
+		copying = `r() { agent run "$@" -o o -- '` + announce + `cat {} | tee {out}'; }; `
+		waiting = `run 'c/*' -resume -o o -- '` + announce + `cp {} {out}; [ {/} != w ] || cat ../fifo'`
 		table   = ` | agent run -pipe -max-bytes 4K -- true; `
 	)
 	runScripts(t, map[string]script{
-		"parts":                {line: copying + `r c/a; r c/b -resume; r c/* -resume`, stdout: "1\n2\n1\n2\n", want: "2 of 2 items done"},
-		"part without -resume": {line: copying + `r c/a; r c/b; r c/* -resume`, stdout: "1\n2\n1\n2\n", want: "1 of 2 items done"},
+		"parts": {line: copying + `r c/a; r c/b -resume; r c/* -resume`, stdout: "1\n2\n1\n2\n", calls: "a b",
+			want: "2 of 2 items done"},
+		"part without -resume": {line: copying + `r c/a; r c/b; r c/* -resume`, stdout: "1\n2\n1\n2\n", calls: "a a b",
+			want: "1 of 2 items done"},
 		"new item": {line: copying + `r 'c/*'; echo 3 >c/c; r 'c/*' -only-failed`, stdout: "1\n2\n1\n2\n",
-			want: "skipping 1 item"},
+			calls: "a b", want: "skipping 1 item"},
 		"changed item": {line: copying + `r 'c/*'; echo 3 >c/a; r 'c/*' -only-failed`, stdout: "1\n2\n1\n2\n",
-			want: `"c/a" changed, but finished items run again only with -resume`},
+			calls: "a b", want: `"c/a" changed, but finished items run again only with -resume`},
 		"added around a kill": {line: "agent " + waiting + `; mkfifo ../fifo; echo >c/w; "$0" ` + waiting +
-			" & exec 3>../fifo; echo >c/new; kill -9 $!; wait; exec 3>&-; rm c/w; agent " + waiting + "; echo o/*",
-			stdout: "o/a o/b o/new\n", want: "2 of 3 items done"},
+			" 2>/dev/null & exec 3>../fifo; echo >c/new; kill -9 $!; exits 137 wait $!; exec 3>&-; rm c/w; " +
+			"agent " + waiting + "; echo o/*", stdout: "o/a o/b o/new\n", calls: "a b new", want: "2 of 3 items done"},
 		"commands": {line: `printf 'cat k\ncd c && cat ../k\nsh s.sh\n' >../list; echo 'cat k' >s.sh
 			for i in 1 2; do echo $i >k; agent run -resume -- {} <../list; done`, stdout: "1\n1\n1\n2\n2\n2\n"},
-		"sweep": {line: `echo 'echo $2 >m$1' >s.sh
+		"sweep": {line: `echo 'echo ran:$1-$2 >&2; echo $2 >m$1' >s.sh
 			for e in 10 20 20 10; do agent run -sweep s=1,2 -sweep e=$e -resume -- sh s.sh {s} {e}; echo $(cat m?); done`,
-			stdout: "10 10\n20 20\n20 20\n10 10\n", want: "2 of 2 items done", absent: "warning"},
+			stdout: "10 10\n20 20\n20 20\n10 10\n", calls: "1-10 1-10 1-20 2-10 2-10 2-20", want: "2 of 2 items done", absent: "warning"},
 		"other destination": {line: `mkdir x y; for o in x y; do O=$o agent run 'c/*' -resume -- 'cat {} >$O/{/}'; done; cat x/* y/*`,
 			stdout: "1\n2\n1\n2\n", absent: "warning"},
-		"earlier logs": {line: `for i in 1 2 3; do agent run 'c/*' -resume -- true 2>log$i; done; cat log3`,
-			stdout: "2 of 2 items done, 0 to run\n"},
+		"earlier logs": {line: `for i in 1 2 3; do agent run 'c/*' -resume -- '` + announce + `' 2>log$i; done; ` +
+			"cat log1 log2 >&2; cat log3", calls: "a b", stdout: "2 of 2 items done, 0 to run\n"},
 		"skipped directory": {line: `mkdir c/d; agent run 'c/*' -- true`, want: `skips 1 directory, "c/d"; for directories, add 'c/*/'`},
 		"meant directories": {line: `mkdir c/d; agent run 'c/*' 'c/*/' -- true; agent run 'c/**' -- true; ` +
 			`cd c; agent run '*' -o d -- cp {} {out}`, absent: "skips"},

@@ -13,7 +13,7 @@ func TestQuietNotes(t *testing.T) {
 		"a filter":    {line: `r 'c/*' -o o -- '[ {/} = a ] || cp {} {out}'; ls o`, stdout: "b\n", quiet: true},
 		"shared file": {line: `r 'c/*' -- 'cat {} >all'`, want: `several tasks have overwritten 1 file: "all"`},
 		"pipeline": {line: `p() { printf 'job "j" {\nshell = "echo >o/x; exit %d"\noutput "o" {}\nretry { attempts = 1 }\n}' $1 >p.hcl
-			agent run -q p.hcl -o out >/dev/null; }; p 0; ! p 1`, want: "out/j is out of date"},
+			agent run -q p.hcl -o out >/dev/null; }; p 0; exits 3 p 1`, want: "out/j is out of date"},
 
 		"stem of a sweep": {line: `r -sweep C=0.1 -o o -- 'echo {out/.} >{out.}.t'; cat o/C=0.1.t`, stdout: "C=0.1\n", quiet: true},
 		"stem of a key": {line: `touch v1.2_{a,b}.fq; r '*.fq' -group-by '(.*)_' -o o -- touch {out.}.t; ls o`, stdout: "v1.2.t\n",

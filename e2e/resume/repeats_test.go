@@ -2,12 +2,18 @@ package resume
 
 import "testing"
 
-// counted defines go, which runs $command with some flags and prints how many items it had to run. The task of the item that $stop names
-// interrupts the run, and does not finish.
-const counted = `go() { agent run 'c/?' -j 1 -resume "$@" -- "[ {} != \"\$(printenv stop)\" ] ||
-	{ kill -INT \$(printenv pid); sleep 600; }; $command" 2>../err >../out &
-	wait $!; sed -n 's/.* done, \([0-9]*\) to run.*/\1/p' ../err; }
-agent() { pid=$BASHPID exec "$0" "$@"; }; set -m; `
+// counted defines go, which runs $command with some flags and prints the tally. `stop ITEM FLAG...` is a go in which the task of that
+// item interrupts the run, and neither finishes nor appears in the tally.
+const counted = `go() { checked bash -c 'pid=$$ exec "$0" "$@"' "$0" run 'c/?' -j 1 -resume "$@" -- "[ {} != \"\$(printenv stop)\" ] ||
+	{ kill -INT \$(printenv pid); sleep 600; }; ` + announce + `$command" 2>../err >../out
+	` + tally + ` ../err; }
+stop() { stop=$1 exits 130 go "${@:2}"; }; `
+
+// The tallies of runs with two tasks that stop at c/a and at c/b.
+const (
+	stoppedAtA = "2 to run\n"
+	stoppedAtB = "2 to run: a\n"
+)
 
 // TestNeedlessRepeatsAreCheap: a success stays on record until another replaces it, and -accept and -rerun override the comparison.
 func TestNeedlessRepeatsAreCheap(t *testing.T) {
@@ -15,36 +21,40 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 	const reads = counted + `command='cat co$(echo nf) {}'; echo 1 >conf; go; `
 	const named = counted + `command='cat conf {} >{.}.out'; echo 1 >conf; go; `
 	runScripts(t, map[string]script{
-		"an edit is undone": {line: reads + `echo 2 >conf; stop=c/a go; stop=c/a go; echo 1 >conf; go; cat ../out`,
-			stdout: "2\n2\n2\n0\n1\n1\n1\n2\n"},
-		"a replaced success does not come back": {line: reads + `echo 2 >conf; stop=c/b go; echo 1 >conf; go; cat ../out`,
-			stdout: "2\n2\n1\n1\n1\n1\n2\n"},
-		"edits of a named file are undone": {line: named + `echo 2 >conf; stop=c/a go; echo 3 >conf; stop=c/a go; echo 1 >conf; go`,
-			stdout: "2\n2\n2\n0\n"},
-		"a named file is ignored":    {line: named + `echo 2 >conf; stop=c/a go; go -ignore conf; go`, stdout: "2\n2\n0\n2\n"},
-		"an edit that is not undone": {line: named + `echo 2 >conf; stop=c/a go; go; go`, stdout: "2\n2\n2\n0\n"},
-		"a variable is set back":     {line: counted + `command='echo $X'; X=1 go; X=2 stop=c/a go; X=1 go`, stdout: "2\n2\n0\n"},
-		"a listed name is ignored": {line: counted + `command='ls >/dev/null'; go; touch 'my [1]'; stop=c/a go
-			eval "go $(grep -o -e '-ignore .*' ../err)"`, stdout: "2\n2\n0\n"},
+		"an edit is undone": {line: reads + `echo 2 >conf; stop c/a; stop c/a; echo 1 >conf; go; cat ../out`,
+			stdout: both + stoppedAtA + stoppedAtA + none + "1\n1\n1\n2\n"},
+		"a replaced success does not come back": {line: reads + `echo 2 >conf; stop c/b; echo 1 >conf; go; cat ../out`,
+			stdout: both + stoppedAtB + onlyA + "1\n1\n1\n2\n"},
+		"edits of a named file are undone": {line: named + `echo 2 >conf; stop c/a; echo 3 >conf; stop c/a; echo 1 >conf; go`,
+			stdout: both + stoppedAtA + stoppedAtA + none},
+		"a named file is ignored": {line: named + `echo 2 >conf; stop c/a; go -ignore conf; go`,
+			stdout: both + stoppedAtA + none + both},
+		"an edit that is not undone": {line: named + `echo 2 >conf; stop c/a; go; go`, stdout: both + stoppedAtA + both + none},
+		"a variable is set back":     {line: counted + `command='echo $X'; X=1 go; X=2 stop c/a; X=1 go`, stdout: both + stoppedAtA + none},
+		"a listed name is ignored": {line: counted + `command='ls >/dev/null'; go; touch 'my [1]'; stop c/a
+			eval "go $(grep -o -e '-ignore .*' ../err)"`, stdout: both + stoppedAtA + none},
 		"a file that other tasks read gets no hint": {line: counted + `command='f=co; [ {} = c/a ] && test -e ${f}nf || cat ${f}nf'
-			touch conf; go; echo 2 >conf; go; grep -c -e -ignore ../err || true`, stdout: "2\n2\n0\n"},
-		"a task with a shared file is not held": {line: counted + `command='cat conf >>log'; echo 1 >conf; go; echo 2 >conf; stop=c/a go
-			echo 1 >conf; go`, stdout: "2\n2\n2\n"},
-		"-rerun holds nothing": {line: reads + `stop=c/a go -rerun; grep -c 'continue.*-rerun' ../err; go`, stdout: "2\n2\n0\n2\n"},
+			touch conf; go; echo 2 >conf; go; exits 1 grep -c -e -ignore ../err`, stdout: both + both + "0\n"},
+		"a task with a shared file is not held": {line: counted + `command='cat conf >>log'; echo 1 >conf; go; echo 2 >conf; stop c/a
+			echo 1 >conf; go`, stdout: both + stoppedAtA + both},
+		"-rerun holds nothing": {line: reads + `stop c/a -rerun; exits 1 grep -c 'continue.*-rerun' ../err; go`,
+			stdout: both + stoppedAtA + "0\n" + both},
 		"-rerun spares consumed items": {line: counted + `command='[ {} = c/a ] || echo x >>{}'; go; go -rerun; cat c/b`,
-			stdout: "2\n1\n2\nx\n"},
+			stdout: both + onlyA + "2\nx\n"},
 		"-rerun adds a trace": {line: counted + `command='cat co$(echo nf)'; echo 1 >conf; go -no-trace; echo 2 >conf; go
-			grep -c '"conf" changed.*-rerun' ../err; go -rerun; echo 3 >conf; go`, stdout: "2\n0\n1\n2\n2\n"},
+			grep -c '"conf" changed.*-rerun' ../err; go -rerun; echo 3 >conf; go`, stdout: both + none + "1\n" + both + both},
 		"-accept": {line: named + `echo 2 >conf; echo 3 >c/a; go -accept; go; cat c/?.out; echo 1 >conf; go`,
-			stdout: "2\n1\n0\n2\n3\n1\n2\n2\n"},
-		"-accept with outputs": {line: named + `echo mine >c/a.out; rm c/b.out; go -accept; go; cat c/a.out`, stdout: "2\n1\n0\nmine\n"},
-		"-accept after Ctrl-C": {line: named + `echo 2 >conf; stop=c/a go; echo half >c/a.out; go -accept; go`, stdout: "2\n2\n1\n0\n"},
+			stdout: both + onlyA + none + "2\n3\n1\n2\n" + both},
+		"-accept with outputs": {line: named + `echo mine >c/a.out; rm c/b.out; go -accept; go; cat c/a.out`,
+			stdout: both + onlyB + none + "mine\n"},
+		"-accept after Ctrl-C": {line: named + `echo 2 >conf; stop c/a; echo half >c/a.out; go -accept; go`,
+			stdout: both + stoppedAtA + onlyA + none},
 		"-accept of an edited {out} after Ctrl-C": {line: counted + `command='cat conf >{out}'; echo 1 >conf; go -o out; echo 2 >conf
-			stop=c/a go -o out; echo mine >out/b; go -o out -accept; cat out/b`, stdout: "2\n2\n0\nmine\n"},
+			stop c/a -o out; echo mine >out/b; go -o out -accept; cat out/b`, stdout: both + stoppedAtA + none + "mine\n"},
 		"a named file was ignored once": {line: named + `go -ignore conf; go; echo 2 >conf; go -ignore conf; go`,
-			stdout: "2\n0\n0\n0\n2\n"},
+			stdout: both + none + none + none + both},
 		"-accept without a trace": {line: counted + `command='cat {.}.meta >{.}.out'; touch c/{a,b}.meta; go -no-trace
-			touch new.py; echo 2 >c/a.meta; go -accept; go; touch new.py; go`, stdout: "2\n0\n0\n2\n"},
+			touch new.py; echo 2 >c/a.meta; go -accept; go; touch new.py; go`, stdout: both + none + none + both},
 	})
 }
 
@@ -54,38 +64,41 @@ func TestRolesOfFiles(t *testing.T) {
 	const large = `head -c 17M /dev/zero >big; `
 	runScripts(t, map[string]script{
 		"a failed task shares a file": {line: counted + `command='echo {} >la$(echo st); [ {} = c/a ] || [ -n "$(printenv ok)" ]'
-			go; ok=1 go; go`, stdout: "2\n1\n0\n"},
-		"a failed task has written a name of a listing": {line: counted + `command='ls; [ {} = c/a ] || ! touch core'; go; go`,
-			stdout: "2\n1\n"},
-		"a lock that another task has met": {line: `echo 'until [ $1 = c/a ] || [ -e lock ]; do sleep 0.02; done
+			exits 3 go; ok=1 go; go`, stdout: both + onlyB + none},
+		"a failed task has written a name of a listing": {line: counted + `command='ls; [ {} = c/a ] || ! touch core'
+			exits 3 go; exits 3 go`,
+			stdout: both + onlyB},
+		"a lock that another task has met": {line: `echo 'echo ran:${1#c/} >&2; until [ $1 = c/a ] || [ -e lock ]; do sleep 0.02; done
 			if (set -C; : >lock) 2>/dev/null; then until [ -e ../met ]; do sleep 0.02; done; sleep 0.5; rm lock
 			else touch ../met; fi' >task
-			for i in 1 2; do agent run 'c/?' -j2 -resume -ignore ../met -- sh task {} 2>&1 | grep -o '. to run'; done`,
-			stdout: "2 to run\n0 to run\n"},
+			for i in 1 2; do agent run 'c/?' -j2 -resume -ignore ../met -- sh task {} 2>&1 | ` + tally + "; done",
+			stdout: both + none},
 		"a directory before ..": {line: counted + `command='cat $(echo d)/../conf || true'; touch conf; go; mkdir d; go; go; rmdir d; go`,
-			stdout: "2\n2\n0\n2\n"},
+			stdout: both + both + none + both},
 		"a shared file of -with": {line: counted + `command='echo x >>db'; touch db; go -with db; go -with db; echo y >db; go -with db
-			go -with db`, stdout: "2\n0\n2\n0\n"},
+			go -with db`, stdout: both + none + both + none},
 		"a program's own state causes no warning": {line: counted + `command='f=~/; echo {} >$f.last; echo {} >>$f.log'
-			go; grep -c warning ../err || true
-			rm ~/.{last,log}; go; grep -c warning ../err || true`, stdout: "2\n0\n0\n0\n"},
+			go; exits 1 grep -c warning ../err
+			rm ~/.{last,log}; go; exits 1 grep -c warning ../err`, stdout: both + "0\n" + none + "0\n"},
 		"hidden files that the command names": {line: counted + `command='mkdir -p ~/.results; cp {} ~/.results/{/}'
 			go; rm -r ~/.results; go`,
-			stdout: "2\n2\n"},
+			stdout: both + both},
 		"links to a large input and copies of it": {line: counted + large + `command='head -c1 big b$(echo ig)'; go; ln big link; go
-			cp -a big copy; mv copy big; go; touch big; go`, stdout: "2\n0\n0\n2\n"},
+			cp -a big copy; mv copy big; go; touch big; go`, stdout: both + none + none + both},
 		"probed and listed files are not read": {line: counted + `mkdir data; truncate -s 2M data/x; touch -a -d 2001-01-01 data/x
-			command='ls -l data'; go; go; find data -type f -amin -60; touch -m data/x; go`, stdout: "2\n0\n2\n"},
+			command='ls -l data'; go; go; find data -type f -amin -60; touch -m data/x; go`, stdout: both + none + both},
 		"a directory becomes readable": {line: counted + `mkdir -p d/e; chmod 0 d/e; command='ls d/$(echo e); true'
 			go; go; chmod 755 d/e; go`,
-			stdout: "2\n0\n2\n"},
+			stdout: both + none + both},
 		"a server writes the outputs": {line: counted + `mkfifo ../in ../done
 			while read f <../in; do echo x >$f; echo >../done; done >&- 2>&- &
-			server=$!; command='echo {.}.o >../in; read x <../done'; go; go; rm c/a.o; go; kill $server`, stdout: "2\n0\n1\n"},
+			server=$!; command='echo {.}.o >../in; read x <../done'; go; go; rm c/a.o; go; kill $server
+			exits 143 wait $server`, stdout: both + none + onlyA},
 		"a task is not restarted after an update": {line: counted + `cp /bin/true id; chmod g+s id; echo >db; command='echo x 1<>db; ./id'
-			go; grep -c 'has changed "db"' ../err`, stdout: "2\n1\n"},
+			exits 3 go; grep -c 'has changed "db"' ../err`, stdout: both + "1\n"},
 		"the tracer dies": {line: counted + `command='[ {} = c/b ] ||
 			{ t=$(grep TracerPid /proc/$$/status | cut -f2); kill -9 $t; while :; do :; done; }'
-			go; grep -c '1 of 2 failed' ../err; grep -c 'without a trace' ../err; go`, stdout: "2\n1\n0\n1\n"},
+			exits 3 go; grep -c '1 of 2 failed' ../err; exits 1 grep -c 'without a trace' ../err; exits 3 go`,
+			stdout: both + "1\n0\n" + onlyA},
 	})
 }

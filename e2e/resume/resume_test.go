@@ -11,13 +11,12 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// step is a line of bash with what it must do.
+// step is a line of bash with what it must do. It asserts a failure with `exits`.
 type step struct {
 	line   string
 	calls  string // separated by spaces
 	stdout string // "" is not compared
 	stderr string // a part of it
-	code   int
 }
 
 // task logs its arguments, prints them, and fails for files that say so.
@@ -38,26 +37,30 @@ func TestSteps(t *testing.T) {
 	const rewriting = `agent run a.txt -resume -- './task {}; echo >m.tmp; mv m.tmp m.py'`
 	const flaky = `agent run '*.txt' -o out -- './task {} >{out}'`
 	const appending = `agent run '*.txt' -resume -- './task {} >>all 2>>err'`
-	const elsewhere = `(agent run a.txt -resume -- ./link); (PATH=~/p:$PATH agent run a.txt -resume -- env t); PATH=~/bin:$PATH; ` +
-		`(agent run a.txt -resume -- 'echo {} | xargs tool'); agent run a.txt -resume -- sh out.sh`
-	const filter = ` -pipe -- awk '/bad/ { exit 1 } { print }'`
+	const elsewhere = `agent run a.txt -resume -- ./link; PATH=~/p:$PATH agent run a.txt -resume -- env t; PATH=~/bin:$PATH; ` +
+		`agent run a.txt -resume -- 'echo {} | xargs tool'; agent run a.txt -resume -- sh out.sh`
+	const moving = `-- '` + announce + `mv {} {out}; echo {}'`
+	const touching = ` -- '` + announce + `touch {.}.meta {.}.new'`
+	const filter = ` -pipe -- awk 'BEGIN { print "ran:piece" >"/dev/stderr" } /bad/ { exit 1 } { print }'`
+	const countCalls = `wc -l <"$CALLS"; rm "$CALLS"`
+	allPieces := strings.Repeat("piece ", 8)
 	for name, steps := range map[string][]step{
 		"only failed": {
-			{line: onlyFailed, code: 2, stderr: "no earlier run"},
-			{line: "echo bad >b.txt; " + run, calls: all, code: 3, stderr: "-only-failed"},
+			{line: "exits 2 " + onlyFailed, stderr: "no earlier run"},
+			{line: "echo bad >b.txt; exits 3 " + run, calls: all, stderr: "-only-failed"},
 			{line: "echo >a.txt; echo >b.txt; echo >d.txt; echo >>task; " + onlyFailed, calls: "b.txt", stdout: printed, stderr: `"d.txt"`},
 			{line: resume, calls: "a.txt c.txt d.txt", stderr: `1 of 4 items done, 3 to run: "task" changed`},
 			{line: run, calls: all + " d.txt"},
 		},
 		"only failed without the list": {
-			{line: `echo bad >b.txt; printf 'x\nb.txt\nx\n' | agent run -- ./task {}`, calls: "b.txt x x", code: 3},
+			{line: `echo bad >b.txt; printf 'x\nb.txt\nx\n' | exits 3 agent run -- ./task {}`, calls: "b.txt x x"},
 			{line: `echo >b.txt; agent run -only-failed -- ./task {}`, calls: "b.txt", stdout: "<x>\n<b.txt>\n<x>\n"},
 		},
 		"a listed file that its task deleted": {
-			{line: `ls *.txt >../list; agent run -o out -- 'mv {} {out}; echo {}' <../list`},
-			{line: `agent run -o out -resume -- 'mv {} {out}; echo {}' <../list`, stdout: "a.txt\nb.txt\nc.txt\n", stderr: "3 of 3"},
-			{line: `agent run a.txt b.txt c.txt -o out -resume -- 'mv {} {out}; echo {}'`, stderr: "3 of 3"},
-			{line: `agent run a.txt typo.txt -o out -resume -- 'mv {} {out}; echo {}'`, code: 2, stderr: "typo.txt"},
+			{line: `ls *.txt >../list; agent run -o out ` + moving + ` <../list`, calls: all},
+			{line: `agent run -o out -resume ` + moving + ` <../list`, stdout: "a.txt\nb.txt\nc.txt\n", stderr: "3 of 3"},
+			{line: `agent run a.txt b.txt c.txt -o out -resume ` + moving, stderr: "3 of 3"},
+			{line: `exits 2 agent run a.txt typo.txt -o out -resume ` + moving, stderr: "typo.txt"},
 		},
 		"dry run": {
 			{line: run, calls: all},
@@ -77,31 +80,35 @@ func TestSteps(t *testing.T) {
 		},
 		"results": {
 			{line: `agent run -sweep n=1,2 -o out -- './task {n}; echo "{\"x\": {n}}"'`, calls: "1 2"},
-			{line: `(agent run -sweep n=1,3,2 -o out -resume -- './task {n}; echo "{\"x\": {n}}"' >/dev/null); ` +
+			{line: `agent run -sweep n=1,3,2 -o out -resume -- './task {n}; echo "{\"x\": {n}}"' >/dev/null; ` +
 				`cut -d, -f1-4 out/results.csv | tail -3`,
 				calls: "3", stdout: "1,succeeded,0,1\n3,succeeded,0,3\n2,succeeded,0,2\n"},
 		},
 		"pieces": {
-			{line: `seq 4000 >big; agent run big -pipe -max-bytes 8K -- 'echo >>"$CALLS"; cat' | cmp - big; rm "$CALLS"`},
+			{line: `seq 4000 >big; agent run big -pipe -max-bytes 8K -- 'echo >>"$CALLS"; cat' | cmp - big; ` + countCalls,
+				stdout: "3\n"},
 			{line: `agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big`},
-			{line: `sed -i s/^7$/8/ big; agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big; rm "$CALLS"`},
+			{line: `sed -i s/^7$/8/ big; agent run big -pipe -max-bytes 8K -resume -- 'echo >>"$CALLS"; cat' | cmp - big; ` + countCalls,
+				stdout: "3\n"},
 		},
 		"only failed pieces": {
-			{line: `seq 20000 >big; sed s/^9000$/badx/ big >in; agent run in -j 2` + filter, code: 3},
-			{line: `agent run in -j 1 -only-failed` + filter, code: 3, stderr: "7 of 8 items done"},
-			{line: `touch -r in time; cat big >in; touch -r time in; agent run in -only-failed` + filter + `| cmp - big`},
-			{line: `echo 1 | tee -a big >>in; agent run in -only-failed` + filter + `| cmp - big`, stderr: "all new pieces run"},
+			{line: `seq 20000 >big; sed s/^9000$/badx/ big >in; exits 3 agent run in -j 2` + filter, calls: allPieces},
+			{line: `exits 3 agent run in -j 1 -only-failed` + filter, calls: "piece", stderr: "7 of 8 items done"},
+			{line: `touch -r in time; cat big >in; touch -r time in; agent run in -only-failed` + filter + `| cmp - big`,
+				calls: allPieces},
+			{line: `echo 1 | tee -a big >>in; agent run in -only-failed` + filter + `| cmp - big`, calls: allPieces,
+				stderr: "all new pieces run"},
 		},
 		"only failed pieces of stdin": {
-			{line: `echo bad | agent run` + filter, code: 3},
-			{line: `agent run -only-failed` + filter, code: 2, stderr: "the input is empty"},
-			{line: `echo good | agent run -only-failed` + filter, stdout: "good\n"},
+			{line: `echo bad | exits 3 agent run` + filter, calls: "piece"},
+			{line: `exits 2 agent run -only-failed` + filter, stderr: "the input is empty"},
+			{line: `echo good | agent run -only-failed` + filter, calls: "piece", stdout: "good\n"},
 		},
 		"only failed rows": {
-			{line: `echo bad >b.txt; agent run -sweep f=a.txt,b.txt -- ./task {f}`, calls: "a.txt b.txt", code: 3},
-			{line: `agent run -only-failed -sweep f=a.txt -- ./task {f}`, code: 2, stderr: "lacks 1 item"},
+			{line: `echo bad >b.txt; exits 3 agent run -sweep f=a.txt,b.txt -- ./task {f}`, calls: "a.txt b.txt"},
+			{line: `exits 2 agent run -only-failed -sweep f=a.txt -- ./task {f}`, stderr: "lacks 1 item"},
 			{line: `agent run -only-failed -sweep f=a.txt,c.txt -- ./task {f}`, calls: "c.txt", stdout: "<a.txt>\n<c.txt>\n"},
-			{line: `agent run -only-failed -sweep f=x,y -- ./task {f}`, code: 2, stderr: "no earlier run"},
+			{line: `exits 2 agent run -only-failed -sweep f=x,y -- ./task {f}`, stderr: "no earlier run"},
 		},
 		"changed outputs": {
 			{line: `agent run '*.txt' -o out -- './task {} >{out}'`, calls: all},
@@ -173,21 +180,23 @@ func TestSteps(t *testing.T) {
 			{line: `echo >>conf; agent run '*.txt' -resume -- './task {}; grep -r a .'`, calls: all, stderr: `"conf" changed`},
 		},
 		"only failed after the file is deleted": {
-			{line: "echo bad >b.txt; " + run, calls: all, code: 3},
-			{line: "rm b.txt; " + onlyFailed, code: 2, stderr: `did not finish: "b.txt"`},
+			{line: "echo bad >b.txt; exits 3 " + run, calls: all},
+			{line: "rm b.txt; exits 2 " + onlyFailed, stderr: `did not finish: "b.txt"`},
 			{line: resume, stdout: "<a.txt>\n<c.txt>\n"},
 		},
 		"leftovers": {
 			{line: `agent run '*.txt' -o out -- cp {} {out}`},
 			{line: `rm a.txt; agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
 			{line: `agent run '*.txt' -o out -- cp {} {out}`, stderr: `"out/a.txt"`},
-			{line: `(agent run '*.txt' -o out -resume -prune -- cp {} {out}); ls out`, stdout: "b.txt\nc.txt\n"},
+			{line: `agent run '*.txt' -o out -resume -prune -- cp {} {out}; ls out`, stdout: "b.txt\nc.txt\n"},
 		},
 		"outputs of items that fail later": {
 			{line: flaky, calls: all},
-			{line: `echo bad >b.txt; rm a.txt; ` + flaky, calls: "b.txt c.txt", code: 3, stderr: `from an earlier run: "out/b.txt"` + "\n"},
-			{line: "(" + strings.Replace(flaky, " -- ", " -resume -prune -- ", 1) + "); ls out", calls: "b.txt", stdout: "b.txt\nc.txt\n"},
-			{line: strings.Replace(flaky, " -- ", " -resume -- ", 1), calls: "b.txt", code: 3, stderr: `from an earlier run: "out/b.txt"`},
+			{line: `echo bad >b.txt; rm a.txt; exits 3 ` + flaky, calls: "b.txt c.txt", stderr: `from an earlier run: "out/b.txt"` + "\n"},
+			{line: "exits 3 " + strings.Replace(flaky, " -- ", " -resume -prune -- ", 1) + "; ls out", calls: "b.txt",
+				stdout: "b.txt\nc.txt\n"},
+			{line: "exits 3 " + strings.Replace(flaky, " -- ", " -resume -- ", 1), calls: "b.txt",
+				stderr: `from an earlier run: "out/b.txt"`},
 			{line: `rm b.txt; ` + flaky, calls: "c.txt", stderr: `would not: "out/b.txt"`},
 		},
 		"modules of scripts elsewhere": {
@@ -208,7 +217,7 @@ func TestSteps(t *testing.T) {
 		},
 		"unused files of a group": {
 			{line: `agent run '*.txt' -group-by txt -- ./task {1} {3}`, calls: "a.txt c.txt", stderr: `uses only 2; {2} is "b.txt"`},
-			{line: `agent run '*.txt' -group-by txt -- 'true {1} {}' 2>&1 | grep -c 'uses only'`, stdout: "0\n", code: 1},
+			{line: `agent run '*.txt' -group-by txt -- 'true {1} {}' 2>&1 | exits 1 grep -c 'uses only'`, stdout: "0\n"},
 		},
 		"a file that tasks append to": {
 			{line: appending, calls: all},
@@ -217,15 +226,16 @@ func TestSteps(t *testing.T) {
 			{line: `echo >all; ` + appending + ` 2>&1`, stdout: "4 of 4 items done, 0 to run\n"},
 		},
 		"a task is killed after it changed the file of its row": {
-			{line: `(agent run -sweep f=a.txt -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'); touch ok`},
+			{line: `exits 137 agent run -sweep f=a.txt -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'; touch ok`},
 			{line: `agent run -sweep f=a.txt -resume -- 'echo >>{f}; [ -e ok ] || kill -9 $PPID'`, stderr: `modified them: "a.txt"`},
 		},
 		"pieces of a killed run": {
-			{line: `(agent run a.txt -records lines -- 'test -s {} && kill -9 $PPID'); find ~ -name a.000000.txt | wc -l`, stdout: "1\n"},
-			{line: `(agent run b.txt -records lines -- true {}); find ~ -name '?.000000.txt' | wc -l`, stdout: "0\n"},
+			{line: `exits 137 agent run a.txt -records lines -- 'test -s {} && kill -9 $PPID'; find ~ -name a.000000.txt | wc -l`,
+				stdout: "1\n"},
+			{line: `agent run b.txt -records lines -- true {}; find ~ -name '?.000000.txt' | wc -l`, stdout: "0\n"},
 		},
 		"results of batches": {
-			{line: `(agent run -sweep n=1..3 -n 2 -o out -- true {n}); cut -d, -f1,2 out/results.csv | tail -n +2`,
+			{line: `agent run -sweep n=1..3 -n 2 -o out -- true {n}; cut -d, -f1,2 out/results.csv | tail -n +2`,
 				stdout: "1,succeeded\n2,succeeded\n3,succeeded\n"},
 			{line: `(printf '1\n2\n3\n3\n4\n' | agent job run -local -rows - -batch-size 2 -o job -- echo {}) >&2; ` +
 				`tail -n +2 job/results.csv`,
@@ -248,7 +258,8 @@ func TestSteps(t *testing.T) {
 		},
 		"code edited during a run and restored": {
 			{line: `touch m.py; mkdir ~/.cache; echo 'cat m.py; [ $1 != b.txt ] || { : >~/.cache/ask; cat ~/.cache/done; }' >read.sh`},
-			{line: `mkfifo ~/.cache/{ask,done}; { cat ~/.cache/ask; echo 1 >m.py; : >~/.cache/done; } & ` + editing, calls: all},
+			{line: `mkfifo ~/.cache/{ask,done}; { cat ~/.cache/ask; echo 1 >m.py; : >~/.cache/done; } & ` + editing + "; wait $!",
+				calls: all},
 			{line: `: >m.py; ` + editing, calls: "c.txt", stderr: `"m.py" changed`},
 			{line: editing, stderr: "3 of 3"},
 		},
@@ -258,17 +269,17 @@ func TestSteps(t *testing.T) {
 			{line: `echo 1 >m.py; ` + rewriting, calls: "a.txt", stderr: `"m.py" changed`},
 		},
 		"a named file changes during its task": {
-			{line: `touch a.meta; agent run a.txt -- 'touch {.}.meta {.}.new'`},
-			{line: `agent run a.txt -resume -- 'touch {.}.meta {.}.new'`, stderr: "1 of 1"},
+			{line: `touch a.meta; agent run a.txt` + touching, calls: "a.txt"},
+			{line: `agent run a.txt -resume` + touching, stderr: "1 of 1"},
 		},
 		"only failed rows that have moved": {
-			{line: `printf 'v\nx\n2\n' >r.csv; agent run -rows r.csv -o o -- 'expr {v} + 1 >{out}'`, code: 3},
-			{line: `printf 'v\n2\n1\n' >r.csv; agent run -rows r.csv -o o -only-failed -- 'expr {v} + 1 >{out}'`, code: 2,
+			{line: `printf 'v\nx\n2\n' >r.csv; exits 3 agent run -rows r.csv -o o -- 'expr {v} + 1 >{out}'`},
+			{line: `printf 'v\n2\n1\n' >r.csv; exits 2 agent run -rows r.csv -o o -only-failed -- 'expr {v} + 1 >{out}'`,
 				stderr: "use -resume"},
-			{line: `(agent run -rows r.csv -o o -resume -- 'expr {v} + 1 >{out}'); cat o/1 o/2`, stdout: "3\n2\n"},
+			{line: `agent run -rows r.csv -o o -resume -- 'expr {v} + 1 >{out}'; cat o/1 o/2`, stdout: "3\n2\n"},
 		},
 		"braces in code": {
-			{line: `agent run a.txt -- false '.a // {}' {}`, code: 3, stderr: "write {{}}"},
+			{line: `exits 3 agent run a.txt -- false '.a // {}' {}`, stderr: "write {{}}"},
 		},
 		"corrupt state": {
 			{line: run, calls: all},
@@ -281,11 +292,11 @@ func TestSteps(t *testing.T) {
 			{line: "HOME=/proc/none agent job logs last/1 | cut -d' ' -f2", stdout: "<b.txt>\n"},
 		},
 		"last": {
-			{line: "echo bad >b.txt; " + run, calls: all, code: 3},
+			{line: "echo bad >b.txt; exits 3 " + run, calls: all},
 			{line: "agent job status -t '{{.status}} {{.partitions.failed}}' last", stdout: "failed 1\n"},
 			{line: "agent job logs last/2 | cut -d' ' -f2", stdout: "<c.txt>\n"},
-			{line: "agent job retry last", code: 2, stderr: "-only-failed"},
-			{line: "(agent partition checkout last/1 ../debug) >&2 && ! ../debug/run.sh", calls: "b.txt", stdout: "<b.txt>\n"},
+			{line: "exits 2 agent job retry last", stderr: "-only-failed"},
+			{line: "agent partition checkout last/1 ../debug >&2; exits 1 ../debug/run.sh", calls: "b.txt", stdout: "<b.txt>\n"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) { runSteps(t, steps) })
@@ -296,8 +307,8 @@ func runSteps(t *testing.T, steps []step) {
 	t.Parallel()
 	p := newProject(t, map[string]string{"task": task, "a.txt": "a", "b.txt": "b", "c.txt": "c"})
 	for _, s := range steps {
-		got := p.run(s.line)
-		if got.Code != s.code || !slices.Equal(got.calls, strings.Fields(s.calls)) || !strings.Contains(got.Stderr, s.stderr) ||
+		got := p.mustRun(s.line)
+		if !slices.Equal(got.calls, strings.Fields(s.calls)) || !strings.Contains(got.Stderr, s.stderr) ||
 			s.stdout != "" && got.Stdout != s.stdout {
 			t.Fatalf("got %+v, want %+v", got, s)
 		}
@@ -345,6 +356,7 @@ func TestInterruptKeepsExitedTasks(t *testing.T) {
 	harness.WaitFor(t, "the task blocks", func() bool { return p.exists("../blocked") || !process.Running() })
 	p.check(cmd.Process.Signal(syscall.SIGINT))
 	harness.WaitFor(t, "the command exits", func() bool { return !process.Running() })
+	checkSignaled(t, process, syscall.SIGINT)
 	p.mustRun(line)
 	if got, want := p.mustRun("cat *.txt").Stdout, "xaxbxcxdxe"; got != want {
 		t.Errorf("got %q, want %q", got, want)

@@ -54,9 +54,9 @@ func TestTracedCommand(t *testing.T) {
 	needs.Programs(t, "strace")
 	t.Parallel()
 	p := newProject(t, map[string]string{"a": "1\n"})
-	got := p.run(`strace -f -qq -e trace=none -e signal=none "$0" run a -resume -- 'cat {}; echo {} >> $CALLS'`)
+	got := p.mustRun(`strace -f -qq -e trace=none -e signal=none "$0" run a -resume -- 'cat {}; echo {} >> $CALLS'`)
 	warnings := strings.Count(got.Stderr, "without a trace")
-	if got.Stdout != "1\n" || got.Code != 0 || !slices.Equal(got.calls, []string{"a"}) || warnings != 1 {
+	if got.Stdout != "1\n" || !slices.Equal(got.calls, []string{"a"}) || warnings != 1 {
 		t.Errorf("got %+v, want one task, and a warning that it has no trace", got)
 	}
 }
