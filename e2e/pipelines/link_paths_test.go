@@ -1,14 +1,9 @@
 package pipelines
 
-import (
-	"strings"
-	"testing"
-
-	"github.com/sheaf-run/agent/e2e/harness"
-)
+import "testing"
 
 // linkPrelude has job, which writes w.hcl with the input d, and r, which runs it.
-const linkPrelude = `bin=$0; agent() { "$bin" "$@"; }; r() { agent run w.hcl "$@"; }
+const linkPrelude = `r() { agent run w.hcl "$@"; }
 job() { printf 'job "j" {\ninput "d" { source = "%s" }\n%s\nshell = "%s"\noutput "o" { merge = "concat" }\n}\n' "$@" >w.hcl; }
 `
 
@@ -26,7 +21,7 @@ func TestPathsThroughLinks(t *testing.T) {
 			mkdir -p "$XDG_STATE_HOME/sheaf"; echo s >"$XDG_STATE_HOME/sheaf/s.txt"
 			job . 'split { glob = "**/*.txt" }' 'cat ${item.path} >>o/all.txt'
 			r -o out; r -o out -q 2>&1 | grep -c 'not followed.*/out.*/state.*/up.*its results'; cat out/j/o/all.txt
-			ln -s out/j/o/all.txt g.txt; r -o out 2>&1 | grep -c 'g.txt" is a link out of the source'`, "1\na\n1\n"},
+			ln -s out/j/o/all.txt g.txt; exits 3 r -o out 2>&1 | grep -c 'g.txt" is a link out of the source'`, "1\na\n1\n"},
 		{"within the input", `mkdir -p d/{runs/B,s/A}; echo A >d/s/A/f; echo B >d/runs/B/f; ln -s ../runs/B d/s/B
 			job d 'split { glob = "s/*/" }' 'cat ${item.path}/f'; r`, "A\nB\n"},
 		{"beside a linked script", `mkdir -p ../repo/ref s d; ln -s ../../repo/t.sh s; echo x >../repo/list; echo y >../repo/ref/a
@@ -37,11 +32,8 @@ func TestPathsThroughLinks(t *testing.T) {
 			t.Parallel()
 			p := newProject(t)
 			p.write("README", "")
-			cmd := p.command("state")
-			var stderr strings.Builder
-			cmd.Path, cmd.Args, cmd.Stderr = "/bin/bash", []string{"bash", "-c", linkPrelude + c.script, harness.Binary}, &stderr
-			if got, err := cmd.Output(); err != nil || string(got) != c.want {
-				t.Errorf("got %q, %v, want %q\n%s", got, err, c.want, &stderr)
+			if got := p.script(linkPrelude + c.script); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
 	}

@@ -1,6 +1,7 @@
 package pipelines
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/strictshell"
 )
 
 func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
@@ -93,6 +95,21 @@ func (p *project) run(state string, code int, args ...string) string {
 		p.t.Fatalf("agent %q: got exit code %d (%v), want %d\n%s", args, got, err, code, out)
 	}
 	return string(out)
+}
+
+// script runs a bash script in which each command must succeed, or have the code that `exits` gives it. It returns stdout.
+func (p *project) script(script string) string {
+	p.t.Helper()
+	shell := strictshell.New(p.t, harness.TempDir(p.t), harness.Binary)
+	var stderr strings.Builder
+	cmd := p.command("state")
+	cmd.Path, cmd.Args, cmd.Stderr = "/bin/bash", []string{"bash", "-c", shell.Script(script)}, &stderr
+	stdout, err := cmd.Output()
+	p.t.Logf("stderr:\n%s", &stderr)
+	if err := errors.Join(err, shell.Check()); err != nil {
+		p.t.Fatalf("got stdout %q and %v, want success", stdout, err)
+	}
+	return string(stdout)
 }
 
 // ran returns the names of the tasks that have started since the last call, sorted.

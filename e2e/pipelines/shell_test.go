@@ -73,6 +73,9 @@ func TestHabitsOfAShell(t *testing.T) {
 	if strings.Count(log, ": 1 reused\n") != 4 {
 		t.Errorf("got\n%s\nwant all jobs reused after a touch", log)
 	}
+	if got, want := p.tree("out")["times/o/x"], "prices/b.csv\nprices/a.csv\n"; got != want {
+		t.Errorf("got %q, want the order before the touch, %q", got, want)
+	}
 	if log := p.run("state", 0, "run", "p.hcl", "-dry-run"); strings.Contains(log, "out/") {
 		t.Errorf("got\n%s\nwant no line about the result folder", log)
 	}

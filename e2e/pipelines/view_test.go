@@ -93,10 +93,9 @@ func TestLocalRunIsSuggested(t *testing.T) {
 	p := newProject(t)
 	p.write("p.hcl", `job "j" { shell = "true" }`)
 	p.run("state", 0, "run", "p.hcl")
-	cmd := p.command("state", "partition", "checkout", "j/0", "d")
-	cmd.Env = append(cmd.Env, fmt.Sprint("SHEAF_ADDR=http://127.0.0.1:", harness.FreePort(t)))
-	if got, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(got), "`last/0`") {
-		t.Errorf("got %q, %v, want an error with last/0", got, err)
+	p.env = append(p.env, fmt.Sprint("SHEAF_ADDR=http://127.0.0.1:", harness.FreePort(t)))
+	if got := p.run("state", 1, "partition", "checkout", "j/0", "d"); !strings.Contains(got, "`last/0`") {
+		t.Errorf("got %q, want an error with last/0", got)
 	}
 }
 
@@ -106,7 +105,7 @@ func TestOverwrittenFile(t *testing.T) {
 	p := newProject(t)
 	p.write("sum.txt", "old\n")
 	p.write("p.hcl", `job "j" {
-  shell = "echo new > sum.txt"
+  shell = "echo j >> \"$RAN\"; echo new > sum.txt"
   output "o" {}
 }`)
 	for _, want := range []string{"of j are not kept", "1 reused"} {
@@ -114,4 +113,5 @@ func TestOverwrittenFile(t *testing.T) {
 			t.Errorf("got\n%s\nwant %q", got, want)
 		}
 	}
+	p.wantRan("in both runs", "j")
 }
