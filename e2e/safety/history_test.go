@@ -167,7 +167,7 @@ func (h *history) commandLine(r *run) string {
 	if r.fault == purgeAfter {
 		flags += " -detach"
 	}
-	return fmt.Sprintf("exec agent run%s %s %s -- sh task.sh %s %s %s", h.viaFlag(), h.shape.selector, flags, r.label, out, h.shape.item)
+	return fmt.Sprintf("agent run%s %s %s -- sh task.sh %s %s %s", h.viaFlag(), h.shape.selector, flags, r.label, out, h.shape.item)
 }
 
 func (h *history) loop(label string) string {

@@ -82,6 +82,8 @@ func (h *history) resolveDivergence(r *run) {
 	if record := rejectedRecord.FindStringSubmatch(probe.Log()); code == exitInvalid && record != nil {
 		h.t.Logf("remove %s after: %s", record[1], probe.Log())
 		h.check(os.Remove(h.path(record[1])))
+	} else if code != 0 {
+		h.t.Fatalf("-dry-run: got exit code %d, want 0\n%s", code, probe.Log())
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/strictshell"
 )
 
 // project is the working directory of an unprivileged user. Its root also has the home, the mirror and the files that control tasks.
@@ -22,12 +23,14 @@ type project struct {
 	t                  *testing.T
 	root, dir, control string
 	user               uint32
+	shell              *strictshell.Shell
 	host               *host // nil without -via
 }
 
 func newProject(t *testing.T) *project {
 	root := harness.TempDir(t)
 	p := &project{t: t, root: root, dir: root + "/home/work", control: root + "/.cache", user: sshtest.User}
+	p.shell = strictshell.New(t, harness.TempDir(t), "agent")
 	p.own(root)
 	p.mkdir(p.dir)
 	p.mkdir(p.control)
@@ -59,9 +62,12 @@ func (p *project) write(path, content string) {
 	p.own(path)
 }
 
-// start starts a line of bash in the working directory.
-func (p *project) start(line string) *harness.Process {
-	cmd := exec.Command("bash", "-ec", line)
+// start starts a line of bash that ends with an agent command, which replaces the shell. The caller checks the exit code.
+func (p *project) start(line string) *harness.Process { return p.startBash(p.shell.Exec(line)) }
+
+// startBash starts a prepared script in the working directory.
+func (p *project) startBash(script string) *harness.Process {
+	cmd := exec.Command("bash", "-c", script)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: p.user, Gid: p.user}}
 	path := filepath.Dir(harness.Binary) + ":/usr/bin:/bin"
 	if p.host != nil {
@@ -82,11 +88,15 @@ func (p *project) wait(process *harness.Process) int {
 	case <-time.After(harness.Timeout):
 		p.t.Fatalf("got a command that runs for over %s, want it to exit:\n%s", harness.Timeout, process.Log())
 	}
+	if err := p.shell.Check(); err != nil {
+		p.t.Fatalf("%v\n%s", err, process.Log())
+	}
 	return process.State().ExitCode()
 }
 
+// mustRun runs a script in which each command must succeed.
 func (p *project) mustRun(line string) {
-	if process := p.start(line); p.wait(process) != 0 {
+	if process := p.startBash(p.shell.Script(line)); p.wait(process) != 0 {
 		p.t.Fatalf("%s: got %s, want success:\n%s", line, process.State(), process.Log())
 	}
 }

@@ -89,11 +89,14 @@ func (h *history) removeMirror() {
 
 // purgeAndFetch purges the mirror between the end of a detached run and the user's return.
 func (h *history) purgeAndFetch() {
-	h.wait(h.start("exec agent job wait" + h.viaFlag() + " ."))
+	h.mustRun("agent job wait" + h.viaFlag() + " .")
 	h.purge()
-	process := h.start("exec agent job attach" + h.viaFlag() + " .")
+	process := h.start("agent job attach" + h.viaFlag() + " .")
 	code := h.wait(process)
 	h.t.Logf("job attach: exit code %d\n%s", code, process.Log())
+	if code != 0 {
+		h.t.Errorf("job attach: got exit code %d, want 0", code)
+	}
 }
 
 // touchSources has the user's files sent again: without a trace, a purge looks like a removal by the run.
