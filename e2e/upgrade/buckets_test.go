@@ -57,7 +57,7 @@ var bucketScenarios = map[string]func(*bucketTest){
 	},
 	"bucket to directory, failed and changed": func(b *bucketTest) {
 		const command = resumeCommand + `'s3://lake/in/*' -o out` + suffixTask
-		b.checkSteps(command, step{line: "touch $CONTROL/fail-c; run", calls: "a b c", code: exitTasksFailed})
+		b.checkSteps(command, step{line: "touch $CONTROL/fail-c; exits 3 run", calls: "a b c"})
 		b.upgrade()
 		b.service.Put(b.t, "lake/in/b", "x\n")
 		b.checkSteps(command, step{line: "rm $CONTROL/fail-c; run; cat out/*", calls: "b c", stdout: "a1 x1 c1"}, step{line: "run"})

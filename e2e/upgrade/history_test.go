@@ -13,14 +13,13 @@ import (
 type step struct {
 	line          string
 	calls, stdout string // words, separated by spaces. stdout has a line for each
-	code          int
 }
 
 // checkSteps runs steps with a command, in which "$@" stands for their flags. It returns their stderr.
 func (p *project) checkSteps(command string, steps ...step) (stderr string) {
 	p.t.Helper()
 	for _, s := range steps {
-		want := outcome{calls: strings.Fields(s.calls), code: s.code}
+		want := outcome{calls: strings.Fields(s.calls)}
 		for word := range strings.FieldsSeq(s.stdout) {
 			want.stdout += word + "\n"
 		}
@@ -63,7 +62,7 @@ const (
 var (
 	firstRun = step{line: "run", calls: "a b"}
 	// failedEdit makes the journal hold the earlier results, in case the edit is undone.
-	failedEdit = step{line: "echo invalid >suffix; run", calls: "a b", code: exitTasksFailed}
+	failedEdit = step{line: "echo invalid >suffix; exits 3 run", calls: "a b"}
 	newSuffix  = step{line: "echo 3 >suffix; run; cat out/?", calls: "a b", stdout: "a3 b3"}
 
 	firstRows          = step{line: `printf '%s\n' name,file a,in/a b,in/b >rows.csv; run`, calls: "a b"}
@@ -92,7 +91,7 @@ var histories = []history{
 	{
 		name:    "failure that wrote a file",
 		command: resumeCommand + `'in/*' -- 'sh task {/} $(cat {}) >{}.out'`,
-		before:  []step{{line: "touch $CONTROL/fail-b; run", calls: "a b", code: exitTasksFailed}, {line: "rm $CONTROL/fail-b"}},
+		before:  []step{{line: "touch $CONTROL/fail-b; exits 3 run", calls: "a b"}, {line: "rm $CONTROL/fail-b"}},
 		resume:  step{line: "run; cat in/*.out", calls: "b", stdout: "a1 b1"}, // b.out is no item
 		changes: []step{{line: "echo 2 >suffix; run; cat in/*.out", calls: "a b", stdout: "a2 b2"}},
 	},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/sshtest"
+	"github.com/sheaf-run/agent/e2e/strictshell"
 	"github.com/sheaf-run/agent/internal/level"
 )
 
@@ -52,6 +53,7 @@ type project struct {
 	dir, home, control string
 	seenCalls          int // the log is never truncated, because Sheaf may notice that
 
+	strict   *strictshell.Shell
 	extraEnv []string
 	network  *sshtest.Network // if set, run uses the user's machine and account there
 }
@@ -60,6 +62,7 @@ type project struct {
 func newProject(t *testing.T, from *release, files map[string]string) *project {
 	t.Helper()
 	p := &project{t: t, dir: filepath.Join(harness.TempDir(t), "project"), home: harness.TempDir(t)}
+	p.strict = strictshell.New(t, harness.TempDir(t), "agent")
 	p.control = filepath.Join(p.home, ".cache", "control")
 	for name, content := range files {
 		harness.WriteFile(t, filepath.Join(p.dir, name), content)
@@ -94,37 +97,40 @@ func (p *project) env() []string {
 	}, p.extraEnv...)
 }
 
-// run runs a line of bash in the project.
+// run runs a line of bash in the project. It stops the test unless each command succeeds, or has the code that `exits` gives it.
 func (p *project) run(line string) harness.Result {
-	cmd := exec.Command("env", "-C", p.dir, "bash", "-ec", line)
+	p.t.Helper()
+	cmd := exec.Command("env", "-C", p.dir, "bash", "-c", p.strict.Script(line))
 	if p.network != nil {
 		p.network.Enter(cmd)
 	}
-	return harness.Command{Binary: cmd.Path, Env: p.env()}.Run(cmd.Args[1:]...)
+	r := harness.Command{Binary: cmd.Path, Env: p.env()}.Run(cmd.Args[1:]...)
+	if err := p.strict.Check(); err != nil || r.Code != 0 {
+		p.t.Fatalf("%s: got exit code %d, want 0: %v\nstdout:\n%s\nstderr:\n%s", line, r.Code, err, r.Stdout, r.Stderr)
+	}
+	return r
 }
 
 // shell runs a line of bash that must succeed.
 func (p *project) shell(line string) {
 	p.t.Helper()
-	if r := p.run(line); r.Code != 0 {
-		p.t.Fatalf("%s: got exit code %d, want 0\n%s", line, r.Code, r.Stderr)
-	}
+	p.run(line)
 }
 
 // outcome is what a command must do.
 type outcome struct {
 	calls  []string // the tasks that run, in any order
 	stdout string
-	code   int
+	code   int // if not 0, the line must be a single command
 }
 
 // check runs a line of bash, and stops the test unless it has the outcome.
 func (p *project) check(line string, want outcome) (stderr string) {
 	p.t.Helper()
-	r := p.run(line)
-	if r.Code != want.code {
-		p.t.Errorf("got exit code %d, want %d", r.Code, want.code)
+	if want.code != 0 {
+		line = fmt.Sprintf("exits %d %s", want.code, line)
 	}
+	r := p.run(line)
 	if r.Stdout != want.stdout {
 		p.t.Errorf("got stdout %q, want %q", r.Stdout, want.stdout)
 	}
