@@ -1,13 +1,13 @@
 // Package upgrade tests that a cluster of each earlier release becomes one of this version server by server while it
 // works, and then joins a federation. The test builds the releases from the history of this repository.
 //
-// The short form upgrades in one order and is part of `make test`. The long form (`make upgrade-test`, the flag -long) upgrades in every
-// order that operators use.
+// The short form upgrades in one order: `make test-system` from the last release, and `make test-all` from each. The long form (`make
+// upgrade-test`, the flag -long) upgrades in every order that operators use.
 //
 // It also tests that this version continues from the local state of 0.3.0 and later: the journals of `agent run`, the outputs of
 // pipelines, and the results that Python has kept. The short form runs at most one scenario for each kind of item and target, and the
 // long form all. Run that after a change to any of these formats: `go test ./e2e/upgrade -long -run 'Resumable|Pipelines'`.
 //
-// Since 0.5.0, that state includes commands on buckets and the mirrors of -via, whose test needs root. These releases must also continue
-// from the journals of this version.
+// Since 0.5.0, that state includes commands on buckets and the mirrors of -via. These releases must also continue from the journals of
+// this version. Since 0.6.0, it includes the records of -portable, and clusters have members.
 package upgrade

@@ -1,6 +1,8 @@
 package upgrade
 
 import (
+	"log"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -12,15 +14,17 @@ import (
 var currentReplay string
 
 func TestMain(m *testing.M) {
-	for _, r := range releases {
-		needs.RequireForPackage(needs.CheckHistory(r.commit))
+	if os.Getenv(releasesVariable) == "last" {
+		releases = releases[len(releases)-1:]
 	}
-	harness.Suite{Setup: func() (err error) {
-		for _, r := range releases {
-			if r.agent, r.replay, err = r.build(); err != nil {
-				return err
-			}
+	for _, r := range releases { // before the suite leaves the network, which a build may need
+		needs.RequireForPackage(needs.CheckRoot(), needs.CheckHistory(r.commit))
+		var err error
+		if r.agent, r.replay, err = r.build(); err != nil {
+			log.Fatal(err)
 		}
+	}
+	harness.Suite{Root: true, OwnNetwork: true, Setup: func() error {
 		currentReplay = filepath.Join(harness.Dir, "replay")
 		return harness.Build(currentReplay, "./testdata/replay")
 	}}.Main(m)

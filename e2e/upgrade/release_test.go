@@ -30,7 +30,11 @@ var releases = []*release{
 	{version: "0.3.0", commit: "4b6ace1fda2b0135068904b9071900b038715a74", level: level.Teams},
 	{version: "0.4.0", commit: "ed84eb7f693a5df9dc6e2f88841e015ce4790ef3", level: level.Traces},
 	{version: "0.5.0", commit: "4ed86042d8b685617559f260dfb09e628d4fc3e5", level: level.Listings},
+	{version: "0.6.0", commit: "c6fc7e4c9213639c655db9d4cee954efd3a9c18a", level: level.Hidden},
 }
+
+// releasesVariable is "last" in `make test-system`: building all releases takes longer than the tests.
+const releasesVariable = "SHEAF_TEST_RELEASES"
 
 // hasOlderLevel reports whether an upgrade from the release raises the level. If not, its servers can always go back.
 func (r *release) hasOlderLevel() bool { return r.level < level.Newest }

@@ -8,7 +8,6 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/sshtest"
 	"github.com/sheaf-run/agent/internal/level"
-	"github.com/sheaf-run/agent/internal/needs"
 )
 
 const (
@@ -61,7 +60,6 @@ var mirrorScenarios = map[string]func(*mirrorTest){
 // TestMirrorsStayResumable: with -via, this version continues in the mirror of a release, and collects the runs that the release has
 // left there. The scenarios use one host in turn, because each version first copies its agent there.
 func TestMirrorsStayResumable(t *testing.T) {
-	needs.Root(t)
 	eachReleaseSince(t, level.Listings, func(t *testing.T, from *release) {
 		public := *from // the user cannot read root's cache
 		public.agent = filepath.Join(harness.TempDir(t), "agent")
