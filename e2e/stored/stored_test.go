@@ -1,0 +1,188 @@
+package stored
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+var record = flag.String("record", "", "first write the archive of a release, given as `VERSION=BINARY`")
+
+func TestMain(m *testing.M) { harness.Suite{}.Main(m) }
+
+// wordsJob has a split, a secret, a retry and both kinds of merges. Every release accepts it.
+const wordsJob = `job "words" {
+  input "words" {
+    source = "%s"
+    mount  = "/words"
+  }
+  split { glob = "/*" }
+  task "copy" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-ec", <<-E
+        test "$WORD" = abracadabra
+        test $SHEAF_PARTITION_INDEX$SHEAF_ATTEMPT != 11
+        cat $SHEAF_INPUT_WORDS/* | tee $SHEAF_OUTPUT_PAGES/$SHEAF_PARTITION_INDEX $SHEAF_OUTPUT_BOOK/book
+      E
+      ]
+    }
+    secret "word" { env = "WORD" }
+  }
+  output "book" {
+    path  = "/book"
+    merge = "concat"
+  }
+  output "pages" { path = "/pages" }
+  retry { delay = "10ms" }
+}`
+
+const failingJob = `job "fails" {
+  count = 1
+  task "t" {
+    driver = "exec"
+    config {
+      command = "sh"
+      args    = ["-c", "echo no luck >&2; exit 7"]
+    }
+  }
+  retry { attempts = 1 }
+}`
+
+// newAgent returns a server with a client that may read a directory.
+func newAgent(t *testing.T, files string) *harness.Agent {
+	client := harness.ClientBlock(`drivers = ["exec"]`, fmt.Sprintf("file_root %q {}", files))
+	return harness.NewAgent(t, harness.Config{Name: "stored", Body: harness.ServerBlock() + client})
+}
+
+func writeJob(t *testing.T, hcl string) string {
+	path := filepath.Join(t.TempDir(), "job.hcl")
+	harness.WriteFile(t, path, hcl)
+	return path
+}
+
+// recordRelease writes the data directory of a release that was killed, with a snapshot and later entries in its log.
+func recordRelease(t *testing.T, version, binary string) {
+	files := harness.TempDir(t)
+	for name, content := range map[string]string{"a": "one\n", "b": "two\n", "c": "three\n"} {
+		harness.WriteFile(t, filepath.Join(files, name), content)
+	}
+	a := newAgent(t, files)
+	a.Binary = binary
+	a.Start()
+	cli, job := harness.Command{Binary: binary, Env: a.Env(), Stdin: "abracadabra"}, writeJob(t, fmt.Sprintf(wordsJob, "file://"+files))
+	cli.MustRun(t, "secret", "put", "word")
+	cli.MustRun(t, "job", "run", "-id", "in-snapshot", job)
+	cli.MustRun(t, "operator", "snapshot", "save", filepath.Join(t.TempDir(), "backup"))
+	a.Stop()
+	a.Start()
+	cli.MustRun(t, "job", "run", "-id", "in-log", job)
+	if r := cli.Run("job", "run", "-id", "failed", writeJob(t, failingJob)); r.Code != 3 {
+		t.Fatalf("got exit code %d, want 3\n%s", r.Code, r.Stderr)
+	}
+	a.Kill()
+	harness.Command{Binary: "tar"}.MustRun(t, "-czf", filepath.Join("testdata", version+".tar.gz"), "--hard-dereference", "--owner=0",
+		"--group=0", "-C", a.DataDir, ".")
+}
+
+func TestDataOfReleasesOpens(t *testing.T) {
+	if version, binary, ok := strings.Cut(*record, "="); ok {
+		recordRelease(t, version, binary)
+	}
+	archives, _ := filepath.Glob("testdata/*.tar.gz") // the pattern is valid
+	if len(archives) == 0 {
+		t.Fatal("got no archives, want one for each release")
+	}
+	for _, archive := range archives {
+		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tar.gz"), func(t *testing.T) {
+			t.Parallel()
+			a := newAgent(t, harness.TempDir(t))
+			if err := unpack(archive, a.DataDir); err != nil {
+				t.Fatal(err)
+			}
+			a.Start()
+			checkRuns(t, a)
+			harness.WaitFor(t, "the level has risen", func() bool {
+				levels, err := harness.Probe[api.Levels](a.API.Levels)
+				return err == nil && levels.Level == level.Newest
+			})
+			// It needs the release's secret, and reads the release's result.
+			a.MustRun("job", "run", "-id", "new", writeJob(t, fmt.Sprintf(wordsJob, "job://in-snapshot/pages")))
+			checkResult(t, a, "new")
+			a.Stop()
+			a.Start()
+			checkRuns(t, a)
+		})
+	}
+}
+
+func checkRuns(t *testing.T, a *harness.Agent) {
+	t.Helper()
+	checkResult(t, a, "in-snapshot")
+	checkResult(t, a, "in-log")
+	if got := a.Status("failed"); got.Status != sheaf.RunFailed || got.Partitions.Failed != 1 {
+		t.Errorf("got the status %s and %+v, want one failed partition", got.Status, got.Partitions)
+	}
+	if got := a.MustRun("job", "logs", "-stderr", "failed/0"); !strings.HasSuffix(got, "| no luck\n") {
+		t.Errorf("got the log %q, want that of the release", got)
+	}
+}
+
+func checkResult(t *testing.T, a *harness.Agent, run string) {
+	t.Helper()
+	out := filepath.Join(t.TempDir(), "result")
+	a.MustRun("job", "results", "-o", out, run)
+	for name, want := range map[string]string{
+		"stdout": "one\ntwo\nthree\n", "outputs/book/book": "one\ntwo\nthree\n", "outputs/pages/0": "one\n", "outputs/pages/2": "three\n",
+	} {
+		if got := harness.ReadFile(t, out, name); got != want {
+			t.Errorf("%s: %s: got %q, want %q", run, name, got, want)
+		}
+	}
+}
+
+// unpack writes the directories and files of an archive. Its links led to temporary files of the killed agent.
+func unpack(archive, dir string) error {
+	f, err := os.Open(archive)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	stream, err := gzip.NewReader(f)
+	if err != nil {
+		return err
+	}
+	for files := tar.NewReader(stream); ; {
+		h, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		path, mode := filepath.Join(dir, h.Name), h.FileInfo().Mode()
+		content, err := io.ReadAll(files)
+		switch {
+		case err != nil:
+		case mode.IsDir():
+			err = os.MkdirAll(path, mode.Perm()|0o700)
+		case mode.IsRegular():
+			err = os.WriteFile(path, content, mode.Perm())
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
