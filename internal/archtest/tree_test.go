@@ -2,31 +2,63 @@ package archtest
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/needs"
+	"github.com/bmatcuk/doublestar/v4"
 )
 
 // maxLines is the length at which a file probably mixes two subjects.
 const maxLines = 600
 
+// tracked returns the root of the source and its files: those that Git has, or in a source archive all that it would not ignore.
 func tracked(t *testing.T) (root string, files []string) {
 	t.Helper()
-	needs.Require(t, needs.CheckHistory("HEAD"))
-	out, err := exec.Command("git", "rev-parse", "--show-toplevel").Output()
+	root, err := filepath.Abs("../..")
 	if err != nil {
-		t.Fatalf("git rev-parse: %v", err)
+		t.Fatal(err)
 	}
-	root = strings.TrimSpace(string(out))
-	out, err = exec.Command("git", "-C", root, "ls-files", "-z").Output()
+	if _, err := os.Stat(filepath.Join(root, ".git")); err == nil {
+		if out, err := exec.Command("git", "-C", root, "ls-files", "-z").Output(); err == nil {
+			return root, strings.Split(strings.TrimRight(string(out), "\x00"), "\x00")
+		}
+	}
+	ignored, err := os.ReadFile(filepath.Join(root, ".gitignore"))
+	if err == nil {
+		err = fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+			switch isLeftOut := name == ".git" || isIgnored(string(ignored), name); {
+			case err != nil:
+				return err
+			case isLeftOut && entry.IsDir():
+				return fs.SkipDir
+			case !isLeftOut && !entry.IsDir():
+				files = append(files, name)
+			}
+			return nil
+		})
+	}
 	if err != nil {
-		t.Fatalf("git ls-files: %v", err)
+		t.Fatal(err)
 	}
-	return root, strings.Split(strings.TrimRight(string(out), "\x00"), "\x00")
+	return root, files
+}
+
+// isIgnored applies the kinds of patterns that the project's .gitignore has.
+func isIgnored(patterns, name string) bool {
+	for line := range strings.Lines(patterns) {
+		pattern, isAnchored := strings.CutPrefix(strings.TrimRight(line, "/\n"), "/")
+		if !isAnchored {
+			pattern = "**/" + pattern
+		}
+		if doublestar.MatchUnvalidated(pattern, name) {
+			return true
+		}
+	}
+	return false
 }
 
 func TestFilesStayShort(t *testing.T) {
