@@ -14,8 +14,11 @@ OUT    ?= bin/agent
 export CGO_ENABLED ?= 0
 # On Debian, the PATH of an ordinary user lacks programs that the tests run as root.
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
-# All commands build with the same flags, so that each package is compiled once.
-export GOFLAGS := $(strip $(filter-out -trimpath,$(shell $(GO) env GOFLAGS)) -trimpath)
+# All commands build with the same flags, so that each package is compiled once. No program is linked with DWARF.
+BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(strip $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS)) $(BUILD_FLAGS))
+# No test reaches a developer's Docker or Podman. Those of the engines start their own, and name it.
+TEST_ENV := SHEAF_ENGINE=none
 # `make lint` vets the tests. With empty caches on a slow machine, e2e/upgrade takes 45 minutes: it first builds each release.
 TEST_FLAGS := -tags $(TAGS) -ldflags=-w -vet=off -timeout 75m
 # The seed of all property tests; 0 draws a new one. Go's test cache does not see it.
@@ -26,14 +29,15 @@ endif
 
 # Tests that mount file systems and start containers run as root, which has a build cache of its own.
 # With SHEAF_TEST_ALL, a test that lacks something fails instead of skipping.
-AS_ROOT = env SHEAF_TEST_ALL=1
+AS_ROOT = env SHEAF_TEST_ALL=1 $(TEST_ENV)
 ifneq ($(shell id -u),0)
-AS_ROOT = sudo env SHEAF_TEST_ALL=1 PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) \
+AS_ROOT = sudo env SHEAF_TEST_ALL=1 $(TEST_ENV) PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) \
   GOMODCACHE="$$($(GO) env GOMODCACHE)" RAPID_SEED=$(RAPID_SEED)
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help version build demo test test-quick test-tools check lint generate time-zones pictures system-packages
+.PHONY: help version build demo test test-system test-all current-test check lint generate time-zones pictures
+.PHONY: test-tools system-tools lint-packages system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
@@ -65,25 +69,50 @@ $(TOOLS)/nfpm: tools/packaging/go.mod
 demo: build ## run a real job on real files and check its result; needs no root
 	@$(GO) run ./e2e/demo -agent bin/agent
 
-# These start first, so that no core is idle while the last package runs.
-LONGEST := ./e2e ./e2e/python ./e2e/upgrade ./e2e/bench ./e2e/resume ./e2e/remote ./e2e/operations ./e2e/cluster ./e2e/ssh
+# The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
+BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/plot ./e2e/port ./e2e/report ./e2e/strictshell
+SYSTEM_SUITES := ./e2e/python ./e2e/resume ./e2e/operations ./e2e/upgrade ./e2e/cluster ./e2e/ssh ./drivers/containerd ./e2e/safety \
+                 ./e2e/buckets ./server/simtest ./server/simtest/regions ./e2e/containers ./e2e/isolation
+# `make test-all` adds every other package, the upgrades from all releases, and these tests of the simulations themselves.
+OTHER_TESTS   := TestPlantedFaultsAreFound
+OTHER_SUITES   = $(filter-out $(BASIC_SUITES) $(SYSTEM_SUITES),$(filter ./e2e/%,$(PACKAGES)))
+UNIT_TESTS     = ./command ./agent/httpapi ./drivers/wasm ./server $(filter-out $(SYSTEM_SUITES) ./e2e ./e2e/%,$(PACKAGES))
+PACKAGES       = $(patsubst $(MODULE)%,.%,$(shell $(GO) list -tags $(TAGS) ./...))
 
-# Tests wait half of their time, so more packages run concurrently than there are cores. Tests of whole clusters get more of
-# the machine: their servers must elect leaders in time.
-test: build test-tools ## install what the tests need, then run all of them; uses sudo unless you are root
-	$(AS_ROOT) tools/private-tmp tools/run-tests "$$($(GO) list ./... | grep -v /e2e | tr '\n' ' ')" $(TEST_FLAGS) -p $$((2 * $$(nproc)))
-	@# These build the agent themselves, so Go's test cache does not see that it changed.
-	$(AS_ROOT) tools/private-tmp tools/run-tests "$(LONGEST) ./e2e/..." $(TEST_FLAGS) -p $$((1 + $$(nproc))) -count 1
+# Tests wait half of their time, so more packages run concurrently than there are cores. Tests of whole clusters get more of the machine:
+# their servers must elect leaders in time. They also build the agent themselves, so Go's test cache does not see that it changed.
+UNIT_FLAGS  = -p $$((2 * $$(nproc)))
+SUITE_FLAGS = -p $$((1 + $$(nproc))) -count 1
+RUN_TESTS   = tools/private-tmp tools/run-tests "$(TEST_FLAGS)"
+BASIC_TESTS = "$(UNIT_FLAGS)" "$(UNIT_TESTS)" "$(SUITE_FLAGS) -parallel $$((2 * $$(nproc)))" "$(BASIC_SUITES)"
 
-SLOW := drivers/wasm server server/simtest server/simtest/regions
-test-quick: ## run the quick tests, in under 3 minutes; those that lack root or a program skip
-	@tools/private-tmp $(GO) test $(TEST_FLAGS) -p $$((2 * $$(nproc))) \
-	  $$($(GO) list ./... | grep -v /e2e | grep -vx $(foreach p,$(SLOW),-e $(MODULE)/$(p))) ./e2e/run
+test: $(TOOLS)/gotestsum $(if $(COMPLETE),test-tools) ## run the unit tests, a cluster and agent run; COMPLETE=1 skips none, with packages and sudo
+	@$(if $(COMPLETE),$(AS_ROOT),env $(TEST_ENV)) $(RUN_TESTS) $(BASIC_TESTS)
 
-test-tools: system-packages $(TOOLS)/versitygw $(TOOLS)/gotestsum $(PAGE_TOOLS) ## install what the tests need
+test-system: system-tools ## test containers, faults of clusters, SSH, buckets, Python, the manual and the last upgrade; uses sudo
+	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) -skip $(OTHER_TESTS)" "$(SYSTEM_SUITES)"
+
+test-all: system-tools system-packages ## run both, all other suites, and the upgrades from every release; uses sudo
+	@$(AS_ROOT) $(RUN_TESTS) $(BASIC_TESTS) "$(SUITE_FLAGS)" "$(SYSTEM_SUITES) $(OTHER_SUITES)"
+
+CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./command/launch
+NEWEST_PYTHON  := 3.15
+current-test: system-tools ## test containers, SSH, Slurm, agent run and tracing on Debian's testing, and the newest Python; needs micromamba
+	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='containerd runc crun docker podman' e2e/current/with-testing \
+	  $(RUN_TESTS) "$(SUITE_FLAGS)" "$(CURRENT_SUITES)"
+	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS=apptainer e2e/pools/with-conda apptainer apptainer $(RUN_TESTS) "$(SUITE_FLAGS)" ./e2e/containers
+	@$(AS_ROOT) e2e/pools/with-conda python$(NEWEST_PYTHON) 'python=$(NEWEST_PYTHON) cloudpickle tqdm pytest pandas scikit-learn' \
+	  env SHEAF_TEST_PYTHON=python$(NEWEST_PYTHON) $(RUN_TESTS) "$(SUITE_FLAGS) -run TestPackage/local" ./e2e/python
+
+test-tools: $(TOOLS)/gotestsum $(TOOLS)/versitygw $(PAGE_TOOLS)
+	@./e2e/install-packages test
 	$(GO) mod download
-system-packages: ## install the Debian packages that the tests use
-	@./e2e/install-packages
+system-tools: test-tools
+	@./e2e/install-packages system
+lint-packages:
+	@./e2e/install-packages lint
+system-packages: ## install the Debian packages of all tests
+	@./e2e/install-packages all
 
 generate: $(TOOLS)/protoc-gen-go ## regenerate all generated code
 	$(GO) generate ./...
@@ -107,7 +136,7 @@ $(TOOLS)/gotestsum: tools/go.mod
 $(TOOLS)/versitygw: tools/versitygw/go.mod
 	cd tools/versitygw && $(GO) build -o $@ github.com/versity/versitygw/cmd/versitygw
 
-lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) system-packages ## run the linters and the type checkers
+lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) lint-packages ## run the linters and the type checkers
 	$(TOOLS)/golangci-lint run
 	$(TOOLS)/actionlint -shellcheck= -pyflakes= .github/workflows/*.yml
 	/usr/bin/python3 -m flake8 --config python/.flake8 $$(git ls-files '*.py') packaging/wheel
@@ -115,14 +144,13 @@ lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) system-packages #
 	cd e2e/page && node_modules/.bin/tsc -p .
 	e2e/page/node_modules/.bin/eslint -c e2e/page/eslint.config.js ui/page e2e/page/*.*js
 
-$(PAGE_TOOLS): e2e/page/package-lock.json | system-packages
+$(PAGE_TOOLS): e2e/page/package-lock.json | lint-packages
 	cd e2e/page && npm ci --no-audit --no-fund --ignore-scripts --loglevel=error
 
-pictures: build $(PAGE_TOOLS) ## retake the screenshots of docs/page.md
+pictures: build test-tools ## retake the screenshots of docs/page.md
 	$(AS_ROOT) SHEAF_PICTURES=$(CURDIR)/docs/page $(GO) test $(TEST_FLAGS) -count 1 -run 'TestPage$$' ./e2e
 
-check: system-packages generate lint ## format, lint, check names, regenerate, tidy; fail on a dirty tree
-	$(GO) test $(TEST_FLAGS) ./internal/archtest ./command -run 'TestBannedIdentifiers|TestSummaries'
+check: lint-packages generate lint ## format, lint, regenerate, tidy; fail on a dirty tree
 	$(GO) mod tidy
 	@# Programs are not linked here: lint checks them, and the tests build and run them.
 	$(GO) build -buildmode=archive -tags $(TAGS) ./...
@@ -209,7 +237,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes about an hour
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse

@@ -5,6 +5,10 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      command:
+        type: string
+        required: true
 
 permissions:
   contents: read
@@ -12,7 +16,7 @@ permissions:
 jobs:
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
         with:
@@ -22,7 +26,7 @@ jobs:
           go-version-file: go.mod
       # Tests without root create user namespaces, which Ubuntu restricts.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - run: .ci/run
+      - run: ${{ inputs.command || '.ci/run' }}
 
   portable:
     strategy:

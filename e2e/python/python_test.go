@@ -1,6 +1,7 @@
 package python
 
 import (
+	"cmp"
 	"context"
 	"encoding/pem"
 	"fmt"
@@ -23,8 +24,8 @@ import (
 // debianPython has the packages of e2e/install-packages.
 const debianPython = "/usr/bin/python3"
 
-// suiteTimeout bounds one run of pytest.
-const suiteTimeout = 20 * time.Minute
+// suiteTimeout ends a run of pytest that hangs. On two slow and busy cores, the local one takes 20 minutes.
+const suiteTimeout = 40 * time.Minute
 
 func TestMain(m *testing.M) {
 	harness.Suite{Root: true, Tools: []string{debianPython, "snakemake", "git", "unshare", "setpriv", "nsenter", "ssh", "sshd"}}.Main(m)
@@ -52,8 +53,12 @@ func run(t *testing.T, dir, program string, args ...string) string {
 func fromSource(t *testing.T) (installation, string) {
 	dir := harness.TempDir(t)
 	run(t, "../..", "cp", "-r", "--parents", "python", "docs/python.md", "docs/recipes.md", dir)
-	run(t, dir, debianPython, "-m", "compileall", "-q", "python") // or each of a thousand processes would compile it
-	return installation{debianPython, filepath.Join(dir, "python/tests"),
+	python, err := exec.LookPath(cmp.Or(os.Getenv("SHEAF_TEST_PYTHON"), debianPython)) // `make current-test` has the newest
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, dir, python, "-m", "compileall", "-q", "python") // or each of a thousand processes would compile it
+	return installation{python, filepath.Join(dir, "python/tests"),
 		[]string{"PYTHONPATH=" + filepath.Join(dir, "python"), "SHEAF_AGENT=" + harness.Binary}}, dir
 }
 

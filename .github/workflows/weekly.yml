@@ -1,4 +1,4 @@
-name: race
+name: weekly
 
 on:
   schedule:
@@ -9,6 +9,11 @@ permissions:
   contents: read
 
 jobs:
+  all:
+    uses: ./.github/workflows/test.yml
+    with:
+      command: make test-all
+
   race:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
