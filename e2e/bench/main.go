@@ -44,6 +44,7 @@ var parts = []part{
 	{"joblib", "short calls through joblib, vs. loky", (*bench).shortCalls},
 	{"previous", "agent run -- true, vs. the previous release", (*bench).previous},
 	{"images", "a writable root, runc without root, and modules, vs. read-only, Apptainer and 0.5.0", (*bench).images},
+	{"engines", "tasks through Docker and runc, vs. docker run and 0.6.0", (*bench).engines},
 	{"via", "agent run -via, vs. rsync and ssh", (*bench).via},
 	{"slurm", "agent run -on slurm, vs. a job array", (*bench).onSlurm},
 	{"pipe", "a large file piped into wc -l, vs. GNU parallel", (*bench).pipe},
