@@ -101,7 +101,7 @@ current-test: system-tools ## test containers, SSH, Slurm, agent run and tracing
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='containerd runc crun docker podman' e2e/current/with-testing \
 	  $(RUN_TESTS) "$(SUITE_FLAGS)" "$(CURRENT_SUITES)"
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS=apptainer e2e/pools/with-conda apptainer apptainer $(RUN_TESTS) "$(SUITE_FLAGS)" ./e2e/containers
-	@$(AS_ROOT) e2e/pools/with-conda python$(NEWEST_PYTHON) 'python=$(NEWEST_PYTHON) cloudpickle tqdm pytest pandas scikit-learn' \
+	@$(AS_ROOT) e2e/pools/with-conda python$(NEWEST_PYTHON) 'python=$(NEWEST_PYTHON) cloudpickle tqdm pytest numpy joblib' \
 	  env SHEAF_TEST_PYTHON=python$(NEWEST_PYTHON) $(RUN_TESTS) "$(SUITE_FLAGS) -run TestPackage/local" ./e2e/python
 
 test-tools: $(TOOLS)/gotestsum $(TOOLS)/versitygw $(PAGE_TOOLS)

@@ -138,6 +138,9 @@ func TestPackage(t *testing.T) {
 	t.Run("local", func(t *testing.T) {
 		t.Parallel()
 		args := []string{"-k", "not test_client and not test_urls"}
+		if i.python != debianPython {
+			args = append(args, "-m", "not pydata")
+		}
 		if harness.Long {
 			args = append(args, "-o", "python_files=test_*.py long_memory.py", "-rP")
 		}

@@ -2,6 +2,7 @@
 
 import ast
 
+import pytest
 from conftest import run_script, start_script, write
 
 MODULE = """
@@ -165,6 +166,7 @@ def test_edited_module():
     assert stderr == "1\n100\n"
 
 
+@pytest.mark.pydata
 def test_settings():
     process = start_script("""
         import logging, warnings, numpy, pandas, sheaf

@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+import pytest
 from conftest import run_script, start_script, write
 
 SCRIPT = """
@@ -89,6 +90,7 @@ for name, got in zip(CASES, list(sheaf.map(run, CASES, errors="return", jobs=1))
 """
 
 
+@pytest.mark.pydata
 def test_like_a_loop():
     write("model.py", """
         import numpy, types

@@ -47,7 +47,8 @@ def run_example(name, on):
     assert printed == shown or not shown
 
 
-@pytest.mark.parametrize("name", [name for name in EXAMPLES if name not in CLIENT])
+@pytest.mark.parametrize("name", [pytest.param(name, marks=[pytest.mark.pydata] if "sklearn" in code else [])
+                                  for name, code in EXAMPLES.items() if name not in CLIENT])
 def test_example(name, on):
     run_example(name, on)
 

@@ -9,6 +9,7 @@ import sheaf
 from conftest import run_script
 
 
+@pytest.mark.pydata
 def test_grid_search_has_the_scores_of_joblib(on):
     assert run_script(f"""
         import joblib, sheaf.joblib

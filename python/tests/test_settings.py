@@ -39,6 +39,7 @@ def test_functions_and_modules():
         """) == "(None, [('early', 4), ('lib', 3)])\n"
 
 
+@pytest.mark.pydata
 def test_cells():
     assert run("""\
         from IPython.core.interactiveshell import InteractiveShell

@@ -150,6 +150,7 @@ def test_resume_sees_files_that_values_name():
     assert ([text for text, _ in second], second[3]) == (["22", "22", "22", "1"], first[3])
 
 
+@pytest.mark.pydata
 def test_resume_sees_files_in_rows_and_results():
     import pandas
 
