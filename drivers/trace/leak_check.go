@@ -53,6 +53,7 @@ func (w *watcher) handleLeakCheck(c call, number uint32, regs *unix.PtraceRegs) 
 		c.write(c.args[1], binary.NativeEndian.AppendUint32(nil, uint32(unix.SIGSTOP)<<8|0x7f))
 		skipCall(regs, int64(target))
 	case number == unix.SYS_WAIT4:
+	case request == unix.PTRACE_ATTACH && target == 0: // no process: newer versions first try whether seccomp allows the call
 	case request == unix.PTRACE_ATTACH && w.leaks.helpers[c.pid] != 0 && s == nil:
 		if w.suspend(c.pid, target) {
 			return true

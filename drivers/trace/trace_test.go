@@ -261,10 +261,12 @@ func TestLeakCheck(t *testing.T) {
 	needs.Programs(t, "gcc")
 	const source = `#include <pthread.h>
 #include <stdlib.h>
+#include <sys/ptrace.h>
 #include <unistd.h>
 void *hold(void *p) { for (;;) { access("t.csv", F_OK); usleep(100); *(volatile char *)p = 0; } }
 int main(int argc, char **argv) {
 	pthread_t thread;
+	ptrace(PTRACE_ATTACH, 0, 0, 0); // as the sanitizer of GCC 16 does
 	for (int i = 0; i < 4; i++) pthread_create(&thread, 0, hold, malloc(8));
 	for (int i = 1; i < argc * argc; i++) *(volatile char *)malloc(8) = 0;
 	return access("a", F_OK);
