@@ -30,7 +30,9 @@ func TestSlurmLauncher(t *testing.T) {
 	}
 	queue := func() []string { return strings.Fields(run("squeue", "-h", "-a", "-o", "%i")) }
 	t.Cleanup(func() {
-		run("scancel", "--user=nobody")
+		if left := queue(); len(left) > 0 {
+			run("scancel", append([]string{"--quiet"}, left...)...)
+		}
 		harness.Eventually(harness.Timeout, func() bool { return len(queue()) == 0 })
 		if logs := slurm.Stop(); t.Failed() {
 			t.Log(logs)

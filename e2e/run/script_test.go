@@ -105,6 +105,7 @@ func runScript(t *testing.T, path string, env ...string) {
 	cmd.Env = append([]string{
 		"PATH=" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin",
 		"HOME=" + filepath.Join(dir, "home"),
+		"SHELL=/bin/sh", // or a current script(1) starts the user's login shell, which is nologin
 		"TMPDIR=" + filepath.Join(dir, "tmp"),
 		"FIXTURES=" + fixturesDir(),
 		"LC_ALL=C",

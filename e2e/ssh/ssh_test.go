@@ -268,7 +268,8 @@ func runScript(t *testing.T, n *sshtest.Network, home, shared, script string) (s
 	out := filepath.Join(home, "stdout")
 	cmd := exec.Command("bash", "-c", "exec > stdout; "+prelude+script)
 	cmd.Dir = home
-	cmd.Env = []string{"PATH=" + n.Bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "LC_ALL=C", "S=" + shared}
+	// Without SHELL, a current script(1) starts the user's login shell, which is nologin.
+	cmd.Env = []string{"PATH=" + n.Bin + ":" + filepath.Dir(harness.Binary) + ":/usr/bin:/bin", "LC_ALL=C", "S=" + shared, "SHELL=/bin/sh"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	n.Enter(cmd)
 	p, err := harness.StartProcess(cmd, filepath.Join(home, "stderr"))
