@@ -114,6 +114,7 @@ func (t task) prepare() (program string, _ error) {
 		}
 	}
 	unix.Umask(t.Umask)
+	_ = os.MkdirAll(t.Dir, 0o777) // as every runtime but Apptainer does; Chdir reports a failure
 	if err := os.Chdir(t.Dir); err != nil {
 		return "", fmt.Errorf("enter the working directory: %w", err)
 	}
