@@ -23,8 +23,9 @@ type fixture struct {
 }
 
 func newFixture(t testing.TB, o Options) *fixture {
+	state := newState(t) // first, so that it is removed after the driver has stopped writing to it
 	d := newDriver(t, o)
-	return &fixture{t: t, driver: d, Session: drivertest.Open(t, d), state: newState(t)}
+	return &fixture{t: t, driver: d, Session: drivertest.Open(t, d), state: state}
 }
 
 // start prepares a module and returns a Start for it.
