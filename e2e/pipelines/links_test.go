@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/internal/needs"
 )
 
 // TestLinksToFiles: an input may consist of links to files elsewhere, whether it is split or not.
@@ -81,6 +83,7 @@ func TestLinksToDirectories(t *testing.T) {
 	if got := p.run("state", 0, "input", "preview", "p.hcl"); !strings.Contains(got, "1 partition,") {
 		t.Errorf("got the preview %q, want one partition", got)
 	}
+	needs.Programs(t, "mount") // for run.sh
 	p.run("state", 0, "partition", "checkout", "last/0", "debug")
 	script := exec.CommandContext(t.Context(), "sh", p.dir+"/debug/run.sh")
 	script.Env = append(os.Environ(), "INHERITED=yes")
