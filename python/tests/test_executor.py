@@ -3,6 +3,7 @@
 import concurrent.futures as futures
 import functools
 import json
+import multiprocessing
 import operator
 import os
 import pathlib
@@ -18,8 +19,11 @@ import sheaf
 from conftest import run_script, wait_until, write
 from sheaf._scratch import Scratch
 
+# The default of Python 3.14, a fork server, would outlive a test.
+STANDARD = functools.partial(futures.ProcessPoolExecutor, mp_context=multiprocessing.get_context("fork"))
 
-@pytest.fixture(params=[futures.ProcessPoolExecutor, sheaf.Executor, functools.partial(sheaf.Executor, timeout=600)],
+
+@pytest.fixture(params=[STANDARD, sheaf.Executor, functools.partial(sheaf.Executor, timeout=600)],
                 ids=["standard", "channels", "runs"])
 def pool(request):
     with request.param(2) as pool:
@@ -94,7 +98,8 @@ def test_shutdown_cancels(pool):
 @pytest.mark.parametrize("kind", ["concurrent.futures.ProcessPoolExecutor", "sheaf.Executor"])
 def test_exit_waits(kind):
     run_script(f"""
-        import concurrent.futures, os, sheaf
+        import concurrent.futures, multiprocessing, os, sheaf
+        multiprocessing.set_start_method("fork")
         try:
             {kind}(0)
         except ValueError:
@@ -120,6 +125,7 @@ def test_size_and_proxies_are_as_with_the_standard_library():
     assert run_script("""
         import multiprocessing.managers, sheaf
         if __name__ == "__main__":
+            multiprocessing.set_start_method("spawn")  # the path of a fork server's socket would be too long
             with sheaf.Executor(3) as pool, multiprocessing.managers.SyncManager(("127.0.0.1", 0)) as manager:
                 progress = manager.Queue()
                 pool.submit(progress.put, "done").result()
@@ -128,8 +134,12 @@ def test_size_and_proxies_are_as_with_the_standard_library():
 
 
 def test_path_of_windows_arrives_as_a_path():
-    path = pathlib.PureWindowsPath("data\\a.txt")
-    path.__class__ = pathlib.WindowsPath  # only Windows creates them
+    if sys.version_info < (3, 12):  # only Windows creates them
+        path = pathlib.PureWindowsPath("data\\a.txt")
+        path.__class__ = pathlib.WindowsPath
+    else:
+        path = object.__new__(pathlib.WindowsPath)
+        path.__init__("data\\a.txt")
     with sheaf.Executor(1) as pool:
         assert pool.submit(lambda path: path, path).result() == pathlib.Path("data/a.txt")
 

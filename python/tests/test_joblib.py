@@ -101,7 +101,10 @@ def test_arrays_keep_their_dtype_and_belong_to_their_calls():
     assert run_script("""
         import time, weakref, joblib, numpy, sheaf.joblib
         from joblib import Parallel, delayed
-        from numpy.core._rational_tests import rational
+        if numpy.__version__.startswith("1."):
+            from numpy.core._rational_tests import rational
+        else:
+            from numpy._core._rational_tests import rational
         seen, alive = [], 0
         def load(i):
             global alive
