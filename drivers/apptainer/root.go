@@ -63,6 +63,8 @@ func (r bundleRoot) addEntry(target string, entry fs.DirEntry) ([]specs.Mount, e
 	case entry.Type() == fs.ModeSymlink:
 		link, err := os.Readlink(source)
 		return nil, errors.Join(err, os.Symlink(link, own))
+	case entry.IsDir() && !r.writable && isEmpty(source): // about half of them are, and each overlay costs CPU time
+		return nil, errors.Join(os.Mkdir(own, 0o755), os.Chmod(own, info.Mode()))
 	case entry.IsDir() && r.writable:
 		upper, work := filepath.Join(r.bundle, "upper", target), filepath.Join(r.bundle, "work", target)
 		m := overlay(target, "lowerdir="+escapeOverlay(source), "upperdir="+escapeOverlay(upper), "workdir="+escapeOverlay(work),
@@ -75,6 +77,11 @@ func (r bundleRoot) addEntry(target string, entry fs.DirEntry) ([]specs.Mount, e
 		return nil, errors.Join(continuity.CopyFile(own, source), os.Chmod(own, info.Mode()))
 	}
 	return []specs.Mount{ociBind(source, target, true)}, os.WriteFile(own, nil, 0o644)
+}
+
+func isEmpty(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return err == nil && len(entries) == 0
 }
 
 // addMountPoint creates a path in the root, unless the image has it. The image's links are followed, and do not lead out of it.

@@ -30,7 +30,7 @@ const buildArtifacts = `GOOS=wasip1 GOARCH=wasm go build -o "$0/large.wasm" cmd/
 
 // buildImage writes an image with busybox and the top directories of Debian to the directory $0.
 const buildImage = `cd "$0"; mkdir -p image/root/{bin,boot,etc,home,media,mnt,opt,root,srv,usr,var}; cd image
-cp /bin/busybox root/bin/true; tar -cf layer.tar -C root .
+touch root/{etc,root,usr,var}/file; cp /bin/busybox root/bin/true; tar -cf layer.tar -C root .
 printf '{"os":"linux","architecture":"%s","config":{"Env":["PATH=/bin"]},"rootfs":{"type":"layers","diff_ids":["sha256:%s"]}}' \
   "$(go env GOARCH)" "$(sha256sum < layer.tar | cut -c1-64)" > config.json
 echo '[{"Config":"config.json","RepoTags":["bench:1"],"Layers":["layer.tar"]}]' > manifest.json
