@@ -203,8 +203,12 @@ func (c *container) newCommand(argv []string) (*exec.Command, error) {
 
 // runtimeEnv returns the variables of the runtime's own processes. TMPDIR and the ID let exec find these.
 func (c *container) runtimeEnv() []string {
-	return []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + c.Tmp, "SHEAF_EXECUTION_ID=" + c.Start.GetExecution()}
+	return []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + c.Tmp, "SHEAF_EXECUTION_ID=" + c.Start.GetExecution(), minHeap}
 }
+
+// minHeap lets the heap of runc and of init grow to 16 MB before Go collects garbage. Init allocates 5 MB while it starts, and two
+// collections would take a third of its CPU time. The task has an environment of its own.
+const minHeap = "GOGC=400"
 
 // memoryFile returns a file that never reaches a disk: variables may hold secrets.
 func memoryFile() (*os.File, error) {
