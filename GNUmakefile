@@ -15,7 +15,8 @@ export CGO_ENABLED ?= 0
 # On Debian, the PATH of an ordinary user lacks programs that the tests run as root.
 export PATH := $(PATH):/usr/local/sbin:/usr/sbin:/sbin
 # All commands build with the same flags, so that each package is compiled once. No program is linked with DWARF.
-BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false
+# With less garbage collection, the compiler takes a fifth less time. The tests keep the default.
+BUILD_FLAGS := -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
 export GOFLAGS := $(strip $(filter-out $(BUILD_FLAGS),$(shell $(GO) env GOFLAGS)) $(BUILD_FLAGS))
 # No test reaches a developer's Docker or Podman. Those of the engines start their own, and name it.
 TEST_ENV := SHEAF_ENGINE=none
@@ -36,8 +37,8 @@ AS_ROOT = sudo env SHEAF_TEST_ALL=1 $(TEST_ENV) PATH="$$PATH" GOFLAGS="$$GOFLAGS
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help version build demo test test-system test-all current-test check lint generate time-zones pictures
-.PHONY: test-tools system-tools lint-packages system-packages
+.PHONY: help version build demo test test-system test-all test-suites current-test check lint generate time-zones pictures
+.PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
@@ -71,10 +72,10 @@ demo: build ## run a real job on real files and check its result; needs no root
 
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
 BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/plot ./e2e/port ./e2e/report ./e2e/strictshell
-SYSTEM_SUITES := ./e2e/python ./e2e/resume ./e2e/operations ./e2e/upgrade ./e2e/cluster ./e2e/ssh ./drivers/containerd ./e2e/safety \
-                 ./e2e/buckets ./server/simtest ./server/simtest/regions ./e2e/containers ./e2e/isolation
-# `make test-all` adds every other package, the upgrades from all releases, and these tests of the simulations themselves.
-OTHER_TESTS   := TestPlantedFaultsAreFound
+SYSTEM_SUITES := ./e2e/upgrade ./e2e/operations ./drivers/containerd ./e2e/python ./e2e/containers ./e2e/resume ./e2e/cluster \
+                 ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/safety ./server/simtest ./server/simtest/regions
+# `make test-all` adds every other package, the upgrades from all releases, and the tests in e2e/slow-tests.
+skip_slow      = -skip $(shell awk '$$1 == "$(1)" { gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' e2e/slow-tests | paste -sd '|' -)
 OTHER_SUITES   = $(filter-out $(BASIC_SUITES) $(SYSTEM_SUITES),$(filter ./e2e/%,$(PACKAGES)))
 UNIT_TESTS     = ./command ./agent/httpapi ./drivers/wasm ./server $(filter-out $(SYSTEM_SUITES) ./e2e ./e2e/%,$(PACKAGES))
 PACKAGES       = $(patsubst $(MODULE)%,.%,$(shell $(GO) list -tags $(TAGS) ./...))
@@ -82,18 +83,23 @@ PACKAGES       = $(patsubst $(MODULE)%,.%,$(shell $(GO) list -tags $(TAGS) ./...
 # Tests wait half of their time, so more packages run concurrently than there are cores. Tests of whole clusters get more of the machine:
 # their servers must elect leaders in time. They also build the agent themselves, so Go's test cache does not see that it changed.
 UNIT_FLAGS  = -p $$((2 * $$(nproc)))
-SUITE_FLAGS = -p $$((1 + $$(nproc))) -count 1
+SUITE_FLAGS = -p $$((2 + $$(nproc))) -count 1
 RUN_TESTS   = tools/private-tmp tools/run-tests "$(TEST_FLAGS)"
-BASIC_TESTS = "$(UNIT_FLAGS)" "$(UNIT_TESTS)" "$(SUITE_FLAGS) -parallel $$((2 * $$(nproc)))" "$(BASIC_SUITES)"
+BASIC_FLAGS = $(SUITE_FLAGS) -parallel $$((3 * $$(nproc)))
 
 test: $(TOOLS)/gotestsum $(if $(COMPLETE),test-tools) ## run the unit tests, a cluster and agent run; COMPLETE=1 skips none, with packages and sudo
-	@$(if $(COMPLETE),$(AS_ROOT),env $(TEST_ENV)) $(RUN_TESTS) $(BASIC_TESTS)
+	@$(if $(COMPLETE),$(AS_ROOT),env $(TEST_ENV)) $(RUN_TESTS) \
+	  "$(UNIT_FLAGS) $(call skip_slow,unit)" "$(UNIT_TESTS)" "$(BASIC_FLAGS) $(call skip_slow,basic)" "$(BASIC_SUITES)"
 
 test-system: system-tools ## test containers, faults of clusters, SSH, buckets, Python, the manual and the last upgrade; uses sudo
-	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) -skip $(OTHER_TESTS)" "$(SYSTEM_SUITES)"
+	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) $(call skip_slow,system)" "$(SYSTEM_SUITES)"
 
-test-all: system-tools system-packages ## run both, all other suites, and the upgrades from every release; uses sudo
-	@$(AS_ROOT) $(RUN_TESTS) $(BASIC_TESTS) "$(SUITE_FLAGS)" "$(SYSTEM_SUITES) $(OTHER_SUITES)"
+test-all: system-tools system-packages ## run both, the slow tests, all other suites, and the upgrades from every release; uses sudo
+	@$(AS_ROOT) $(RUN_TESTS) "$(UNIT_FLAGS)" "$(UNIT_TESTS)" "$(BASIC_FLAGS)" "$(BASIC_SUITES)" \
+	  "$(SUITE_FLAGS)" "$(SYSTEM_SUITES) $(OTHER_SUITES)"
+
+test-suites: system-tools ## run all tests of some packages, as in SUITES='./e2e/ssh ./e2e/resume'; uses sudo
+	@$(AS_ROOT) $(RUN_TESTS) "$(SUITE_FLAGS)" "$(or $(SUITES),$(error name the packages with SUITES=))"
 
 CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./command/launch
 NEWEST_PYTHON  := 3.15
@@ -104,6 +110,7 @@ current-test: system-tools ## test containers, SSH, Slurm, agent run and tracing
 	@$(AS_ROOT) e2e/pools/with-conda python$(NEWEST_PYTHON) 'python=$(NEWEST_PYTHON) cloudpickle tqdm pytest numpy joblib' \
 	  env SHEAF_TEST_PYTHON=python$(NEWEST_PYTHON) $(RUN_TESTS) "$(SUITE_FLAGS) -run TestPackage/local" ./e2e/python
 
+go-tools: $(addprefix $(TOOLS)/,gotestsum golangci-lint actionlint versitygw protoc-gen-go)
 test-tools: $(TOOLS)/gotestsum $(TOOLS)/versitygw $(PAGE_TOOLS)
 	@./e2e/install-packages test
 	$(GO) mod download
@@ -137,7 +144,7 @@ $(TOOLS)/versitygw: tools/versitygw/go.mod
 	cd tools/versitygw && $(GO) build -o $@ github.com/versity/versitygw/cmd/versitygw
 
 lint: $(TOOLS)/golangci-lint $(TOOLS)/actionlint $(PAGE_TOOLS) lint-packages ## run the linters and the type checkers
-	$(TOOLS)/golangci-lint run
+	GOGC=400 GOMEMLIMIT=6GiB $(TOOLS)/golangci-lint run
 	$(TOOLS)/actionlint -shellcheck= -pyflakes= .github/workflows/*.yml
 	/usr/bin/python3 -m flake8 --config python/.flake8 $$(git ls-files '*.py') packaging/wheel
 	cd python && /usr/bin/python3 -m mypy

@@ -133,19 +133,28 @@ func userDir(t *testing.T, uid int) string {
 	return dir
 }
 
+// basicTests are the files that `make test-system` runs.
+var basicTests = []string{"test_map.py", "test_errors.py", "test_executor.py", "test_resume.py"}
+
 func TestPackage(t *testing.T) {
 	i, _ := fromSource(t)
-	t.Run("local", func(t *testing.T) {
-		t.Parallel()
-		args := []string{"-k", "not test_client and not test_urls"}
-		if i.python != debianPython {
-			args = append(args, "-m", "not pydata")
-		}
-		if harness.Long {
-			args = append(args, "-o", "python_files=test_*.py long_memory.py", "-rP")
-		}
-		i.pytest(t, harness.TempDir(t), nil, nil, args...)
-	})
+	var features []string
+	for _, file := range basicTests {
+		features = append(features, "--ignore", file)
+	}
+	if harness.Long {
+		features = append(features, "-o", "python_files=test_*.py long_memory.py", "-rP")
+	}
+	for name, files := range map[string][]string{"local basics": basicTests, "local features": features} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			args := []string{"-k", "not test_client and not test_urls"}
+			if i.python != debianPython {
+				args = append(args, "-m", "not pydata")
+			}
+			i.pytest(t, harness.TempDir(t), nil, nil, append(args, files...)...)
+		})
+	}
 	if harness.Long {
 		t.Run("tests of joblib", func(t *testing.T) {
 			t.Parallel()

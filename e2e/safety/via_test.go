@@ -16,7 +16,7 @@ import (
 // hostCount is small because each host gets a copy of the agent.
 const hostCount = 2
 
-func TestVia(t *testing.T) {
+func TestViaHistories(t *testing.T) {
 	network, err := sshtest.Start(t.Context(), harness.TempDir(t), make([]string, hostCount))
 	if err != nil {
 		t.Fatal(err)
