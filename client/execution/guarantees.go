@@ -47,10 +47,11 @@ func (c *Core) Guarantee(g *wire.Guarantees, now time.Time) {
 	slices.Reverse(borrowed)
 	for _, r := range owners {
 		for range min(covered[r]-running[r], r.waiting()) {
-			if r.gate != gateOpen {
+			if r.gate != gateOpen || c.yieldsToStarving(r, now) {
 				break
 			}
-			victims, ok := free.admit(r, c.nextNeed(r), borrowed)
+			isSpared := func(e *Execution) bool { return e.hadStarved && e.Run.Namespace == r.Namespace }
+			victims, ok := free.admit(r, c.nextNeed(r), slices.DeleteFunc(slices.Clone(borrowed), isSpared))
 			if !ok {
 				break
 			}
@@ -132,7 +133,28 @@ func (f *capacity) admit(r *Run, need Need, borrowed []*Execution) (victims []*E
 
 // hasGuarantee reports whether the next execution of r goes before those of other runs.
 func (c *Core) hasGuarantee(r *Run, now time.Time) bool {
-	return r.guaranteed > r.holding && r.gate == gateOpen && r.waiting() > 0 && now.Before(c.guaranteedUntil)
+	return r.guaranteed > r.holding && r.gate == gateOpen && r.waiting() > 0 && now.Before(c.guaranteedUntil) && !c.yieldsToStarving(r, now)
+}
+
+// starves reports whether the next execution of r has waited for capacity for longer than starvationTimeout.
+func (r *Run) starves(now time.Time) bool {
+	return isStarving(r.blockedSince, now) || isStarving(r.noDevicesSince, now)
+}
+
+// yieldsToStarving reports whether r waives its guarantee for a starving run of its namespace, which only the namespace's own executions
+// keep out. A guarantee protects a team from others, and does not order its own runs.
+func (c *Core) yieldsToStarving(r *Run, now time.Time) bool {
+	return slices.ContainsFunc(c.active, func(other *Run) bool {
+		hasOwnGuarantee := other.guaranteed > other.holding
+		if other == r || other.Namespace != r.Namespace || other.gate != gateOpen || other.waiting() == 0 || hasOwnGuarantee ||
+			!other.starves(now) {
+			return false
+		}
+		free, staying := c.projectCapacity()
+		own := slices.DeleteFunc(staying, func(e *Execution) bool { return e.Run.Namespace != r.Namespace || e.Run == other })
+		_, fits := free.admit(other, c.nextNeed(other), own)
+		return fits
+	})
 }
 
 // chooseGuaranteed returns a run whose next execution is guaranteed and can begin. While one waits, no other may take the space that is
@@ -176,6 +198,9 @@ func (c *Core) leavesKeptSpace(r *Run, need Need, now time.Time) bool {
 		unused := k.executions - k.run.holding
 		if k.run == r && unused > 0 {
 			return true
+		}
+		if k.run.Namespace == r.Namespace && r.starves(now) {
+			continue
 		}
 		for range unused {
 			free.admit(k.run, k.run.Need, nil)

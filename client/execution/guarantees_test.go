@@ -100,3 +100,33 @@ func TestGuaranteeKeepsSpace(t *testing.T) {
 		t.Errorf("once the leader no longer claims it: got %d starts, want 1", got)
 	}
 }
+
+// TestGuaranteeYieldsToOwnWideRun: a team's stream of small tasks kept its own task for the whole node out forever.
+func TestGuaranteeYieldsToOwnWideRun(t *testing.T) {
+	for namespace, want := range map[string]sheaf.RunID{"team": "wide", "other": "stream"} {
+		c := New(NewAccountant(Need{CPU: 2}, 0))
+		c.Welcome(&wire.Welcome{LeaseMs: 60_000}, t0)
+		add := func(id, namespace string, cpu int64) []*Execution {
+			s := spec(id)
+			s.Namespace, s.Need.CPU = namespace, cpu
+			addPreparedRun(c, s, 9, t0)
+			return slices.Clone(effects(c, t0).Start)
+		}
+		running := add("stream", "team", 1)
+		add("wide", namespace, 2)
+		exit(c, running[0])
+		running[0] = effects(c, t0).Start[0]
+
+		now := t0.Add(2 * starvationTimeout)
+		g := &wire.Guarantees{Runs: []*wire.Guarantees_Run{{Run: "stream", Executions: 1, KeepSpace: true}}}
+		exit(c, running[0])
+		exit(c, running[1])
+		c.Guarantee(g, now)
+		if started := effects(c, now).Start; len(started) == 0 || started[0].Run.ID != want {
+			t.Errorf("a wide run of namespace %s: got the starts %v, want one of %s", namespace, started, want)
+		}
+		if c.Guarantee(g, now); len(effects(c, now).Stop) > 0 {
+			t.Errorf("a wide run of namespace %s: got a preemption, want none", namespace)
+		}
+	}
+}

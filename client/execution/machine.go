@@ -72,6 +72,7 @@ type Execution struct {
 	busy         bool   // the split or merge is running
 	reported     bool   // reported to the servers as running
 	preempted    bool   // evicted for a guarantee
+	hadStarved   bool   // its run was starving when it began
 	slot         int    // see [Run.TakeSlot]
 	holdsDisk    bool
 	holdsCompute bool

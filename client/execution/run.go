@@ -12,6 +12,7 @@ import (
 type Spec struct {
 	ID          sheaf.RunID
 	Generation  uint32
+	Namespace   string
 	Driver      string
 	Need        Need          // of one partition, without its shard's bytes
 	Weight      int           // its share of the node relative to other runs; at least 1

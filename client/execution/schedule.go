@@ -125,13 +125,14 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 		s := r.queue.pop(1)
 		w = candidate{partition: s.first, attempt: s.attempt, generation: s.generation}
 	}
+	hadStarved := r.starves(now)
 	r.blockedSince, r.noDevicesSince = time.Time{}, time.Time{}
 	c.minPass = max(c.minPass, r.pass)
 	r.pass += 1 / float64(r.Weight)
 	e := &Execution{
 		Run: r, Kind: r.Kind(), Partition: w.partition, Attempt: w.attempt, Generation: w.generation,
 		ID:    string(sheaf.NewExecutionID(r.BaseID(), int(w.partition), w.attempt)),
-		Shard: w.shard, Prefetch: w.prefetch, Need: need, Begun: now,
+		Shard: w.shard, Prefetch: w.prefetch, Need: need, Begun: now, hadStarved: hadStarved,
 	}
 	r.add(e)
 	c.live[e] = struct{}{}

@@ -143,6 +143,5 @@ func (c *Core) isOwed(r *Run, w *Worker, now time.Time) bool {
 	if withOneMore(r) < withOneMore(w.run)-rounding {
 		return true
 	}
-	starves := isStarving(r.blockedSince, now) || isStarving(r.noDevicesSince, now)
-	return starves && now.After(w.turnEnd)
+	return r.starves(now) && now.After(w.turnEnd)
 }

@@ -156,6 +156,7 @@ func (d *runData) coreSpec() execution.Spec {
 	s := execution.Spec{
 		ID:         sheaf.RunID(spec.GetRun()),
 		Generation: spec.GetGeneration(),
+		Namespace:  job.Namespace,
 		Driver:     job.Task.Driver,
 		Need:       execution.NewNeed(job.Task.Resources),
 		Limits:     job.Task.Resources,
