@@ -44,7 +44,8 @@ type Cluster struct {
 	Work      []Work
 	HasHolder bool // a lasting client accepts results
 	LogLevel  uint32
-	Quotas    map[string]state.Quota // by namespace
+	Quotas    map[string]state.Quota          // by namespace
+	Reports   map[string]sheaf.LauncherReport // of the launchers that are running, by pool
 }
 
 // Pool is the demand for one pool.
@@ -57,6 +58,7 @@ type Pool struct {
 	spec     sheaf.Pool
 	template scheduler.Node
 	load     float64
+	isProbed bool // work has passed it over; it gets one more node, whose launch shows when it works again
 	useful   map[sheaf.NodeID]bool
 }
 
@@ -95,6 +97,9 @@ func Compute(cluster Cluster) map[string]*Pool {
 	for _, p := range c.pools {
 		if c.HasHolder {
 			p.Needed = int(math.Ceil(p.load - epsilon))
+		}
+		if p.isProbed {
+			p.Needed++
 		}
 		maps.DeleteFunc(p.Mismatch, func(id sheaf.NodeID, _ string) bool { return p.useful[id] })
 	}
@@ -181,7 +186,7 @@ func (c *calculator) addWaiting(w Work, running int) {
 	}
 	nodes := w.Nodes()
 	slots, reasons := scheduler.Feasible(scheduler.Request{Job: w.Job, Kind: w.Kind, Pin: w.Pin, Nodes: nodes})
-	p := c.choosePool(w, nodes)
+	p, failing := c.choosePool(w, nodes)
 	if p == nil {
 		return
 	}
@@ -211,6 +216,10 @@ func (c *calculator) addWaiting(w Work, running int) {
 		c.exclude(w, "other nodes have room for it")
 		return
 	}
+	for _, other := range failing {
+		other.Excluded[w.Run] = "its launches fail, so the run counts for pool " + p.spec.Name
+		other.isProbed = !c.Reports[other.spec.Name].Paused
+	}
 	c.exclude(w, "it counts for pool "+p.spec.Name)
 	delete(p.Excluded, w.Run)
 	p.Counted[w.Run] = true
@@ -230,8 +239,9 @@ func (c *calculator) addWaiting(w Work, running int) {
 // passingCodes are the reasons against a node that do not show that it differs from its template.
 var passingCodes = []scheduler.Code{scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Prepare}
 
-// choosePool returns the first pool whose template suits the work, or nil. It records the reasons against the others.
-func (c *calculator) choosePool(w Work, nodes []scheduler.Node) (first *Pool) {
+// choosePool returns the first pool whose template suits the work, or nil. It passes over those whose launches fail, if a later one does
+// better, and returns them too. It records the reasons against the pools that do not suit.
+func (c *calculator) choosePool(w Work, nodes []scheduler.Node) (chosen *Pool, failing []*Pool) {
 	req := scheduler.Request{Job: w.Job, Kind: w.Kind, Pin: w.Pin}
 	if i := slices.IndexFunc(nodes, func(n scheduler.Node) bool { return n.ID == w.Pin }); i >= 0 {
 		req.Nodes = append(req.Nodes, nodes[i])
@@ -240,6 +250,7 @@ func (c *calculator) choosePool(w Work, nodes []scheduler.Node) (first *Pool) {
 		req.Nodes = append(req.Nodes, c.pools[p.Name].template)
 	}
 	_, reasons := scheduler.Feasible(req)
+	var suitable []*Pool
 	for _, spec := range c.Pools {
 		p := c.pools[spec.Name]
 		reason, rejected := reasons[p.template.ID]
@@ -252,11 +263,18 @@ func (c *calculator) choosePool(w Work, nodes []scheduler.Node) (first *Pool) {
 			p.Excluded[w.Run] = w.PrepareError(spec.Name)
 		case spec.Max == 0:
 			p.Excluded[w.Run] = "the pool's max is 0"
-		case first == nil:
-			first = p
+		default:
+			suitable = append(suitable, p)
 		}
 	}
-	return first
+	if len(suitable) == 0 {
+		return nil, nil
+	}
+	i := slices.IndexFunc(suitable, func(p *Pool) bool { return c.Reports[p.spec.Name].Failures == 0 && !c.Reports[p.spec.Name].Paused })
+	if i < 0 {
+		i = max(0, slices.IndexFunc(suitable, func(p *Pool) bool { return !c.Reports[p.spec.Name].Paused }))
+	}
+	return suitable[i], suitable[:i]
 }
 
 // exclude records a reason against the work for each pool that has none yet.

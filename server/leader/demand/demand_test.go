@@ -25,6 +25,8 @@ func TestCompute(t *testing.T) {
 		return n
 	}
 	type assigned = map[sheaf.NodeID]int
+	type reports = map[string]sheaf.LauncherReport
+	failing, paused := sheaf.LauncherReport{Failures: 1}, sheaf.LauncherReport{Failures: 5, Paused: true}
 	type run struct {
 		Work
 		cores, limit int
@@ -36,6 +38,7 @@ func TestCompute(t *testing.T) {
 		nodes    []*sheaf.Node
 		runs     []run
 		noHolder bool
+		reports  reports
 		quota    int64  // cores
 		a, b     int    // needed nodes of 4 and of 16 cores
 		reason   string // of pool a against the last run
@@ -57,6 +60,9 @@ func TestCompute(t *testing.T) {
 		"split on lasting":   {nodes: lasting, runs: []run{{Work: Work{Kind: scheduler.Split, Ready: 1}}}, reason: "have room"},
 		"no holder":          {noHolder: true, runs: []run{{Work: Work{Ready: 9}}}, reason: NoHolder},
 		"cannot be prepared": {runs: []run{{Work: Work{Ready: 9}, broken: "a"}}, b: 1, reason: "no image"},
+		"launches fail":      {runs: []run{{Work: Work{Ready: 17}}}, reports: reports{"a": failing}, a: 1, b: 2, reason: "launches fail"},
+		"paused":             {runs: []run{{Work: Work{Ready: 17}}}, reports: reports{"a": paused}, b: 2, reason: "launches fail"},
+		"all launches fail":  {runs: []run{{Work: Work{Ready: 17}}}, reports: reports{"a": failing, "b": failing}, a: 5},
 		"other namespace":    {runs: []run{{Work: Work{Ready: 1}, edit: func(j *sheaf.Job) { j.Namespace = "x" }}}, reason: "namespace"},
 		"outlasts a node": {runs: []run{{Work: Work{Ready: 1}, edit: func(j *sheaf.Job) { j.Task.Timeout = 1 << 50 }}},
 			reason: "timeout"},
@@ -70,6 +76,7 @@ func TestCompute(t *testing.T) {
 	} {
 		c := Cluster{Pools: []sheaf.Pool{pool("a", 4), pool("b", 16)}, Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: !tt.noHolder,
 			LogLevel: level.Pools}
+		c.Reports = tt.reports
 		if tt.quota > 0 {
 			c.Quotas = map[string]state.Quota{sheaf.DefaultNamespace: {Limit: state.Amounts{state.Cores: tt.quota * 1000}}}
 		}

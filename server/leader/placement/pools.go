@@ -59,7 +59,13 @@ func (e *Evaluator) demand(snap *state.Snapshot) (*state.Snapshot, map[string]*d
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if start := time.Now(); !start.Before(c.expires) || !slices.Equal(pools, slices.Collect(c.snap.Pools())) {
-		c.snap, c.demand = snap, demand.Compute(e.describeCluster(snap))
+		cluster := e.describeCluster(snap)
+		for pool, r := range c.reports {
+			if time.Since(r.received) < reportTTL {
+				cluster.Reports[pool] = r.LauncherReport
+			}
+		}
+		c.snap, c.demand = snap, demand.Compute(cluster)
 		c.expires = time.Now().Add(loadTTLFactor * time.Since(start))
 	}
 	return c.snap, c.demand
@@ -67,7 +73,7 @@ func (e *Evaluator) demand(snap *state.Snapshot) (*state.Snapshot, map[string]*d
 
 func (e *Evaluator) describeCluster(snap *state.Snapshot) demand.Cluster {
 	c := demand.Cluster{Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: len(e.Holders(snap)) > 0, LogLevel: snap.Level(),
-		Quotas: snap.Quotas()}
+		Quotas: snap.Quotas(), Reports: map[string]sheaf.LauncherReport{}}
 	for p := range snap.Pools() {
 		c.Pools = append(c.Pools, p.Pool)
 	}
