@@ -67,6 +67,12 @@ func (x Input) Source(n *sheaf.Node) (best sheaf.NodeSource, ok bool) {
 	return x.find(n, func(sheaf.NodeSource) bool { return true })
 }
 
+// IsUnshared reports whether a node reads the input from a directory of its own.
+func (x Input) IsUnshared(n *sheaf.Node) bool {
+	s, ok := x.Source(n)
+	return ok && x.Scheme == "file" && !s.Shared
+}
+
 func (x Input) within(s sheaf.NodeSource) bool {
 	return s.Scheme == x.Scheme && schemes.Lookup(x.Scheme).Root.Contains(s.Root, x.Host, x.Path)
 }

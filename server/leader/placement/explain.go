@@ -91,7 +91,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	} else if reason := e.preparingReason(snap, r); reason != "" {
 		waits = append(waits, reason)
 	} else if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
-		waits = append(waits, queuedReason(n))
+		waits = append(waits, queuedReason(n)+e.describeQueues(snap, r))
 	}
 	return explanation, waits
 }
@@ -127,7 +127,7 @@ func queuedReason(executions int) string {
 
 // IsOnlyQueued reports whether, by the reasons from Explain, a run waits for nothing but its preparation or its turn on its nodes.
 func IsOnlyQueued(r *state.Run, waits []string) bool {
-	return len(waits) == 1 && (waits[0] == queuedReason(r.InFlight()) || strings.HasPrefix(waits[0], preparingPrefix))
+	return len(waits) == 1 && (strings.HasPrefix(waits[0], queuedReason(r.InFlight())) || strings.HasPrefix(waits[0], preparingPrefix))
 }
 
 // describeDependencies lists the runs that r waits for, with their statuses.

@@ -1,10 +1,12 @@
 package placement
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -54,7 +56,7 @@ func (e *Evaluator) DryRun(job *sheaf.Job) scheduler.Explanation {
 }
 
 // FindReader returns a node that can read all inputs of a job and supports a level. If the nodes that are up may not read them, the
-// configuration denies the job its inputs.
+// configuration denies the job its inputs. For a directory that is not shared, it prefers a node that can also run the job.
 func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, error) {
 	local := *job
 	local.Multiregion = nil
@@ -66,16 +68,28 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 			}
 		}
 	}
-	denied := ""
+	needs, inputs := match.ForJob(&local), match.Inputs(&local)
+	var denied string
+	var fallback sheaf.NodeID
 	for n := range e.Snapshot().Nodes() {
 		if n.Status != sheaf.NodeReady || n.Transient != nil || level.ForNode(n.Attributes) < required {
 			continue
 		}
-		reason, ok := rejected[n.ID]
-		if !ok {
+		if reason, ok := rejected[n.ID]; ok {
+			denied = reason
+			continue
+		}
+		seesOtherFiles := slices.ContainsFunc(inputs, func(in match.Input) bool {
+			_, isOffered := in.Source(&n.Node)
+			return !isOffered || in.IsUnshared(&n.Node)
+		})
+		if code, _ := needs.Check(&n.Node, e.Snapshot().Level()); code == "" || !seesOtherFiles {
 			return n.ID, nil
 		}
-		denied = reason
+		fallback = cmp.Or(fallback, n.ID)
+	}
+	if fallback != "" {
+		return fallback, nil
 	}
 	if denied == "" {
 		return "", sheaf.Unavailable.New("no node can read the inputs: no node is up").WithHint("`agent node list` lists the nodes")
