@@ -39,7 +39,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help version build demo test test-system test-all test-suites current-test check lint generate time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
-.PHONY: simtest e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
+.PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -169,6 +169,9 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 	$(GO) test ./server/simtest -count 1 -v -run TestPlantedFaultsAreFound
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
+chains-test: ## check the contract of standing pipelines in 1,000 random histories; takes minutes
+	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 125
+
 CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cache ./data/output/store ./data/source/s3 \
               ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \
               ./internal/membership ./internal/stall ./internal/tunnel ./server ./server/consensus ./server/dispatch \
@@ -247,4 +250,4 @@ bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floor
 	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,workers,python,grid,joblib,previous,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
-	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,page,reuse
+	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,chains,page,reuse

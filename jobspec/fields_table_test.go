@@ -199,8 +199,9 @@ var fieldDecisions = map[string]decision{
 	"Affinities.Constraint.Value":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Affinities.Weight":               {level.First, placement, verbatim, notInPoolKey, copied, printed},
 
-	"Publish.To":  {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
-	"Reduce.Name": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.Latest": {level.Chains, afterRun, verbatim, notInPoolKey, homeOnly, printed},
+	"Publish.To":     {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
+	"Reduce.Name":    {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 
 	"Multiregion.Regions.Name":  {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Multiregion.Regions.Count": {level.Regions, placement, verbatim, notInPoolKey, homeOnly, printed},
@@ -212,6 +213,7 @@ var fieldDecisions = map[string]decision{
 	"Periodic.ProhibitOverlap": {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Periodic.Overlap":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Periodic.CatchUp":         {level.First, placement, verbatim, notInPoolKey, homeOnly, printed},
+	"OnRequest":                {level.Chains, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Trigger.OnChange":         {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Trigger.Poll":             {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
 	"Trigger.Settle":           {level.Starts, placement, verbatim, notInPoolKey, homeOnly, printed},
@@ -219,6 +221,7 @@ var fieldDecisions = map[string]decision{
 
 	"Parameters.Name":        {level.Starts, viaTask, verbatim, notInPoolKey, copied, printed},
 	"Parameters.Default":     {level.Starts, viaTask, verbatim, notInPoolKey, copied, printed}, // filled into Value
+	"Parameters.From":        {level.Chains, viaTask, verbatim, notInPoolKey, copied, printed},
 	"Parameters.Description": {level.Starts, afterRun, verbatim, notInPoolKey, copied, printed},
 	"Parameters.Value":       {level.Starts, viaTask, verbatim, notInPoolKey, copied, notPrinted},  // printed as the default
 	"Parameters.SetBy":       {level.Starts, afterRun, verbatim, notInPoolKey, copied, notPrinted}, // set by a start

@@ -71,6 +71,7 @@ func (b *block) job(j *sheaf.Job) {
 	b.stringListArg("compat", &j.Compat)
 	b.stringListArg("after", &j.After)
 	b.intArg("keep", &j.Keep)
+	b.boolArg("on_request", &j.OnRequest)
 	b.eachBlock("input", "inputs", 1, func(in *block) {
 		j.Inputs = append(j.Inputs, in.input())
 	})
@@ -97,6 +98,7 @@ func (b *block) job(j *sheaf.Job) {
 	b.singleBlock("publish", 0, func(in *block) {
 		j.Publish = &sheaf.Publish{}
 		in.startTemplateArg("to", &j.Publish.To)
+		in.boolArg("latest", &j.Publish.Latest)
 		in.reportUnknown()
 	})
 	b.singleBlock("reduce", 1, func(in *block) {
@@ -238,6 +240,7 @@ func (w *writer) job(j *sheaf.Job) {
 	w.stringListArg("compat", j.Compat)
 	w.stringListArg("after", j.After)
 	w.intArg("keep", j.Keep, 0)
+	w.boolArg("on_request", j.OnRequest, false)
 	w.parameters(j.Parameters)
 	for _, in := range j.Inputs {
 		w.input(in)

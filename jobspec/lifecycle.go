@@ -76,6 +76,10 @@ func (c *checker) lifecycleBlocks(j *sheaf.Job) {
 	if t := j.Trigger; t != nil {
 		c.trigger(t, j.Inputs)
 	}
+	if j.OnRequest && (j.Periodic != nil || j.Trigger != nil) {
+		c.fail("on_request", "on_request is for a job without a periodic or trigger block", "",
+			"leave it out: a request can start any standing job")
+	}
 }
 
 // publish checks the destination of the result. A job without outputs cannot have one.
@@ -137,6 +141,7 @@ func (w *writer) lifecycleBlocks(j *sheaf.Job) {
 	if j.Publish != nil {
 		w.open("publish", "")
 		w.startTemplateArg("to", j.Publish.To)
+		w.boolArg("latest", j.Publish.Latest, false)
 		w.close()
 	}
 	if r := j.Reduce; r != nil {

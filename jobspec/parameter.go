@@ -26,6 +26,7 @@ func (b *block) parameter() sheaf.JobParameter {
 		s = sheaf.EscapeStart(s)
 		p.Default = &s
 	}
+	b.stringArg("from", &p.From)
 	b.stringArg("description", &p.Description)
 	b.reportUnknown()
 	return p
@@ -49,7 +50,7 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 	values := map[string]string{}
 	for i, p := range j.Parameters {
 		path := fmt.Sprintf("parameters[%d]", i)
-		c.parameter(path, p, j.Stands())
+		c.parameter(path, p, j)
 		variable := sheaf.ParameterVariable(p.Name)
 		if other, duplicate := seen[variable]; duplicate {
 			c.fail(path+".name", fmt.Sprintf("parameters %s and %s use the same variable %s", quoted(other), quoted(p.Name), variable), "",
@@ -89,16 +90,36 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 	return j.Sample(start)
 }
 
-func (c *checker) parameter(path string, p sheaf.JobParameter, standing bool) {
+func (c *checker) parameter(path string, p sheaf.JobParameter, j *sheaf.Job) {
 	switch {
 	case !hclsyntax.ValidIdentifier(p.Name) || len(p.Name) > sheaf.MaxNameLen:
 		c.fail(path+".name", fmt.Sprintf("%s cannot be the name of a parameter", quoted(p.Name)),
 			fmt.Sprintf("%d characters", sheaf.MaxNameLen), "begin with a letter and continue with letters, digits, - and _")
-	case standing && p.Default == nil:
+	case p.From != "":
+		c.parameterSource(path+".from", p.From, j.Inputs)
+	case j.Stands() && !j.OnRequest && p.Default == nil:
 		c.fail(path, fmt.Sprintf("parameter %s has no default, and a start on schedule sets no values", quoted(p.Name)), "",
-			`write default = "VALUE"`)
+			`write default = "VALUE", or from = "INPUT" for the value of the run that an input reads`)
 	}
 	c.noNUL(path+".description", "description", p.Description)
+}
+
+// parameterSource checks the input that a parameter takes its value from.
+func (c *checker) parameterSource(path, from string, inputs []sheaf.Input) {
+	var names []string
+	for _, in := range inputs {
+		if _, _, isResult := sheaf.CutResult(in.Source); isResult {
+			names = append(names, in.Name)
+		}
+	}
+	if slices.Contains(names, from) {
+		return
+	}
+	hint := `add an input with source = "job://JOB/OUTPUT"`
+	if len(names) > 0 {
+		hint = didYouMean(from, names)
+	}
+	c.fail(path, fmt.Sprintf("no input %s reads the result of a job", quoted(from)), "", hint)
 }
 
 // dropDuplicates removes the errors at or after index from whose field already has an error before that index.
@@ -118,6 +139,7 @@ func (w *writer) parameters(list []sheaf.JobParameter) {
 		} else if p.Default != nil {
 			w.arg("default", quoteStartTemplate(*p.Default))
 		}
+		w.stringArg("from", p.From, "")
 		w.stringArg("description", p.Description, "")
 		w.close()
 	}

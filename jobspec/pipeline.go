@@ -16,7 +16,8 @@ import (
 const maxJobs = 100
 
 // ParsePipeline is like [Parse], but accepts several job blocks, which share the variables and locals of the file. Each job
-// follows those that it depends on; otherwise the order is that of the file.
+// follows those that it depends on; otherwise the order is that of the file. If one is a standing job, all are: those that read its
+// result get a trigger.
 func ParsePipeline(ctx context.Context, src Source, opts Options) ([]*sheaf.Job, Warnings, error) {
 	return parse(ctx, src, opts, maxJobs)
 }
@@ -79,6 +80,9 @@ func (d *decoder) pipeline(first *sheaf.Job, others []*hclsyntax.Block, local bo
 	for _, b := range blocks {
 		s.visit(b)
 	}
+	if len(d.diags) == 0 && slices.ContainsFunc(s.sorted, (*sheaf.Job).Stands) {
+		s.addTriggers()
+	}
 	slices.SortStableFunc(d.diags, comparePositions)
 	return s.sorted
 }
@@ -118,13 +122,10 @@ func (s *jobSorter) add(b jobBlock, first *sheaf.Job) {
 				setting.field).WithHintf("set the same %s in all jobs of the file", setting.field))
 		}
 	}
-	if b.Stands() {
-		field := "periodic"
-		if b.Periodic == nil {
-			field = "trigger"
-		}
-		s.fail(b, field, sheaf.Invalid.Errorf("a job of a pipeline runs once, and cannot have a %s block", field).
-			WithHint("put the job into a file of its own, and submit that with agent job run"))
+	if b.Stands() && s.local {
+		field := standingField(b.Job)
+		s.fail(b, field, sheaf.Invalid.Errorf("a job of a pipeline runs once here, and cannot have %s", field).
+			WithHint("submit the file to a cluster with agent job run"))
 	}
 }
 
@@ -147,6 +148,7 @@ func (s *jobSorter) visit(b jobBlock) {
 		s.checkOutput(b, dep, producer.Job)
 		s.visit(producer)
 	}
+	s.checkInherited(b)
 	s.stack = s.stack[:len(s.stack)-1]
 	s.sorted = append(s.sorted, b.Job)
 }

@@ -56,7 +56,8 @@ func TestPipelineDiagnostics(t *testing.T) {
 		{shellJob("a", "") + shellJob("b", readsJob("a/outs")), false, `p.hcl:7:25: job "a" has no output "outs"`},
 		{shellJob("a", "") + shellJob("a", ""), false, `p.hcl:6:5: there are two jobs named "a"`},
 		{shellJob("a", "") + shellJob("b", `namespace = "x"`), false, "p.hcl:7:15: jobs \"a\" and \"b\" differ in their namespace"},
-		{shellJob("a", `periodic { cron = "@daily" }`) + shellJob("b", ""), false, "p.hcl:2:3: a job of a pipeline runs once"},
+		{shellJob("a", `periodic { cron = "@daily" }`) + shellJob("b", ""), true, "p.hcl:2:3: a job of a pipeline runs once"},
+		{shellJob("a", `periodic { cron = "@daily" }`) + shellJob("b", ""), false, "p.hcl:6:5: the file has standing jobs, and nothing"},
 		{shellJob("a", "count = 0") + shellJob("b", "count = -1"), false, "p.hcl:7:11: count is -1"},
 		{shellJob("a", `task "t" { driver = "wasm" }`), false, "p.hcl:3:11: shell and the task's driver and config exclude each other"},
 		{`job "a" {

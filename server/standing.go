@@ -13,30 +13,55 @@ import (
 
 // PutStanding creates a standing job or changes it. Runs that it has started continue unchanged.
 func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
+	c, err := s.putCommand(ctx, &job)
+	if err != nil {
+		return sheaf.Standing{}, err
+	}
+	standing, err := s.writeStanding(ctx, c)
+	return standing, s.nameHome(&job, err)
+}
+
+// CheckStanding returns the error with which PutStanding would reject a job, after the earlier ones were stored.
+func (s *Server) CheckStanding(ctx context.Context, job *sheaf.Job, earlier []*sheaf.Job) error {
+	t, err := s.currentTerm()
+	if err != nil {
+		return err
+	}
+	c, err := s.putCommand(ctx, job)
+	if err != nil {
+		return err
+	}
+	if err := t.RequireLevel(ctx, fsm.NewCommand(c)); err != nil {
+		return err
+	}
+	return s.nameHome(job, fsm.CheckStanding(s.Snapshot(), job, earlier))
+}
+
+// putCommand returns the command that stores a standing job, after the checks that the log cannot make.
+func (s *Server) putCommand(ctx context.Context, job *sheaf.Job) (*fsm.WriteStanding, error) {
 	if job.Multiregion != nil {
 		if s.federationName() == "" {
-			return sheaf.Standing{}, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
+			return nil, sheaf.Invalid.New("this region belongs to no federation").WithField("multiregion").
 				WithHint("remove the multiregion block, or submit the job to a region of a federation")
 		}
 		if err := s.checkRegionsKnown("", job.Multiregion); err != nil {
-			return sheaf.Standing{}, err
+			return nil, err
 		}
 	}
-	if err := s.checkReceivers(&job); err != nil {
-		return sheaf.Standing{}, err
+	if err := s.checkReceivers(job); err != nil {
+		return nil, err
 	}
-	next, err := s.nextStart(ctx, &job)
+	next, err := s.nextStart(ctx, job)
 	if err != nil {
-		return sheaf.Standing{}, err
+		return nil, err
 	}
 	b, err := json.Marshal(job)
 	if err != nil {
-		return sheaf.Standing{}, fmt.Errorf("encode the job: %w", err)
+		return nil, fmt.Errorf("encode the job: %w", err)
 	}
-	standing, err := s.writeStanding(ctx, &fsm.WriteStanding{
+	return &fsm.WriteStanding{
 		What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next, Submitter: s.submitter(ctx),
-	})
-	return standing, s.nameHome(&job, err)
+	}, nil
 }
 
 // TriggerStatus describes the leader's latest poll of the inputs of a standing job; nil on followers, and without a trigger.
@@ -47,7 +72,7 @@ func (s *Server) TriggerStatus(namespace, name string) *sheaf.Watch {
 	return nil
 }
 
-// nextStart returns the next start of a job on schedule, in Unix milliseconds; 0 if it has only a trigger.
+// nextStart returns the next start of a job on schedule, in Unix milliseconds; 0 if it has no schedule.
 func (s *Server) nextStart(ctx context.Context, job *sheaf.Job) (int64, error) {
 	if job.Periodic == nil {
 		return 0, nil
@@ -117,6 +142,13 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	if err != nil {
 		return RunResult{}, err
 	}
+	t, err := s.currentTerm()
+	if err != nil {
+		return RunResult{}, err
+	}
+	if job, err = t.Triggers.PinNewest(x, job, true); err != nil {
+		return RunResult{}, err
+	}
 	run, err := periodic.JobForRun(job, s.scheduleTime(ctx))
 	if err == nil && opts.Check != nil && len(opts.Params) > 0 { // the defaults were checked with the job
 		err = opts.Check(run)
@@ -128,13 +160,10 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	if err != nil {
 		return RunResult{}, fmt.Errorf("encode the job: %w", err)
 	}
-	var data []*fsm.InputDigest
-	if t := s.term.Load(); t != nil {
-		data = t.Triggers.InputDigests(ctx, x, run)
-	}
+	data := t.Triggers.InputDigests(ctx, x, run)
 	reply, done, err := s.change(ctx, id, &fsm.StartStanding{
 		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.federationName(), Data: data,
-		Held: opts.Hold, Rerun: opts.Rerun, Submitter: s.submitter(ctx),
+		Held: opts.Hold, Rerun: opts.Rerun, Submitter: s.submitter(ctx), StillBlocked: t.Triggers.StaysBlocked(x),
 	})
 	done.Created = err == nil && !reply.Existing
 	return done, err

@@ -42,6 +42,8 @@ type Job struct {
 	// finished runs of this job that retention leaves; 0: the servers' retention alone decides
 	Keep   int      `json:"keep,omitempty"`
 	Notify []Notify `json:"notify,omitempty"` // receivers of the events of its runs
+	// OnRequest makes it a standing job without a schedule or trigger: only requests start its runs.
+	OnRequest bool `json:"on_request,omitempty"`
 }
 
 // Splits reports whether the partitions come from a listing of the inputs. This is the case with a split, and with
@@ -160,6 +162,8 @@ type Affinity struct {
 // Publish is the destination of the merged result.
 type Publish struct {
 	To string `json:"to"` // an s3://, file:// or car:// URL
+	// Latest also writes latest.json there, which names the result of the run that was submitted last.
+	Latest bool `json:"latest,omitempty"`
 }
 
 // Reduce is a task over the merged outputs.
@@ -222,13 +226,16 @@ type JobParameter struct {
 	Default     *string `json:"default,omitempty"`     // nil: each start must set it. It may contain ${schedule.…}
 	Description string  `json:"description,omitempty"` // for people
 	Value       *string `json:"value,omitempty"`       // that a start sets; in the job of a run also the default
-	SetBy       string  `json:"set_by,omitempty"`      // in the job of a run: SetByStart or SetByDefault
+	SetBy       string  `json:"set_by,omitempty"`      // in the job of a run: SetByStart, SetByDefault or SetByInput
+	// From names an input with the result of another job. The parameter takes the value that it has in the run of that result.
+	From string `json:"from,omitempty"`
 }
 
 // Values of JobParameter.SetBy: where the value comes from.
 const (
 	SetByStart   = "start"
 	SetByDefault = "default"
+	SetByInput   = "input"
 )
 
 // Notify posts events of a job's runs to a URL.

@@ -43,6 +43,7 @@ type RunStub struct {
 
 	Submitter string       `json:"submitter,omitempty"` // name of the caller's token or certificate
 	Totals    *UsageTotals `json:"totals,omitempty"`    // of all attempts; absent if the run was submitted below level 8
+	Params    *Params      `json:"params,omitempty"`    // the values of its parameters
 }
 
 // RunSummary is a run with its progress.
@@ -74,6 +75,8 @@ type RunSummary struct {
 	// RunningTotals has the number of running attempts at partitions, and what they have reserved so far. Totals counts them once
 	// they end.
 	RunningTotals *UsageTotals `json:"running_totals,omitempty"`
+	Reads         []RunID      `json:"reads,omitempty"`      // the runs whose results are inputs, in the order of those inputs
+	StartedBy     *StartedBy   `json:"started_by,omitempty"` // why a standing job has started it
 }
 
 // LogGap has the number of bytes missing from a log, over all partitions: they printed more than the limit.

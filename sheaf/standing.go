@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Standing is a job that the cluster keeps and runs on a schedule, or when its data change.
+// Standing is a job that the cluster keeps and runs on a schedule, when its data change, or on request.
 type Standing struct {
 	Namespace string     `json:"namespace"`           // of the job
 	Name      string     `json:"name"`                // of the job
@@ -32,6 +32,10 @@ type Standing struct {
 	Watch     *Watch          `json:"watch,omitempty"`     // of a job with a trigger
 	When      string          `json:"when,omitempty"`      // the marker file of its trigger
 	Unread    []RunID         `json:"unread,omitempty"`    // runs of other jobs whose results wait for a run of this one, oldest first
+	// Blocked explains why its trigger has been unable to read new data for a minute or more, or is empty.
+	Blocked string `json:"blocked,omitempty"`
+	// Followers names the standing jobs that its results start; only when a single job is read.
+	Followers []string `json:"followers,omitempty"`
 }
 
 // StandingInput is an input of a standing job.
@@ -60,7 +64,20 @@ type StartedBy struct {
 	DueMs   int64  `json:"due,omitempty"` // the scheduled time, Unix milliseconds; 0 for other starts
 	// Changed names the inputs whose data changed, for a start because of that.
 	Changed []string `json:"changed,omitempty"`
+	// Cause is CauseRequest, CauseSchedule, CauseChange, CauseCorrection or CauseLoss.
+	Cause string `json:"cause,omitempty"`
+	// Replaces is the run that is repeated, after a correction or a loss.
+	Replaces RunID `json:"replaces,omitempty"`
 }
+
+// Values of StartedBy.Cause.
+const (
+	CauseRequest    = "request"
+	CauseSchedule   = "schedule"
+	CauseChange     = "change"     // of the data
+	CauseCorrection = "correction" // the job was changed after its latest run had failed
+	CauseLoss       = "loss"       // a result that is needed was lost or deleted
+)
 
 // Repeats reports whether a start by request is the one that created a run of job, which makes the request idempotent. params has
 // the values that it sets.
@@ -107,7 +124,7 @@ const (
 )
 
 // Stands reports whether the cluster keeps the job and starts its runs.
-func (j *Job) Stands() bool { return j.Periodic != nil || j.Trigger != nil }
+func (j *Job) Stands() bool { return j.Periodic != nil || j.Trigger != nil || j.OnRequest }
 
 // OverlapRule returns the rule for a start while an earlier run continues.
 func (p *Periodic) OverlapRule() string {

@@ -74,11 +74,11 @@ func (j *Job) SetParameters(values map[string]string) (*Job, error) {
 	return &out, nil
 }
 
-// MissingParameters returns an error that lists the parameters without value and default, or nil.
+// MissingParameters returns an error that lists the parameters that a start must still set, or nil.
 func (j *Job) MissingParameters() error {
 	var missing, sets []string
 	for _, p := range j.Parameters {
-		if p.Value == nil && p.Default == nil {
+		if p.Value == nil && p.Default == nil && p.From == "" {
 			missing, sets = append(missing, p.Name), append(sets, "-param "+p.Name+"=VALUE")
 		}
 	}

@@ -13,3 +13,11 @@ func (j *Job) Follows() []string {
 	}
 	return names
 }
+
+// FollowsOnly reports whether the job has a trigger, and only results of other jobs are in its on_change.
+func (j *Job) FollowsOnly() bool {
+	return j.Trigger != nil && !slices.ContainsFunc(j.Inputs, func(in Input) bool {
+		_, _, isResult := CutResult(in.Source)
+		return !isResult && slices.Contains(j.Trigger.OnChange, in.Name)
+	})
+}

@@ -9,6 +9,10 @@ import (
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	feature = chainsFeature(j)
+	if feature != "" {
+		return Chains, feature
+	}
 	if j.Split != nil && j.Split.SkipHidden {
 		return Hidden, "splits with skip_hidden"
 	}
@@ -64,6 +68,19 @@ func ForJob(j *sheaf.Job) (required int, feature string) {
 		return Regions, "runs over several regions"
 	}
 	return First, ""
+}
+
+// chainsFeature names a feature of the job that requires [Chains], or returns "".
+func chainsFeature(j *sheaf.Job) string {
+	switch {
+	case j.OnRequest:
+		return "jobs with on_request"
+	case j.Publish != nil && j.Publish.Latest:
+		return "jobs that publish latest.json"
+	case slices.ContainsFunc(j.Parameters, func(p sheaf.JobParameter) bool { return p.From != "" }):
+		return "parameters with from"
+	}
+	return ""
 }
 
 // hasImagesSetting reports whether a task requires [Images]. Older drivers reject the arguments whatever their values.

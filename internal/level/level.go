@@ -19,7 +19,8 @@ const (
 	Images   = 11 // containers with a writable root, a directory or a cleared entrypoint; no attempt repeats after a restore
 	Members  = 12 // the members of a cluster that signs its own certificates, and the tokens that admit them
 	Hidden   = 13 // splits whose ** skips hidden names
+	Chains   = 14 // lineages of joins, starts on unchanged data, parameters in notifications, and the job settings that [ForJob] lists
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Hidden
+const Newest = Chains

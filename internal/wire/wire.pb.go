@@ -3705,9 +3705,11 @@ type Outputs struct {
 	// the result of this merge. The sealed_* fields and the token are of that run. A node that cannot get its manifest
 	// continues to read, and merges.
 	Unchanged     string `protobuf:"bytes,15,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`     // number of its files
-	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`     // total size of its files
-	Missing       uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"` // with publish: the failed partitions that the job tolerates
+	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`                                // number of its files
+	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // total size of its files
+	Missing       uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"`                            // with publish: the failed partitions that the job tolerates
+	SubmittedMs   int64  `protobuf:"varint,19,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"` // with publish: when the run was submitted, in cluster time
+	Created       uint64 `protobuf:"varint,20,opt,name=created,proto3" json:"created,omitempty"`                            // with publish: the index of that entry, which orders the runs of one millisecond
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3864,6 +3866,20 @@ func (x *Outputs) GetBytes() uint64 {
 func (x *Outputs) GetMissing() uint32 {
 	if x != nil {
 		return x.Missing
+	}
+	return 0
+}
+
+func (x *Outputs) GetSubmittedMs() int64 {
+	if x != nil {
+		return x.SubmittedMs
+	}
+	return 0
+}
+
+func (x *Outputs) GetCreated() uint64 {
+	if x != nil {
+		return x.Created
 	}
 	return 0
 }
@@ -8346,7 +8362,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x12\n" +
 	"\x04most\x18\x06 \x01(\rR\x04most\x12\x16\n" +
 	"\x06result\x18\a \x01(\bR\x06result\x12%\n" +
-	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\xe2\x03\n" +
+	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\x9f\x04\n" +
 	"\aOutputs\x12\x1c\n" +
 	"\tpartition\x18\x01 \x03(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x03(\rR\aattempt\x12\x12\n" +
@@ -8367,7 +8383,9 @@ const file_wire_proto_rawDesc = "" +
 	"\tunchanged\x18\x0f \x01(\tR\tunchanged\x12\x14\n" +
 	"\x05files\x18\x10 \x01(\x04R\x05files\x12\x14\n" +
 	"\x05bytes\x18\x11 \x01(\x04R\x05bytes\x12\x18\n" +
-	"\amissing\x18\x12 \x01(\rR\amissing\"\x8e\x02\n" +
+	"\amissing\x18\x12 \x01(\rR\amissing\x12!\n" +
+	"\fsubmitted_ms\x18\x13 \x01(\x03R\vsubmittedMs\x12\x18\n" +
+	"\acreated\x18\x14 \x01(\x04R\acreated\"\x8e\x02\n" +
 	"\x11SealResultRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +

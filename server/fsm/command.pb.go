@@ -1108,11 +1108,16 @@ type StartStanding struct {
 	Data    []*InputDigest `protobuf:"bytes,11,rep,name=data,proto3" json:"data,omitempty"`
 	Changed bool           `protobuf:"varint,12,opt,name=changed,proto3" json:"changed,omitempty"` // the start is because of a change
 	// The fields below need level 4.
-	Held          bool     `protobuf:"varint,13,opt,name=held,proto3" json:"held,omitempty"`          // as in RegisterJob
-	Rerun         bool     `protobuf:"varint,14,opt,name=rerun,proto3" json:"rerun,omitempty"`        // as in RegisterJob
-	Failed        bool     `protobuf:"varint,15,opt,name=failed,proto3" json:"failed,omitempty"`      // skip is an error, such as an input that cannot be read
-	Reads         []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`         // of a change without a run: the runs whose results need none, or get none because of skip
-	Submitter     string   `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"` // level 8: of a start by request
+	Held      bool     `protobuf:"varint,13,opt,name=held,proto3" json:"held,omitempty"`          // as in RegisterJob
+	Rerun     bool     `protobuf:"varint,14,opt,name=rerun,proto3" json:"rerun,omitempty"`        // as in RegisterJob
+	Failed    bool     `protobuf:"varint,15,opt,name=failed,proto3" json:"failed,omitempty"`      // skip is an error, such as an input that cannot be read
+	Reads     []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`         // of a change without a run: the runs whose results need none, or get none because of skip
+	Submitter string   `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"` // level 8: of a start by request
+	// The fields below need level 14.
+	Latest        string `protobuf:"bytes,21,opt,name=latest,proto3" json:"latest,omitempty"`                                  // not empty: the command counts only if this is still the job's latest run
+	Cause         string `protobuf:"bytes,22,opt,name=cause,proto3" json:"cause,omitempty"`                                    // with changed: why a run starts although the data are the same
+	Replaces      string `protobuf:"bytes,23,opt,name=replaces,proto3" json:"replaces,omitempty"`                              // with cause: the run that it repeats
+	StillBlocked  bool   `protobuf:"varint,24,opt,name=still_blocked,json=stillBlocked,proto3" json:"still_blocked,omitempty"` // a job that is blocked stays so: it has only handled other data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1264,6 +1269,34 @@ func (x *StartStanding) GetSubmitter() string {
 		return x.Submitter
 	}
 	return ""
+}
+
+func (x *StartStanding) GetLatest() string {
+	if x != nil {
+		return x.Latest
+	}
+	return ""
+}
+
+func (x *StartStanding) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *StartStanding) GetReplaces() string {
+	if x != nil {
+		return x.Replaces
+	}
+	return ""
+}
+
+func (x *StartStanding) GetStillBlocked() bool {
+	if x != nil {
+		return x.StillBlocked
+	}
+	return false
 }
 
 type InputDigest struct {
@@ -5160,7 +5193,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"WHAT_PAUSE\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESUME\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"\xb8\x03\n" +
+	"\vWHAT_DELETE\x10\x03\"\xa7\x04\n" +
 	"\rStartStanding\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5179,7 +5212,11 @@ const file_command_proto_rawDesc = "" +
 	"\x05rerun\x18\x0e \x01(\bR\x05rerun\x12\x16\n" +
 	"\x06failed\x18\x0f \x01(\bR\x06failed\x12\x14\n" +
 	"\x05reads\x18\x10 \x03(\tR\x05reads\x12\x1c\n" +
-	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\";\n" +
+	"\tsubmitter\x18\x14 \x01(\tR\tsubmitter\x12\x16\n" +
+	"\x06latest\x18\x15 \x01(\tR\x06latest\x12\x14\n" +
+	"\x05cause\x18\x16 \x01(\tR\x05cause\x12\x1a\n" +
+	"\breplaces\x18\x17 \x01(\tR\breplaces\x12#\n" +
+	"\rstill_blocked\x18\x18 \x01(\bR\fstillBlocked\";\n" +
 	"\vInputDigest\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\"g\n" +

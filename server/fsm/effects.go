@@ -26,7 +26,9 @@ type Effects struct {
 	Restarted     sheaf.NodeID       // came back without its executions
 	PrepareFailed *NodePrepareFailed // a failure that may be the node's fault
 
-	Standing *WriteStanding // names a standing job that was created, changed or deleted
+	Standing     *WriteStanding // names a standing job that was created, changed or deleted
+	ReadsResults bool           // a standing job has handled results without a run
+	Level        bool           // may raise the level of the log
 }
 
 // Effects returns what c may change. It does not depend on the state.
@@ -64,6 +66,12 @@ func (c *SealResult) effects(e *Effects)     { e.addRun(c.Request.GetRun()) }
 func (c *WriteNamespace) effects(e *Effects) { e.DeletesAnyRun = c.Delete }
 func (c *SetOperator) effects(e *Effects)    { e.Nodes = c.Quota != nil }
 func (c *WriteStanding) effects(e *Effects)  { e.Standing = c }
+func (*RaiseLevel) effects(e *Effects)       { e.Level = true }
+
+func (c *StartStanding) effects(e *Effects) {
+	changesRun(c, e)
+	e.ReadsResults = len(c.Reads) > 0
+}
 
 func (c *PutChunk) effects(e *Effects) {
 	if c.Chunk.GetSplitAttempt() == state.RowsAttempt {

@@ -109,6 +109,9 @@ func (s *step) notifyLate(before, after *state.Standing, c *StartStanding, faile
 
 // notify queues n for each receiver of a job that subscribes to one of the events. Each gets the first of them.
 func (s *step) notify(job *sheaf.Job, n state.Notification, events ...string) {
+	if r := s.Run(n.Run); r != nil && s.Level() >= level.Chains {
+		n.Params = r.Job.Params()
+	}
 	for _, receiver := range job.Notify {
 		i := slices.IndexFunc(events, func(e string) bool { return slices.Contains(receiver.On, e) })
 		if i < 0 {

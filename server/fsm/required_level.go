@@ -114,6 +114,8 @@ func (c *WriteStanding) level() (uint32, string) {
 
 func (c *StartStanding) level() (uint32, string) {
 	switch required, feature := jobJSONLevel(c.JobJson); {
+	case c.Latest != "" || c.Cause != "" || c.Replaces != "" || c.StillBlocked:
+		return level.Chains, "repeated runs and blocked jobs"
 	case required > level.Teams:
 		return required, feature
 	case c.Submitter != "":
@@ -136,9 +138,9 @@ func jobJSONLevel(jobJSON []byte) (uint32, string) {
 	if json.Unmarshal(jobJSON, &job) != nil {
 		return level.First, "" // Apply reports the error
 	}
-	if job.Periodic != nil && cron.Extended(job.Periodic.Cron) {
+	required, feature := level.ForJob(&job)
+	if required <= level.Recovery && job.Periodic != nil && cron.Extended(job.Periodic.Cron) {
 		return level.Recovery, "schedules with L, */24 or */60"
 	}
-	required, feature := level.ForJob(&job)
 	return uint32(required), feature
 }

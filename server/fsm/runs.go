@@ -41,7 +41,7 @@ func (s *step) registerJob(c *RegisterJob) error {
 	if job.Retry.Attempts < 1 || job.Retry.Attempts > 100 {
 		return sheaf.Invalid.Errorf("retry.attempts is %d", job.Retry.Attempts).WithField("retry.attempts").WithLimit("1 to 100")
 	}
-	if name := s.MissingSecret(job); name != "" {
+	if name := s.MissingJobSecret(job); name != "" {
 		return secretNotFound(job.Namespace, name, job.Name)
 	}
 	if n := s.Namespace(jobNamespace(job)); n == nil {

@@ -9,8 +9,19 @@ import (
 )
 
 // triggerCycle returns the standing jobs that would trigger each other in a cycle if job were stored, beginning and ending with job; nil if
-// there are none.
-func (s *step) triggerCycle(job *sheaf.Job) []string {
+// there are none. The jobs in earlier take the place of stored ones.
+func triggerCycle(v standingView, job *sheaf.Job, earlier []*sheaf.Job) []string {
+	lookup := func(name string) *sheaf.Job {
+		for _, other := range earlier {
+			if other.Name == name && jobNamespace(other) == jobNamespace(job) {
+				return other
+			}
+		}
+		if x := v.Standing(jobNamespace(job), name); x != nil {
+			return x.Job()
+		}
+		return nil
+	}
 	seen := map[string]bool{}
 	var search func(x *sheaf.Job) []string
 	search = func(x *sheaf.Job) []string {
@@ -22,8 +33,8 @@ func (s *step) triggerCycle(job *sheaf.Job) []string {
 				continue
 			}
 			seen[followed] = true
-			if upstream := s.Standing(jobNamespace(job), followed); upstream != nil {
-				if found := search(upstream.Job()); found != nil {
+			if upstream := lookup(followed); upstream != nil {
+				if found := search(upstream); found != nil {
 					return append(found, x.Name)
 				}
 			}

@@ -16,6 +16,8 @@ const (
 	// maxUnread is how many results wait for a standing job, like the catch-up starts of a schedule. Retention keeps their runs, so that a
 	// paused job must not accumulate them without limit.
 	maxUnread = 100
+	// maxCovers is how many results of one job a run covers: as many as the servers retain by default.
+	maxCovers = 1000
 	// maxCompared is how many pairs of runs [step.sameWork] compares on its way up a pipeline.
 	maxCompared = 64
 )
@@ -52,20 +54,35 @@ func (s *step) queueResult(x *state.Standing, r *state.Run) {
 			s.skipResult(x, id, fmt.Sprintf("run %s superseded it", r.ID))
 		}
 	}
-	if len(x.Unread) >= maxUnread {
-		s.skipResult(x, x.Unread[0], fmt.Sprintf("more than %d results were waiting", maxUnread))
+	queue := x.Unread
+	if s.Level() >= level.Chains { // a fast branch must not push out the results of a slow one
+		queue = s.runsOfJobs(queue, []string{r.Job.Name})
+	}
+	if len(queue) >= maxUnread {
+		s.skipResult(x, queue[0], fmt.Sprintf("more than %d results were waiting", maxUnread))
 	}
 	x.Unread = append(slices.Clip(x.Unread), r.ID)
 }
 
-// withdrawResult records that a run is deleted whose result still waits.
+// withdrawResult records that a run is deleted whose result still waits, or may be needed again.
 func (s *step) withdrawResult(r *state.Run) {
 	if s.Level() < level.Recovery {
 		return
 	}
+	own := s.Standing(r.Job.Namespace, r.Job.Name)
+	isLatest := own != nil && own.Run == r.ID
+	if isLatest && s.Level() >= level.Chains {
+		x := *own
+		x.Deleted = state.DeletedRun{NoResult: !r.CompleteAt(s.Level()), Unrepeatable: !r.IsRepeatable()}
+		s.PutStanding(&x)
+	}
 	for _, old := range s.Followers(r.Job.Namespace, r.Job.Name) {
 		if x := *old; slices.Contains(x.Unread, r.ID) {
 			s.skipResult(&x, r.ID, "the run was deleted")
+			if !isLatest && len(r.Job.Parameters) > 0 && s.Level() >= level.Chains { // no later result has its day
+				x.FailedMs = s.TimeMs()
+				s.notify(x.Job(), state.Notification{Message: x.Skipped[len(x.Skipped)-1].Reason, Params: r.Job.Params()}, sheaf.NotifyFailed)
+			}
 			s.PutStanding(&x)
 		}
 	}
@@ -83,6 +100,37 @@ func (s *step) markRead(x *state.Standing, runs []sheaf.RunID) {
 		return
 	}
 	x.Unread, x.Read = without(x.Unread, runs...), s.runsOfJobs(slices.Compact(slices.Sorted(slices.Values(runs))), x.Job().Follows())
+}
+
+// cover records that the latest run of x also stands for these results, and for those in x.Read, which may be from below level 14.
+func (s *step) cover(x *state.Standing, runs []sheaf.RunID) {
+	if s.Level() < level.Chains || s.Peek(x.Run) == nil {
+		return
+	}
+	latest, covers := s.Run(x.Run), map[string][]sheaf.RunID{}
+	maps.Copy(covers, latest.Covers)
+	for _, id := range slices.Concat(x.Read, runs) {
+		r := s.Peek(id)
+		if r == nil || slices.Contains(latest.Reads, id) {
+			continue
+		}
+		list := append(without(covers[r.Job.Name], id), id)
+		if len(list) > maxCovers { // drop the deleted ones first
+			list = s.runsOfJobs(list, []string{r.Job.Name})
+		}
+		covers[r.Job.Name] = list[max(0, len(list)-maxCovers):]
+	}
+	latest.Change().Covers = covers
+}
+
+// deletedLatest returns those of the runs that are deleted, and are still the latest of a job that job follows.
+func (s *step) deletedLatest(runs []sheaf.RunID, job *sheaf.Job) (kept []sheaf.RunID) {
+	for _, name := range job.Follows() {
+		if up := s.Standing(jobNamespace(job), name); up != nil && s.Peek(up.Run) == nil && slices.Contains(runs, up.Run) {
+			kept = append(kept, up.Run)
+		}
+	}
+	return kept
 }
 
 // runsOfJobs returns those of the runs that belong to one of the jobs.
@@ -123,13 +171,16 @@ func (s *step) sameWork(a, b *state.Run) bool {
 	var same func(a, b *state.Run) bool
 	same = func(a, b *state.Run) bool {
 		budget--
-		if budget < 0 || a == nil || b == nil || !reflect.DeepEqual(jobWork(a.Job), jobWork(b.Job)) {
+		if budget < 0 || a == nil || b == nil || !SameWork(a.Job, b.Job) {
 			return false
 		}
 		return slices.EqualFunc(a.Reads, b.Reads, func(x, y sheaf.RunID) bool { return x == y || same(s.Peek(x), s.Peek(y)) })
 	}
 	return same(a, b)
 }
+
+// SameWork reports whether the jobs of two runs have the same parameters, inputs and tasks.
+func SameWork(a, b *sheaf.Job) bool { return reflect.DeepEqual(jobWork(a), jobWork(b)) }
 
 // work has the parts of a run's job that a start can vary. Changing this list changes how entries apply, and needs a level.
 type work struct {

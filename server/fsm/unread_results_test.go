@@ -64,8 +64,8 @@ func TestUnreadThroughAPipeline(t *testing.T) {
 	if err := s.m.Restore(&image); err != nil {
 		t.Fatal(err)
 	}
-	if snap := s.snap(); !snap.AwaitsReader(snap.Run("m1")) || snap.AwaitsReader(snap.Run("m0")) {
-		t.Error("after a restore: got other runs that retention keeps, want m1 and not m0")
+	if got := s.snap().Followers("default", "mid"); len(got) != 1 || fmt.Sprint(got[0].Unread) != "[m1 m2]" {
+		t.Errorf("after a restore: got the followers %v, want one that waits for m1 and m2", got)
 	}
 	s.lines("delete m1")
 	s.wantUnread("[m2]", "the result of run m1 was not read: the run was deleted")

@@ -12,8 +12,8 @@ import (
 // followUp routes the effects of an applied command to the components. This server is the log's only writer while it leads, so its
 // own commands are all the changes there are, and nothing has to poll the state.
 //
-// mayEnd holds the runs that were live before a command that may end any of them.
-func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, mayEnd []*state.Run) {
+// old is a snapshot from before the command. mayEnd holds the runs that were live before a command that may end any of them.
+func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, mayEnd []*state.Run) {
 	snap := t.Snapshot()
 	for _, before := range mayEnd {
 		if r := snap.Run(before.ID); r == nil || r.Status.Terminal() {
@@ -33,6 +33,12 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, mayEnd []*state.Run) {
 	if x := e.Standing; x != nil {
 		t.Triggers.JobChanged(x.Namespace, x.Name)
 	}
+	if e.Standing != nil || e.ReadsResults {
+		t.retention.StandingChanged()
+	}
+	if e.Nodes || e.Level || e.Invalidated != "" {
+		t.Triggers.ClusterChanged()
+	}
 	if e.RemovedRegion != "" {
 		t.retention.Disconnected(e.RemovedRegion)
 	}
@@ -45,6 +51,9 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, mayEnd []*state.Run) {
 		if x := snap.Tombstone(id); x != nil {
 			t.retention.RunDeleted(x)
 			t.runChanged(id)
+		}
+		if r := old.Run(id); r != nil {
+			t.Triggers.RunDeleted(r)
 		}
 	}
 	if e.Nodes {

@@ -22,10 +22,8 @@ type Consensus interface {
 // rejected; the error is the log's. If the caller stops waiting, a command that is applied later is still followed up.
 func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 	snap := t.Snapshot()
-	if snap.Level() < level.Newest { // finding the required level decodes the job
-		if required, feature := c.RequiredLevel(); required > snap.Level() && !t.raiseLevelTo(ctx, required) {
-			return fsm.Reply{}, t.config.LevelError(feature, required)
-		}
+	if err := t.RequireLevel(ctx, c); err != nil {
+		return fsm.Reply{}, err
 	}
 	c.TimeMs = t.Clock.NowMs()
 	entry, err := fsm.Encode(c)
@@ -52,7 +50,7 @@ func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 			reply = result.(fsm.Reply)
 			if reply.Err == nil {
 				t.retention.JobSubmitted(c.JobJSON())
-				t.followUp(&effects, &reply, mayEnd)
+				t.followUp(&effects, &reply, snap, mayEnd)
 			}
 		}
 		done <- err
@@ -63,6 +61,16 @@ func (t *Term) Apply(ctx context.Context, c *fsm.Command) (fsm.Reply, error) {
 	case <-ctx.Done():
 		return fsm.Reply{}, timeoutError(ctx.Err())
 	}
+}
+
+// RequireLevel returns an error if the log is below the level of a command, and cannot be raised to it.
+func (t *Term) RequireLevel(ctx context.Context, c *fsm.Command) error {
+	if current := t.Snapshot().Level(); current < level.Newest { // finding the required level decodes the job
+		if required, feature := c.RequiredLevel(); required > current && !t.raiseLevelTo(ctx, required) {
+			return t.config.LevelError(feature, required)
+		}
+	}
+	return nil
 }
 
 // timeoutError is the error for a caller that stopped waiting for the reply.

@@ -160,27 +160,30 @@ func (w *standingSim) write(what fsm.WriteStanding_What, job sheaf.Job) {
 }
 
 // finish runs the only partition of a run, and its merge.
-func (w *standingSim) finish(r *state.Run, succeed bool) {
+func (w *standingSim) finish(r *state.Run, succeed bool) { w.finishOn("n", r, succeed) }
+
+func (w *standingSim) finishOn(node string, r *state.Run, succeed bool) {
 	assign := func(p *fsm.Placement) {
-		p.Run, p.Node, p.Session = string(r.ID), "n", 1
+		p.Run, p.Node, p.Session = string(r.ID), node, 1
 		w.apply(&fsm.ApplyPlan{Placements: []*fsm.Placement{p}})
 	}
 	assign(&fsm.Placement{First: []uint32{0}, Count: []uint32{1}})
 	if !succeed {
-		failed := &fsm.NodePrepareFailed{Run: string(r.ID), Node: "n", Session: 1, Invalid: true, Error: "no such image"}
+		failed := &fsm.NodePrepareFailed{Run: string(r.ID), Node: node, Session: 1, Invalid: true, Error: "no such image"}
 		w.apply(failed)
 		return
 	}
 	digest := sha256.Sum256([]byte(r.ID))
 	w.apply(&fsm.CommitPartitions{Results: []*wire.Results{{
-		Run: string(r.ID), Node: "n", Session: 1, Partition: []uint32{0}, Attempt: []uint32{1},
+		Run: string(r.ID), Node: node, Session: 1, Partition: []uint32{0}, Attempt: []uint32{r.Row(0).Fence + 1},
 		Outcome: []byte{byte(sheaf.OutcomeSucceeded)},
 		Failure: []byte{0}, ExitCode: []int32{0}, StartedMs: []int64{1}, DurationMs: []uint32{1}, CpuMs: []uint32{0},
 		PeakMemoryKib: []uint32{0}, Digest: digest[:],
 	}}})
 	if len(r.Job.Outputs) > 0 {
 		assign(&fsm.Placement{Kind: wire.Kind_KIND_MERGE})
-		seal := &wire.SealResultRequest{Run: string(r.ID), Node: "n", Session: 1, MergeAttempt: 1, Digest: digest[:], Files: 1, Bytes: 1}
+		seal := &wire.SealResultRequest{Run: string(r.ID), Node: node, Session: 1, MergeAttempt: r.Merge.Fence + 1,
+			Digest: digest[:], Files: 1, Bytes: 1}
 		w.apply(&fsm.SealResult{Request: seal})
 	}
 	if got := w.store.Snapshot().Run(r.ID).Status; got != sheaf.RunSucceeded {

@@ -147,11 +147,12 @@ func New(c Config) *Term {
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
 	t.Drainer = drain.New(env, t.Hub, t.Liveness.Suspected)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
-	t.retention = retention.New(env, t.Hub, c.Retention)
 	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes)
 	t.Skew = &clock.SkewDetector{Peers: c.PeerClocks, Logger: env.Logger}
-	t.Triggers = standing.NewPoller(env, t.Skew,
-		standing.Cluster{Node: c.Node, Grant: t.Hub.Grant, FindReader: t.Evaluator.FindReader, Federation: c.Federation})
+	t.Triggers = standing.NewPoller(env, t.Skew, standing.Cluster{
+		Node: c.Node, Grant: t.Hub.Grant, FindReader: t.Evaluator.FindReader, Federation: c.Federation, OutputsGrace: c.OutputsGrace,
+	})
+	t.retention = retention.New(env, t.Hub, c.Retention, t.Triggers.NeededRuns)
 	t.Schedules = standing.NewScheduler(env, t.Skew, t.Triggers, t.Tracker.HasRunning)
 	t.deadlines = &deadlineTimer{Loop: control.NewLoop(env)}
 	if c.Federation != nil {

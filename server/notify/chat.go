@@ -12,6 +12,9 @@ import (
 // lowest limit of the services: Discord's 2,000 characters.
 const maxChatMessage = 1200
 
+// maxChatParams is the same for the run's parameters.
+const maxChatParams = 200
+
 // chatText describes a notification for people, in the markup that Slack, Discord, Mattermost and Teams share.
 func chatText(m sheaf.Notification) string {
 	event := m.Event
@@ -24,6 +27,9 @@ func chatText(m sheaf.Notification) string {
 	s := fmt.Sprintf("Job %s %s", codeSpan(m.Job), event)
 	if m.Namespace != sheaf.DefaultNamespace {
 		s += " in namespace " + codeSpan(m.Namespace)
+	}
+	if m.Params != nil {
+		s += " for " + codeSpan(truncate(m.Params.String(), maxChatParams))
 	}
 	if m.Run != "" {
 		s += ", run " + codeSpan(string(m.Run))

@@ -32,8 +32,8 @@ const base64KeyPrefix = "whsec_"
 func Message(cluster state.Cluster, home string, n *state.Notification) sheaf.Notification {
 	m := sheaf.Notification{
 		ID: messageID(cluster.ID, n), Event: n.Event, Region: cluster.Region, Namespace: n.Namespace, Job: n.Job, Run: n.Run,
-		Status:    n.Status,
-		Message:   n.Message,
+		Status:  n.Status,
+		Message: n.Message, Params: n.Params,
 		Scheduled: optionalTime(n.ScheduledMs), Started: optionalTime(n.StartedMs), Ended: optionalTime(n.EndedMs), Path: apiPath(home, n),
 	}
 	if n.Counts.Total > 0 {
@@ -81,12 +81,7 @@ func messageID(cluster string, n *state.Notification) string {
 // encode returns the body of a request.
 func encode(m sheaf.Notification) ([]byte, error) {
 	s := chatText(m)
-	b, err := json.Marshal(struct {
-		sheaf.Notification
-		Text     string          `json:"text"`             // for Slack, Mattermost and Teams
-		Content  string          `json:"content"`          // for Discord
-		Mentions json.RawMessage `json:"allowed_mentions"` // Discord pings nobody
-	}{m, s, s, json.RawMessage(`{"parse":[]}`)})
+	b, err := json.Marshal(sheaf.NotificationBody{Notification: m, Text: s, Content: s, Mentions: map[string][]string{"parse": {}}})
 	if err != nil {
 		return nil, fmt.Errorf("encode a notification: %w", err)
 	}

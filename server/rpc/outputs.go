@@ -177,7 +177,8 @@ func (o *outputStream) nodeID(number uint32) string {
 // it, and the merge needs no outputs.
 func (o *outputStream) sendDestination() error {
 	counts := o.run.Counts()
-	out := &wire.Outputs{Token: o.token(o.run), Publish: o.run.Job.Publish.To, Missing: uint32(counts.Failed + counts.Cancelled)}
+	out := &wire.Outputs{Token: o.token(o.run), Publish: o.run.Job.Publish.To, Missing: uint32(counts.Failed + counts.Cancelled),
+		SubmittedMs: o.run.SubmittedMs, Created: o.run.Created}
 	if result := &o.run.Result; result.Publishing {
 		out.SealedAttempt, out.SealedDigest = result.Attempt, result.Digest[:]
 	}

@@ -165,7 +165,8 @@ func (l *list) update(ctx context.Context, snap *state.Snapshot, q Query, match 
 func (q Query) Selects(r *state.Run) bool {
 	return r.Share == nil && !r.IsPack() && (q.Name == "" || r.Job.Name == q.Name) && strings.HasPrefix(string(r.ID), q.Prefix) &&
 		(q.Namespace == state.AllNamespaces || r.Job.Namespace == q.Namespace) &&
-		(q.Search == "" || containsFold(string(r.ID), q.Search) || containsFold(r.Job.Name, q.Search))
+		(q.Search == "" || containsFold(string(r.ID), q.Search) || containsFold(r.Job.Name, q.Search) ||
+			containsFold(r.Job.Params().String(), q.Search))
 }
 
 func containsFold(s, part string) bool {

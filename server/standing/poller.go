@@ -2,22 +2,17 @@ package standing
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"slices"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/control"
-	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/scheduler"
-	"github.com/sheaf-run/agent/server/standing/periodic"
+	"github.com/sheaf-run/agent/server/standing/chain"
 	"github.com/sheaf-run/agent/server/standing/trigger"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -45,6 +40,8 @@ type Cluster struct {
 	// Grant returns a token that allows a node to read the result of a run.
 	Grant      func(*sheaf.Node, sheaf.RunID) []byte
 	Federation Federation // nil if the region belongs to none
+	// OutputsGrace is how long a node may be down before its results count as lost.
+	OutputsGrace time.Duration
 }
 
 // Poller polls the inputs of jobs with a trigger, and starts a run when they have changed.
@@ -54,10 +51,10 @@ type Poller struct {
 	cluster Cluster
 	home    string // name of this region in its federation, or ""
 
-	mu        sync.Mutex // also guards each polledJob
-	jobs      map[jobKey]*polledJob
-	followers map[jobKey]map[jobKey]bool // the jobs that wait for new results of a job
-	polling   int                        // number of polls in flight
+	mu       sync.Mutex // also guards each polledJob
+	jobs     map[jobKey]*polledJob
+	watchers map[jobKey]map[*polledJob]bool // the jobs whose plans depend on a job, or on clusterKey
+	polling  int                            // number of polls in flight
 }
 
 type jobKey struct{ namespace, name string }
@@ -65,8 +62,11 @@ type jobKey struct{ namespace, name string }
 // polledJob is a standing job with a trigger.
 type polledJob struct {
 	*trigger.Job
-	follows []string
-	node    sheaf.NodeID // listed the inputs last; on another node, files may have other times
+	key     jobKey
+	request *chain.Request // of its latest plan; nil if that watches nothing
+	updated time.Time      // when a changed version was submitted to this leader
+	node    sheaf.NodeID   // listed the inputs last; on another node, files may have other times
+	repeats bool           // its latest plan was to repeat a run
 	polling bool
 	repoll  bool // something happened during the poll
 }
@@ -74,7 +74,8 @@ type polledJob struct {
 // NewPoller returns a poller that knows the standing jobs in the state.
 func NewPoller(env control.Env, skew *clock.SkewDetector, cluster Cluster) *Poller {
 	p := &Poller{
-		Loop: control.NewLoop(env), skew: skew, cluster: cluster, jobs: map[jobKey]*polledJob{}, followers: map[jobKey]map[jobKey]bool{},
+		Loop: control.NewLoop(env), skew: skew, cluster: cluster, jobs: map[jobKey]*polledJob{},
+		watchers: map[jobKey]map[*polledJob]bool{},
 	}
 	if cluster.Federation != nil {
 		p.home = cluster.Federation.Name()
@@ -89,76 +90,31 @@ func NewPoller(env control.Env, skew *clock.SkewDetector, cluster Cluster) *Poll
 func (p *Poller) put(x *state.Standing, submitted bool) {
 	key, job := jobKey{x.Namespace, x.Name}, x.Job()
 	j := p.jobs[key]
-	p.remove(key)
-	if job.Trigger == nil {
-		return
-	}
-	if j == nil {
-		j = &polledJob{Job: trigger.New(x, job, submitted, time.Now())}
-	} else {
+	switch {
+	case job.Trigger == nil:
+		p.remove(key)
+	case j == nil:
+		p.jobs[key] = &polledJob{Job: trigger.New(x, job, submitted, time.Now()), key: key}
+	default:
 		j.Update(x, job)
-		j.node = ""
-	}
-	p.jobs[key], j.follows = j, job.Follows()
-	for _, name := range j.follows {
-		upstream := jobKey{x.Namespace, name}
-		if p.followers[upstream] == nil {
-			p.followers[upstream] = map[jobKey]bool{}
-		}
-		p.followers[upstream][key] = true
+		j.node, j.updated = "", time.Now()
 	}
 }
 
 // remove forgets a job. p.mu is held.
 func (p *Poller) remove(key jobKey) {
-	j := p.jobs[key]
-	if j == nil {
-		return
-	}
-	delete(p.jobs, key)
-	for _, name := range j.follows {
-		upstream := jobKey{key.namespace, name}
-		delete(p.followers[upstream], key)
-		if len(p.followers[upstream]) == 0 {
-			delete(p.followers, upstream)
-		}
-	}
-}
-
-// JobChanged reloads a standing job after it was created, changed, paused, resumed or deleted.
-func (p *Poller) JobChanged(namespace, name string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	key, x := jobKey{namespace, name}, p.Snapshot().Standing(namespace, name)
-	if x == nil {
-		p.remove(key)
-	} else if j := p.jobs[key]; j == nil || j.Version != x.Version {
-		p.put(x, true)
-	}
 	if j := p.jobs[key]; j != nil {
-		p.pollAfter(j, trigger.InitialDelay)
+		p.setRequest(j, chain.Request{})
+		delete(p.jobs, key)
 	}
 }
 
-// pollAfter schedules a poll of a job. p.mu is held.
+// pollAfter schedules a poll of a job, which may be nil. p.mu is held.
 func (p *Poller) pollAfter(j *polledJob, delay time.Duration) {
-	j.repoll = j.polling
-	j.Wake(time.Now().Add(delay))
-	p.Wake()
-}
-
-// RunEnded schedules polls of the jobs that may have waited for the end of a run.
-func (p *Poller) RunEnded(r *state.Run) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	key := jobKey{r.Job.Namespace, r.Job.Name}
-	if j := p.jobs[key]; j != nil && (j.polling || j.Pending()) {
-		p.pollAfter(j, 0)
-	}
-	if r.Complete() {
-		for follower := range p.followers[key] {
-			p.pollAfter(p.jobs[follower], 0)
-		}
+	if j != nil {
+		j.repoll = j.polling
+		j.Wake(time.Now().Add(delay))
+		p.Wake()
 	}
 }
 
@@ -172,16 +128,16 @@ func (p *Poller) Status(namespace, name string) *sheaf.Watch {
 	return nil
 }
 
-// acquire returns a job that is due, and marks it as being polled. If there is none, next is the time until there is; 0 if that depends
-// on an event.
-func (p *Poller) acquire() (key jobKey, j *polledJob, next time.Duration) {
+// acquire returns jobs that are due, and marks them as being polled. next is the time until another one is due; 0 if that depends on an
+// event.
+func (p *Poller) acquire() (due []*polledJob, next time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.polling >= maxConcurrentPolls {
-		return key, nil, 0 // release wakes the loop
-	}
 	now := time.Now()
-	for key, j := range p.jobs {
+	for _, j := range p.jobs {
+		if p.polling >= maxConcurrentPolls {
+			return due, 0 // release wakes the loop
+		}
 		if j.polling || j.Next().IsZero() {
 			continue
 		}
@@ -191,9 +147,9 @@ func (p *Poller) acquire() (key jobKey, j *polledJob, next time.Duration) {
 		}
 		p.polling++
 		j.polling, j.repoll = true, false
-		return key, j, 0
+		due = append(due, j)
 	}
-	return key, nil, next
+	return due, next
 }
 
 // release ends the poll of a job.
@@ -213,131 +169,13 @@ func (p *Poller) Run(ctx context.Context) error {
 	var polls sync.WaitGroup
 	defer polls.Wait()
 	return p.Reconcile(ctx, "cannot poll the inputs of standing jobs", func(ctx context.Context) (time.Duration, error) {
-		for ctx.Err() == nil {
-			key, j, next := p.acquire()
-			if j == nil {
-				return next, wait.Sleep(ctx, scanInterval)
-			}
+		due, next := p.acquire()
+		for _, j := range due {
 			polls.Go(func() {
 				defer p.release(j)
-				p.poll(ctx, key, j)
+				p.poll(ctx, j)
 			})
 		}
-		return 0, ctx.Err()
+		return next, wait.Sleep(ctx, scanInterval)
 	})
-}
-
-// poll starts a run of a standing job if its inputs have changed.
-func (p *Poller) poll(ctx context.Context, key jobKey, j *polledJob) {
-	snap := p.Snapshot()
-	x := snap.Standing(key.namespace, key.name)
-	if x == nil { // deleted with its namespace
-		p.JobChanged(key.namespace, key.name)
-		return
-	}
-	if x.Paused || x.Job().Trigger == nil {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		j.Suspend()
-		return
-	}
-	c, err := p.decide(ctx, snap, x, j)
-	if c == nil && err == nil || ctx.Err() != nil {
-		return
-	}
-	var reply fsm.Reply
-	if err == nil {
-		reply, err = p.Propose(ctx, c)
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	snap = p.Snapshot()
-	updated := snap.Standing(x.Namespace, x.Name)
-	conflicted := sheaf.ClassOf(reply.Err) == sheaf.Conflict // another start came first, perhaps on other data
-	switch {
-	case ctx.Err() != nil || updated == nil:
-	case err != nil && !conflicted:
-		p.Logger.Warn("cannot start a standing job whose data changed", "namespace", x.Namespace, "job", x.Name, "error", err)
-		j.Failed(err.Error(), time.Now())
-	case c.Run != "" && !conflicted && snap.Run(sheaf.RunID(c.Run)) == nil && len(updated.Skipped) > 0:
-		j.Failed(updated.Skipped[len(updated.Skipped)-1].Reason, time.Now())
-	case c.Run != "" || len(c.Reads) > 0:
-		j.Started()
-		j.repoll = j.repoll || snap.HasUnread(updated) || conflicted || c.Skip != ""
-	}
-}
-
-// decide surveys the inputs of a standing job. It returns the command that starts a run or records why there is none, or nil if there is
-// nothing to log.
-func (p *Poller) decide(ctx context.Context, snap *state.Snapshot, x *state.Standing, j *polledJob) (*fsm.StartStanding, error) {
-	c := &fsm.StartStanding{Namespace: x.Namespace, Name: x.Name, Version: x.Version, Changed: true}
-	newest, err := periodic.JobForRun(x.Job(), p.skew.Now(ctx))
-	if err != nil {
-		return p.pollFailed(x, j, err, c), nil
-	}
-	job, pinned := snap.PinNext(x, newest)
-	var reads []string
-	unread := false
-	for _, id := range pinned {
-		reads, unread = append(reads, string(id)), unread || slices.Contains(x.Unread, id)
-	}
-	result, err := p.survey(ctx, x, job, j)
-	if err != nil {
-		p.mu.Lock()
-		failing := j.Failing(time.Now())
-		p.mu.Unlock()
-		if failing && len(pinned) > 0 { // a result that is lost must not block newer ones that can be read
-			if _, newestErr := p.survey(ctx, x, newest, j); newestErr == nil && !sameResults(snap, job, newest) {
-				c.Reads, c.Skip = reads, err.Error()
-				return c, nil
-			}
-		}
-		return p.pollFailed(x, j, err, c), nil
-	}
-	busy := p.Snapshot().HasLiveRun(x)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case result.notReady != "":
-		j.NotReady(result.notReady, time.Now())
-		if unread && result.empty && !sameResults(snap, job, newest) { // nor must an empty one
-			c.Reads, c.Skip = reads, "no file matches the split"
-			return c, nil
-		}
-	case j.Observe(x, result.digests, busy, time.Now()):
-		c.Run, c.Home, c.Data = string(sheaf.NewRunID(x.Name)), p.home, result.encode()
-		if c.JobJson, err = json.Marshal(job); err != nil {
-			return nil, fmt.Errorf("encode the job: %w", err)
-		}
-		return c, nil
-	case j.Pending():
-		return nil, nil
-	case unread: // they have the same files as the results before them
-		c.Reads = reads
-		return c, nil
-	}
-	if x.Unreadable {
-		return c, nil
-	}
-	return nil, nil
-}
-
-// sameResults reports whether two jobs would read the same results if they started now.
-func sameResults(snap *state.Snapshot, a, b *sheaf.Job) bool {
-	_, readsA, _ := snap.Pinned(*a) // a job that is missing a result reads none
-	_, readsB, _ := snap.Pinned(*b)
-	return slices.Equal(readsA, readsB)
-}
-
-// pollFailed records a failed survey. It completes and returns c if the log must record the failure.
-func (p *Poller) pollFailed(x *state.Standing, j *polledJob, err error, c *fsm.StartStanding) *fsm.StartStanding {
-	p.Logger.Debug("cannot poll the inputs of a standing job", "namespace", x.Namespace, "job", x.Name, "error", err)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	j.node = ""
-	if !j.Failed(err.Error(), time.Now()) {
-		return nil
-	}
-	c.Skip, c.Failed = err.Error(), p.Snapshot().Level() >= level.Recovery
-	return c
 }

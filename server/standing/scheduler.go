@@ -1,5 +1,5 @@
 // Package standing starts the runs of standing jobs while this server leads. A Scheduler starts them on schedule, and a Poller when
-// their inputs change. Packages periodic and trigger make the decisions; the log ensures that each start happens once.
+// their inputs change. Packages periodic, trigger and chain make the decisions; the log ensures that each start happens once.
 package standing
 
 import (
@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -62,7 +63,7 @@ func (s *Scheduler) startDue(ctx context.Context, snap *state.Snapshot) (next ti
 			now = time.Now()
 		}
 		if delay := time.UnixMilli(x.NextMs).Sub(now); delay > 0 || ctx.Err() != nil {
-			return delay
+			return scheduler.Sooner(next, delay)
 		}
 		next = control.RetryDelay // the start may fail, or wait for an earlier run
 		limiter.wait(ctx)
@@ -77,18 +78,25 @@ func (s *Scheduler) startDue(ctx context.Context, snap *state.Snapshot) (next ti
 }
 
 func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.Standing, now time.Time, limiter *startLimiter) error {
-	c, err := periodic.Due(snap, x, now)
+	var pinned *sheaf.Job
+	c, err := periodic.Due(snap, x, now, func(job *sheaf.Job, start time.Time) (_ *sheaf.Job, err error) {
+		if pinned, err = s.poller.PinNewest(x, job, false); err != nil {
+			return nil, err
+		}
+		return periodic.JobForRun(pinned, start)
+	})
 	if c == nil || err != nil {
 		return err
 	}
 	if len(c.JobJson) > 0 {
 		c.Run, c.Home = string(sheaf.NewRunID(x.Name)), s.poller.home
-		if s.poller.Status(x.Namespace, x.Name) != nil {
-			if job, err := periodic.JobForRun(x.Job(), now); err == nil {
+		if pinned.Trigger != nil {
+			if job, err := periodic.JobForRun(pinned, now); err == nil {
 				c.Data = s.poller.InputDigests(ctx, x, job)
 			}
 		}
 	}
+	c.StillBlocked = s.poller.StaysBlocked(x)
 	reply, err := s.Propose(ctx, c)
 	if err == nil && c.Run != "" {
 		limiter.add(sheaf.RunID(c.Run))

@@ -2,6 +2,7 @@ package standing
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -42,12 +43,11 @@ func (r surveyResult) encode() (digests []*fsm.InputDigest) {
 
 // survey returns the digests of the inputs that trigger a standing job, each from the region that reads it. job is the job of its next
 // run.
-func (p *Poller) survey(ctx context.Context, x *state.Standing, job *sheaf.Job, j *polledJob) (result surveyResult, err error) {
+func (p *Poller) survey(ctx context.Context, settings *sheaf.Trigger, job *sheaf.Job, j *polledJob) (result surveyResult, err error) {
 	pinned, reads, err := p.Snapshot().Pinned(*job)
 	if err != nil {
-		return surveyResult{notReady: err.Error()}, nil
+		return surveyResult{}, err
 	}
-	settings := x.Job().Trigger
 	if settings == nil { // removed since the start began
 		return result, nil
 	}
@@ -67,6 +67,7 @@ func (p *Poller) survey(ctx context.Context, x *state.Standing, job *sheaf.Job, 
 			if len(digest) == 0 {
 				return surveyResult{notReady: fmt.Sprintf("input %q has no marker file %q yet", name, settings.When)}, nil
 			}
+			digest = withInherited(digest, job, name)
 			if i < len(reply.Stamp) && p.Snapshot().Level() >= level.Recovery { // an older leader would see a change
 				digest = slices.Concat(digest, reply.Stamp[i])
 			}
@@ -78,6 +79,17 @@ func (p *Poller) survey(ctx context.Context, x *state.Standing, job *sheaf.Job, 
 		result.notReady, result.empty = "no file matches the split yet", true
 	}
 	return result, nil
+}
+
+// withInherited mixes the values that a job takes from an input into the digest of its files, so that two days with equal files differ.
+func withInherited(digest []byte, job *sheaf.Job, input string) []byte {
+	for _, p := range job.Parameters {
+		if p.From == input {
+			sum := sha256.Sum256(fmt.Appendf(nil, "%x %s=%s", digest, p.Name, *p.Value))
+			digest = sum[:]
+		}
+	}
+	return digest
 }
 
 // inputGroup is the inputs that one region surveys.
@@ -222,7 +234,7 @@ func (p *Poller) InputDigests(ctx context.Context, x *state.Standing, job *sheaf
 	}
 	ctx, cancel := context.WithTimeout(ctx, digestTimeout)
 	defer cancel()
-	result, err := p.survey(ctx, x, job, j)
+	result, err := p.survey(ctx, x.Job().Trigger, job, j)
 	if err != nil {
 		p.Logger.Debug("starting a standing job without digests of its inputs", "namespace", x.Namespace, "job", x.Name, "error", err)
 	}

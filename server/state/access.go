@@ -251,8 +251,8 @@ func (t *Txn) RunsIn(namespace string) []sheaf.RunID {
 	return t.runIDs(byJob, nameKey(namespace))
 }
 
-func (t *Txn) count(table string) (n int) {
-	for range scan[any](t, table, byID, nil) {
+func (v *view) count(table string) (n int) {
+	for range scan[any](v, table, byID, nil) {
 		n++
 	}
 	return n

@@ -2,76 +2,91 @@ package state
 
 import (
 	"bytes"
+	"iter"
 	"slices"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// byFollowed is the index of standing jobs by the jobs whose new results start them.
-const byFollowed = "followed"
+// ResultInput is an input of a standing job that reads the result of another job.
+type ResultInput struct {
+	Name     string
+	Job      string // or the ID of a run
+	Output   string
+	Followed bool // an input with results of that job is in on_change
+}
 
-// followedIndex implements [byFollowed].
-type followedIndex struct{ keyFunc[*Standing] }
+// ResultInputs returns the job's inputs that read results. The caller must not change them.
+func (x *Standing) ResultInputs() []ResultInput { return x.resultInputs }
+
+// Follows reports whether new results of a job start x.
+func (x *Standing) Follows(name string) bool {
+	return slices.ContainsFunc(x.resultInputs, func(in ResultInput) bool { return in.Followed && in.Job == name })
+}
+
+// decodeResultInputs completes a row before it is stored.
+func (x *Standing) decodeResultInputs() {
+	if x.resultInputs != nil || !bytes.Contains(x.JobJSON, []byte(`"inputs"`)) { // saves decoding the job
+		return
+	}
+	job := x.Job()
+	followed := job.Follows()
+	for _, in := range job.Inputs {
+		if name, output, ok := sheaf.CutResult(in.Source); ok {
+			x.resultInputs = append(x.resultInputs, ResultInput{in.Name, name, output, slices.Contains(followed, name)})
+		}
+	}
+}
+
+// byInput is the index of standing jobs by the jobs whose results they read.
+const byInput = "input"
+
+// inputIndex implements [byInput].
+type inputIndex struct{ keyFunc[*Standing] }
 
 // FromObject implements memdb.MultiIndexer.
-func (followedIndex) FromObject(row any) (bool, [][]byte, error) {
+func (inputIndex) FromObject(row any) (bool, [][]byte, error) {
 	x := row.(*Standing)
-	if !bytes.Contains(x.JobJSON, []byte(`"trigger"`)) { // saves decoding the job
-		return false, nil, nil
-	}
 	var keys [][]byte
-	for _, name := range x.Job().Follows() {
-		keys = append(keys, slices.Concat(jobKey(x.Namespace, name), nameKey(x.Name)))
+	for _, in := range x.resultInputs {
+		keys = append(keys, slices.Concat(jobKey(x.Namespace, in.Job), nameKey(x.Name)))
 	}
 	return len(keys) > 0, keys, nil
 }
 
+// IsInput reports whether a standing job has an input that names a job or run.
+func (s *Snapshot) IsInput(namespace, name string) bool {
+	return first[*Standing](s, tableStanding, byInput+"_prefix", jobKey(namespace, name)) != nil
+}
+
 // Followers returns the standing jobs that a new result of a job starts, by name.
-func (t *Txn) Followers(namespace, name string) []*Standing {
-	return list[*Standing](t, tableStanding, byFollowed, jobKey(namespace, name))
+func (v *view) Followers(namespace, name string) []*Standing {
+	readers := list[*Standing](v, tableStanding, byInput, jobKey(namespace, name))
+	return slices.DeleteFunc(readers, func(x *Standing) bool { return !x.Follows(name) })
 }
 
-// RunsAfter returns the runs of a job that were created after r, for reading, the newest first.
-func (t *Txn) RunsAfter(r *Run) []*Run {
-	it, err := t.mem.GetReverse(tableRuns, byJob+"_prefix", jobKey(r.Job.Namespace, r.Job.Name))
-	must(err)
-	var later []*Run
-	for row := it.Next(); row != nil && row.(*Run).Created > r.Created; row = it.Next() {
-		later = append(later, row.(*Run))
-	}
-	return later
-}
-
-// AwaitsReader reports whether the result of a run waits for a run of a standing job.
-func (s *Snapshot) AwaitsReader(r *Run) bool {
-	for x := range scan[*Standing](s, tableStanding, byFollowed, jobKey(r.Job.Namespace, r.Job.Name)) {
-		if slices.Contains(x.Unread, r.ID) {
-			return true
-		}
-	}
-	return false
-}
-
-// PinNext returns the job for the next run that a change starts. Of each job that x follows, it reads the oldest unread
-// result, or else the one that was handled last. pinned has the runs of these results. Other inputs still name the newest.
-func (s *Snapshot) PinNext(x *Standing, job *sheaf.Job) (next *sheaf.Job, pinned []sheaf.RunID) {
-	pins := *job
-	pins.Inputs = slices.Clone(job.Inputs)
-	for _, id := range slices.Concat(x.Unread, x.Read) {
-		r := s.Run(id)
-		if r == nil || !r.CompleteAt(s.Level()) {
-			continue
-		}
-		for i, in := range pins.Inputs {
-			if name, output, ok := sheaf.CutResult(job.Inputs[i].Source); ok && name == r.Job.Name && in.Source == job.Inputs[i].Source {
-				pins.Inputs[i].Source = sheaf.ResultURL(string(id), output)
-				if !slices.Contains(pinned, id) {
-					pinned = append(pinned, id)
-				}
+// NewestRuns returns the runs of a job, the newest first.
+func (v *view) NewestRuns(namespace, name string) iter.Seq[*Run] {
+	return func(yield func(*Run) bool) {
+		it, err := v.txn().GetReverse(tableRuns, byJob+"_prefix", jobKey(namespace, name))
+		must(err)
+		for row := it.Next(); row != nil; row = it.Next() {
+			if !yield(row.(*Run)) {
+				return
 			}
 		}
 	}
-	return &pins, pinned
+}
+
+// RunsAfter returns the runs of a job that were created after r, the newest first.
+func (v *view) RunsAfter(r *Run) (later []*Run) {
+	for other := range v.NewestRuns(r.Job.Namespace, r.Job.Name) {
+		if other.Created <= r.Created {
+			break
+		}
+		later = append(later, other)
+	}
+	return later
 }
 
 // HasUnread reports whether a result waits that a run of x could read now.

@@ -27,6 +27,7 @@ type Notification struct {
 	ScheduledMs int64                 `json:"scheduled,omitempty"` // Unix ms by the wall clock; 0 without a schedule
 	StartedMs   int64                 `json:"started,omitempty"`
 	EndedMs     int64                 `json:"ended,omitempty"`
+	Params      *sheaf.Params         `json:"params,omitempty"` // of the run; from level 14 on
 
 	QueuedMs  int64  `json:"queued"`            // cluster time
 	LastError string `json:"problem,omitempty"` // of the last recorded attempt

@@ -261,6 +261,9 @@ func insert(mem *memdb.Txn, table string, data []byte, row any) error {
 	if err := decodeStrict(data, row); err != nil {
 		return err
 	}
+	if x, ok := row.(*Standing); ok {
+		x.decodeResultInputs()
+	}
 	must(mem.Insert(table, row))
 	return nil
 }

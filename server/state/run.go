@@ -52,6 +52,9 @@ type Run struct {
 	// Reads lists the runs whose results are inputs, in the order of those inputs. They were pinned at submission.
 	// Job names these runs; JobJSON is as submitted.
 	Reads []sheaf.RunID `json:"reads,omitempty"`
+	// Covers lists, by job, later results that started no run of its standing job: they had the same files as those that this run read.
+	// It is set from level 14 on.
+	Covers map[string][]sheaf.RunID `json:"covers,omitempty"`
 	// Rerun is set if the run reuses nothing although its job has reuse.
 	Rerun bool  `json:"rerun,omitempty"`
 	Reuse Reuse `json:"reuse,omitzero"`

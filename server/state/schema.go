@@ -144,7 +144,7 @@ func newDB() *memdb.MemDB {
 			index(byNext, keyFunc[*Standing](func(x *Standing) ([]byte, bool) {
 				return append(binary.BigEndian.AppendUint64(nil, uint64(x.NextMs)), jobKey(x.Namespace, x.Name)...), x.NextMs > 0
 			}), true),
-			index(byFollowed, followedIndex{}, true),
+			index(byInput, inputIndex{}, true),
 		),
 		tableNotifications: table(tableNotifications,
 			index(byID, keyFunc[*Notification](func(n *Notification) ([]byte, bool) { return notificationKey(n.Number), true }), false),

@@ -47,13 +47,13 @@ func (s *Snapshot) MissingSecret(job *sheaf.Job) string {
 	return firstMissingSecret(job, job.SecretNames(), s.Secret)
 }
 
-// MissingSecret is like [Snapshot.MissingSecret], within the transaction. It includes the secrets of notifications.
-func (t *Txn) MissingSecret(job *sheaf.Job) string {
+// MissingJobSecret is like [Snapshot.MissingSecret], but includes the secrets of notifications.
+func (v *view) MissingJobSecret(job *sheaf.Job) string {
 	names := job.SecretNames()
-	if t.Level() >= level.Starts {
+	if v.Level() >= level.Starts {
 		names = append(names, job.NotifySecretNames()...)
 	}
-	return firstMissingSecret(job, names, t.Secret)
+	return firstMissingSecret(job, names, v.Secret)
 }
 
 func firstMissingSecret(job *sheaf.Job, names []string, find func(namespace, name string) *Secret) string {

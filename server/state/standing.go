@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"iter"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Standing is a job that the cluster keeps and runs on a schedule or when data change. A Standing in a snapshot never changes.
+// Standing is a job that the cluster keeps and whose runs it starts. A Standing in a snapshot never changes.
 type Standing struct {
 	Namespace string          `json:"namespace"`
 	Name      string          `json:"name"`
@@ -32,6 +33,25 @@ type Standing struct {
 
 	Submitter string `json:"submitter,omitempty"` // from level 8 on: who stored this version
 	Locked    bool   `json:"locked,omitempty"`    // from level 8 on: only a management token may resume it
+
+	// The fields below are set from level 14 on.
+	BlockedBy string     `json:"blockedBy,omitempty"` // the reason for Unreadable
+	Deleted   DeletedRun `json:"deleted,omitzero"`    // describes Run once that is deleted
+
+	resultInputs []ResultInput // of the job, so that walking a chain decodes no job
+}
+
+// DeletedRun is what decides whether a deleted run is repeated.
+type DeletedRun struct {
+	NoResult     bool `json:"noResult,omitempty"`
+	Unrepeatable bool `json:"unrepeatable,omitempty"` // see [Run.IsRepeatable]
+}
+
+// IsRepeatable reports whether a trigger may repeat the run after its result is gone. Its user has not chosen its values, and it is not
+// a repetition itself.
+func (r *Run) IsRepeatable() bool {
+	isGiven := func(p sheaf.JobParameter) bool { return p.SetBy == sheaf.SetByStart && p.From == "" }
+	return r.Standing != nil && r.Standing.Cause != sheaf.CauseLoss && !slices.ContainsFunc(r.Job.Parameters, isGiven)
 }
 
 // InputDigest identifies the data of an input.
@@ -86,7 +106,10 @@ func (s *Snapshot) Describe(x *Standing) sheaf.Standing {
 	}
 	if r := s.Run(x.Run); r != nil {
 		stub := r.Stub()
-		out.Run, out.StartedBy = &stub, r.Standing
+		out.Run, out.StartedBy = &stub, r.StartedBy()
+	}
+	if x.Unreadable {
+		out.Blocked = cmp.Or(x.BlockedBy, "it cannot read new data")
 	}
 	for _, in := range job.Inputs {
 		out.Inputs = append(out.Inputs, sheaf.StandingInput{Name: in.Name, Source: in.Source})
@@ -101,6 +124,23 @@ func (s *Snapshot) Describe(x *Standing) sheaf.Standing {
 		out.Skipped = append(out.Skipped, sheaf.Skipped{Due: time.UnixMilli(k.DueMs).UTC(), Reason: k.Reason})
 	}
 	return out
+}
+
+// StartedBy returns why a standing job has started the run, or nil. The log stores only the causes that do not follow from other fields.
+func (r *Run) StartedBy() *sheaf.StartedBy {
+	if r.Standing == nil || r.Standing.Cause != "" {
+		return r.Standing
+	}
+	start := *r.Standing
+	switch {
+	case len(start.Changed) > 0:
+		start.Cause = sheaf.CauseChange
+	case start.DueMs > 0:
+		start.Cause = sheaf.CauseSchedule
+	default:
+		start.Cause = sheaf.CauseRequest
+	}
+	return &start
 }
 
 // Standing returns the standing job with that name, or nil.
@@ -141,11 +181,12 @@ func (t *Txn) LiveRunsStartedBy(x *Standing) []sheaf.RunID {
 }
 
 // CountStanding returns the number of standing jobs.
-func (t *Txn) CountStanding() int { return t.count(tableStanding) }
+func (v *view) CountStanding() int { return v.count(tableStanding) }
 
 // PutStanding stores x. The caller must not change x afterwards.
 func (t *Txn) PutStanding(x *Standing) {
 	x.Modified = t.meta.Index
+	x.decodeResultInputs()
 	must(t.mem.Insert(tableStanding, x))
 }
 

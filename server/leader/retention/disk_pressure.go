@@ -48,12 +48,7 @@ func (r *Reaper) relieveDiskPressure(ctx context.Context) error {
 		if report.Bytes == 0 && report.Files == 0 {
 			continue
 		}
-		runs := r.history.takeToFree(r.Clock.NowMs(), report, batchSize, func(id sheaf.RunID) (string, bool) {
-			if run := snap.Run(id); run != nil {
-				return cmp.Or(run.Job.Namespace, sheaf.DefaultNamespace), storedOn(run, n)
-			}
-			return "", false
-		})
+		runs := r.history.takeToFree(r.Clock.NowMs(), report, batchSize, r.describeStored(snap, n, report))
 		if len(runs) == 0 {
 			r.Logger.Error("a node's disk is too full, and no finished run can be deleted there",
 				"node", n.Name, "bytes", report.Bytes, "files", report.Files)
@@ -62,6 +57,30 @@ func (r *Reaper) relieveDiskPressure(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// storedRun describes a run that a full node reports. The zero value is a deleted run.
+type storedRun struct {
+	namespace string
+	isOnNode  bool // the log places something of it there
+	isNeeded  bool // by standing jobs
+	isInUse   bool // it is needed, and another run reads or reuses it
+}
+
+// describeStored returns the descriptions of the runs in a node's report.
+func (r *Reaper) describeStored(snap *state.Snapshot, n *state.Node, report *wire.Crowded) func(sheaf.RunID) storedRun {
+	isNeeded, runs := r.needed(snap), map[sheaf.RunID]storedRun{}
+	for _, usage := range report.Runs {
+		if run := snap.Run(sheaf.RunID(usage.Run)); run != nil {
+			stored := storedRun{namespace: cmp.Or(run.Job.Namespace, sheaf.DefaultNamespace), isOnNode: storedOn(run, n)}
+			if isNeeded(run) {
+				_, inUse := snap.Deletable([]sheaf.RunID{run.ID})
+				stored.isNeeded, stored.isInUse = true, len(inUse) > 0
+			}
+			runs[run.ID] = stored
+		}
+	}
+	return func(id sheaf.RunID) storedRun { return runs[id] }
 }
 
 // subtract lowers the space that a node needs by the usage of a run.
@@ -88,13 +107,13 @@ func storedOn(r *state.Run, n *state.Node) bool {
 
 // takeToFree takes finished runs that are stored on a node, until they free the space that it needs or there are limit of them, and
 // subtracts their usage from need. Each is the oldest of the namespace that stores the most there, unfinished runs included. It stops if
-// that namespace has no such run, or only ones younger than MinAge, so that others do not lose theirs instead. lookup returns the
-// namespace of a run, or "" if it is deleted, and whether the log places anything of it on the node.
-func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup func(sheaf.RunID) (string, bool)) (runs []sheaf.RunID) {
+// that namespace has no such run, or only ones younger than MinAge, so that others do not lose theirs instead. Within a namespace, the runs
+// that standing jobs need come last.
+func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup func(sheaf.RunID) storedRun) (runs []sheaf.RunID) {
 	usages, totals := make(map[sheaf.RunID]*wire.Kept, len(need.Runs)), map[string]*wire.Crowded{}
 	for _, usage := range need.Runs {
 		usages[sheaf.RunID(usage.Run)] = usage
-		namespace, _ := lookup(sheaf.RunID(usage.Run))
+		namespace := lookup(sheaf.RunID(usage.Run)).namespace
 		if namespace == "" {
 			continue
 		}
@@ -109,14 +128,18 @@ func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup 
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	candidates := map[string][]finishedRun{} // oldest first
-	for _, f := range h.order {
-		if usages[f.id] == nil || h.stale(f) {
-			continue
+	candidates, needed := map[string][]finishedRun{}, map[string][]finishedRun{} // oldest first
+	for _, f := range h.withPinned() {
+		switch run := lookup(f.id); {
+		case usages[f.id] == nil || !run.isOnNode || run.isInUse:
+		case run.isNeeded:
+			needed[run.namespace] = append(needed[run.namespace], f)
+		case !h.stale(f):
+			candidates[run.namespace] = append(candidates[run.namespace], f)
 		}
-		if namespace, stored := lookup(f.id); stored {
-			candidates[namespace] = append(candidates[namespace], f)
-		}
+	}
+	for namespace, runs := range needed {
+		candidates[namespace] = append(candidates[namespace], runs...)
 	}
 	oldest := func(namespace string) int64 {
 		if len(candidates[namespace]) == 0 {
@@ -142,6 +165,7 @@ func (h *history) takeToFree(nowMs int64, need *wire.Crowded, limit int, lookup 
 			break
 		}
 		delete(h.endedMs, f.id)
+		delete(h.pinned, f.id)
 		runs = append(runs, f.id)
 		subtract(need, usage)
 		subtract(totals[namespace], usage)

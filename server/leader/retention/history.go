@@ -2,6 +2,7 @@ package retention
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -19,23 +20,31 @@ type history struct {
 	mu      sync.Mutex
 	order   []finishedRun         // oldest first; an entry is stale unless endedMs has the same time
 	endedMs map[sheaf.RunID]int64 // cluster time
-	pinned  []finishedRun         // expired runs that others need; checked again when one of those ends or is deleted
+	pinned  map[sheaf.RunID]int64 // the same for expired runs that others need
+	// mayUnpin is set if a run or standing job has changed that may have been the last to need a pinned run.
+	mayUnpin   bool
+	unpinnedMs int64 // when they were last checked
 }
+
+// pinnedPerSecond is how many pinned runs are checked again per second at most. Each idle standing job has one, and must cost little.
+const pinnedPerSecond = 100
 
 type finishedRun struct {
 	id      sheaf.RunID
 	endedMs int64
 }
 
+func oldestFirst(a, b finishedRun) int { return cmp.Compare(a.endedMs, b.endedMs) }
+
 func newHistory(snap *state.Snapshot, policy Policy, gap clock.Gap) *history {
-	h := &history{Policy: policy, gap: gap, endedMs: map[sheaf.RunID]int64{}}
+	h := &history{Policy: policy, gap: gap, endedMs: map[sheaf.RunID]int64{}, pinned: map[sheaf.RunID]int64{}}
 	for r := range snap.Runs() {
 		if r.Status.Terminal() && r.Share == nil && !r.IsPack() {
 			h.endedMs[r.ID] = r.EndedMs
 			h.order = append(h.order, finishedRun{r.ID, r.EndedMs})
 		}
 	}
-	slices.SortStableFunc(h.order, func(a, b finishedRun) int { return cmp.Compare(a.endedMs, b.endedMs) })
+	slices.SortStableFunc(h.order, oldestFirst)
 	return h
 }
 
@@ -53,12 +62,11 @@ func (h *history) add(r *state.Run) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f := finishedRun{r.ID, r.EndedMs}
-	if !h.stale(f) || slices.Contains(h.pinned, f) {
+	if ms, isPinned := h.pinned[r.ID]; !h.stale(f) || isPinned && ms == r.EndedMs {
 		return
 	}
-	if len(r.Reads) > 0 || r.Job.Notifies(sheaf.NotifyRecovered) {
-		h.unpinAll()
-	}
+	delete(h.pinned, r.ID)
+	h.mayUnpin = true
 	h.insert(f)
 }
 
@@ -82,15 +90,13 @@ func (h *history) remove(run sheaf.RunID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.endedMs, run)
-	h.pinned = slices.DeleteFunc(h.pinned, func(f finishedRun) bool { return f.id == run })
+	delete(h.pinned, run)
 }
 
 // deleted records that a run was deleted. It may have been the last one to need a pinned run.
 func (h *history) deleted(run sheaf.RunID) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.unpinAll()
-	delete(h.endedMs, run)
+	h.remove(run)
+	h.recheckPinned()
 }
 
 // takeExpired takes up to limit runs that are to be deleted at cluster time nowMs: those beyond the newest MaxRuns, and those older than
@@ -116,29 +122,53 @@ func (h *history) takeExpired(nowMs int64, limit int) (runs []sheaf.RunID, next 
 	return runs, 0
 }
 
-// pin sets aside a run that has expired but is needed: other runs use its outputs, or its job has not recovered. It does not count
-// towards MaxRuns.
+// pin sets aside a run that has expired but is needed by other runs or by standing jobs. It does not count towards MaxRuns.
 func (h *history) pin(r *state.Run) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if f := (finishedRun{r.ID, r.EndedMs}); !slices.Contains(h.pinned, f) {
-		h.pinned = append(h.pinned, f)
-	}
+	h.pinned[r.ID] = r.EndedMs
 }
 
-// unpinAll returns the pinned runs to the order. h.mu is held.
-func (h *history) unpinAll() {
-	for _, f := range h.pinned {
-		h.insert(f)
-	}
-	h.pinned = nil
-}
-
-func (h *history) pinnedRuns() (runs []sheaf.RunID) {
+// recheckPinned records that some pinned runs may no longer be needed.
+func (h *history) recheckPinned() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for _, f := range h.pinned {
-		runs = append(runs, f.id)
+	h.mayUnpin = true
+}
+
+// unpin returns the pinned runs to the order, if some may no longer be needed. If that has to wait, it returns the delay.
+func (h *history) unpin(nowMs int64) (delay time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !h.mayUnpin {
+		return 0
 	}
+	if dueMs := h.unpinnedMs + int64(len(h.pinned)/pinnedPerSecond)*1000; nowMs < dueMs {
+		return time.Duration(dueMs-nowMs) * time.Millisecond
+	}
+	h.mayUnpin, h.unpinnedMs = false, nowMs
+	if len(h.pinned) > 0 {
+		h.order = h.withPinned()
+		maps.Copy(h.endedMs, h.pinned)
+		clear(h.pinned)
+	}
+	return 0
+}
+
+// withPinned returns all finished runs, oldest first. h.mu is held.
+func (h *history) withPinned() []finishedRun {
+	runs := slices.DeleteFunc(slices.Clone(h.order), h.stale)
+	for id, endedMs := range h.pinned {
+		if f := (finishedRun{id, endedMs}); h.stale(f) {
+			runs = append(runs, f)
+		}
+	}
+	slices.SortStableFunc(runs, oldestFirst)
 	return runs
+}
+
+func (h *history) pinnedRuns() []sheaf.RunID {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Sorted(maps.Keys(h.pinned))
 }

@@ -85,6 +85,7 @@ func TestReinsertionKeepsOrder(t *testing.T) {
 	h.add(finishedAt(2)) // reconciled for another reason
 	expect(2, "[r1 r3]")
 	h.deleted("r3")
+	h.unpin(1e9)
 	expect(9, "[r0 r2 r4 r5]")
 }
 
@@ -132,6 +133,8 @@ func TestTakeToFree(t *testing.T) {
 		limit     int
 		elsewhere sheaf.RunID // the log does not place it on the node
 		retried   sheaf.RunID
+		needed    sheaf.RunID // by a standing job
+		pinned    bool        // r0 is
 		want      string
 	}{
 		"one is enough":    {need: &wire.Crowded{Bytes: 10, Runs: usage(10, 0, 1, 2)}, limit: 9, want: "[r0]"},
@@ -144,11 +147,21 @@ func TestTakeToFree(t *testing.T) {
 			want: "[r0 r1 r2]"},
 		"retried runs stay": {need: &wire.Crowded{Bytes: 20, Runs: usage(10, 0, 1)}, limit: 9, retried: "r0", want: "[r1]"},
 		"more than a batch": {need: &wire.Crowded{Bytes: 99, Runs: usage(10, 0, 1, 2, 3, 4)}, limit: 2, want: "[r0 r1]"},
-		"unknown runs":      {need: &wire.Crowded{Bytes: 99, Runs: usage(10, 7, 8)}, limit: 9, want: "[]"},
+		"needed runs stay":  {need: &wire.Crowded{Bytes: 20, Runs: usage(10, 0, 1, 2)}, limit: 9, needed: "r0", want: "[r1 r2]"},
+		"needed runs go last": {need: &wire.Crowded{Bytes: 30, Runs: usage(10, 0, 1, 2)}, limit: 9, needed: "r0", pinned: true,
+			want: "[r1 r2 r0]"},
+		"producers stay": {need: &wire.Crowded{Bytes: 30, Runs: usage(10, 0, 1, 2)}, limit: 9, pinned: true, want: "[r1 r2]"},
+		"unknown runs":   {need: &wire.Crowded{Bytes: 99, Runs: usage(10, 7, 8)}, limit: 9, want: "[]"},
 	} {
 		h := historyWith(5, Policy{MinAge: tt.minAge})
 		h.remove(tt.retried)
-		got := h.takeToFree(10_000, tt.need, tt.limit, func(id sheaf.RunID) (string, bool) { return "default", id != tt.elsewhere })
+		if tt.pinned {
+			h.remove("r0")
+			h.pin(finishedAt(0))
+		}
+		got := h.takeToFree(10_000, tt.need, tt.limit, func(id sheaf.RunID) storedRun {
+			return storedRun{namespace: "default", isOnNode: id != tt.elsewhere, isNeeded: id == tt.needed}
+		})
 		if fmt.Sprint(got) != tt.want {
 			t.Errorf("%s: got %v, want %s", name, got, tt.want)
 		}

@@ -32,7 +32,7 @@ func TestLargestNamespaceLosesRuns(t *testing.T) {
 		for _, id := range runs {
 			need.Runs = append(need.Runs, &wire.Kept{Run: string(id), Bytes: 10})
 		}
-		got = newHistory().takeToFree(10_000, need, 9, func(id sheaf.RunID) (string, bool) { return string(id[:1]), true })
+		got = newHistory().takeToFree(10_000, need, 9, byFirstLetter)
 		if fmt.Sprint(got) != tt.want {
 			t.Errorf("full disk, %+v: got %v", tt, got)
 		}
@@ -45,9 +45,13 @@ func TestUnfinishedRunsCountOnAFullDisk(t *testing.T) {
 		h := historyWith(0, Policy{MaxRuns: 9, MaxAge: time.Hour})
 		h.insert(finishedRun{"b0", 0})
 		need := &wire.Crowded{Bytes: 5, Runs: []*wire.Kept{{Run: "a0", Bytes: unfinished}, {Run: "b0", Bytes: 20}}}
-		got := h.takeToFree(10_000, need, 9, func(id sheaf.RunID) (string, bool) { return string(id[:1]), true })
+		got := h.takeToFree(10_000, need, 9, byFirstLetter)
 		if fmt.Sprint(got) != want {
 			t.Errorf("beside an unfinished run of %d bytes: got %v, want %s", unfinished, got, want)
 		}
 	}
+}
+
+func byFirstLetter(id sheaf.RunID) storedRun {
+	return storedRun{namespace: string(id[:1]), isOnNode: true}
 }

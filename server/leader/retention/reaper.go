@@ -42,25 +42,31 @@ type Hub interface {
 	DeleteOutputs(node sheaf.NodeID, run sheaf.RunID, unpublished string) bool
 }
 
+// NeededRuns returns a function that reports whether standing jobs need a finished run of a snapshot.
+type NeededRuns func(*state.Snapshot) func(*state.Run) bool
+
 // Reaper enforces the retention of one term.
 type Reaper struct {
 	control.Loop
 	hub            Hub
+	needed         NeededRuns
 	history        *history
 	tombstones     tombstones
 	anyKeep        atomic.Bool // some job may have keep; without one, a pass need not check the job of each run
 	anyPacks       atomic.Bool // there may be uploads
 	uploadsExpired time.Time   // of the last pass over them; only Run uses it
+	mayRelease     bool        // a run was pinned because others use it; only Run uses it
 
 	mu        sync.Mutex
 	pressured map[sheaf.NodeID]*wire.Crowded // nodes whose disks are too full, until the next pass
 }
 
 // New returns a reaper that knows the finished runs and the tombstones in the state.
-func New(env control.Env, hub Hub, policy Policy) *Reaper {
+func New(env control.Env, hub Hub, policy Policy, needed NeededRuns) *Reaper {
 	snap := env.Snapshot()
 	r := &Reaper{
-		Loop: control.NewLoop(env), hub: hub, history: newHistory(snap, policy, env.Clock.Gap), pressured: map[sheaf.NodeID]*wire.Crowded{},
+		Loop: control.NewLoop(env), hub: hub, needed: needed, history: newHistory(snap, policy, env.Clock.Gap),
+		pressured: map[sheaf.NodeID]*wire.Crowded{},
 	}
 	for _, x := range slices.SortedStableFunc(snap.Tombstones(), func(a, b *state.Tombstone) int {
 		return cmp.Compare(a.DeletedMs, b.DeletedMs)
@@ -100,6 +106,12 @@ func (r *Reaper) RunDeleted(x *state.Tombstone) {
 	r.Wake()
 }
 
+// StandingChanged records that standing jobs may need fewer runs.
+func (r *Reaper) StandingChanged() {
+	r.history.recheckPinned()
+	r.Wake()
+}
+
 // AckDeletions records that a node stores nothing more of the runs.
 func (r *Reaper) AckDeletions(node sheaf.NodeID, runs []string) {
 	r.tombstones.ack(node, runs...)
@@ -131,8 +143,9 @@ func (r *Reaper) Run(ctx context.Context) error {
 // reap deletes everything that has expired, and returns the time until the next deletion; 0 means after the next event.
 func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 	for more := true; more; {
-		var runs []sheaf.RunID
-		runs, next = r.takeExpired()
+		unpinDelay := r.history.unpin(r.Clock.NowMs())
+		runs, expiryDelay := r.takeExpired()
+		next = scheduler.Sooner(unpinDelay, expiryDelay)
 		if len(runs) > 0 {
 			err = r.deleteRuns(ctx, r.pinAwaited(runs), "retention")
 		} else {
@@ -163,13 +176,14 @@ func (r *Reaper) reap(ctx context.Context) (next time.Duration, err error) {
 	}
 }
 
-// pinAwaited pins the runs that decide whether a standing job has recovered, until another run of that job ends, and those whose
-// results a standing job has yet to read. It returns the other runs.
+// pinAwaited pins the runs that decide whether a standing job has recovered, until another run of that job ends, and those that
+// standing jobs need. It returns the other runs.
 func (r *Reaper) pinAwaited(runs []sheaf.RunID) []sheaf.RunID {
 	snap := r.Snapshot()
+	isNeeded := r.needed(snap)
 	return slices.DeleteFunc(runs, func(id sheaf.RunID) bool {
 		run := snap.Run(id)
-		if run == nil || !snap.AwaitsRecovery(run) && !snap.AwaitsReader(run) {
+		if run == nil || !snap.AwaitsRecovery(run) && !isNeeded(run) {
 			return false
 		}
 		r.history.pin(run)
@@ -185,6 +199,7 @@ func (r *Reaper) deleteRuns(ctx context.Context, runs []sheaf.RunID, reason stri
 	deletable, inUse := snap.Deletable(runs)
 	for _, id := range inUse {
 		r.history.pin(snap.Run(id))
+		r.mayRelease = true
 	}
 	if len(deletable) == 0 {
 		return nil
@@ -211,11 +226,12 @@ func (r *Reaper) deleteRuns(ctx context.Context, runs []sheaf.RunID, reason stri
 // it reused, and those the runs before them. It reports whether more runs can be deleted now.
 func (r *Reaper) releaseExpired(ctx context.Context) (bool, error) {
 	snap := r.Snapshot()
-	if snap.Level() < level.Recovery {
+	if !r.mayRelease || snap.Level() < level.Recovery {
 		return false, nil
 	}
 	runs := snap.Releasable(r.pinAwaited(r.history.pinnedRuns()))
 	if len(runs) == 0 {
+		r.mayRelease = false
 		return false, nil
 	}
 	for batch := range slices.Chunk(runStrings(runs), batchSize) {
@@ -223,9 +239,7 @@ func (r *Reaper) releaseExpired(ctx context.Context) (bool, error) {
 			return false, err
 		}
 	}
-	r.history.mu.Lock()
-	defer r.history.mu.Unlock()
-	r.history.unpinAll()
+	r.history.recheckPinned()
 	return true, nil
 }
 

@@ -36,7 +36,8 @@ func newHarness(policy Policy) *harness {
 
 func (h *harness) startTerm(policy Policy) {
 	c, _ := new(clock.Anchor).Start(0, clock.Now())
-	h.Reaper = New(control.Env{Snapshot: h.machine.Store().Snapshot, Log: h, Clock: c, Logger: slog.New(slog.DiscardHandler)}, nil, policy)
+	env := control.Env{Snapshot: h.machine.Store().Snapshot, Log: h, Clock: c, Logger: slog.New(slog.DiscardHandler)}
+	h.Reaper = New(env, nil, policy, func(*state.Snapshot) func(*state.Run) bool { return func(*state.Run) bool { return false } })
 }
 
 func (h *harness) Apply(_ context.Context, c *fsm.Command) (fsm.Reply, error) {

@@ -15,7 +15,7 @@ func JobForRun(job *sheaf.Job, t time.Time) (*sheaf.Job, error) {
 		return nil, err
 	}
 	run := *filled
-	run.Periodic, run.Trigger = nil, nil
+	run.Periodic, run.Trigger, run.OnRequest = nil, nil, false
 	run.AddVariable(job, sheaf.ScheduledAtVariable, sheaf.FormatScheduled(t))
 	return &run, nil
 }

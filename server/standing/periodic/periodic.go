@@ -36,8 +36,10 @@ func Next(job *sheaf.Job, t time.Time) (time.Time, error) {
 }
 
 // Due returns the command for the next start of x, which is due at now. If it has a job, the caller adds the ID of the run. A
-// late start waits for earlier runs: there is no command until they have ended.
-func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStanding, error) {
+// late start waits for earlier runs: there is no command until they have ended. jobForRun is like [JobForRun].
+func Due(
+	snap *state.Snapshot, x *state.Standing, now time.Time, jobForRun func(*sheaf.Job, time.Time) (*sheaf.Job, error),
+) (*fsm.StartStanding, error) {
 	job := x.Job()
 	s, err := cron.Parse(job.Periodic.Cron, job.Periodic.TimeZone)
 	if err != nil {
@@ -62,7 +64,7 @@ func Due(snap *state.Snapshot, x *state.Standing, now time.Time) (*fsm.StartStan
 	if start.IsZero() {
 		return c, nil
 	}
-	run, err := JobForRun(job, start)
+	run, err := jobForRun(job, start)
 	if err != nil { // the job was checked with other values when it was submitted
 		if c.Skip != "" {
 			c.Skip += "; "

@@ -74,7 +74,7 @@ func (c *cluster) lead(snap *state.Snapshot) bool {
 		if x.NextMs > c.now.UnixMilli() {
 			break
 		}
-		cmd, err := Due(snap, x, c.now)
+		cmd, err := Due(snap, x, c.now, JobForRun)
 		if err != nil {
 			c.t.Fatal(err)
 		}

@@ -3,6 +3,7 @@
 package trigger
 
 import (
+	"cmp"
 	"hash/fnv"
 	"slices"
 	"time"
@@ -44,7 +45,9 @@ type Job struct {
 	problem       string              // why the latest poll started nothing
 	failingSince  time.Time           // when the polls began to fail
 	backoff       time.Duration
-	loggedProblem string // the reason that the log has recorded since then
+	loggedProblem string    // the reason that the log has recorded since then
+	waits         string    // why newer results of other jobs are not read yet
+	blockedSince  time.Time // when no work was under way anymore to end that wait
 
 	firstStamped map[string][]byte // by input: see differs
 }
@@ -69,10 +72,7 @@ func New(x *state.Standing, job *sheaf.Job, submitted bool, now time.Time) *Job 
 // Update applies the settings of a changed job.
 func (j *Job) Update(x *state.Standing, job *sheaf.Job) {
 	j.Version, j.poll, j.settle = x.Version, max(time.Duration(job.Trigger.Poll), time.Second), time.Duration(job.Trigger.Settle)
-	j.resultsOnly = !slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool {
-		_, _, result := sheaf.CutResult(in.Source)
-		return !result && slices.Contains(job.Trigger.OnChange, in.Name)
-	})
+	j.resultsOnly = job.FollowsOnly()
 }
 
 // nextSlot returns the next of the job's own times to poll, which are interval apart. Jobs with the same interval are spread over it in
@@ -97,7 +97,10 @@ func (j *Job) Wake(t time.Time) {
 func (j *Job) Delay(now time.Time) { j.next = now.Add(InitialDelay) }
 
 // Suspend waits for an event: the job is paused.
-func (j *Job) Suspend() { j.next, j.problem = time.Time{}, "" }
+func (j *Job) Suspend() {
+	j.next, j.problem = time.Time{}, ""
+	j.waits, j.blockedSince = "", time.Time{}
+}
 
 // scheduleNext schedules the next regular poll.
 func (j *Job) scheduleNext(now time.Time) {
@@ -172,6 +175,9 @@ func (j *Job) Failed(reason string, now time.Time) (record bool) {
 	j.lastPoll, j.problem = now, reason
 	j.backoff = min(max(2*j.backoff, minBackoff), max(j.poll, maxBackoff))
 	j.next = now.Add(j.backoff)
+	if !j.Failing(now) && j.backoff > failureThreshold { // events have caused many polls, and the record must not wait for that
+		j.next = j.failingSince.Add(failureThreshold)
+	}
 	if !j.Failing(now) || j.loggedProblem == reason {
 		return false
 	}
@@ -184,9 +190,27 @@ func (j *Job) Failing(now time.Time) bool {
 	return !j.failingSince.IsZero() && now.Sub(j.failingSince) >= failureThreshold
 }
 
+// SetWait records why the job does not read newer results of other jobs; "" if it does. blocked says that no work under way will change
+// that. It then returns when the log should record the reason.
+func (j *Job) SetWait(reason string, blocked bool, now time.Time) (recordAt time.Time) {
+	j.waits = reason
+	if !blocked {
+		j.blockedSince = time.Time{}
+	} else if j.blockedSince.IsZero() {
+		j.blockedSince = now
+	}
+	return j.blockedSince.Add(failureThreshold)
+}
+
+// IsBlocked reports whether the latest wait was one that blocks the job.
+func (j *Job) IsBlocked() bool { return !j.blockedSince.IsZero() }
+
+// IsStalled reports whether the job is blocked, or its latest poll has failed or found nothing to start on.
+func (j *Job) IsStalled() bool { return j.IsBlocked() || j.problem != "" }
+
 // Status describes the state for users.
 func (j *Job) Status() *sheaf.Watch {
-	w := &sheaf.Watch{Problem: j.problem, Looked: optionalTime(j.lastPoll), Next: optionalTime(j.next)}
+	w := &sheaf.Watch{Problem: cmp.Or(j.problem, j.waits), Looked: optionalTime(j.lastPoll), Next: optionalTime(j.next)}
 	if !j.changedAt.IsZero() && j.problem == "" {
 		w.Changed = optionalTime(j.changedAt)
 	}
