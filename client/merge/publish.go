@@ -83,7 +83,7 @@ func (m *Merge) publish(ctx context.Context, head *wire.Outputs) error {
 	defer func() { _ = dest.Close() }() // nothing is buffered
 	attempt, digest := head.GetSealedAttempt(), head.GetSealedDigest()
 	if attempt == 0 {
-		req, err := m.write(ctx, dest, head.GetMissing())
+		req, err := m.write(ctx, dest, head)
 		if err != nil {
 			m.discard(ctx, dest)
 			return err
@@ -101,6 +101,9 @@ func (m *Merge) publish(ctx context.Context, head *wire.Outputs) error {
 	if errors.Is(err, publish.ErrStale) {
 		return ErrSuperseded
 	}
+	if err == nil && m.Job.Publish.Latest {
+		err = publish.SetLatest(ctx, dest, m.Run, head.GetCreated())
+	}
 	if err != nil {
 		return fmt.Errorf("publish to %s: %w", head.GetPublish(), err)
 	}
@@ -110,7 +113,7 @@ func (m *Merge) publish(ctx context.Context, head *wire.Outputs) error {
 }
 
 // write merges the outputs and writes the result's files to their destination.
-func (m *Merge) write(ctx context.Context, dest publish.Destination, missing uint32) (*wire.SealResultRequest, error) {
+func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.Outputs) (*wire.SealResultRequest, error) {
 	req, err := m.merge(ctx)
 	if err != nil {
 		return nil, err
@@ -120,9 +123,13 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, missing uin
 		return nil, err
 	}
 	defer manifest.Close()
+	var submitted time.Time
+	if ms := head.GetSubmittedMs(); ms > 0 { // servers below level 14 send none
+		submitted = time.UnixMilli(ms).UTC()
+	}
 	req.Root, err = publish.Write(ctx, dest, publish.Input{
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
-		Missing: missing, Manifest: manifest, Open: m.open, Dir: m.Dir,
+		Missing: head.GetMissing(), Submitted: submitted, Params: m.Job.Params(), Manifest: manifest, Open: m.open, Dir: m.Dir,
 		OnCorrupt: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
 				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)

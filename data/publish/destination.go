@@ -55,8 +55,8 @@ type Destination interface {
 var ErrVersionMismatch = bucket.ErrVersionMismatch
 
 const (
-	// maxSmall is the largest object that Get reads: a manifest.
-	maxSmall = 64 << 10
+	// maxSmall is the largest object that Get reads: a manifest, whose parameters have fitted into a log entry of 1 MiB.
+	maxSmall = 2 << 20
 	// largeObject is the size above which only a few objects are written concurrently.
 	largeObject = 1 << 20
 	// replaceBackoff is the delay after another writer has first replaced a manifest. It doubles each time.

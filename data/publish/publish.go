@@ -9,7 +9,8 @@
 //	<run>/<attempt>/files.jsonl               a line of [File] for each file of the result
 //	<run>/<attempt>/outputs/<output>/<path>   the files
 //	<run>/<attempt>/result.json               copied to manifest.json once the result is sealed
-//	<run>/.manifest.json.after-<version>/     in directories: which manifest replaced an earlier one; see replace.go
+//	latest.json                               with latest: a [Latest] that names the run which was submitted last
+//	current                                   with latest, in directories: a link to the outputs of that run
 //
 // Below a car:// URL the files are in one CAR file, as <output>/<path>:
 //
@@ -64,6 +65,9 @@ type Manifest struct {
 	Result     string      `json:"result_sha256"`                // digest that the servers sealed, hex
 	Car        string      `json:"car,omitempty"`                // the CAR file, relative to the manifest
 	Root       string      `json:"root,omitempty"`               // root CID of the CAR file
+
+	Submitted time.Time     `json:"submitted,omitzero"` // when the run was submitted
+	Params    *sheaf.Params `json:"params,omitempty"`   // the values of its parameters
 }
 
 // File is a line of the list.
@@ -102,23 +106,36 @@ func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32,
 		return sheaf.Conflict.Errorf("merge attempt %d wrote a different result", attempt).WithField("publish.to").
 			WithHint("another program may write there: publish to a separate location")
 	}
-	name := path.Join(string(run), ManifestName)
+	err = update(ctx, p, path.Join(string(run), ManifestName), staged, func(current []byte) error {
+		if other, err := decode(current); err == nil &&
+			(other.Generation > m.Generation || other.Generation == m.Generation && other.Attempt > attempt) {
+			return ErrStale
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return sweep(ctx, p, run, attempt)
+}
+
+// update writes a manifest, unless check returns an error for the one that it would replace.
+func update(ctx context.Context, p Destination, name string, data []byte, check func(current []byte) error) error {
 	for retry := 0; ; retry++ {
 		current, version, err := p.Get(ctx, name)
 		switch {
-		case err == nil && string(current) == string(staged):
-			return sweep(ctx, p, run, attempt)
+		case err == nil && string(current) == string(data):
+			return nil
 		case err == nil:
-			if other, err := decode(current); err == nil &&
-				(other.Generation > m.Generation || other.Generation == m.Generation && other.Attempt > attempt) {
-				return ErrStale
+			if err := check(current); err != nil {
+				return err
 			}
 		case sheaf.ClassOf(err) != sheaf.NotFound:
 			return fmt.Errorf("read the manifest: %w", err)
 		}
-		err = p.Replace(ctx, name, staged, version)
+		err = p.Replace(ctx, name, data, version)
 		if err == nil {
-			return sweep(ctx, p, run, attempt)
+			return nil
 		}
 		if !errors.Is(err, ErrVersionMismatch) {
 			return fmt.Errorf("write the manifest: %w", err)
@@ -134,7 +151,7 @@ func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32,
 	}
 }
 
-// maxBackoff is the longest delay before Finish rereads a manifest that another writer has just replaced. A network file system
+// maxBackoff is the longest delay before update rereads a manifest that another writer has just replaced. A network file system
 // may serve the previous one for some seconds.
 const maxBackoff = 10 * time.Second
 

@@ -283,7 +283,7 @@ func (r *result) check(t *testing.T, found map[string]string, attempt uint32) {
 		named["r/"+x.Name] = true
 	}
 	for name, content := range found {
-		if !named[name] && !strings.HasPrefix(content, "→") && !strings.HasPrefix(name, "r/.manifest.json.after-") {
+		if !named[name] && !strings.HasPrefix(content, "→") {
 			t.Errorf("%q was left behind", name)
 		}
 	}

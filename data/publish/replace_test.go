@@ -2,7 +2,6 @@ package publish
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -95,7 +94,7 @@ func TestWriterThatStops(t *testing.T) {
 	must(stopped.Replace(t.Context(), "m", []byte("one"), ""))
 	_, one, err := stopped.Get(t.Context(), "m")
 	must(err)
-	must(stopped.propose(".m.new-x", "m", []byte("two")))
+	must(stopped.propose(".m.new-x", []byte("two")))
 	must(stopped.root.Rename(".m.new-x", ".m"+successionInfix+one))
 
 	if err := other.Replace(t.Context(), "m", []byte("three"), one); !errors.Is(err, ErrVersionMismatch) {
@@ -108,14 +107,14 @@ func TestWriterThatStops(t *testing.T) {
 	must(other.Replace(t.Context(), "m", []byte("three"), two))
 
 	for _, late := range []string{one, two} {
-		if err := stopped.replaceVersion(".m.new-y"+late, "m", []byte("late"), late); err == nil {
+		if err := stopped.replaceVersion(t.Context(), ".m.new-y"+late, "m", []byte("late"), late); err == nil {
 			t.Errorf("a late version was accepted")
 		}
 	}
 	if data, _, err := other.Get(t.Context(), "m"); err != nil || string(data) != "three" {
 		t.Errorf("got %q, %v, want three", data, err)
 	}
-	if _, err := os.Stat(filepath.Join(dir, fmt.Sprintf(".m%s%s", successionInfix, two), takenName)); err != nil {
-		t.Errorf("the decision was deleted: %v", err)
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 1 {
+		t.Errorf("got %v (%v), want only the object", entries, err)
 	}
 }

@@ -47,6 +47,8 @@ type Input struct {
 	Job        string
 	Generation uint32
 	Attempt    uint32
+	Submitted  time.Time
+	Params     *sheaf.Params
 	Missing    uint32    // partitions without an output
 	Result     string    // digest of Manifest, hex
 	Manifest   io.Reader // the merged manifest: JSON lines of sheaf.File
@@ -107,6 +109,7 @@ func (w *writer) writeManifest(ctx context.Context, root string, list *os.File) 
 	m := Manifest{
 		Format: format, Run: in.Run, Job: in.Job, Generation: in.Generation, Attempt: in.Attempt, Files: w.count, Bytes: w.bytes,
 		List: w.relative(name), ListSHA256: hex.EncodeToString(w.hash.Sum(nil)), Result: in.Result, Missing: in.Missing,
+		Submitted: in.Submitted, Params: in.Params,
 	}
 	if root != "" {
 		m.Car, m.Root = w.relative(path.Join(w.dir, carName)), root
