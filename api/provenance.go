@@ -31,11 +31,19 @@ type ProvenanceFile struct {
 	Partitions sheaf.Ranges `json:"partitions"`       // the partitions that wrote them
 	More       bool         `json:"more,omitempty"`   // there are more ranges than the reply has
 	// The task that ran. It is the same for all parts.
-	Task   string         `json:"task"`                   // name of the task that ran; the same for all parts
-	Driver string         `json:"driver"`                 // of the task
-	Config map[string]any `json:"config,omitempty"`       // the driver's arguments
-	Image  string         `json:"image_digest,omitempty"` // of the image or module
-	Setup  string         `json:"setup_digest,omitempty"` // of the setup's command and files
+	Task   string           `json:"task"`                   // name of the task that ran; the same for all parts
+	Driver string           `json:"driver"`                 // of the task
+	Config map[string]any   `json:"config,omitempty"`       // the driver's arguments
+	Image  string           `json:"image_digest,omitempty"` // of the image or module
+	Setup  string           `json:"setup_digest,omitempty"` // of the setup's command and files
+	Reads  []ProvenanceRead `json:"reads,omitempty"`        // the inputs that are results of other runs
+}
+
+// ProvenanceRead is the result of another run that a run has read.
+type ProvenanceRead struct {
+	Input  string      `json:"input"`  // name of the input
+	Run    sheaf.RunID `json:"run"`    // whose result it is
+	Output string      `json:"output"` // of that run
 }
 
 // ProvenancePart is one partition's contribution to a file, or to the files below a directory.

@@ -13,6 +13,16 @@ type StandingRequest struct {
 	Job sheaf.Job `json:"job"`
 }
 
+// StandingCheck requests the checks for storing standing jobs, and stores none.
+type StandingCheck struct {
+	Jobs []*sheaf.Job `json:"jobs"` // in the order in which they would be stored
+}
+
+// StandingCheckReply is the reply if all jobs can be stored.
+type StandingCheckReply struct {
+	Warnings []string `json:"warnings,omitempty"` // likely errors that do not prevent it
+}
+
 // StandingChange pauses or resumes the schedule of a standing job.
 type StandingChange struct {
 	Paused bool `json:"paused"` // true pauses, and false resumes
@@ -45,6 +55,11 @@ func (c *Client) Standing(ctx context.Context, namespace, name string) (sheaf.St
 // PutStanding creates a standing job or changes it. Runs that it has started continue unchanged.
 func (c *Client) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing, error) {
 	return call[sheaf.Standing](ctx, c, http.MethodPut, "/v1/standing", nil, StandingRequest{Job: job})
+}
+
+// CheckStanding returns the first error with which PutStanding would reject one of the jobs, if they were stored in this order.
+func (c *Client) CheckStanding(ctx context.Context, jobs ...*sheaf.Job) (StandingCheckReply, error) {
+	return call[StandingCheckReply](ctx, c, http.MethodPost, "/v1/standing/check", nil, StandingCheck{Jobs: jobs})
 }
 
 // PauseStanding stops the schedule of a standing job, or continues it.

@@ -40,6 +40,7 @@ func (e *env) jobList() *cobra.Command {
 		id:         func(r sheaf.RunStub) string { return string(r.ID) },
 		namespaced: true,
 		namespace:  func(r sheaf.RunStub) string { return r.Namespace },
+		params:     func(r sheaf.RunStub) *sheaf.Params { return r.Params },
 		order:      newestFirst,
 		emptyHint:  "no runs yet; start one: agent job run FILE",
 	}.command(e, "list", "List runs", "Lists runs, newest first; with -json, -t, -q or -per-page, in the order of their IDs.\n"+
@@ -74,6 +75,7 @@ func (e *env) jobHistory() *cobra.Command {
 				}
 				rows = append(rows, runRow(r, string(r.Status), r.Submitted.Local().Format(time.DateTime), elapsed, r.Error))
 			}
+			rows = withParams(rows, slices.Index(rows[0], "ERROR"), func(i int) *sheaf.Params { return runs[i].Params })
 			return e.ui.ResultTable(runs, rows, runIDs(runs)...)
 		})
 	page.bind(c)

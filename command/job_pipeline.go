@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -22,17 +23,26 @@ var pipelineFlags = []string{"var", "var-file", "param", "only", "o", "detach", 
 
 // runPipeline submits the jobs of a file to a cluster, and follows their runs.
 func runPipeline(e *env, r *submitter, c *cobra.Command, jobs []*sheaf.Job, only []string) (err error) {
+	if r.local && jobs[0].Stands() {
+		return exit.Usagef("-local ends with its run, so nobody could keep the file's standing jobs\nsubmit it to a cluster")
+	}
 	if r.local {
 		return exit.Usagef("-local runs one job, but the file has %d\nrun them on this machine with `agent run FILE`", len(jobs))
 	}
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && !slices.Contains(pipelineFlags, f.Name) && !slices.Contains(connection.AgentFlags, f.Name) {
+		if f.Changed && jobs[0].Stands() && (f.Name == "now" || f.Name == "param") {
+			err = exit.Usagef("-%s applies to one start, but the file has %d standing jobs\n"+
+				"submit it without, and then run: %s", f.Name, len(jobs), r.startCommand(jobs[0]))
+		} else if f.Changed && !slices.Contains(pipelineFlags, f.Name) && !slices.Contains(connection.AgentFlags, f.Name) {
 			err = exit.Usagef("-%s applies to one job, but the file has %d\nset it in the file, or declare a variable for -var", f.Name,
 				len(jobs))
 		}
 	})
 	if err != nil {
 		return err
+	}
+	if jobs[0].Stands() { // then all do
+		return storePipeline(e, r, c, jobs, only)
 	}
 	if err := r.checkFlags(c); err != nil {
 		return err
@@ -57,6 +67,42 @@ func runPipeline(e *env, r *submitter, c *cobra.Command, jobs []*sheaf.Job, only
 		return r.printRuns(p.Runs)
 	}
 	return r.followPipeline(ctx, p)
+}
+
+// storePipeline stores the standing jobs of a file in order, after the cluster has checked all of them.
+func storePipeline(e *env, r *submitter, c *cobra.Command, jobs []*sheaf.Job, only []string) error {
+	ctx := c.Context()
+	p, err := connectPipeline(e, r.builder, c, jobs, only)
+	if err != nil {
+		return err
+	}
+	reply, err := p.Client.CheckStanding(ctx, p.Jobs...)
+	if err != nil {
+		return err
+	}
+	r.ui.WarnEscaped(reply.Warnings...)
+	ignored.Standing.Warn(r.ui, c)
+	var stored []sheaf.Standing
+	var names []string
+	for _, job := range p.Jobs {
+		standing, err := p.Client.PutStanding(ctx, *job)
+		if err != nil {
+			if len(stored) > 0 {
+				r.ui.Warnf("only these jobs were stored: %s\nsubmit the file again", strings.Join(names, ", "))
+			}
+			return err
+		}
+		stored, names = append(stored, standing), append(names, job.Name)
+		r.warnUploads(job)
+	}
+	if ok, err := r.ui.Encode(stored, names...); ok {
+		return err
+	}
+	for _, standing := range stored {
+		r.ui.Printf("%s version %d: %s\n", standing.Name, standing.Version, describeNextStart(standing))
+	}
+	r.ui.Hintf("start a run now: %s", r.startCommand(p.Jobs[0]))
+	return nil
 }
 
 // connectPipeline prepares the selected jobs of a file for the cluster.

@@ -26,10 +26,11 @@ type list[T any] struct {
 	id     func(T) string // for -q
 
 	unpaged    bool
-	namespaced bool             // the items belong to the selected namespace
-	namespace  func(T) string   // if set, -namespace '*' adds this column
-	order      func(a, b T) int // if set, it sorts a table that has all pages
-	emptyHint  string           // if set, it replaces an empty table
+	namespaced bool                  // the items belong to the selected namespace
+	namespace  func(T) string        // if set, -namespace '*' adds this column
+	params     func(T) *sheaf.Params // if set, it adds a last column if an item has any
+	order      func(a, b T) int      // if set, it sorts a table that has all pages
+	emptyHint  string                // if set, it replaces an empty table
 
 	table func(rows [][]string) error // if set, it prints the table
 
@@ -199,6 +200,9 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 	for _, x := range items {
 		rows = append(rows, l.row(x.item))
 	}
+	if l.params != nil {
+		rows = withParams(rows, len(l.header), func(i int) *sheaf.Params { return l.params(items[i].item) })
+	}
 	prependColumn := func(name string, cell func(regional[T]) string) {
 		rows[0] = append([]string{name}, rows[0]...)
 		for i, x := range items {
@@ -215,6 +219,22 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 		return l.table(rows)
 	}
 	return l.ui.Table(rows)
+}
+
+// withParams inserts a column with the parameters of each row into a table with a header, unless no row has any.
+func withParams(rows [][]string, column int, params func(row int) *sheaf.Params) [][]string {
+	cells, found := []string{"PARAMETERS"}, false
+	for i := range len(rows) - 1 {
+		cells = append(cells, output.Shorten(params(i).String(), output.MaxRowBytes))
+		found = found || params(i) != nil
+	}
+	if !found {
+		return rows
+	}
+	for i, cell := range cells {
+		rows[i] = slices.Insert(slices.Clone(rows[i]), column, cell)
+	}
+	return rows
 }
 
 // appendField adds a name and its value to a table of fields, unless the value is empty.

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -50,7 +51,15 @@ func (e *env) standingResume() *cobra.Command {
 func (e *env) standingDelete() *cobra.Command {
 	return e.apiCommand("delete NAME", "Delete a standing job", "Deletes a standing job. Its runs stay, and active ones continue.",
 		func(ctx context.Context, client *api.Client, name string) error {
-			return client.DeleteStanding(ctx, "", name)
+			job, _ := client.Standing(ctx, "", name) // the deletion reports errors
+			if err := client.DeleteStanding(ctx, "", name); err != nil {
+				return err
+			}
+			if len(job.Followers) > 0 {
+				e.ui.Warnf("these jobs follow %q, and get no more results from it: %s\nchange their inputs, or delete them too",
+					name, strings.Join(job.Followers, ", "))
+			}
+			return nil
 		})
 }
 
@@ -96,8 +105,12 @@ func (e *env) standingList() *cobra.Command {
 			if job.Run != nil {
 				run, status = string(job.Run.ID), output.RunStatus(*job.Run)
 			}
+			if job.Blocked != "" && !job.Paused {
+				status = "blocked"
+			}
 			return []string{job.Namespace, job.Name, describeSchedule(job), next, run, status}
 		},
+		params:     func(job sheaf.Standing) *sheaf.Params { return cmp.Or(job.Run, new(sheaf.RunStub)).Params },
 		id:         func(job sheaf.Standing) string { return job.Name },
 		namespaced: true,
 	}.command(e, "list", "List standing jobs",
@@ -112,6 +125,8 @@ func describeNextStart(job sheaf.Standing) string {
 		return "paused"
 	case job.Next == nil && len(job.OnChange) > 0:
 		return "starts " + output.Trigger(job)
+	case job.Cron == "" && job.Next == nil:
+		return "starts on request"
 	case job.Next == nil:
 		return "no further start"
 	case job.Delayed != "":
@@ -134,6 +149,9 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 		cronSuffix = ", " + strings.TrimSpace(job.Cron+" "+job.TimeZone)
 	}
 	ui.Printf("%s version %d%s: %s\n", job.Name, job.Version, cronSuffix, describeNextStart(job))
+	if job.Blocked != "" && !job.Paused {
+		ui.Println("blocked:", output.Escape(job.Blocked))
+	}
 	if line := describeWatch(job, time.Now()); line != "" {
 		ui.Println(line)
 	}
@@ -142,6 +160,9 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	}
 	if job.Run != nil {
 		ui.Printf("latest run: %s %s%s\n", job.Run.ID, output.RunStatus(*job.Run), describeStartCause(job.StartedBy))
+		if job.Run.Params != nil {
+			ui.Println("parameters:", output.Escape(job.Run.Params.String()))
+		}
 	}
 	if len(job.Unread) > 0 {
 		ui.Printf("waiting to be read: %s, first that of run %s\n", output.Count(len(job.Unread), "result"), job.Unread[0])
@@ -203,7 +224,7 @@ func describeSchedule(job sheaf.Standing) string {
 	if trigger := output.Trigger(job); trigger != "" {
 		parts = append(parts, trigger)
 	}
-	return strings.Join(parts, "; ")
+	return cmp.Or(strings.Join(parts, "; "), "on request")
 }
 
 // describeWatch describes the leader's latest poll of a job's inputs.
@@ -237,6 +258,10 @@ func describeStartCause(cause *sheaf.StartedBy) string {
 	switch {
 	case cause == nil:
 		return ""
+	case cause.Cause == sheaf.CauseCorrection:
+		return fmt.Sprintf(", started because the job was changed after %s had failed", cause.Replaces)
+	case cause.Cause == sheaf.CauseLoss:
+		return fmt.Sprintf(", repeats %s because a result was lost or deleted", cause.Replaces)
 	case len(cause.Changed) > 0:
 		return ", started by a change of " + strings.Join(cause.Changed, ", ")
 	case cause.DueMs > 0:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -91,7 +92,13 @@ func (r *submitter) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 // needsPlan reports whether the agent may have warnings about a job that following its run would not show.
 func (r *submitter) needsPlan(job *sheaf.Job) bool {
 	dependsOnNodes := len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0
-	return dependsOnNodes || (r.detach && readsResults(job))
+	return dependsOnNodes || listsDirectory(job) || (r.detach && readsResults(job))
+}
+
+// listsDirectory reports whether a split or trigger of a job may list a directory of the nodes.
+func listsDirectory(job *sheaf.Job) bool {
+	isDirectory := func(in sheaf.Input) bool { return strings.HasPrefix(in.Source, "file://") }
+	return (job.Split != nil && job.Split.Columns() == nil || job.Trigger != nil) && slices.ContainsFunc(job.Inputs, isDirectory)
 }
 
 // upload sends the files that a job needs from this machine.

@@ -10,17 +10,18 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/ignored"
+	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// submitStanding stores a job with a schedule or trigger in the cluster. With -now it also starts a run and follows it.
+// submitStanding stores a standing job in the cluster. With -now it also starts a run and follows it.
 func (r *submitter) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if r.local {
 		return exit.Usagef("-local ends with its run, so nobody could keep the job's schedule\n" +
-			"submit it to a cluster, or leave periodic and trigger out")
+			"submit it to a cluster, or leave periodic, trigger and on_request out")
 	}
-	if len(r.builder.Params.Assignments) > 0 {
+	if len(r.builder.Params.Assignments) > 0 || r.now {
 		if !r.now {
 			return exit.Usagef("-param sets values for one run, and only -now starts one\nadd -now, or change the default of the parameter")
 		}
@@ -41,6 +42,10 @@ func (r *submitter) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if err := r.upload(c.Context(), client, job); err != nil {
 		return err
 	}
+	if listsDirectory(job) {
+		reply, _ := client.CheckStanding(c.Context(), job) // storing it reports errors
+		r.ui.WarnEscaped(reply.Warnings...)
+	}
 	standing, err := client.PutStanding(c.Context(), *job)
 	if err != nil {
 		return err
@@ -59,9 +64,23 @@ func (r *submitter) submitStanding(c *cobra.Command, job *sheaf.Job) error {
 	}
 	_, err = fmt.Fprintf(r.ui.Stdout, "%s version %d: %s\n", standing.Name, standing.Version, describeNextStart(standing))
 	scope := r.conn.NamespaceFlag()
-	r.ui.Hintf("start a run now: agent standing start %s%s · its runs: agent job list %s-filter 'name == %q'",
-		scope, standing.Name, scope, standing.Name)
+	r.ui.Hintf("start a run now: %s · its runs: agent job list %s-filter 'name == %q'",
+		r.startCommand(job), scope, standing.Name)
 	return err
+}
+
+// startCommand returns the command that starts a standing job, with the values of -param and those that it still needs.
+func (r *submitter) startCommand(job *sheaf.Job) string {
+	command := "agent standing start " + r.conn.NamespaceFlag() + job.Name
+	given, _ := r.builder.Params.Values() // that command reports errors
+	for _, p := range job.Parameters {
+		if value, ok := given[p.Name]; ok {
+			command += " -param " + output.ShellQuote(p.Name+"="+value)
+		} else if p.Default == nil && p.From == "" {
+			command += " -param " + p.Name + "=VALUE"
+		}
+	}
+	return command
 }
 
 // warnDuplicateStanding warns if the agent's own region also has a standing job that was just submitted to another region.

@@ -74,6 +74,8 @@ var endpoints = []endpoint{
 		sheaf.MaxPackBytes, bytesResponse("application/json"), (*API).putPack),
 	jsonEndpoint("GET", "/v1/standing", ReadJobs, scopeList, "List standing jobs", 0, (*API).listStanding),
 	jsonEndpoint("PUT", "/v1/standing", SubmitJobs, scopeBody, "Create or change a standing job", maxJobBody, (*API).putStanding),
+	jsonEndpoint("POST", "/v1/standing/check", SubmitJobs, scopeBody, "Check that standing jobs can be stored in this order",
+		maxJobsBody, (*API).checkStanding),
 	jsonEndpoint("GET", "/v1/standing/{name}", ReadJobs, scopeBody, "Get a standing job", 0, (*API).getStanding),
 	jsonEndpoint("PATCH", "/v1/standing/{name}", SubmitJobs, scopeBody, "Pause or resume the schedule of a standing job",
 		maxSmallBody, (*API).pauseStanding),

@@ -45,8 +45,8 @@ func ParseFilter(src string) (*Filter, error) {
 	f := &Filter{expr: expr, src: src, fields: map[string][]string{}}
 	for _, v := range expr.Variables() {
 		parts, seen := f.fields[v.RootName()]
-		if part, ok := v[min(1, len(v)-1)].(hcl.TraverseAttr); ok && (!seen || parts != nil) {
-			f.fields[v.RootName()] = append(parts, part.Name)
+		if part, ok := attributeName(v[min(1, len(v)-1)]); ok && (!seen || parts != nil) {
+			f.fields[v.RootName()] = append(parts, part)
 		} else {
 			f.fields[v.RootName()] = nil
 		}
@@ -55,6 +55,15 @@ func ParseFilter(src string) (*Filter, error) {
 		return nil, err
 	}
 	return f, nil
+}
+
+// attributeName returns the name in .NAME or ["NAME"].
+func attributeName(step hcl.Traverser) (name string, ok bool) {
+	if index, ok := step.(hcl.TraverseIndex); ok && index.Key.Type() == cty.String {
+		return index.Key.AsString(), true
+	}
+	attribute, ok := step.(hcl.TraverseAttr)
+	return attribute.Name, ok
 }
 
 // Match evaluates the filter for an item.
@@ -139,10 +148,26 @@ func ctyObject(v reflect.Value, only []string) (cty.Value, error) {
 	return cty.ObjectVal(parts), nil
 }
 
+// ctyParams converts the parameters of a run. Those that the filter names and the run does not have are null: a list has runs of many jobs.
+func ctyParams(params *sheaf.Params, named []string) cty.Value {
+	values := map[string]cty.Value{}
+	for _, name := range named {
+		values[name] = cty.NullVal(cty.String)
+	}
+	if params != nil {
+		for name, value := range *params {
+			values[name] = cty.StringVal(value)
+		}
+	}
+	return cty.ObjectVal(values)
+}
+
 // toCty converts simple values directly and all others through their JSON form. If only is not nil, an object may omit its other
 // attributes.
 func toCty(v reflect.Value, only []string) (cty.Value, error) {
-	switch v.Interface().(type) {
+	switch value := v.Interface().(type) {
+	case *sheaf.Params:
+		return ctyParams(value, only), nil
 	case json.Marshaler, encoding.TextMarshaler: // these types define their own JSON form
 	default:
 		switch v.Kind() {

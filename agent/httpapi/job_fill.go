@@ -11,7 +11,11 @@ import (
 )
 
 // fill returns the job of a run that starts at a time, with the values of its parameters and of the schedule.
-func fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
+func (a *API) fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
+	job, err := a.Server.Snapshot().Inherit(job)
+	if err != nil {
+		return nil, err
+	}
 	run, err := periodic.Fill(job, start)
 	if err != nil || run == job {
 		return run, err
@@ -21,19 +25,20 @@ func fill(job *sheaf.Job, start time.Time) (*sheaf.Job, error) {
 
 // fillNow is fill for a job that is only planned or previewed.
 func (a *API) fillNow(job *sheaf.Job) (*sheaf.Job, error) {
-	return fill(job, time.UnixMilli(a.Server.AccessMs()))
+	return a.fill(job, time.UnixMilli(a.Server.AccessMs()))
 }
 
 // submitFilled submits a job that is filled in now. If the run exists, it is compared with the job at the time of that run,
 // so that a repeated request yields the same run.
 func (a *API) submitFilled(ctx context.Context, id sheaf.RunID, job *sheaf.Job, opts server.SubmitOptions) (server.RunResult, error) {
 	start := time.UnixMilli(a.Server.AccessMs())
+	job = a.Server.Snapshot().PinInherited(job, id)
 	for {
 		fillTime := start
 		if r := a.Server.Snapshot().Run(id); r != nil && r.Job.ScheduledAt != nil {
 			fillTime = *r.Job.ScheduledAt
 		}
-		run, err := fill(job, fillTime)
+		run, err := a.fill(job, fillTime)
 		if err != nil {
 			return server.RunResult{}, err
 		}

@@ -24,6 +24,7 @@ import (
 // Limits of request bodies, in bytes.
 const (
 	maxJobBody    = 1 << 20   // the largest job that fits in the raft log
+	maxJobsBody   = 8 << 20   // the jobs of a file, with the files that are sent with them
 	maxSourceBody = 600 << 10 // 256 KiB of HCL, escaped as JSON
 	maxSmallBody  = 64 << 10
 )
@@ -87,6 +88,10 @@ func (a *API) submit(ctx context.Context, in *struct {
 	}
 	if err := mayReadResults(ctx, job.Sample(sheaf.StartTime{})); err != nil {
 		return nil, err
+	}
+	if job.OnRequest {
+		return nil, sheaf.Invalid.New("the job has on_request, so it is not a single run").WithField("on_request").
+			WithHint("send it to PUT /v1/standing, or leave on_request out")
 	}
 	if job.Stands() {
 		return nil, sheaf.Invalid.New("the job has a schedule, so it is not a single run").WithField("periodic").
@@ -173,6 +178,7 @@ func (a *API) planLocal(job *sheaf.Job) (api.PlanReply, error) {
 	out := api.PlanReply{Eligible: got.Feasible, Slots: a.Server.Slots(*job), Reads: reads,
 		Warnings: missingMounts(job, a.Server.Snapshot())}
 	out.Warnings = append(out.Warnings, missingAttributes(job, a.Server.Snapshot())...)
+	out.Warnings = append(out.Warnings, unsharedInputs(job, a.Server.Snapshot())...)
 	out.Warnings = append(out.Warnings, a.Server.InputWarnings(a.Server.Snapshot(), reads, true)...)
 	spare, _ := a.Server.Snapshot().Quota(job.Namespace).Limit.Spare(nil, state.Reservation(job.Task.Resources))
 	out.Slots = min(out.Slots, spare)
@@ -296,7 +302,7 @@ func (a *API) summary(ctx context.Context, in *struct {
 		return nil, err
 	}
 	out := sheaf.RunSummary{RunStub: a.stub(ctx, r), Bytes: int64(r.Manifest.Bytes), Unreached: a.Server.UnavailableOutputs(snap, r),
-		Conflict: snap.Conflict(r)}
+		Conflict: snap.Conflict(r), Reads: r.Reads, StartedBy: r.StartedBy()}
 	p := a.Server.Progress(r.ID)
 	out.Rate, out.Slowest, out.Waiting, out.Stuck, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Stuck, p.Backups
 	out.Warnings = slices.Concat(r.Warnings(), unusableHosts(snap, r),

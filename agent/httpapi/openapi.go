@@ -17,6 +17,7 @@ import (
 var (
 	requestTypes = map[string]any{
 		"submitJob": api.SubmitRequest{}, "planJob": sheaf.Job{}, "putStanding": api.StandingRequest{}, "previewJob": api.PreviewRequest{},
+		"checkStanding": api.StandingCheck{},
 	}
 	responseTypes = map[string]any{
 		"putUploadsPack": api.Pack{}, "putOperatorSnapshot": api.RestoredSnapshot{}, "getOpenapiJson": map[string]any{},
@@ -69,6 +70,11 @@ func (a *API) buildDocument() *huma.OpenAPI {
 			}
 		}
 	}
+	doc.Webhooks = map[string]*huma.PathItem{"notification": {Post: &huma.Operation{
+		OperationID: "notification", Summary: "Receive an event of a job with a notify block",
+		RequestBody: &huma.RequestBody{Required: true, Content: content(sheaf.NotificationBody{})},
+		Responses:   map[string]*huma.Response{"2XX": {Description: "It is delivered. After any other status, the servers retry."}},
+	}}}
 	describeSchemas(schemas)
 	return doc
 }

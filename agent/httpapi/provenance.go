@@ -206,6 +206,11 @@ func (o *provenanceBuilder) prune() {
 
 // finish completes the first line.
 func (o *provenanceBuilder) finish() {
+	for _, in := range o.run.Job.Inputs {
+		if run, output, ok := sheaf.CutResult(in.Source); ok {
+			o.file.Reads = append(o.file.Reads, api.ProvenanceRead{Input: in.Name, Run: sheaf.RunID(run), Output: output})
+		}
+	}
 	if o.dir {
 		o.file.Files = o.files
 		for i, p := range slices.Sorted(maps.Keys(o.sums)) {

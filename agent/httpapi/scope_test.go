@@ -35,6 +35,7 @@ var requestBodies = map[string]string{
 	"PUT /v1/uploads":                `{"indexes":1,"packs":[{"size":1,"sha256":"` + strings.Repeat("0", 64) + `"}]}`,
 	"PUT /v1/uploads/pack":           packContent,
 	"PUT /v1/standing":               `{"job":` + hiddenStanding + `}`,
+	"POST /v1/standing/check":        `{"jobs":[` + hiddenStanding + `]}`,
 	"PATCH /v1/standing/{name}":      `{"paused":true}`,
 	"POST /v1/standing/{name}/start": `{}`,
 	"PUT /v1/quota/{namespace}":      `{"limit":{"cores":1000}}`,

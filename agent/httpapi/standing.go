@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -30,6 +31,9 @@ func (a *API) describeStanding(ctx context.Context, snap *state.Snapshot, x *sta
 		out.Delayed = a.Server.ScheduleProblem()
 	}
 	out.Watch = a.Server.TriggerStatus(x.Namespace, x.Name)
+	if out.Blocked != "" && out.Watch != nil && x.BlockedBy == "" { // below level 14, only the leader has the reason
+		out.Blocked = cmp.Or(out.Watch.Problem, out.Blocked)
+	}
 	return out
 }
 
@@ -81,6 +85,9 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 	}
 	out := a.describeStanding(ctx, snap, x)
 	out.Job = x.Job()
+	for _, follower := range snap.Followers(namespace, x.Name) {
+		out.Followers = append(out.Followers, follower.Name)
+	}
 	out.Undelivered = snap.NotificationError(namespace, x.Name)
 	if err, ok := errors.AsType[*sheaf.Error](snap.CheckUploads(out.Job)); ok {
 		out.LostUpload = err.Msg
@@ -94,7 +101,42 @@ func (a *API) putStanding(ctx context.Context, in *struct {
 		Job json.RawMessage `json:"job"`
 	}
 }) (*Body[sheaf.Standing], error) {
-	job, err := a.readJob(ctx, in.Body.Job, in.InNamespace)
+	job, err := a.readStanding(ctx, in.Body.Job, in.InNamespace)
+	if err != nil {
+		return nil, err
+	}
+	x, err := a.Server.PutStanding(ctx, *job)
+	return &Body[sheaf.Standing]{Body: a.visibleStanding(ctx, x)}, err
+}
+
+func (a *API) checkStanding(ctx context.Context, in *struct {
+	InNamespace
+	Body checkStandingBody
+}) (*Body[api.StandingCheckReply], error) {
+	var earlier []*sheaf.Job
+	var reply api.StandingCheckReply
+	for _, raw := range in.Body.Jobs {
+		job, err := a.readStanding(ctx, raw, in.InNamespace)
+		if err != nil {
+			return nil, err
+		}
+		if err := a.Server.CheckStanding(ctx, job, earlier); err != nil {
+			return nil, err
+		}
+		earlier = append(earlier, job)
+		reply.Warnings = append(reply.Warnings, unsharedInputs(job.Sample(sheaf.StartTime{}), a.Server.Snapshot())...)
+	}
+	return &Body[api.StandingCheckReply]{Body: reply}, nil
+}
+
+// checkStandingBody is an [api.StandingCheck] whose jobs are not decoded yet.
+type checkStandingBody struct {
+	Jobs []json.RawMessage `json:"jobs"`
+}
+
+// readStanding is like readJob for a job that is to be stored.
+func (a *API) readStanding(ctx context.Context, raw json.RawMessage, in InNamespace) (*sheaf.Job, error) {
+	job, err := a.readJob(ctx, raw, in)
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +145,7 @@ func (a *API) putStanding(ctx context.Context, in *struct {
 	}
 	if !job.Stands() {
 		return nil, sheaf.Invalid.New("the job has no schedule and no trigger").WithField("periodic").
-			WithHint("add a periodic or trigger block, or submit it as a run with PUT /v1/jobs")
+			WithHint("add a periodic or trigger block or on_request, or submit it as a run with PUT /v1/jobs")
 	}
 	for i, p := range job.Parameters {
 		if p.Value != nil {
@@ -116,8 +158,7 @@ func (a *API) putStanding(ctx context.Context, in *struct {
 			WithHint("use a sweep, or an input with a file for each row")
 	}
 	job.Namespace = orDefault(job.Namespace)
-	x, err := a.Server.PutStanding(ctx, *job)
-	return &Body[sheaf.Standing]{Body: a.visibleStanding(ctx, x)}, err
+	return job, nil
 }
 
 func (a *API) pauseStanding(ctx context.Context, in *struct {
@@ -177,7 +218,8 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 func sameSources(stored, run *sheaf.Job) bool {
 	return slices.EqualFunc(stored.Inputs, run.Inputs, func(a, b sheaf.Input) bool {
 		_, _, reads := sheaf.CutResult(b.Source)
-		return !reads || a.Source == b.Source
+		_, _, isNamed := sheaf.CutResult(a.Source) // such a source has no parameter, but may be pinned to a run
+		return !reads || isNamed
 	})
 }
 

@@ -78,7 +78,7 @@ func provenanceFields(f api.ProvenanceFile) ([]field, error) {
 	if f.More {
 		partitions += ",…"
 	}
-	return []field{
+	fields := []field{
 		{"size", size},
 		{"sha256", digest},
 		{"link to", link},
@@ -89,7 +89,11 @@ func provenanceFields(f api.ProvenanceFile) ([]field, error) {
 		{"config", strings.TrimSuffix(config.String(), "\n")},
 		{"image", f.Image},
 		{"setup", f.Setup},
-	}, nil
+	}
+	for _, read := range f.Reads {
+		fields = append(fields, field{"input", fmt.Sprintf("%s is output %s of run %s", read.Input, read.Output, read.Run)})
+	}
+	return fields, nil
 }
 
 func printPart(w io.Writer, f api.ProvenanceFile, p api.ProvenancePart) {

@@ -26,6 +26,9 @@ func Prepare(b *flagjob.Builder, all []*sheaf.Job, only []string) ([]*sheaf.Job,
 	for _, job := range jobs {
 		b.WarnJob(job)
 	}
+	if jobs[0].Stands() && len(b.Params.Assignments) == 0 { // their starts set the values
+		return jobs, nil
+	}
 	return b.Params.ApplyAll(jobs)
 }
 

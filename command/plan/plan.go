@@ -174,6 +174,9 @@ func (p *Planner) printParameters(list []sheaf.JobParameter) {
 			value, suffix = *param.Default, " by default"
 		}
 		line := fmt.Sprintf("  parameter %s is %q%s", param.Name, value, suffix)
+		if param.From != "" && param.Value == nil {
+			line = fmt.Sprintf("  parameter %s comes from input %q", param.Name, param.From)
+		}
 		if param.Description != "" {
 			line += ": " + output.Escape(param.Description)
 		}

@@ -23,6 +23,9 @@ func (p *Planner) printSchedule(job *sheaf.Job, changes []string) {
 	} else if t != nil {
 		p.UI.Printf("  it starts when the data of %s change\n", strings.Join(t.OnChange, ", "))
 	}
+	if job.OnRequest {
+		p.UI.Println("  it starts on request")
+	}
 	if job.Periodic != nil {
 		p.UI.Printf("  it starts %s, and so on\n", strings.Join(nextStarts(job.Periodic, time.Now(), 3), ", "))
 	}

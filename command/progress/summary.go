@@ -74,16 +74,33 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 	for _, hint := range usageHints(ui, s, runArgs) {
 		ui.Hintf("%s", hint)
 	}
-	if len(s.Failures) == 0 || runArgs == "" {
-		return
+	if runArgs != "" {
+		hintRemedies(ui, s, runArgs)
 	}
-	retry := "run them again:  agent job retry " + runArgs + " -failed"
-	if !slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() }) {
-		retry = "to read the current files, submit the job again with agent job run"
+}
+
+// hintRemedies suggests commands for a run with failures. A retry reads the files that its run has listed, and the results that it has
+// pinned. So only a new run sees data that have arrived since.
+func hintRemedies(ui *output.UI, s sheaf.RunSummary, runArgs string) {
+	if len(s.Failures) > 0 {
+		ui.Hintf("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %[1]s/%d", runArgs, exampleFailure(s.Failures))
 	}
-	ui.Hintf("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %s/%d\n%s",
-		runArgs, runArgs, exampleFailure(s.Failures), retry)
-	if s.KeepOutput {
+	mayRetry := slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() })
+	if mayRetry {
+		ui.Hintf("run them again:  agent job retry %s -failed", runArgs)
+	}
+	switch {
+	case s.StartedBy != nil && s.Status == sheaf.RunFailed:
+		start := "agent standing start " + strings.Replace(runArgs, string(s.ID), s.Name, 1)
+		for _, p := range s.Parameters {
+			value, _ := s.Params.Get(p.Name)
+			start += " -param " + output.ShellQuote(p.Name+"="+value)
+		}
+		ui.Hintf("if the data or the job have changed since, a retry does not see that; start a new run: %s", start)
+	case len(s.Failures) > 0 && !mayRetry:
+		ui.Hintf("to read the current files, submit the job again with agent job run")
+	}
+	if len(s.Failures) > 0 && s.KeepOutput {
 		ui.Hintf("their outputs:   agent job results %s -failed -o DIR", runArgs)
 	}
 }
