@@ -70,7 +70,7 @@ export function relativeTime(time, now = Date.now()) {
 /** A shape for each state, so that colours are never the only difference. @type {Record<string, string>} */
 export const shapes = {
   pending: '○', assigned: '◔', splitting: '◔', running: '▶', reducing: '▶', merging: '▶', succeeded: '✓', failed: '✕', cancelled: '⊘', reused: '↺',
-  ready: '✓', down: '✕', paused: '‖', stuck: '!',
+  ready: '✓', down: '✕', paused: '‖', stuck: '!', blocked: '!',
 };
 
 /** Whether a run has ended. @param {string} status */

@@ -37,6 +37,12 @@ export function runLink(run, text = run.id) { return link('/run/' + encodeURICom
 /** @param {{ namespace: string }} owner */
 export function namespaceTag({ namespace }) { return namespace !== 'default' && h('span', { class: 'tag' }, namespace); }
 
+/** The parameters of a run in words. @param {{ params?: Record<string, string> }} run */
+export function paramsText({ params = {} }) { return oneLine(Object.entries(params).map((pair) => pair.join('=')).join(' ')); }
+
+/** @param {{ params?: Record<string, string> }} run */
+export function paramsTag(run) { return run.params && h('span', { class: 'tag params', title: paramsText(run) }, paramsText(run)); }
+
 /** @param {{ name: string, namespace: string }} job */
 export function standingLink({ name, namespace }) { return link('/standing/' + encodeURIComponent(name), name, '', namespaceQuery(namespace)); }
 

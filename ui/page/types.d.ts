@@ -8,7 +8,7 @@ export interface Counts extends Record<PartitionState, number> { total: number }
 export interface RunStub {
   id: string; name: string; namespace: string; priority: number; held?: boolean; status: RunStatus; generation: number;
   partitions: Counts; error?: string; submitted: string; started?: string; ended?: string; stuck?: string;
-  submitter?: string; totals?: UsageTotals;
+  submitter?: string; totals?: UsageTotals; params?: Record<string, string>;
   /** Added by the page, from the job's meta. */
   typed?: Typed;
 }
@@ -30,12 +30,13 @@ export interface Quota { namespace: string; limit: Amounts; guarantee: Amounts; 
 
 export interface Job {
   task: {
+    env?: Record<string, string>;
     driver: string; config?: { command?: string; args?: string[]; image?: string; module?: string };
     resources: { cpu: number; cores?: number; memory: string; devices?: { name: string; count: number }[] };
   };
   inputs?: { source: string; mount: string; broadcast?: boolean }[]; outputs?: { path: string }[];
   split?: { glob?: string; rows?: object; sweep?: { name: string; values: string[] }[] };
-  parameters?: { name: string; value?: string; default?: string }[]; meta?: Record<string, string>;
+  parameters?: { name: string; value?: string; default?: string; from?: string }[]; meta?: Record<string, string>;
 }
 
 export interface Totals { total: number; status: Partial<Record<RunStatus, number>>; last_day: Partial<Record<RunStatus, number>> }
@@ -51,7 +52,7 @@ export interface Summary extends RunStub {
   rate: number; eta_low?: string; eta_high?: string; bytes?: number; waiting?: string[]; slowest?: Partition[]; backups?: number;
   failures?: ErrorGroup[]; warnings?: string[]; conflict?: { message?: string; output: string; partitions: [number, number] };
   unreached?: number; result_sha?: string; published?: string; published_cid?: string; reduce?: Partition;
-  regions?: Region[]; running_totals?: UsageTotals;
+  regions?: Region[]; running_totals?: UsageTotals; reads?: string[]; started_by?: { cause: string; replaces?: string };
   /** Added by the page. */
   job?: Job;
 }
@@ -84,6 +85,7 @@ export interface Entry { name: string; escaped: string; dir?: boolean; link?: st
 export interface Standing {
   namespace: string; name: string; version: number; paused?: boolean; cron?: string; time_zone?: string; next?: string; run?: RunStub;
   skipped?: { due: string; reason: string }[]; reads?: string[]; on_change?: string[]; delayed?: string; undelivered?: string; job?: Job;
+  blocked?: string; followers?: string[];
   inputs?: { name: string; source: string }[]; watch?: { looked?: string; next?: string; changed?: string; problem?: string };
 }
 

@@ -66,7 +66,7 @@ function arrow(from, to) {
 /** @param {Standing} x @param {{ x: number, y: number }} position */
 function card(x, position) {
   const reads = x.inputs?.length && 'reads ' + x.inputs.map((i) => i.source).join(', ');
-  return h('div', { class: 'card ' + (x.run?.status ?? ''), 'data-key': x.name, style: { left: position.x + 'px', top: position.y + 'px', width: width + 'px', height: height + 'px' } },
+  return h('div', { class: 'card ' + (x.blocked ? 'blocked' : x.run?.status ?? ''), 'data-key': x.name, style: { left: position.x + 'px', top: position.y + 'px', width: width + 'px', height: height + 'px' } },
     h('b', { title: x.name }, standingLink(x)),
     h('div', {}, outcome(x), x.paused && badge('paused')),
     [starts(x), x.next && 'next ' + relativeTime(x.next), reads].map((text) => text ? h('small', { class: 'quiet', title: text }, text) : null), obstacle(x));

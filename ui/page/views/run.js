@@ -6,7 +6,7 @@ import { poll } from '../poll.js';
 import { problemText } from '../problem.js';
 import { read, runPath, send } from '../request.js';
 import { link } from '../router.js';
-import { badge, barOrder, facts, figures, panel, partitionsLink, progress, time } from '../status.js';
+import { badge, barOrder, facts, figures, panel, partitionsLink, progress, runLink, standingLink, time } from '../status.js';
 import { amount, duration, hours, isTerminal, number, parseBytes, parseDuration, pluralize, repeatedAttempts, reserved, size } from '../format.js';
 import { jobFacts } from './job_facts.js';
 import { partitionLinks } from './partition_names.js';
@@ -21,6 +21,11 @@ import { hasAllAttempts, pollTimeline, stragglers, workMs } from './timeline.js'
 
 /** How many stragglers the overview lists. */
 const maxStragglers = 3;
+
+/** Why a standing job starts a run. @type {Record<string, string>} */
+const causes = {
+  request: 'on request', schedule: 'on schedule', change: 'because its data changed', correction: 'because it was changed after a failure', loss: 'because a result was lost',
+};
 
 /** @param {import('../types').ViewContext} context */
 export async function view(context) {
@@ -134,6 +139,8 @@ function runFacts(run, result) {
     ['Submitted', [time(run.submitted), run.submitter && ' by ' + run.submitter]],
     ['Ended', run.ended && time(run.ended)],
     ['Input', run.bytes && size(run.bytes)],
+    ['Started by', run.started_by && [standingLink(run), ', ' + causes[run.started_by.cause]]],
+    ['Read the result of', run.reads && [...new Set(run.reads)].map((id, i) => [i > 0 && ', ', runLink({ id, namespace: run.namespace })])],
     ['Result', result],
     ['Reduce', run.reduce && partitionsLink(run, badge(run.reduce.state), { partition: String(run.reduce.index) })],
     ['Unreachable', run.unreached && pluralize(run.unreached, 'output')],

@@ -5,7 +5,7 @@ import { onKeys } from '../keys.js';
 import { read, runPath } from '../request.js';
 import { requireCapability } from '../permissions.js';
 import { navigate, href } from '../router.js';
-import { progress } from '../status.js';
+import { paramsTag, progress } from '../status.js';
 import { isTerminal } from '../format.js';
 import { openFirstLog, openLog } from './log.js';
 import { runActions } from './run_actions.js';
@@ -52,7 +52,7 @@ export function head({ root, params, query, signal }, activeTab, onSummary) {
     run.typed = parseTyped(run.job);
     show(title, run.typed?.title ? [run.typed.title, ' ', h('span', { class: 'tag' }, run.id)] : run.id);
     document.title = (run.typed?.title || run.id) + ' · Sheaf';
-    show(state, runBadge(run), progress(run.partitions));
+    show(state, runBadge(run), paramsTag(run), progress(run.partitions));
     show(actions, run.partitions.total > 0 && h('button', { id: 'logs', onclick: () => openFirstLog(run, signal), ...requireCapability('read-outputs') }, 'Logs'), runActions(run));
     if (!latest && query.has('log')) { // after the view's own panels, so that it is on top
       setTimeout(() => signal.aborted || openLog(run, Number(query.get('log')), query.get('stream') === 'stderr', signal));

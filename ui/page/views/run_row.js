@@ -1,6 +1,6 @@
 // A run as a row of a table.
 import { h } from '../element.js';
-import { badge, namespaceTag, progress, runLink, time } from '../status.js';
+import { badge, namespaceTag, paramsTag, progress, runLink, time } from '../status.js';
 import { duration, isTerminal } from '../format.js';
 
 /** @typedef {import('../types').RunStub} RunStub */
@@ -17,7 +17,7 @@ export function runBadge(r) { return badge(isTerminal(r.status) ? r.status : r.h
 export function runRow(r) {
   const reason = r.stuck || r.error;
   return h('tr', { 'data-key': r.id }, h('td', {}, r.deleted ? badge('cancelled', 'deleted') : runBadge(r)),
-    h('td', { class: 'subject' }, runLink(r), namespaceTag(r),
+    h('td', { class: 'subject' }, runLink(r), namespaceTag(r), paramsTag(r),
       reason && h('span', { class: r.stuck ? 'why waits' : 'why', title: reason }, reason)),
     h('td', { class: 'broad' }, progress(r.partitions)), h('td', {}, time(r.submitted)),
     h('td', { class: 'nowrap', 'data-label': r.started && 'took' }, r.started && [duration(elapsed(r)), r.generation > 1 && h('small', { class: 'quiet', title: 'Includes the wait for the retry.' }, ' (retried)')]),

@@ -6,7 +6,7 @@ import { h } from '../element.js';
 import { poll } from '../poll.js';
 import { Pager, table } from '../list.js';
 import { read, send } from '../request.js';
-import { badge, namespaceTag, runLink, standingLink, time } from '../status.js';
+import { badge, namespaceTag, paramsTag, runLink, standingLink, time } from '../status.js';
 import { pluralize, number } from '../format.js';
 
 /** @typedef {import('../types').Standing} Standing */
@@ -23,24 +23,27 @@ export function standingJobs({ query, signal }) {
     const { data, next, total, troubled } = await read('/standing', { troubled_first: true, per_page: perPage, next_token: pager.token }, pollSignal);
     section.hidden = !total;
     list.fill(data.map(row), 'No more jobs.');
-    pager.update(next, pluralize(total, 'standing job') + (troubled ? `; the last run of ${number(troubled)} failed` : ''));
+    pager.update(next, pluralize(total, 'standing job') + (troubled ? `; ${number(troubled)} failed or blocked` : ''));
     return Math.max(3000, total); // the server checks each
   });
   return section;
 }
 
 /** @param {Standing} x */
-export function outcome(x) { return x.run ? runLink(x.run, badge(x.run.status)) : badge('pending', 'no run'); }
+export function outcome(x) {
+  if (x.blocked && !x.paused) return badge('blocked');
+  return x.run ? [runLink(x.run, badge(x.run.status)), paramsTag(x.run)] : badge('pending', 'no run');
+}
 
 /** @param {Standing} x */
 export function starts(x) {
-  return [x.cron && `${cronWords(x.cron)} (${x.time_zone || 'UTC'})`, x.on_change?.length && `when ${x.on_change.join(' or ')} changes`].filter(Boolean).join(', ');
+  return [x.cron && `${cronWords(x.cron)} (${x.time_zone || 'UTC'})`, x.on_change?.length && `when ${x.on_change.join(' or ')} changes`].filter(Boolean).join(', ') || 'on request';
 }
 
 /** Explains why a job does not start as it should. @param {Standing} x */
 export function obstacle(x) {
   const skipped = x.skipped?.at(-1), since = skipped && (!x.run || Date.parse(skipped.due) > Date.parse(x.run.submitted));
-  const text = x.delayed || x.watch?.problem || since && 'skipped a start: ' + skipped.reason;
+  const text = x.delayed || x.blocked || x.watch?.problem || since && 'skipped a start: ' + skipped.reason;
   return text && h('span', { class: 'why', title: text }, text);
 }
 
@@ -60,9 +63,9 @@ export function standingActions(x) {
 /** @param {Standing} x @returns {Promise<Action>} */
 async function start({ name, namespace }) {
   const path = '/standing/' + encodeURIComponent(name);
-  /** @type {{ name: string, default?: string, description?: string }[]} */
+  /** @type {{ name: string, default?: string, from?: string, description?: string }[]} */
   const parameters = (await read(path, { namespace })).data.job.parameters ?? [];
-  const inputs = parameters.map((p) => h('input', { name: p.name, placeholder: p.default, required: p.default === undefined }));
+  const inputs = parameters.map((p) => h('input', { name: p.name, placeholder: p.from ? 'from input ' + p.from : p.default, required: p.default === undefined && !p.from }));
   const params = () => inputs.filter((i) => i.value).map((i) => [i.name, i.value]);
   return {
     title: `Start ${name}`, verb: 'Start', done: 'Started ' + name, impact: 'This starts one run now. The schedule stays as it is.',

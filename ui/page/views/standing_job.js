@@ -10,25 +10,29 @@ import { duration, fullTime, pluralize } from '../format.js';
 import { jobFacts } from './job_facts.js';
 import { elapsed, runColumns, runRow } from './run_row.js';
 import { outcome, standingActions, starts } from './standing.js';
+import { outcomesByValue } from './standing_values.js';
 
 const perPage = 30;
+
+/** @param {string[] | undefined} names */
+function jobLinks(names) { return names?.map((name, i) => [i > 0 && ', ', standingLink({ name, namespace: setting('namespace') })]); }
 
 /** @param {import('../types').ViewContext} context */
 export function view({ root, params: { name }, query, signal }) {
   const actions = h('div', { class: 'actions' }), problem = h('div'), top = h('div'), chart = h('div'), bottom = h('div');
   const history = table('Runs', runColumns), pager = new Pager(query, 'page', () => reload());
   document.title = name + ' · Sheaf';
-  root.append(h('div', { class: 'head' }, h('h1', {}, name), actions), problem, top, panel('History', chart, history.element, pager.element), bottom);
+  root.append(h('div', { class: 'head' }, h('h1', {}, name), actions), problem, top, outcomesByValue(name, signal), panel('History', chart, history.element, pager.element), bottom);
   let shownPage = '';
   const reload = poll(signal, problem, async (pollSignal) => {
     const [standing, page, totals] = await Promise.all([read('/standing/' + encodeURIComponent(name), {}, pollSignal),
       read('/jobs', { name, newest: true, per_page: perPage, next_token: pager.token }, pollSignal), read('/jobs/totals', { name }, pollSignal)]);
     const x = /** @type {import('../types').Standing} */ (standing.data), runs = /** @type {import('../types').RunStub[]} */ (page.data);
     show(actions, standingActions(x));
-    show(top, [x.delayed, x.watch?.problem, x.undelivered].map((text) => text && h('p', { class: 'problem pre' }, text)), panel('Schedule', facts([
+    show(top, [x.delayed, x.blocked ? 'Blocked: ' + x.blocked : x.watch?.problem, x.undelivered].map((text) => text && h('p', { class: 'problem pre' }, text)), panel('Schedule', facts([
       ['Starts', starts(x)], ['Next start', x.paused ? badge('paused') : x.next && fullTime(x.next)], ['Last outcome', outcome(x)], ['Cron', x.cron && h('code', {}, x.cron)],
       ['Inputs checked', x.watch?.looked && time(x.watch.looked)],
-      ['Reads the result of', x.reads?.map((other, i) => [i > 0 && ', ', standingLink({ name: other, namespace: setting('namespace') })])]])));
+      ['Reads the result of', jobLinks(x.reads)], ['Its results start', jobLinks(x.followers)]])));
     show(bottom, x.skipped && panel('Skipped starts', h('ul', {}, x.skipped.toReversed().map((s) => h('li', {}, time(s.due), ': ', s.reason)))), x.job && panel('Job', jobFacts(x.job)));
     if (history.inUse() && shownPage === pager.token) return undefined; // rows do not move under the mouse
     shownPage = pager.token;
