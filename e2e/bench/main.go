@@ -72,6 +72,7 @@ var optionalParts = []part{
 	{"peers", "the same work by GNU parallel, Slurm, Dask, and raft alone", (*bench).peers},
 	{"listing", "a million files split, in a bucket and on disk, and what memory that takes", (*bench).listing},
 	{"standing", "ten thousand jobs with a schedule that wait, and that are due together", (*bench).standing},
+	{"chains", "ten thousand idle standing jobs, also in chains, beside 0.6.0", (*bench).chains},
 	{"page", "the web page with 100,000 runs and a million partitions, in Chromium", (*bench).page},
 	{"reuse", "an unchanged run over a million files, vs. listing them", (*bench).reuse},
 }

@@ -40,7 +40,8 @@ var pageSetups = map[string]pageSetup{
 		}},
 	"jobspec": {example: true, rejectedJob: "later", after: map[string]string{
 		"Jobspec reference": "agent job init && agent job run -o counted job.hcl && grep GPL-3 counted/outputs/counts/*"}},
-	"software": {agent: "agent dev"},
+	"standing-pipelines": {agent: "agent dev"},
+	"software":           {agent: "agent dev"},
 	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
 		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
 			systemctl is-active launcher; systemctl stop launcher`}},
