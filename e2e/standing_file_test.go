@@ -74,8 +74,8 @@ job "load" {
 	if got := harness.ReadFile(t, published, "one", "current", "out", "day"); got != "one\n" {
 		t.Errorf("got %q as the current result of day one", got)
 	}
-	if hidden, _ := filepath.Glob(published + "/one/.*"); !strings.Contains(harness.ReadFile(t, published, "one", "latest.json"), "again") ||
-		len(hidden) > 0 {
+	hidden, _ := filepath.Glob(published + "/one/.*")
+	if !strings.Contains(harness.ReadFile(t, published, "one", "latest.json"), "again") || len(hidden) > 0 {
 		t.Errorf("got another run in latest.json, or the hidden files %q; want the last run and none", hidden)
 	}
 	wantCommand(t, a, "standing delete load", 0, `these jobs follow "load"`, "copy")

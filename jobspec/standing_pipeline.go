@@ -50,7 +50,8 @@ func (s *jobSorter) checkInherited(b jobBlock) {
 				continue
 			}
 			if !slices.ContainsFunc(producer.Parameters, func(other sheaf.JobParameter) bool { return other.Name == p.Name }) {
-				s.fail(b, fmt.Sprintf("parameters[%d].from", i), sheaf.Invalid.Errorf("job %s has no parameter %s", quoted(name), quoted(p.Name)).
+				field := fmt.Sprintf("parameters[%d].from", i)
+				s.fail(b, field, sheaf.Invalid.Errorf("job %s has no parameter %s", quoted(name), quoted(p.Name)).
 					WithHintf("add parameter %s { … } to it", quoted(p.Name)))
 			}
 		}

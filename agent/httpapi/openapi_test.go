@@ -181,6 +181,9 @@ func TestDocumentIsComplete(t *testing.T) {
 	if !strings.HasPrefix(d.OpenAPI, "3.") || d.Components.SecuritySchemes["token"] == nil {
 		t.Errorf("got version %q, security schemes %v, want 3.x with a token scheme", d.OpenAPI, d.Components.SecuritySchemes)
 	}
+	if d.Components.Schemas["NotificationBody"] == nil {
+		t.Error("got no schema of a webhook's body, want one")
+	}
 	ids, described := map[string]bool{}, 0
 	for _, item := range d.Paths {
 		described += len(item)

@@ -83,7 +83,8 @@ func PrintOutcomeWithReason(ui *output.UI, w io.Writer, s sheaf.RunSummary, runA
 // pinned. So only a new run sees data that have arrived since.
 func hintRemedies(ui *output.UI, s sheaf.RunSummary, runArgs string) {
 	if len(s.Failures) > 0 {
-		ui.Hintf("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %[1]s/%d", runArgs, exampleFailure(s.Failures))
+		ui.Hintf("their stderr:    agent job logs %s -failed\nthe reason:      agent job explain %[1]s/%d",
+			runArgs, exampleFailure(s.Failures))
 	}
 	mayRetry := slices.ContainsFunc(s.Failures, func(g sheaf.ErrorGroup) bool { return !g.InputChanged() })
 	if mayRetry {

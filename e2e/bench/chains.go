@@ -128,7 +128,8 @@ func chainJob(job sheaf.Job, i int, names []string, dir string) sheaf.Job {
 	job.Name, job.Trigger = fmt.Sprint(names[0], "-", i), &sheaf.Trigger{Poll: sheaf.Duration(chainPoll)}
 	job.Outputs = []sheaf.Output{{Name: "out", Path: "/out", Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError}}
 	for _, name := range names[1:] {
-		job.Inputs = append(job.Inputs, sheaf.Input{Name: name, Source: sheaf.ResultURL(fmt.Sprint(name, "-", i), "out"), Mount: "/" + name})
+		source := sheaf.ResultURL(fmt.Sprint(name, "-", i), "out")
+		job.Inputs = append(job.Inputs, sheaf.Input{Name: name, Source: source, Mount: "/" + name})
 	}
 	if len(job.Inputs) == 0 {
 		job.Inputs = []sheaf.Input{{Name: "in", Source: "file://" + dir, Mount: "/in"}}

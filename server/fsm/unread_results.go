@@ -81,7 +81,8 @@ func (s *step) withdrawResult(r *state.Run) {
 			s.skipResult(&x, r.ID, "the run was deleted")
 			if !isLatest && len(r.Job.Parameters) > 0 && s.Level() >= level.Chains { // no later result has its day
 				x.FailedMs = s.TimeMs()
-				s.notify(x.Job(), state.Notification{Message: x.Skipped[len(x.Skipped)-1].Reason, Params: r.Job.Params()}, sheaf.NotifyFailed)
+				n := state.Notification{Message: x.Skipped[len(x.Skipped)-1].Reason, Params: r.Job.Params()}
+				s.notify(x.Job(), n, sheaf.NotifyFailed)
 			}
 			s.PutStanding(&x)
 		}

@@ -1,12 +1,17 @@
 package leader
 
 import (
+	"crypto/sha256"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/notify"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // directed plays a history that random ones seldom reach, after each job that can has run.
@@ -174,5 +179,50 @@ func TestLostDay(t *testing.T) {
 		w.wantDays(days)
 		w.wantRuns(6, 6, 6, 5)
 		w.wantEvents("d", "failed recovered", "day=3")
+	})
+}
+
+// TestLostUploadBlocks: no run can start without it, and the job said so only in its status.
+func TestLostUploadBlocks(t *testing.T) {
+	directed(t, "with its node", []chainJob{{bucket: 1}}, func(w *chainSim) {
+		digest := make([]byte, sha256.Size)
+		w.apply(&fsm.WriteUpload{Step: &fsm.WriteUpload_BeginPack_{
+			BeginPack: &fsm.WriteUpload_BeginPack{Run: "pack", Namespace: "default", Sha256: digest}}})
+		w.apply(&fsm.WriteUpload{Step: &fsm.WriteUpload_CommitPack_{
+			CommitPack: &fsm.WriteUpload_CommitPack{Run: "pack", Node: w.nodes[0], OutputDigest: digest}}})
+		w.apply(&fsm.WriteUpload{Step: &fsm.WriteUpload_Put_{Put: &fsm.WriteUpload_Put{Namespace: "default", Packs: digest, Indexes: 1}}})
+		w.submitWith("a", func(job *sheaf.Job) {
+			job.Inputs = append(job.Inputs, sheaf.Input{Name: "up", Source: state.NewUpload("default", digest, 1).URL, Mount: "/up"})
+		})
+		w.loseNode()
+		w.pass(2 * time.Minute)
+		w.wantEvents("a", "failed", "upload")
+	})
+}
+
+// TestCatchUpBesideLaterJob: each start that was caught up waited a minute if another job was due later.
+func TestCatchUpBesideLaterJob(t *testing.T) {
+	directed(t, "ten starts", []chainJob{{schedule: true}, {dated: true}}, func(w *chainSim) {
+		w.submitWith("a", func(job *sheaf.Job) { job.Periodic.CatchUp = sheaf.CatchUpAll })
+		w.stop()
+		w.sleep(20 * time.Minute)
+		w.startTerm()
+		w.pass(40 * time.Second)
+		w.wantRuns(10, 0)
+	})
+}
+
+func TestNotificationHasTheDay(t *testing.T) {
+	directed(t, "of a follower", []chainJob{{dated: true}, {follows: "a", dayFrom: "a", badDay: "1"}}, func(w *chainSim) {
+		w.startDay("1")
+		w.pass(10 * time.Second)
+		var got []string
+		for n := range w.store.Snapshot().Notifications() {
+			m := notify.Message(state.Cluster{}, "", n)
+			got = append(got, m.Job, m.Event, m.Params.String())
+		}
+		if want := []string{"b", "failed", "day=1"}; !slices.Equal(got, want) {
+			t.Errorf("got the notifications %q, want %q", got, want)
+		}
 	})
 }

@@ -109,8 +109,7 @@ func TestRewiredJobs(t *testing.T) {
 
 // TestSharedTable: days were lost that two branches had read with different versions of a table.
 func TestSharedTable(t *testing.T) {
-	jobs := []chainJob{{dated: true}, {bucket: 1}, {follows: "ab", dayFrom: "a"}, {follows: "ab", dayFrom: "a", seconds: 20},
-		{follows: "cd", dayFrom: "c"}}
+	jobs := sharedTable()
 	early := []chainJob{{dated: true}, {bucket: 1}, {follows: "a"}, {follows: "ab"}, {follows: "abc"}, {follows: "bd"}}
 	directed(t, "before the first day", early, func(w *chainSim) {
 		w.settle()
@@ -207,9 +206,7 @@ func TestStartWithoutDigests(t *testing.T) {
 // TestInvalidDay: a value that gives no valid job holds up no later day, and notifies.
 func TestInvalidDay(t *testing.T) {
 	directed(t, "in a path", dailyDiamond()[:2], func(w *chainSim) {
-		w.submitWith("b", func(job *sheaf.Job) {
-			job.Templated, job.Inputs = true, append(job.Inputs, sheaf.Input{Name: "more", Source: "s3://b/${param.day}", Mount: "/more"})
-		})
+		w.submitWith("b", dayInPath)
 		w.pause("b")
 		for _, day := range []string{"1", "..", "2", "."} {
 			w.startDay(day)

@@ -79,6 +79,7 @@ func TestChatServices(t *testing.T) {
 			n := *sample
 			n.Job, n.Namespace = "_"+strings.Repeat("j", 62)+"_", strings.Repeat("n", 64)
 			n.Run, n.Message = sheaf.RunID(strings.Repeat("r", 64)), s
+			n.Params = &sheaf.Params{"day": s}
 			if err := p.Post(t.Context(), secret(receiver.URL), sheaf.Secret{}, Message(state.Cluster{}, "", &n), time.Now()); err != nil {
 				t.Errorf("%s, message %.40q: got %v, want it shown as text", name, s, err)
 			}

@@ -108,8 +108,11 @@ func (q *poll) decide(ctx context.Context) *fsm.StartStanding {
 	switch {
 	case err != nil:
 		return q.surveyFailed(ctx, err)
-	case result.empty && slices.ContainsFunc(q.plan.Reads, q.isUnread) && q.jobBehind(ctx) != nil:
-		return &fsm.StartStanding{Reads: q.readIDs(), Skip: "no file matches the split"}
+	case result.empty && slices.ContainsFunc(q.plan.Reads, q.isUnread):
+		if _, skipped := q.jobBehind(ctx); skipped != nil {
+			return &fsm.StartStanding{Reads: skipped, Skip: "no file matches the split"}
+		}
+		return q.notReady(result.notReady)
 	case result.notReady != "":
 		return q.notReady(result.notReady)
 	}
@@ -197,8 +200,8 @@ func (q *poll) unblock() *fsm.StartStanding {
 
 // startFailed returns the command after the planned results have given no valid job, or nil. Waiting would not change their values.
 func (q *poll) startFailed(ctx context.Context, err error) *fsm.StartStanding {
-	if q.jobBehind(ctx) != nil {
-		return &fsm.StartStanding{Reads: q.readIDs(), Skip: err.Error(), Failed: q.notifiesSkips()}
+	if _, skipped := q.jobBehind(ctx); skipped != nil {
+		return &fsm.StartStanding{Reads: skipped, Skip: err.Error(), Failed: q.notifiesSkips()}
 	}
 	return q.fail(err)
 }
@@ -211,9 +214,9 @@ func (q *poll) surveyFailed(ctx context.Context, err error) *fsm.StartStanding {
 	if !failing {
 		return q.fail(err)
 	}
-	if later := q.jobBehind(ctx); later != nil {
+	if later, skipped := q.jobBehind(ctx); skipped != nil {
 		if _, laterErr := q.survey(ctx, q.spec.Trigger, later, q.j); laterErr == nil {
-			return &fsm.StartStanding{Reads: q.readIDs(), Skip: err.Error(), Failed: q.notifiesSkips()}
+			return &fsm.StartStanding{Reads: skipped, Skip: err.Error(), Failed: q.notifiesSkips()}
 		}
 	}
 	return q.fail(err)
@@ -231,18 +234,25 @@ func (q *poll) fail(err error) *fsm.StartStanding {
 	return &fsm.StartStanding{Skip: err.Error(), Failed: q.snap.Level() >= level.Recovery}
 }
 
-// jobBehind returns the job of a run on results that wait behind the planned ones, or nil. Results that are empty, invalid or unreadable
-// must not hold those up.
-func (q *poll) jobBehind(ctx context.Context) *sheaf.Job {
+// jobBehind returns the job of a run on results that wait behind the planned ones, and the results to skip for it; nil if there are none.
+// A result that is empty, invalid or unreadable must not hold up later ones.
+func (q *poll) jobBehind(ctx context.Context) (job *sheaf.Job, skipped []string) {
 	if q.plan.Cause != "" {
-		return nil
+		return nil, nil
 	}
 	for reads := range q.chainEnv(q.snap, q.j.key).Behind(q.x, q.spec, q.plan.Reads) {
-		if job, err := q.jobOn(ctx, reads); err == nil {
-			return job
+		job, err := q.jobOn(ctx, reads)
+		if err != nil {
+			continue
 		}
+		for _, r := range q.plan.Reads {
+			if !slices.Contains(reads, r) && (q.isUnread(r) || !q.plan.IsNew) {
+				skipped = append(skipped, string(r.ID))
+			}
+		}
+		return job, skipped
 	}
-	return nil
+	return nil, nil
 }
 
 // notifiesSkips reports whether skipping a result can notify a failure. A blocked job has done so already.

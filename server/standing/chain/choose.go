@@ -19,12 +19,21 @@ func (p *planner) choose() (reads []*state.Run, ok bool) {
 		}
 	}
 	if p.HasUnread(p.x) || slices.ContainsFunc(reads, p.isNew) { // otherwise they agreed when they were read
+		if name := p.deletedBranch(p.x.Name); name != "" {
+			p.watch(slices.DeleteFunc(p.ancestry(p.x.Name), func(job string) bool { return job == p.x.Name })...)
+			p.wait(true, "%s", deletedBranchError(name))
+			return nil, false
+		}
 		if forks := p.forks(p.x.Name); len(forks) > 0 {
 			l := p.newLineage(p.x.Name, forks)
 			reads = l.replaceJoined(reads, p.join(l))
 		}
 	}
 	return reads, len(reads) == len(edges)
+}
+
+func deletedBranchError(name string) error {
+	return sheaf.Conflict.Errorf("job %q is deleted: submit it again, or leave its branch out of on_change", name)
 }
 
 // replaceJoined returns reads with other results for the branches.
@@ -151,7 +160,7 @@ func (p *planner) awaitBranches(l *lineage, unread []sheaf.RunID) {
 	branches := p.progress(l, l.branches)
 	isRepairing := len(p.plan.Remakes) > 0
 	if !branches.pending {
-		isRepairing = p.chooseGap(l, unread, branches.problem == "" && p.plan.Waits == "") || isRepairing
+		isRepairing = p.chooseGap(l, unread, p.plan.Waits == "") || isRepairing
 	}
 	if branches.problem != "" {
 		p.wait(true, "%s, so %s", branches.problem, l.disagreement(p.x.Name))
@@ -228,7 +237,8 @@ func (p *planner) findObsolete() *Drop {
 			continue
 		}
 		isBehind := func(other *state.Run) bool { return other != r && p.isUsable(other) }
-		if obstacle := p.obstacle(r.Job.Name, id); obstacle != "" && (p.isOvertaken(r) || slices.ContainsFunc(p.unread(r.Job.Name), isBehind)) {
+		obstacle := p.obstacle(r.Job.Name, id)
+		if obstacle != "" && (p.isOvertaken(r) || slices.ContainsFunc(p.unread(r.Job.Name), isBehind)) {
 			return &Drop{Run: id, Reason: fmt.Sprintf("it is lost%s, and %s", forValues(r), obstacle), Failed: p.hasResult(r)}
 		}
 	}

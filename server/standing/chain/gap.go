@@ -53,6 +53,20 @@ func (l *lineage) newestOrigin(r *state.Run) (t target) {
 			t = append(t, forkRun{l.forks[i], cmp.Or(l.successor(ancestor), ancestor)})
 		}
 	}
+	return l.addDays(t, r)
+}
+
+// addDays adds the results outside the branches from which a run has its parameters. Their jobs are no forks, but tell the days apart.
+func (l *lineage) addDays(t target, r *state.Run) target {
+	for _, in := range l.edges(r.Job.Name) {
+		switch read := l.Run(l.readFrom(r, in)); {
+		case read == nil || !r.Job.InheritsFrom(in.Name) || slices.Contains(l.forks, r.Job.Name):
+		case l.descends[in.Job]:
+			t = l.addDays(t, read)
+		case !slices.Contains(t.forks(), in.Job):
+			t = append(t, forkRun{in.Job, cmp.Or(l.successor(read), read)})
+		}
+	}
 	return t
 }
 

@@ -28,27 +28,13 @@ func (g graph) job(name string) *state.Standing { return g.Standing(g.namespace,
 func (g graph) inputs(name string) (inputs []state.ResultInput) {
 	x := g.job(name)
 	if x == nil {
-		return g.formerInputs(name)
+		return nil
 	}
 	for _, in := range x.ResultInputs() {
 		named := g.Run(sheaf.RunID(in.Job))
 		isRepeated := slices.ContainsFunc(inputs, func(other state.ResultInput) bool { return other.Job == in.Job })
 		if !isRepeated && (named == nil || named.Job.Namespace != g.namespace) {
 			inputs = append(inputs, in)
-		}
-	}
-	return inputs
-}
-
-// formerInputs returns the inputs of a deleted follower, as its newest result shows them. That result still has its ancestors.
-func (g graph) formerInputs(name string) (inputs []state.ResultInput) {
-	r := g.newestResult(name)
-	if r == nil || r.Standing == nil || r.Standing.DueMs > 0 {
-		return nil
-	}
-	for _, in := range r.Job.Inputs {
-		if read := g.Run(r.ReadBy(in.Name)); read != nil && read.Job.Name != name {
-			inputs = append(inputs, state.ResultInput{Name: in.Name, Job: read.Job.Name, Followed: true})
 		}
 	}
 	return inputs
@@ -108,6 +94,24 @@ func (g graph) forks(name string) (forks []string) {
 	}
 	slices.Reverse(forks)
 	return forks
+}
+
+// deletedBranch returns a deleted follower that is above some inputs of a job but not above all, or "". Nothing shows anymore which
+// ancestors it shares with the other inputs.
+func (g graph) deletedBranch(name string) string {
+	edges := g.edges(name)
+	if len(edges) < 2 {
+		return ""
+	}
+	for _, job := range g.ancestry(name) {
+		if r := g.newestResult(job); g.job(job) != nil || r == nil || r.Standing == nil || len(r.Reads) == 0 {
+			continue
+		}
+		if slices.ContainsFunc(edges, func(in state.ResultInput) bool { return !slices.Contains(g.ancestry(in.Job), job) }) {
+			return job
+		}
+	}
+	return ""
 }
 
 // hasResult reports whether a run, which may be nil, is complete in this region. Its files may be lost.

@@ -28,7 +28,7 @@ func (k *Keeper) Needs(r *state.Run) bool {
 	switch {
 	case x != nil && x.Run == r.ID, g.IsInput(g.namespace, string(r.ID)):
 		return true
-	case x == nil && !g.IsInput(g.namespace, name), !g.hasResult(r):
+	case x == nil && !g.IsInput(g.namespace, name):
 		return false
 	case r == g.newestResult(name):
 		return true
@@ -40,7 +40,7 @@ func (k *Keeper) Needs(r *state.Run) bool {
 		}
 	}
 	k.visit(g, followers)
-	return k.needed[r.ID] || len(followers) > 0 && g.replacesPending(r, followers)
+	return k.needed[r.ID] || len(followers) > 0 && g.hasResult(r) && g.replacesPending(r, followers)
 }
 
 // replacesPending reports whether r replaces an earlier run that is unfinished or unread. Without r, followers would take that for new.
@@ -86,8 +86,12 @@ func (k *Keeper) addLineage(l *lineage, join *state.Standing) {
 	isClosed := func(id sheaf.RunID) bool { return id != "" && !open[id] }
 	var partners []sheaf.RunID
 	for _, name := range l.branches {
-		seen := originSet{} // the newest result of each origin is enough
-		for _, r := range l.results(name) {
+		results, failures := originSet{}, originSet{} // the newest of each origin is enough
+		for r := range l.NewestRuns(l.namespace, name) {
+			seen := results
+			if !l.hasResult(r) { // it shows why a partner is missing
+				seen = failures
+			}
 			for _, o := range l.origins(name, r.ID) {
 				if !slices.ContainsFunc(o, isClosed) && seen.add(o) {
 					partners = append(partners, r.ID)

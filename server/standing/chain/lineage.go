@@ -86,7 +86,6 @@ func (l *lineage) origins(name string, id sheaf.RunID) []origin {
 	if known, ok := l.cache[id]; ok {
 		return known
 	}
-	l.cache[id] = nil // the edges of a deleted job may close a cycle
 	own := l.anyOrigin()
 	if i := slices.Index(l.forks, name); i >= 0 {
 		own[i] = id
@@ -114,7 +113,7 @@ func (l *lineage) inputOrigins(name string, id sheaf.RunID, in state.ResultInput
 	if r := l.Run(id); r != nil {
 		reads = append([]sheaf.RunID{l.readFrom(r, in)}, r.Covers[in.Job]...)
 	}
-	if x := l.job(name); x != nil && x.Run == id { // known also below level 14, and after the run is deleted
+	if x := l.job(name); x.Run == id { // known also below level 14, and after the run is deleted
 		reads = append(reads, l.lastRead(x, in))
 	}
 	for _, read := range slices.Backward(reads) {

@@ -3,6 +3,7 @@ package chain
 import (
 	"fmt"
 	"iter"
+	"math"
 	"slices"
 	"time"
 
@@ -113,8 +114,8 @@ func (p *planner) decide() {
 	isNew := slices.ContainsFunc(reads, p.isNew)
 	if ok && isNew {
 		reads, ok = p.keepTargets(reads)
-	} else if filling := p.fillGap(reads); ok && filling != nil {
-		reads, isNew = filling, true
+	} else if filling := p.fillGap(reads); filling != nil {
+		reads, ok, isNew = filling, len(filling) == len(p.edges(p.x.Name)), true
 	} else {
 		reads, ok = p.repeat(reads, ok)
 	}
@@ -170,6 +171,9 @@ func (e Env) Newest(x *state.Standing, spec *sheaf.Job, byRequest bool) ([]*stat
 			return nil, sheaf.Conflict.Errorf("the result of run %s is gone", gone)
 		}
 	}
+	if name := p.deletedBranch(x.Name); name != "" && !byRequest {
+		return nil, deletedBranchError(name)
+	}
 	hasValues := func(r *state.Run) bool {
 		return !slices.ContainsFunc(x.ResultInputs(), func(in state.ResultInput) bool {
 			return in.Job == r.Job.Name && !r.HasValuesFor(spec, in.Name)
@@ -194,22 +198,27 @@ func (e Env) Newest(x *state.Standing, spec *sheaf.Job, byRequest bool) ([]*stat
 	return nil, sheaf.Conflict.New(l.disagreement(x.Name)).WithHint("wait for those jobs, or run the failed one again")
 }
 
-// Behind returns the results that a job could read if it skipped those in reads, beginning with the ones that have arrived last.
+// Behind returns the results that a job could read if it skipped some of those in reads, beginning with the ones that have arrived last.
 func (e Env) Behind(x *state.Standing, spec *sheaf.Job, reads []*state.Run) iter.Seq[[]*state.Run] {
 	return func(yield func([]*state.Run) bool) {
 		rest := *x
-		rest.Unread, rest.Read = without(x.Unread, reads), without(x.Read, reads)
+		rest.Unread, rest.Read = without(x.Unread, reads), nil
+		for _, r := range reads { // an input that has nothing else in the queue keeps its result
+			if slices.Contains(x.Unread, r.ID) {
+				rest.Read = append(rest.Read, r.ID)
+			}
+		}
 		slices.Reverse(rest.Unread)
 		isBehind := func(r *state.Run) bool {
 			return slices.Contains(rest.Unread, r.ID) ||
 				slices.ContainsFunc(reads, func(read *state.Run) bool { return read.Job.Name == r.Job.Name && read.Created < r.Created })
 		}
-		for left := len(x.Unread) + len(x.Read); len(rest.Unread)+len(rest.Read) < left; { // until skipping changes nothing
+		for left := math.MaxInt; len(rest.Unread) < left; {
 			others, ok := e.newPlanner(&rest, spec).choose()
 			if !ok || !slices.ContainsFunc(others, isBehind) || !yield(others) {
 				return
 			}
-			left = len(rest.Unread) + len(rest.Read)
+			left = len(rest.Unread)
 			rest.Unread = without(rest.Unread, others)
 		}
 	}

@@ -19,9 +19,6 @@ func (p *planner) progress(l *lineage, jobs []string) (sum progress) {
 	for _, name := range jobs {
 		x := p.job(name)
 		if x == nil {
-			if len(l.joined(name)) > 0 {
-				sum.problem = fmt.Sprintf("job %q is deleted", name)
-			}
 			continue
 		}
 		isLive := p.HasLiveRun(x)
