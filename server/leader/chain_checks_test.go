@@ -13,7 +13,7 @@ import (
 
 // The checks of the model compare contents. They know nothing of lineages.
 
-// checkStart: a run's inputs agree on their ancestors, and none is older than what its job has read before.
+// checkStart: a run's inputs agree on their ancestors, and with a trigger, none is older than what its job has read before.
 func (w *chainSim) checkStart(run *chainRun) {
 	if !w.isExplained(len(w.jobs)-1, run.inputs) {
 		w.t.Errorf("MIXED: no single run of each job explains the inputs of run %s", run.id)
@@ -23,7 +23,7 @@ func (w *chainSim) checkStart(run *chainRun) {
 			w.t.Errorf("run %s: got day %q, want %q", run.id, run.day, read.day)
 		}
 	}
-	if w.jobs[0].dated && run.day == "" { // the model does not know the day of such a run
+	if isDayUnknown := w.jobs[0].dated && run.day == ""; isDayUnknown || !w.job(run.job).isTriggered() {
 		return
 	}
 	for _, earlier := range w.runsOf(run.job) {

@@ -103,6 +103,13 @@ func TestRepeatedRuns(t *testing.T) {
 		w.wantRuns(2, 1)
 		w.wantEvents("b", "failed", "only once")
 	})
+	directed(t, "no older result meanwhile", []chainJob{{bucket: 1, seconds: 20}, lookup[1]}, func(w *chainSim) {
+		w.change("a")
+		w.pass(time.Minute)
+		w.try(&fsm.DeleteRun{Run: string(w.newest("b", "").id)})
+		deleteNewest(w, "a")
+		w.wantRuns(3, 2)
+	})
 	directed(t, "one attempt", []chainJob{{bucket: 1, attempts: 1}, lookup[1]}, func(w *chainSim) {
 		deleteNewest(w, "a")
 		w.wantRuns(1, 1)

@@ -138,8 +138,10 @@ func (g graph) newestResult(name string) *state.Run {
 func (g graph) lastRead(x *state.Standing, in state.ResultInput) sheaf.RunID {
 	up := g.job(in.Job)
 	belongs := func(id sheaf.RunID) bool {
-		r := g.Run(id)
-		return r != nil && r.Job.Name == in.Job || up != nil && up.Run == id
+		if r := g.Run(id); r != nil {
+			return r.Job.Name == in.Job
+		}
+		return up != nil && up.Run == id || id.IsGeneratedFor(in.Job) // nothing else is left of a deleted run
 	}
 	if i := slices.IndexFunc(x.Read, belongs); i >= 0 {
 		return x.Read[i]
