@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"testing"
 	"time"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -68,12 +70,29 @@ func undisturbed(c *cluster, t *testing.T) {
 	}
 	for _, p := range partitions {
 		if p.Failures != 0 || p.Losses != 0 { // work that has not started may move from a busy node to an idle one
-			t.Errorf("partition %d: got %+v, want no failures or losses", p.Index, p)
+			t.Errorf("partition %d: got %+v, want no failures or losses; the run's first: %s", p.Index, p, firstFailure(c, l.run))
 		}
 	}
 	if started, _ := countEvents(l.events()); started != len(l.nonces) {
 		t.Errorf("%d partitions: got %d starts, want one each", len(l.nonces), started)
 	}
+}
+
+// firstFailure returns why an attempt of a run failed or was lost. A partition that has since succeeded no longer has the reason.
+func firstFailure(c *cluster, run string) string {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	for line, err := range c.Leader().API.Events(ctx, api.EventOptions{After: new(uint64)}) {
+		if err != nil {
+			break
+		}
+		for _, e := range line.Events {
+			if e.Key == run && (e.Type == "AttemptsFailed" || e.Type == "AttemptsLost") {
+				return e.Reason
+			}
+		}
+	}
+	return "unknown"
 }
 
 // leaderKilled: the run continues under the next leader, and nothing runs again because of the change.
