@@ -30,6 +30,7 @@ func TestTop(t *testing.T) {
 		t.Helper()
 		cmd := exec.Command("tmux", append([]string{"-u", "-f", os.DevNull, "-S", socket}, args...)...)
 		cmd.Env = append(os.Environ(), a.Env()...)
+		cmd.Env = append(cmd.Env, "SHELL=/bin/sh") // the user may have no login shell
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("tmux %v: %v: %s", args, err, out)
