@@ -113,7 +113,7 @@ func (p *planner) decide() {
 	reads, ok := p.choose()
 	isNew := slices.ContainsFunc(reads, p.isNew)
 	if ok && isNew {
-		reads, ok = p.keepTargets(reads)
+		reads, ok = p.limitToTargets(reads)
 	} else if filling := p.fillGap(reads); filling != nil {
 		reads, ok, isNew = filling, len(filling) == len(p.edges(p.x.Name)), true
 	} else {

@@ -134,8 +134,9 @@ func (p *planner) follow(r route) []*state.Run {
 	return nil
 }
 
-// keepTargets returns older results in place of those that would skip the target of a join below. ok is false if they are still to come.
-func (p *planner) keepTargets(reads []*state.Run) (_ []*state.Run, ok bool) {
+// limitToTargets returns older results in place of those that would skip the target of a join below.
+// ok is false if they are still to come.
+func (p *planner) limitToTargets(reads []*state.Run) (_ []*state.Run, ok bool) {
 	for _, request := range p.env.Requests {
 		if request.target == nil {
 			continue
