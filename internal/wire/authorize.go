@@ -38,6 +38,7 @@ var methods = map[string]callers{
 	Servers_FindCheckpoint_FullMethodName: executors,
 	Servers_DrainSelf_FullMethodName:      agents,
 	Servers_LeaderTerm_FullMethodName:     executors,
+	Servers_ReportMerge_FullMethodName:    executors,
 
 	Nodes_Preview_FullMethodName:     servers,
 	Nodes_Survey_FullMethodName:      servers,
@@ -53,6 +54,9 @@ var methods = map[string]callers{
 	Nodes_ReadFile_FullMethodName:    executors,
 	Nodes_Push_FullMethodName:        executors,
 	Nodes_ReadResult_FullMethodName:  executors,
+	Nodes_Publish_FullMethodName:     agents,
+	Nodes_Swarm_FullMethodName:       agents,
+	Nodes_ReadShared_FullMethodName:  agents,
 
 	Agents_Keyring_FullMethodName: servers,
 

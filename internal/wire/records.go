@@ -42,3 +42,6 @@ func Records(ctx context.Context, node NodesClient, req *ReadRecordsRequest,
 		}
 	}, nil
 }
+
+// MaxRelayed limits the holders that a [MergeReport] names.
+const MaxRelayed = 16

@@ -190,7 +190,7 @@ func (x DrainSelfRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DrainSelfRequest_Step.Descriptor instead.
 func (DrainSelfRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50, 0}
+	return file_wire_proto_rawDescGZIP(), []int{55, 0}
 }
 
 // Executions lists executions of one run as ranges: element i of the columns stands for the partitions first[i] ..
@@ -3290,6 +3290,7 @@ type PutManifestRequest struct {
 	//	*PutManifestRequest_Chunk
 	//	*PutManifestRequest_Seal
 	Body          isPutManifestRequest_Body `protobuf_oneof:"body"`
+	Locality      *Locality                 `protobuf:"bytes,3,opt,name=locality,proto3" json:"locality,omitempty"` // with the seal, but not in it: the log does not have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3349,6 +3350,13 @@ func (x *PutManifestRequest) GetSeal() *ManifestSeal {
 	return nil
 }
 
+func (x *PutManifestRequest) GetLocality() *Locality {
+	if x != nil {
+		return x.Locality
+	}
+	return nil
+}
+
 type isPutManifestRequest_Body interface {
 	isPutManifestRequest_Body()
 }
@@ -3365,6 +3373,112 @@ func (*PutManifestRequest_Chunk) isPutManifestRequest_Body() {}
 
 func (*PutManifestRequest_Seal) isPutManifestRequest_Body() {}
 
+// Locality names the node on which each partition would best run.
+type Locality struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Preferences   []*Preference          `protobuf:"bytes,1,rep,name=preferences,proto3" json:"preferences,omitempty"`
+	Partitions    []uint32               `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // index in preferences, plus 1; 0 for none. It may end before the last partition
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Locality) Reset() {
+	*x = Locality{}
+	mi := &file_wire_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Locality) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Locality) ProtoMessage() {}
+
+func (x *Locality) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Locality.ProtoReflect.Descriptor instead.
+func (*Locality) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Locality) GetPreferences() []*Preference {
+	if x != nil {
+		return x.Preferences
+	}
+	return nil
+}
+
+func (x *Locality) GetPartitions() []uint32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// Preference is the node that stores an input or, without a node, a hash from which the leader derives one.
+type Preference struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Hash          uint32                 `protobuf:"varint,2,opt,name=hash,proto3" json:"hash,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Preference) Reset() {
+	*x = Preference{}
+	mi := &file_wire_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Preference) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Preference) ProtoMessage() {}
+
+func (x *Preference) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Preference.ProtoReflect.Descriptor instead.
+func (*Preference) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Preference) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Preference) GetHash() uint32 {
+	if x != nil {
+		return x.Hash
+	}
+	return 0
+}
+
 // PutManifestResponse acknowledges chunks that are stored durably.
 type PutManifestResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3376,7 +3490,7 @@ type PutManifestResponse struct {
 
 func (x *PutManifestResponse) Reset() {
 	*x = PutManifestResponse{}
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3502,7 @@ func (x *PutManifestResponse) String() string {
 func (*PutManifestResponse) ProtoMessage() {}
 
 func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3515,7 @@ func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestResponse.ProtoReflect.Descriptor instead.
 func (*PutManifestResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{36}
+	return file_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *PutManifestResponse) GetContiguous() uint32 {
@@ -3430,7 +3544,7 @@ type ReadManifestRequest struct {
 
 func (x *ReadManifestRequest) Reset() {
 	*x = ReadManifestRequest{}
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3442,7 +3556,7 @@ func (x *ReadManifestRequest) String() string {
 func (*ReadManifestRequest) ProtoMessage() {}
 
 func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3455,7 +3569,7 @@ func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadManifestRequest.ProtoReflect.Descriptor instead.
 func (*ReadManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{37}
+	return file_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReadManifestRequest) GetRun() string {
@@ -3489,21 +3603,25 @@ func (x *ReadManifestRequest) GetCount() uint32 {
 // DataClaims is the content of a data token, which allows its holder to read outputs of a run from the nodes that have
 // them. The leader signs it.
 type DataClaims struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	Holder        string                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                           // ID of the node that may read
-	HolderName    string                 `protobuf:"bytes,3,opt,name=holder_name,json=holderName,proto3" json:"holder_name,omitempty"` // the name in its certificate
-	Outputs       *Executions            `protobuf:"bytes,4,opt,name=outputs,proto3" json:"outputs,omitempty"`                         // the outputs; if missing, all of the run
-	ExpiresMs     int64                  `protobuf:"varint,5,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // cluster time
-	Push          bool                   `protobuf:"varint,20,opt,name=push,proto3" json:"push,omitempty"`                             // the token allows to push these outputs, and to read nothing
-	PushBytes     int64                  `protobuf:"varint,21,opt,name=push_bytes,json=pushBytes,proto3" json:"push_bytes,omitempty"`  // limit of the files of each pushed attempt; 0 for none
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Run        string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Holder     string                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                           // ID of the node that may read
+	HolderName string                 `protobuf:"bytes,3,opt,name=holder_name,json=holderName,proto3" json:"holder_name,omitempty"` // the name in its certificate
+	Outputs    *Executions            `protobuf:"bytes,4,opt,name=outputs,proto3" json:"outputs,omitempty"`                         // the outputs; if missing, all of the run
+	ExpiresMs  int64                  `protobuf:"varint,5,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // cluster time
+	Push       bool                   `protobuf:"varint,20,opt,name=push,proto3" json:"push,omitempty"`                             // the token allows to push these outputs, and to read nothing
+	PushBytes  int64                  `protobuf:"varint,21,opt,name=push_bytes,json=pushBytes,proto3" json:"push_bytes,omitempty"`  // limit of the files of each pushed attempt; 0 for none
+	Namespace  string                 `protobuf:"bytes,22,opt,name=namespace,proto3" json:"namespace,omitempty"`                    // of the run; only in tokens of ReadOutputs
+	// Only in the grant of a merge: it may have other nodes write their files below this URL and attempt.
+	PublishTo     string `protobuf:"bytes,23,opt,name=publish_to,json=publishTo,proto3" json:"publish_to,omitempty"`
+	MergeAttempt  uint32 `protobuf:"varint,24,opt,name=merge_attempt,json=mergeAttempt,proto3" json:"merge_attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DataClaims) Reset() {
 	*x = DataClaims{}
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3633,7 @@ func (x *DataClaims) String() string {
 func (*DataClaims) ProtoMessage() {}
 
 func (x *DataClaims) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3646,7 @@ func (x *DataClaims) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataClaims.ProtoReflect.Descriptor instead.
 func (*DataClaims) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{38}
+	return file_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DataClaims) GetRun() string {
@@ -3580,6 +3698,27 @@ func (x *DataClaims) GetPushBytes() int64 {
 	return 0
 }
 
+func (x *DataClaims) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *DataClaims) GetPublishTo() string {
+	if x != nil {
+		return x.PublishTo
+	}
+	return ""
+}
+
+func (x *DataClaims) GetMergeAttempt() uint32 {
+	if x != nil {
+		return x.MergeAttempt
+	}
+	return 0
+}
+
 type ReadOutputsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -3596,7 +3735,7 @@ type ReadOutputsRequest struct {
 
 func (x *ReadOutputsRequest) Reset() {
 	*x = ReadOutputsRequest{}
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3747,7 @@ func (x *ReadOutputsRequest) String() string {
 func (*ReadOutputsRequest) ProtoMessage() {}
 
 func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3760,7 @@ func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputsRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{39}
+	return file_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReadOutputsRequest) GetRun() string {
@@ -3705,18 +3844,19 @@ type Outputs struct {
 	// the result of this merge. The sealed_* fields and the token are of that run. A node that cannot get its manifest
 	// continues to read, and merges.
 	Unchanged     string `protobuf:"bytes,15,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
-	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`                                // number of its files
-	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`                                // total size of its files
-	Missing       uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"`                            // with publish: the failed partitions that the job tolerates
-	SubmittedMs   int64  `protobuf:"varint,19,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"` // with publish: when the run was submitted, in cluster time
-	Created       uint64 `protobuf:"varint,20,opt,name=created,proto3" json:"created,omitempty"`                            // with publish: the index of that entry, which orders the runs of one millisecond
+	Files         uint64 `protobuf:"varint,16,opt,name=files,proto3" json:"files,omitempty"`                                  // number of its files
+	Bytes         uint64 `protobuf:"varint,17,opt,name=bytes,proto3" json:"bytes,omitempty"`                                  // total size of its files
+	Missing       uint32 `protobuf:"varint,18,opt,name=missing,proto3" json:"missing,omitempty"`                              // with publish: the failed partitions that the job tolerates
+	SubmittedMs   int64  `protobuf:"varint,19,opt,name=submitted_ms,json=submittedMs,proto3" json:"submitted_ms,omitempty"`   // with publish: when the run was submitted, in cluster time
+	Created       uint64 `protobuf:"varint,20,opt,name=created,proto3" json:"created,omitempty"`                              // with publish: the index of that entry, which orders the runs of one millisecond
+	PublishGrant  []byte `protobuf:"bytes,21,opt,name=publish_grant,json=publishGrant,proto3" json:"publish_grant,omitempty"` // with publish, for the node of the active merge: a data token for Nodes.Publish
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3728,7 +3868,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3741,7 +3881,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{40}
+	return file_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Outputs) GetPartition() []uint32 {
@@ -3884,6 +4024,162 @@ func (x *Outputs) GetCreated() uint64 {
 	return 0
 }
 
+func (x *Outputs) GetPublishGrant() []byte {
+	if x != nil {
+		return x.PublishGrant
+	}
+	return nil
+}
+
+// MergeReport is what a merge or a reduce has to say about other nodes. It replaces the previous report of its run.
+type MergeReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Attempt       *ReadOutputsRequest    `protobuf:"bytes,1,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	Relayed       []*NodeError           `protobuf:"bytes,2,rep,name=relayed,proto3" json:"relayed,omitempty"`         // holders whose files the merge publishes itself
+	Unreachable   *NodeError             `protobuf:"bytes,3,opt,name=unreachable,proto3" json:"unreachable,omitempty"` // the node that it waits for
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MergeReport) Reset() {
+	*x = MergeReport{}
+	mi := &file_wire_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MergeReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MergeReport) ProtoMessage() {}
+
+func (x *MergeReport) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MergeReport.ProtoReflect.Descriptor instead.
+func (*MergeReport) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *MergeReport) GetAttempt() *ReadOutputsRequest {
+	if x != nil {
+		return x.Attempt
+	}
+	return nil
+}
+
+func (x *MergeReport) GetRelayed() []*NodeError {
+	if x != nil {
+		return x.Relayed
+	}
+	return nil
+}
+
+func (x *MergeReport) GetUnreachable() *NodeError {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
+}
+
+type NodeError struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Error         string                 `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeError) Reset() {
+	*x = NodeError{}
+	mi := &file_wire_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeError) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeError) ProtoMessage() {}
+
+func (x *NodeError) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeError.ProtoReflect.Descriptor instead.
+func (*NodeError) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *NodeError) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *NodeError) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+type MergeReportReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MergeReportReply) Reset() {
+	*x = MergeReportReply{}
+	mi := &file_wire_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MergeReportReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MergeReportReply) ProtoMessage() {}
+
+func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MergeReportReply.ProtoReflect.Descriptor instead.
+func (*MergeReportReply) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{45}
+}
+
 type SealResultRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
@@ -3902,7 +4198,7 @@ type SealResultRequest struct {
 
 func (x *SealResultRequest) Reset() {
 	*x = SealResultRequest{}
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3914,7 +4210,7 @@ func (x *SealResultRequest) String() string {
 func (*SealResultRequest) ProtoMessage() {}
 
 func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3927,7 +4223,7 @@ func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultRequest.ProtoReflect.Descriptor instead.
 func (*SealResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{41}
+	return file_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SealResultRequest) GetRun() string {
@@ -4009,7 +4305,7 @@ type SealResultResponse struct {
 
 func (x *SealResultResponse) Reset() {
 	*x = SealResultResponse{}
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4021,7 +4317,7 @@ func (x *SealResultResponse) String() string {
 func (*SealResultResponse) ProtoMessage() {}
 
 func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4034,7 +4330,7 @@ func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultResponse.ProtoReflect.Descriptor instead.
 func (*SealResultResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{42}
+	return file_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SealResultResponse) GetVerdict() Verdict {
@@ -4056,7 +4352,7 @@ type ReadSecretsRequest struct {
 
 func (x *ReadSecretsRequest) Reset() {
 	*x = ReadSecretsRequest{}
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4364,7 @@ func (x *ReadSecretsRequest) String() string {
 func (*ReadSecretsRequest) ProtoMessage() {}
 
 func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4377,7 @@ func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{43}
+	return file_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReadSecretsRequest) GetRun() string {
@@ -4114,7 +4410,7 @@ type ReadSecretsResponse struct {
 
 func (x *ReadSecretsResponse) Reset() {
 	*x = ReadSecretsResponse{}
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4422,7 @@ func (x *ReadSecretsResponse) String() string {
 func (*ReadSecretsResponse) ProtoMessage() {}
 
 func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4435,7 @@ func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{44}
+	return file_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReadSecretsResponse) GetSecrets() []*SecretValue {
@@ -4161,7 +4457,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4469,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4482,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{45}
+	return file_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SecretValue) GetName() string {
@@ -4223,7 +4519,7 @@ type FindHolderRequest struct {
 
 func (x *FindHolderRequest) Reset() {
 	*x = FindHolderRequest{}
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4531,7 @@ func (x *FindHolderRequest) String() string {
 func (*FindHolderRequest) ProtoMessage() {}
 
 func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4544,7 @@ func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderRequest.ProtoReflect.Descriptor instead.
 func (*FindHolderRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{46}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FindHolderRequest) GetNode() string {
@@ -4290,7 +4586,7 @@ type FindHolderResponse struct {
 
 func (x *FindHolderResponse) Reset() {
 	*x = FindHolderResponse{}
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4302,7 +4598,7 @@ func (x *FindHolderResponse) String() string {
 func (*FindHolderResponse) ProtoMessage() {}
 
 func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4315,7 +4611,7 @@ func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderResponse.ProtoReflect.Descriptor instead.
 func (*FindHolderResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{47}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FindHolderResponse) GetValid() *Executions {
@@ -4352,7 +4648,7 @@ type FindCheckpointRequest struct {
 
 func (x *FindCheckpointRequest) Reset() {
 	*x = FindCheckpointRequest{}
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4364,7 +4660,7 @@ func (x *FindCheckpointRequest) String() string {
 func (*FindCheckpointRequest) ProtoMessage() {}
 
 func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4377,7 +4673,7 @@ func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*FindCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{48}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FindCheckpointRequest) GetRun() string {
@@ -4420,7 +4716,7 @@ type FindCheckpointResponse struct {
 
 func (x *FindCheckpointResponse) Reset() {
 	*x = FindCheckpointResponse{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4432,7 +4728,7 @@ func (x *FindCheckpointResponse) String() string {
 func (*FindCheckpointResponse) ProtoMessage() {}
 
 func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4445,7 +4741,7 @@ func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*FindCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FindCheckpointResponse) GetAttempt() uint32 {
@@ -4488,7 +4784,7 @@ type DrainSelfRequest struct {
 
 func (x *DrainSelfRequest) Reset() {
 	*x = DrainSelfRequest{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4500,7 +4796,7 @@ func (x *DrainSelfRequest) String() string {
 func (*DrainSelfRequest) ProtoMessage() {}
 
 func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4513,7 +4809,7 @@ func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfRequest.ProtoReflect.Descriptor instead.
 func (*DrainSelfRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DrainSelfRequest) GetNode() string {
@@ -4550,7 +4846,7 @@ type DrainSelfResponse struct {
 
 func (x *DrainSelfResponse) Reset() {
 	*x = DrainSelfResponse{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4562,7 +4858,7 @@ func (x *DrainSelfResponse) String() string {
 func (*DrainSelfResponse) ProtoMessage() {}
 
 func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4575,7 +4871,7 @@ func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfResponse.ProtoReflect.Descriptor instead.
 func (*DrainSelfResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DrainSelfResponse) GetDraining() bool {
@@ -4621,7 +4917,7 @@ type LeaderTermRequest struct {
 
 func (x *LeaderTermRequest) Reset() {
 	*x = LeaderTermRequest{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4633,7 +4929,7 @@ func (x *LeaderTermRequest) String() string {
 func (*LeaderTermRequest) ProtoMessage() {}
 
 func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4646,7 +4942,7 @@ func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermRequest.ProtoReflect.Descriptor instead.
 func (*LeaderTermRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 // LeaderTermResponse has the term of the leader that a server knows, or 0 if it knows none.
@@ -4659,7 +4955,7 @@ type LeaderTermResponse struct {
 
 func (x *LeaderTermResponse) Reset() {
 	*x = LeaderTermResponse{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +4967,7 @@ func (x *LeaderTermResponse) String() string {
 func (*LeaderTermResponse) ProtoMessage() {}
 
 func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +4980,7 @@ func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermResponse.ProtoReflect.Descriptor instead.
 func (*LeaderTermResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LeaderTermResponse) GetTerm() uint64 {
@@ -4710,7 +5006,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4722,7 +5018,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4735,7 +5031,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PreviewRequest) GetJobJson() []byte {
@@ -4810,7 +5106,7 @@ type PreviewReply struct {
 
 func (x *PreviewReply) Reset() {
 	*x = PreviewReply{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4822,7 +5118,7 @@ func (x *PreviewReply) String() string {
 func (*PreviewReply) ProtoMessage() {}
 
 func (x *PreviewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4835,7 +5131,7 @@ func (x *PreviewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReply.ProtoReflect.Descriptor instead.
 func (*PreviewReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PreviewReply) GetBody() isPreviewReply_Body {
@@ -4924,7 +5220,7 @@ type PreviewTotal struct {
 
 func (x *PreviewTotal) Reset() {
 	*x = PreviewTotal{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4936,7 +5232,7 @@ func (x *PreviewTotal) String() string {
 func (*PreviewTotal) ProtoMessage() {}
 
 func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4949,7 +5245,7 @@ func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewTotal.ProtoReflect.Descriptor instead.
 func (*PreviewTotal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PreviewTotal) GetPartitions() uint32 {
@@ -5014,7 +5310,7 @@ type CheckoutRequest struct {
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5026,7 +5322,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5039,7 +5335,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CheckoutRequest) GetPartitionJson() []byte {
@@ -5083,7 +5379,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5095,7 +5391,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5108,7 +5404,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -5151,7 +5447,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5163,7 +5459,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5176,7 +5472,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -5215,7 +5511,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5227,7 +5523,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5240,7 +5536,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -5305,7 +5601,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5317,7 +5613,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5330,7 +5626,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -5368,15 +5664,16 @@ type ReadRecordsRequest struct {
 	First         []uint32               `protobuf:"varint,2,rep,packed,name=first,proto3" json:"first,omitempty"` // ranges, with their attempts
 	Count         []uint32               `protobuf:"varint,3,rep,packed,name=count,proto3" json:"count,omitempty"`
 	Attempt       []uint32               `protobuf:"varint,4,rep,packed,name=attempt,proto3" json:"attempt,omitempty"`
-	Logs          bool                   `protobuf:"varint,5,opt,name=logs,proto3" json:"logs,omitempty"`     // with stdout and stderr
-	Pieces        bool                   `protobuf:"varint,6,opt,name=pieces,proto3" json:"pieces,omitempty"` // the caller joins manifests in several messages; without it, a larger manifest is an error
+	Logs          bool                   `protobuf:"varint,5,opt,name=logs,proto3" json:"logs,omitempty"`                         // with stdout and stderr
+	Pieces        bool                   `protobuf:"varint,6,opt,name=pieces,proto3" json:"pieces,omitempty"`                     // the caller joins manifests in several messages; without it, a larger manifest is an error
+	LogLimit      uint32                 `protobuf:"varint,7,opt,name=log_limit,json=logLimit,proto3" json:"log_limit,omitempty"` // not 0: cut the logs of a record after the piece that reaches this size. Versions before 0.7.0 ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5388,7 +5685,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5401,7 +5698,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -5446,6 +5743,13 @@ func (x *ReadRecordsRequest) GetPieces() bool {
 	return false
 }
 
+func (x *ReadRecordsRequest) GetLogLimit() uint32 {
+	if x != nil {
+		return x.LogLimit
+	}
+	return 0
+}
+
 // ReadRecordsReply is a record, or another piece of its manifest or logs.
 type ReadRecordsReply struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -5471,13 +5775,14 @@ type ReadRecordsReply struct {
 	StderrMissing int64  `protobuf:"varint,18,opt,name=stderr_missing,json=stderrMissing,proto3" json:"stderr_missing,omitempty"`
 	Trace         []byte `protobuf:"bytes,19,opt,name=trace,proto3" json:"trace,omitempty"`       // in the first message of a record, with logs; see internal/deps
 	Executor      string `protobuf:"bytes,20,opt,name=executor,proto3" json:"executor,omitempty"` // in the first message of a record: the transient client that ran the attempt, if it was pushed
+	Cut           bool   `protobuf:"varint,21,opt,name=cut,proto3" json:"cut,omitempty"`          // in the last message of a record: its logs continue beyond log_limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5489,7 +5794,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5502,7 +5807,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -5645,6 +5950,13 @@ func (x *ReadRecordsReply) GetExecutor() string {
 	return ""
 }
 
+func (x *ReadRecordsReply) GetCut() bool {
+	if x != nil {
+		return x.Cut
+	}
+	return false
+}
+
 // ReadTriesRequest requests all attempts at a partition that ended on this client.
 type ReadTriesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5656,7 +5968,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5668,7 +5980,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5681,7 +5993,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -5707,7 +6019,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5719,7 +6031,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5732,7 +6044,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -5762,7 +6074,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5774,7 +6086,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5787,7 +6099,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -5879,7 +6191,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5891,7 +6203,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5904,7 +6216,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -5940,7 +6252,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5952,7 +6264,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5965,7 +6277,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -5999,7 +6311,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6011,7 +6323,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6024,7 +6336,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -6048,7 +6360,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6060,7 +6372,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6073,7 +6385,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -6124,7 +6436,7 @@ type CheckTracesRequest struct {
 
 func (x *CheckTracesRequest) Reset() {
 	*x = CheckTracesRequest{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6136,7 +6448,7 @@ func (x *CheckTracesRequest) String() string {
 func (*CheckTracesRequest) ProtoMessage() {}
 
 func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6149,7 +6461,7 @@ func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesRequest.ProtoReflect.Descriptor instead.
 func (*CheckTracesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *CheckTracesRequest) GetRuns() []string {
@@ -6191,7 +6503,7 @@ type HostTrace struct {
 
 func (x *HostTrace) Reset() {
 	*x = HostTrace{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6203,7 +6515,7 @@ func (x *HostTrace) String() string {
 func (*HostTrace) ProtoMessage() {}
 
 func (x *HostTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6216,7 +6528,7 @@ func (x *HostTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTrace.ProtoReflect.Descriptor instead.
 func (*HostTrace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HostTrace) GetHost() string {
@@ -6244,7 +6556,7 @@ type CheckTracesReply struct {
 
 func (x *CheckTracesReply) Reset() {
 	*x = CheckTracesReply{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6256,7 +6568,7 @@ func (x *CheckTracesReply) String() string {
 func (*CheckTracesReply) ProtoMessage() {}
 
 func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6269,7 +6581,7 @@ func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesReply.ProtoReflect.Descriptor instead.
 func (*CheckTracesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *CheckTracesReply) GetDifference() string {
@@ -6310,7 +6622,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6322,7 +6634,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6335,7 +6647,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -6413,7 +6725,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6425,7 +6737,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6438,7 +6750,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -6473,7 +6785,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6485,7 +6797,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6498,7 +6810,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -6534,7 +6846,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6546,7 +6858,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6559,7 +6871,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -6593,7 +6905,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6605,7 +6917,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6618,7 +6930,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -6642,7 +6954,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6654,7 +6966,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6667,7 +6979,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -6708,7 +7020,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6720,7 +7032,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6733,7 +7045,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -6751,7 +7063,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6763,7 +7075,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6776,7 +7088,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 type SpaceReply struct {
@@ -6788,7 +7100,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6800,7 +7112,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6813,7 +7125,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -6839,7 +7151,7 @@ type PushRequest struct {
 
 func (x *PushRequest) Reset() {
 	*x = PushRequest{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6851,7 +7163,7 @@ func (x *PushRequest) String() string {
 func (*PushRequest) ProtoMessage() {}
 
 func (x *PushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6864,7 +7176,7 @@ func (x *PushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
 func (*PushRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PushRequest) GetRun() string {
@@ -6914,7 +7226,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6926,7 +7238,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6939,7 +7251,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{84}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PushReply) GetAnswers() *Answers {
@@ -6963,6 +7275,547 @@ func (x *PushReply) GetInvalid() bool {
 	return false
 }
 
+// PublishRequest asks a node to write one of its files to a bucket. The call's data token is the grant of the merge. The first
+// message has only the probe.
+type PublishRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Probe         string                 `protobuf:"bytes,1,opt,name=probe,proto3" json:"probe,omitempty"` // the content of the attempt's probe object
+	Id            uint32                 `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	File          *ReadFileRequest       `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
+	Token         []byte                 `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`   // for the run of the file, with its first file
+	Object        string                 `protobuf:"bytes,5,opt,name=object,proto3" json:"object,omitempty"` // relative to the destination
+	Size          int64                  `protobuf:"varint,6,opt,name=size,proto3" json:"size,omitempty"`
+	Sha256        string                 `protobuf:"bytes,7,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishRequest) Reset() {
+	*x = PublishRequest{}
+	mi := &file_wire_proto_msgTypes[90]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishRequest) ProtoMessage() {}
+
+func (x *PublishRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[90]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
+func (*PublishRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{90}
+}
+
+func (x *PublishRequest) GetProbe() string {
+	if x != nil {
+		return x.Probe
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *PublishRequest) GetFile() *ReadFileRequest {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+func (x *PublishRequest) GetToken() []byte {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+func (x *PublishRequest) GetObject() string {
+	if x != nil {
+		return x.Object
+	}
+	return ""
+}
+
+func (x *PublishRequest) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *PublishRequest) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
+// PublishReply reports that a file is in the bucket. The first one accepts the probe. Any failure ends the call.
+type PublishReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint32                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PublishReply) Reset() {
+	*x = PublishReply{}
+	mi := &file_wire_proto_msgTypes[91]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PublishReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PublishReply) ProtoMessage() {}
+
+func (x *PublishReply) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[91]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PublishReply.ProtoReflect.Descriptor instead.
+func (*PublishReply) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{91}
+}
+
+func (x *PublishReply) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+// SwarmRequest is a message of a node that fetches a file together with others, to the node that coordinates them.
+type SwarmRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Types that are valid to be assigned to Body:
+	//
+	//	*SwarmRequest_File
+	//	*SwarmRequest_Join
+	//	*SwarmRequest_Done
+	Body          isSwarmRequest_Body `protobuf_oneof:"body"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwarmRequest) Reset() {
+	*x = SwarmRequest{}
+	mi := &file_wire_proto_msgTypes[92]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwarmRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwarmRequest) ProtoMessage() {}
+
+func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[92]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwarmRequest.ProtoReflect.Descriptor instead.
+func (*SwarmRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{92}
+}
+
+func (x *SwarmRequest) GetBody() isSwarmRequest_Body {
+	if x != nil {
+		return x.Body
+	}
+	return nil
+}
+
+func (x *SwarmRequest) GetFile() *SwarmFile {
+	if x != nil {
+		if x, ok := x.Body.(*SwarmRequest_File); ok {
+			return x.File
+		}
+	}
+	return nil
+}
+
+func (x *SwarmRequest) GetJoin() *SwarmJoin {
+	if x != nil {
+		if x, ok := x.Body.(*SwarmRequest_Join); ok {
+			return x.Join
+		}
+	}
+	return nil
+}
+
+func (x *SwarmRequest) GetDone() *SwarmDone {
+	if x != nil {
+		if x, ok := x.Body.(*SwarmRequest_Done); ok {
+			return x.Done
+		}
+	}
+	return nil
+}
+
+type isSwarmRequest_Body interface {
+	isSwarmRequest_Body()
+}
+
+type SwarmRequest_File struct {
+	File *SwarmFile `protobuf:"bytes,1,opt,name=file,proto3,oneof"` // the first message; an empty SwarmOrder accepts it
+}
+
+type SwarmRequest_Join struct {
+	Join *SwarmJoin `protobuf:"bytes,2,opt,name=join,proto3,oneof"` // the second
+}
+
+type SwarmRequest_Done struct {
+	Done *SwarmDone `protobuf:"bytes,3,opt,name=done,proto3,oneof"`
+}
+
+func (*SwarmRequest_File) isSwarmRequest_Body() {}
+
+func (*SwarmRequest_Join) isSwarmRequest_Body() {}
+
+func (*SwarmRequest_Done) isSwarmRequest_Body() {}
+
+type SwarmFile struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"` // of the file's first part
+	Key           []byte                 `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"` // sha256 of the list of its parts
+	Blocks        uint32                 `protobuf:"varint,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwarmFile) Reset() {
+	*x = SwarmFile{}
+	mi := &file_wire_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwarmFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwarmFile) ProtoMessage() {}
+
+func (x *SwarmFile) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwarmFile.ProtoReflect.Descriptor instead.
+func (*SwarmFile) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *SwarmFile) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *SwarmFile) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *SwarmFile) GetBlocks() uint32 {
+	if x != nil {
+		return x.Blocks
+	}
+	return 0
+}
+
+type SwarmJoin struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stored        []uint32               `protobuf:"varint,1,rep,packed,name=stored,proto3" json:"stored,omitempty"`                         // blocks that the node has already
+	RoundTripUs   int64                  `protobuf:"varint,2,opt,name=round_trip_us,json=roundTripUs,proto3" json:"round_trip_us,omitempty"` // to the coordinator; 0 if it is unknown
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwarmJoin) Reset() {
+	*x = SwarmJoin{}
+	mi := &file_wire_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwarmJoin) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwarmJoin) ProtoMessage() {}
+
+func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwarmJoin.ProtoReflect.Descriptor instead.
+func (*SwarmJoin) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *SwarmJoin) GetStored() []uint32 {
+	if x != nil {
+		return x.Stored
+	}
+	return nil
+}
+
+func (x *SwarmJoin) GetRoundTripUs() int64 {
+	if x != nil {
+		return x.RoundTripUs
+	}
+	return 0
+}
+
+// SwarmDone reports the end of an order.
+type SwarmDone struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Failed        bool                   `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwarmDone) Reset() {
+	*x = SwarmDone{}
+	mi := &file_wire_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwarmDone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwarmDone) ProtoMessage() {}
+
+func (x *SwarmDone) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwarmDone.ProtoReflect.Descriptor instead.
+func (*SwarmDone) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *SwarmDone) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *SwarmDone) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+// SwarmOrder tells a node to fetch a range of blocks.
+type SwarmOrder struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint32                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Peer          string                 `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`                             // empty for the nodes that store the file
+	TimeoutMs     int64                  `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // for a peer
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SwarmOrder) Reset() {
+	*x = SwarmOrder{}
+	mi := &file_wire_proto_msgTypes[96]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SwarmOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SwarmOrder) ProtoMessage() {}
+
+func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[96]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SwarmOrder.ProtoReflect.Descriptor instead.
+func (*SwarmOrder) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{96}
+}
+
+func (x *SwarmOrder) GetFirst() uint32 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *SwarmOrder) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *SwarmOrder) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *SwarmOrder) GetTimeoutMs() int64 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+// ReadSharedRequest requests a range of one part of a file from a member of its swarm.
+type ReadSharedRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Part          uint32                 `protobuf:"varint,2,opt,name=part,proto3" json:"part,omitempty"`
+	Offset        int64                  `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Length        int64                  `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadSharedRequest) Reset() {
+	*x = ReadSharedRequest{}
+	mi := &file_wire_proto_msgTypes[97]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadSharedRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadSharedRequest) ProtoMessage() {}
+
+func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[97]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadSharedRequest.ProtoReflect.Descriptor instead.
+func (*ReadSharedRequest) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{97}
+}
+
+func (x *ReadSharedRequest) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *ReadSharedRequest) GetPart() uint32 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *ReadSharedRequest) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *ReadSharedRequest) GetLength() int64 {
+	if x != nil {
+		return x.Length
+	}
+	return 0
+}
+
 // KeyringRequest reads or changes an agent's gossip keys. Only install sends a key itself, in base64. All others use
 // its ID, so that no agent reveals a key.
 type KeyringRequest struct {
@@ -6976,7 +7829,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6988,7 +7841,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7001,7 +7854,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{85}
+	return file_wire_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -7036,7 +7889,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7048,7 +7901,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7061,7 +7914,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{86}
+	return file_wire_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -7087,7 +7940,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7099,7 +7952,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7112,7 +7965,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{87}
+	return file_wire_proto_rawDescGZIP(), []int{100}
 }
 
 // StatsResponse is the state of a server's log.
@@ -7130,7 +7983,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7142,7 +7995,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7155,7 +8008,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{88}
+	return file_wire_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -7210,7 +8063,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7222,7 +8075,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7235,7 +8088,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{89}
+	return file_wire_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -7253,7 +8106,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7265,7 +8118,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7278,7 +8131,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{90}
+	return file_wire_proto_rawDescGZIP(), []int{103}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -7293,7 +8146,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7305,7 +8158,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7318,7 +8171,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{91}
+	return file_wire_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -7352,7 +8205,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7364,7 +8217,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7377,7 +8230,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{92}
+	return file_wire_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -7409,7 +8262,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7421,7 +8274,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7434,7 +8287,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{93}
+	return file_wire_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -7502,7 +8355,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7514,7 +8367,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7527,7 +8380,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{94}
+	return file_wire_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -7588,7 +8441,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7600,7 +8453,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7613,7 +8466,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{95}
+	return file_wire_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -7658,7 +8511,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7670,7 +8523,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7683,7 +8536,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{96}
+	return file_wire_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -7732,7 +8585,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7744,7 +8597,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7757,7 +8610,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{97}
+	return file_wire_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -7796,7 +8649,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7808,7 +8661,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7821,7 +8674,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{98}
+	return file_wire_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -7884,7 +8737,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7896,7 +8749,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7909,7 +8762,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{99}
+	return file_wire_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -7936,7 +8789,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7948,7 +8801,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7961,7 +8814,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{100}
+	return file_wire_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -7990,7 +8843,7 @@ type Guarantees_Run struct {
 
 func (x *Guarantees_Run) Reset() {
 	*x = Guarantees_Run{}
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8002,7 +8855,7 @@ func (x *Guarantees_Run) String() string {
 func (*Guarantees_Run) ProtoMessage() {}
 
 func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8325,11 +9178,21 @@ const file_wire_proto_rawDesc = "" +
 	"\x04node\x18\t \x01(\tR\x04node\x12!\n" +
 	"\fimage_digest\x18\n" +
 	" \x01(\tR\vimageDigest\x12\x18\n" +
-	"\alargest\x18\v \x03(\rR\alargest\"\x85\x01\n" +
+	"\alargest\x18\v \x03(\rR\alargest\"\xba\x01\n" +
 	"\x12PutManifestRequest\x124\n" +
 	"\x05chunk\x18\x01 \x01(\v2\x1c.sheaf.wire.v1.ManifestChunkH\x00R\x05chunk\x121\n" +
-	"\x04seal\x18\x02 \x01(\v2\x1b.sheaf.wire.v1.ManifestSealH\x00R\x04sealB\x06\n" +
-	"\x04body\"M\n" +
+	"\x04seal\x18\x02 \x01(\v2\x1b.sheaf.wire.v1.ManifestSealH\x00R\x04seal\x123\n" +
+	"\blocality\x18\x03 \x01(\v2\x17.sheaf.wire.v1.LocalityR\blocalityB\x06\n" +
+	"\x04body\"g\n" +
+	"\bLocality\x12;\n" +
+	"\vpreferences\x18\x01 \x03(\v2\x19.sheaf.wire.v1.PreferenceR\vpreferences\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\rR\n" +
+	"partitions\"4\n" +
+	"\n" +
+	"Preference\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04hash\x18\x02 \x01(\rR\x04hash\"M\n" +
 	"\x13PutManifestResponse\x12\x1e\n" +
 	"\n" +
 	"contiguous\x18\x01 \x01(\rR\n" +
@@ -8339,7 +9202,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12#\n" +
 	"\rsplit_attempt\x18\x02 \x01(\rR\fsplitAttempt\x12\x14\n" +
 	"\x05first\x18\x03 \x01(\rR\x05first\x12\x14\n" +
-	"\x05count\x18\x04 \x01(\rR\x05count\"\xde\x01\n" +
+	"\x05count\x18\x04 \x01(\rR\x05count\"\xc0\x02\n" +
 	"\n" +
 	"DataClaims\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
@@ -8351,7 +9214,11 @@ const file_wire_proto_rawDesc = "" +
 	"expires_ms\x18\x05 \x01(\x03R\texpiresMs\x12\x12\n" +
 	"\x04push\x18\x14 \x01(\bR\x04push\x12\x1d\n" +
 	"\n" +
-	"push_bytes\x18\x15 \x01(\x03R\tpushBytes\"\xe6\x01\n" +
+	"push_bytes\x18\x15 \x01(\x03R\tpushBytes\x12\x1c\n" +
+	"\tnamespace\x18\x16 \x01(\tR\tnamespace\x12\x1d\n" +
+	"\n" +
+	"publish_to\x18\x17 \x01(\tR\tpublishTo\x12#\n" +
+	"\rmerge_attempt\x18\x18 \x01(\rR\fmergeAttempt\"\xe6\x01\n" +
 	"\x12ReadOutputsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -8362,7 +9229,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x12\n" +
 	"\x04most\x18\x06 \x01(\rR\x04most\x12\x16\n" +
 	"\x06result\x18\a \x01(\bR\x06result\x12%\n" +
-	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\x9f\x04\n" +
+	"\x0ereduce_attempt\x18\b \x01(\rR\rreduceAttempt\"\xc4\x04\n" +
 	"\aOutputs\x12\x1c\n" +
 	"\tpartition\x18\x01 \x03(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x03(\rR\aattempt\x12\x12\n" +
@@ -8385,7 +9252,16 @@ const file_wire_proto_rawDesc = "" +
 	"\x05bytes\x18\x11 \x01(\x04R\x05bytes\x12\x18\n" +
 	"\amissing\x18\x12 \x01(\rR\amissing\x12!\n" +
 	"\fsubmitted_ms\x18\x13 \x01(\x03R\vsubmittedMs\x12\x18\n" +
-	"\acreated\x18\x14 \x01(\x04R\acreated\"\x8e\x02\n" +
+	"\acreated\x18\x14 \x01(\x04R\acreated\x12#\n" +
+	"\rpublish_grant\x18\x15 \x01(\fR\fpublishGrant\"\xba\x01\n" +
+	"\vMergeReport\x12;\n" +
+	"\aattempt\x18\x01 \x01(\v2!.sheaf.wire.v1.ReadOutputsRequestR\aattempt\x122\n" +
+	"\arelayed\x18\x02 \x03(\v2\x18.sheaf.wire.v1.NodeErrorR\arelayed\x12:\n" +
+	"\vunreachable\x18\x03 \x01(\v2\x18.sheaf.wire.v1.NodeErrorR\vunreachable\"5\n" +
+	"\tNodeError\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\"\x12\n" +
+	"\x10MergeReportReply\"\x8e\x02\n" +
 	"\x11SealResultRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -8503,14 +9379,15 @@ const file_wire_proto_rawDesc = "" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x14\n" +
 	"\x05ended\x18\x03 \x01(\bR\x05ended\x12\x18\n" +
-	"\adropped\x18\x04 \x01(\x04R\adropped\"\x98\x01\n" +
+	"\adropped\x18\x04 \x01(\x04R\adropped\"\xb5\x01\n" +
 	"\x12ReadRecordsRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x14\n" +
 	"\x05first\x18\x02 \x03(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x03 \x03(\rR\x05count\x12\x18\n" +
 	"\aattempt\x18\x04 \x03(\rR\aattempt\x12\x12\n" +
 	"\x04logs\x18\x05 \x01(\bR\x04logs\x12\x16\n" +
-	"\x06pieces\x18\x06 \x01(\bR\x06pieces\"\xdb\x04\n" +
+	"\x06pieces\x18\x06 \x01(\bR\x06pieces\x12\x1b\n" +
+	"\tlog_limit\x18\a \x01(\rR\blogLimit\"\xed\x04\n" +
 	"\x10ReadRecordsReply\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x18\n" +
 	"\aattempt\x18\x02 \x01(\rR\aattempt\x12\x1b\n" +
@@ -8537,7 +9414,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x0estdout_missing\x18\x11 \x01(\x03R\rstdoutMissing\x12%\n" +
 	"\x0estderr_missing\x18\x12 \x01(\x03R\rstderrMissing\x12\x14\n" +
 	"\x05trace\x18\x13 \x01(\fR\x05trace\x12\x1a\n" +
-	"\bexecutor\x18\x14 \x01(\tR\bexecutor\"B\n" +
+	"\bexecutor\x18\x14 \x01(\tR\bexecutor\x12\x10\n" +
+	"\x03cut\x18\x15 \x01(\bR\x03cut\"B\n" +
 	"\x10ReadTriesRequest\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\":\n" +
@@ -8636,7 +9514,44 @@ const file_wire_proto_rawDesc = "" +
 	"\tPushReply\x120\n" +
 	"\aanswers\x18\x01 \x01(\v2\x16.sheaf.wire.v1.AnswersR\aanswers\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x18\n" +
-	"\ainvalid\x18\x03 \x01(\bR\ainvalid\"P\n" +
+	"\ainvalid\x18\x03 \x01(\bR\ainvalid\"\xc4\x01\n" +
+	"\x0ePublishRequest\x12\x14\n" +
+	"\x05probe\x18\x01 \x01(\tR\x05probe\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\rR\x02id\x122\n" +
+	"\x04file\x18\x03 \x01(\v2\x1e.sheaf.wire.v1.ReadFileRequestR\x04file\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\fR\x05token\x12\x16\n" +
+	"\x06object\x18\x05 \x01(\tR\x06object\x12\x12\n" +
+	"\x04size\x18\x06 \x01(\x03R\x04size\x12\x16\n" +
+	"\x06sha256\x18\a \x01(\tR\x06sha256\"\x1e\n" +
+	"\fPublishReply\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\rR\x02id\"\xa6\x01\n" +
+	"\fSwarmRequest\x12.\n" +
+	"\x04file\x18\x01 \x01(\v2\x18.sheaf.wire.v1.SwarmFileH\x00R\x04file\x12.\n" +
+	"\x04join\x18\x02 \x01(\v2\x18.sheaf.wire.v1.SwarmJoinH\x00R\x04join\x12.\n" +
+	"\x04done\x18\x03 \x01(\v2\x18.sheaf.wire.v1.SwarmDoneH\x00R\x04doneB\x06\n" +
+	"\x04body\"G\n" +
+	"\tSwarmFile\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12\x10\n" +
+	"\x03key\x18\x02 \x01(\fR\x03key\x12\x16\n" +
+	"\x06blocks\x18\x03 \x01(\rR\x06blocks\"G\n" +
+	"\tSwarmJoin\x12\x16\n" +
+	"\x06stored\x18\x01 \x03(\rR\x06stored\x12\"\n" +
+	"\rround_trip_us\x18\x02 \x01(\x03R\vroundTripUs\"9\n" +
+	"\tSwarmDone\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\bR\x06failed\"k\n" +
+	"\n" +
+	"SwarmOrder\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\rR\x05first\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x12\n" +
+	"\x04peer\x18\x03 \x01(\tR\x04peer\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x04 \x01(\x03R\ttimeoutMs\"i\n" +
+	"\x11ReadSharedRequest\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
+	"\x04part\x18\x02 \x01(\rR\x04part\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06length\x18\x04 \x01(\x03R\x06length\"P\n" +
 	"\x0eKeyringRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x0e\n" +
@@ -8727,7 +9642,7 @@ const file_wire_proto_rawDesc = "" +
 	"\x12VERDICT_SUPERSEDED\x10\x04\x12\x15\n" +
 	"\x11VERDICT_CANCELLED\x10\x05\x12\x14\n" +
 	"\x10VERDICT_RECORDED\x10\x06\x12\x10\n" +
-	"\fVERDICT_PUSH\x10\a2\x93\a\n" +
+	"\fVERDICT_PUSH\x10\a2\xdf\a\n" +
 	"\aServers\x12K\n" +
 	"\bRegister\x12\x1e.sheaf.wire.v1.RegisterRequest\x1a\x1f.sheaf.wire.v1.RegisterResponse\x12C\n" +
 	"\aSession\x12\x19.sheaf.wire.v1.FromClient\x1a\x19.sheaf.wire.v1.FromServer(\x010\x01\x12X\n" +
@@ -8742,7 +9657,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x0eFindCheckpoint\x12$.sheaf.wire.v1.FindCheckpointRequest\x1a%.sheaf.wire.v1.FindCheckpointResponse\x12N\n" +
 	"\tDrainSelf\x12\x1f.sheaf.wire.v1.DrainSelfRequest\x1a .sheaf.wire.v1.DrainSelfResponse\x12Q\n" +
 	"\n" +
-	"LeaderTerm\x12 .sheaf.wire.v1.LeaderTermRequest\x1a!.sheaf.wire.v1.LeaderTermResponse2\x85\b\n" +
+	"LeaderTerm\x12 .sheaf.wire.v1.LeaderTermRequest\x1a!.sheaf.wire.v1.LeaderTermResponse\x12J\n" +
+	"\vReportMerge\x12\x1a.sheaf.wire.v1.MergeReport\x1a\x1f.sheaf.wire.v1.MergeReportReply2\xe1\t\n" +
 	"\x05Nodes\x12G\n" +
 	"\aPreview\x12\x1d.sheaf.wire.v1.PreviewRequest\x1a\x1b.sheaf.wire.v1.PreviewReply0\x01\x12C\n" +
 	"\aReadLog\x12\x1d.sheaf.wire.v1.ReadLogRequest\x1a\x17.sheaf.wire.v1.LogPiece0\x01\x12S\n" +
@@ -8759,7 +9675,11 @@ const file_wire_proto_rawDesc = "" +
 	"\x04Push\x12\x1a.sheaf.wire.v1.PushRequest\x1a\x18.sheaf.wire.v1.PushReply(\x01\x12B\n" +
 	"\aPutPack\x12\x18.sheaf.wire.v1.PackPiece\x1a\x1b.sheaf.wire.v1.PutPackReply(\x01\x12?\n" +
 	"\x05Space\x12\x1b.sheaf.wire.v1.SpaceRequest\x1a\x19.sheaf.wire.v1.SpaceReply\x12Q\n" +
-	"\vCheckTraces\x12!.sheaf.wire.v1.CheckTracesRequest\x1a\x1f.sheaf.wire.v1.CheckTracesReply2R\n" +
+	"\vCheckTraces\x12!.sheaf.wire.v1.CheckTracesRequest\x1a\x1f.sheaf.wire.v1.CheckTracesReply\x12I\n" +
+	"\aPublish\x12\x1d.sheaf.wire.v1.PublishRequest\x1a\x1b.sheaf.wire.v1.PublishReply(\x010\x01\x12C\n" +
+	"\x05Swarm\x12\x1b.sheaf.wire.v1.SwarmRequest\x1a\x19.sheaf.wire.v1.SwarmOrder(\x010\x01\x12J\n" +
+	"\n" +
+	"ReadShared\x12 .sheaf.wire.v1.ReadSharedRequest\x1a\x18.sheaf.wire.v1.FilePiece0\x012R\n" +
 	"\x06Agents\x12H\n" +
 	"\aKeyring\x12\x1d.sheaf.wire.v1.KeyringRequest\x1a\x1e.sheaf.wire.v1.KeyringResponse2\x8f\x01\n" +
 	"\x05Peers\x12B\n" +
@@ -8790,7 +9710,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 115)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
@@ -8831,72 +9751,85 @@ var file_wire_proto_goTypes = []any{
 	(*ManifestChunk)(nil),          // 36: sheaf.wire.v1.ManifestChunk
 	(*ManifestSeal)(nil),           // 37: sheaf.wire.v1.ManifestSeal
 	(*PutManifestRequest)(nil),     // 38: sheaf.wire.v1.PutManifestRequest
-	(*PutManifestResponse)(nil),    // 39: sheaf.wire.v1.PutManifestResponse
-	(*ReadManifestRequest)(nil),    // 40: sheaf.wire.v1.ReadManifestRequest
-	(*DataClaims)(nil),             // 41: sheaf.wire.v1.DataClaims
-	(*ReadOutputsRequest)(nil),     // 42: sheaf.wire.v1.ReadOutputsRequest
-	(*Outputs)(nil),                // 43: sheaf.wire.v1.Outputs
-	(*SealResultRequest)(nil),      // 44: sheaf.wire.v1.SealResultRequest
-	(*SealResultResponse)(nil),     // 45: sheaf.wire.v1.SealResultResponse
-	(*ReadSecretsRequest)(nil),     // 46: sheaf.wire.v1.ReadSecretsRequest
-	(*ReadSecretsResponse)(nil),    // 47: sheaf.wire.v1.ReadSecretsResponse
-	(*SecretValue)(nil),            // 48: sheaf.wire.v1.SecretValue
-	(*FindHolderRequest)(nil),      // 49: sheaf.wire.v1.FindHolderRequest
-	(*FindHolderResponse)(nil),     // 50: sheaf.wire.v1.FindHolderResponse
-	(*FindCheckpointRequest)(nil),  // 51: sheaf.wire.v1.FindCheckpointRequest
-	(*FindCheckpointResponse)(nil), // 52: sheaf.wire.v1.FindCheckpointResponse
-	(*DrainSelfRequest)(nil),       // 53: sheaf.wire.v1.DrainSelfRequest
-	(*DrainSelfResponse)(nil),      // 54: sheaf.wire.v1.DrainSelfResponse
-	(*LeaderTermRequest)(nil),      // 55: sheaf.wire.v1.LeaderTermRequest
-	(*LeaderTermResponse)(nil),     // 56: sheaf.wire.v1.LeaderTermResponse
-	(*PreviewRequest)(nil),         // 57: sheaf.wire.v1.PreviewRequest
-	(*PreviewReply)(nil),           // 58: sheaf.wire.v1.PreviewReply
-	(*PreviewTotal)(nil),           // 59: sheaf.wire.v1.PreviewTotal
-	(*CheckoutRequest)(nil),        // 60: sheaf.wire.v1.CheckoutRequest
-	(*SurveyRequest)(nil),          // 61: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),            // 62: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),         // 63: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),               // 64: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),     // 65: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),       // 66: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),       // 67: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),         // 68: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                    // 69: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),      // 70: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),           // 71: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),        // 72: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                   // 73: sheaf.wire.v1.Gaps
-	(*CheckTracesRequest)(nil),     // 74: sheaf.wire.v1.CheckTracesRequest
-	(*HostTrace)(nil),              // 75: sheaf.wire.v1.HostTrace
-	(*CheckTracesReply)(nil),       // 76: sheaf.wire.v1.CheckTracesReply
-	(*ReadFileRequest)(nil),        // 77: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),              // 78: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),      // 79: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),            // 80: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),            // 81: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),              // 82: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),           // 83: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),           // 84: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),             // 85: sheaf.wire.v1.SpaceReply
-	(*PushRequest)(nil),            // 86: sheaf.wire.v1.PushRequest
-	(*PushReply)(nil),              // 87: sheaf.wire.v1.PushReply
-	(*KeyringRequest)(nil),         // 88: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),        // 89: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),           // 90: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),          // 91: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),           // 92: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),          // 93: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),           // 94: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),        // 95: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),            // 96: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),          // 97: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),         // 98: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),           // 99: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil),    // 100: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),      // 101: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),         // 102: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),            // 103: sheaf.wire.v1.RelayedFile
-	(*Guarantees_Run)(nil),         // 104: sheaf.wire.v1.Guarantees.Run
+	(*Locality)(nil),               // 39: sheaf.wire.v1.Locality
+	(*Preference)(nil),             // 40: sheaf.wire.v1.Preference
+	(*PutManifestResponse)(nil),    // 41: sheaf.wire.v1.PutManifestResponse
+	(*ReadManifestRequest)(nil),    // 42: sheaf.wire.v1.ReadManifestRequest
+	(*DataClaims)(nil),             // 43: sheaf.wire.v1.DataClaims
+	(*ReadOutputsRequest)(nil),     // 44: sheaf.wire.v1.ReadOutputsRequest
+	(*Outputs)(nil),                // 45: sheaf.wire.v1.Outputs
+	(*MergeReport)(nil),            // 46: sheaf.wire.v1.MergeReport
+	(*NodeError)(nil),              // 47: sheaf.wire.v1.NodeError
+	(*MergeReportReply)(nil),       // 48: sheaf.wire.v1.MergeReportReply
+	(*SealResultRequest)(nil),      // 49: sheaf.wire.v1.SealResultRequest
+	(*SealResultResponse)(nil),     // 50: sheaf.wire.v1.SealResultResponse
+	(*ReadSecretsRequest)(nil),     // 51: sheaf.wire.v1.ReadSecretsRequest
+	(*ReadSecretsResponse)(nil),    // 52: sheaf.wire.v1.ReadSecretsResponse
+	(*SecretValue)(nil),            // 53: sheaf.wire.v1.SecretValue
+	(*FindHolderRequest)(nil),      // 54: sheaf.wire.v1.FindHolderRequest
+	(*FindHolderResponse)(nil),     // 55: sheaf.wire.v1.FindHolderResponse
+	(*FindCheckpointRequest)(nil),  // 56: sheaf.wire.v1.FindCheckpointRequest
+	(*FindCheckpointResponse)(nil), // 57: sheaf.wire.v1.FindCheckpointResponse
+	(*DrainSelfRequest)(nil),       // 58: sheaf.wire.v1.DrainSelfRequest
+	(*DrainSelfResponse)(nil),      // 59: sheaf.wire.v1.DrainSelfResponse
+	(*LeaderTermRequest)(nil),      // 60: sheaf.wire.v1.LeaderTermRequest
+	(*LeaderTermResponse)(nil),     // 61: sheaf.wire.v1.LeaderTermResponse
+	(*PreviewRequest)(nil),         // 62: sheaf.wire.v1.PreviewRequest
+	(*PreviewReply)(nil),           // 63: sheaf.wire.v1.PreviewReply
+	(*PreviewTotal)(nil),           // 64: sheaf.wire.v1.PreviewTotal
+	(*CheckoutRequest)(nil),        // 65: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),          // 66: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),            // 67: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),         // 68: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),               // 69: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),     // 70: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),       // 71: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),       // 72: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),         // 73: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                    // 74: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),      // 75: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),           // 76: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),        // 77: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                   // 78: sheaf.wire.v1.Gaps
+	(*CheckTracesRequest)(nil),     // 79: sheaf.wire.v1.CheckTracesRequest
+	(*HostTrace)(nil),              // 80: sheaf.wire.v1.HostTrace
+	(*CheckTracesReply)(nil),       // 81: sheaf.wire.v1.CheckTracesReply
+	(*ReadFileRequest)(nil),        // 82: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 83: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 84: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 85: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 86: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 87: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 88: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 89: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 90: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 91: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 92: sheaf.wire.v1.PushReply
+	(*PublishRequest)(nil),         // 93: sheaf.wire.v1.PublishRequest
+	(*PublishReply)(nil),           // 94: sheaf.wire.v1.PublishReply
+	(*SwarmRequest)(nil),           // 95: sheaf.wire.v1.SwarmRequest
+	(*SwarmFile)(nil),              // 96: sheaf.wire.v1.SwarmFile
+	(*SwarmJoin)(nil),              // 97: sheaf.wire.v1.SwarmJoin
+	(*SwarmDone)(nil),              // 98: sheaf.wire.v1.SwarmDone
+	(*SwarmOrder)(nil),             // 99: sheaf.wire.v1.SwarmOrder
+	(*ReadSharedRequest)(nil),      // 100: sheaf.wire.v1.ReadSharedRequest
+	(*KeyringRequest)(nil),         // 101: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 102: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 103: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 104: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 105: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 106: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 107: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 108: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 109: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 110: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 111: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 112: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 113: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 114: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 115: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 116: sheaf.wire.v1.RelayedFile
+	(*Guarantees_Run)(nil),         // 117: sheaf.wire.v1.Guarantees.Run
 }
 var file_wire_proto_depIdxs = []int32{
 	0,   // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -8942,7 +9875,7 @@ var file_wire_proto_depIdxs = []int32{
 	3,   // 40: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
 	28,  // 41: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
 	27,  // 42: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
-	104, // 43: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
+	117, // 43: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
 	3,   // 44: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 45: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 46: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
@@ -8950,102 +9883,119 @@ var file_wire_proto_depIdxs = []int32{
 	3,   // 48: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
 	36,  // 49: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
 	37,  // 50: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	3,   // 51: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
-	1,   // 52: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
-	48,  // 53: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
-	3,   // 54: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
-	3,   // 55: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
-	2,   // 56: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
-	59,  // 57: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	69,  // 58: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	75,  // 59: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
-	80,  // 60: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 61: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 62: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	94,  // 63: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	95,  // 64: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	96,  // 65: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	97,  // 66: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	65,  // 67: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	77,  // 68: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 69: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 70: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 71: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	38,  // 72: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	40,  // 73: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	42,  // 74: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	44,  // 75: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	46,  // 76: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	49,  // 77: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	51,  // 78: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	53,  // 79: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	55,  // 80: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
-	57,  // 81: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	63,  // 82: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	65,  // 83: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	67,  // 84: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	72,  // 85: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	70,  // 86: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	77,  // 87: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	79,  // 88: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	61,  // 89: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	60,  // 90: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	86,  // 91: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	82,  // 92: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	84,  // 93: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	74,  // 94: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	88,  // 95: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	90,  // 96: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	92,  // 97: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	98,  // 98: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 99: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 100: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	100, // 101: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	101, // 102: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	61,  // 103: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	102, // 104: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	103, // 105: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 106: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	26,  // 107: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	39,  // 108: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	36,  // 109: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	43,  // 110: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	45,  // 111: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	47,  // 112: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	50,  // 113: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	52,  // 114: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	54,  // 115: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	56,  // 116: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
-	58,  // 117: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	64,  // 118: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	66,  // 119: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	68,  // 120: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	73,  // 121: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	71,  // 122: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	78,  // 123: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	81,  // 124: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	62,  // 125: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	81,  // 126: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	87,  // 127: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	83,  // 128: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	85,  // 129: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	76,  // 130: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	89,  // 131: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	91,  // 132: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	93,  // 133: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	99,  // 134: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 135: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	26,  // 136: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	38,  // 137: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	38,  // 138: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	62,  // 139: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	66,  // 140: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	78,  // 141: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	106, // [106:142] is the sub-list for method output_type
-	70,  // [70:106] is the sub-list for method input_type
-	70,  // [70:70] is the sub-list for extension type_name
-	70,  // [70:70] is the sub-list for extension extendee
-	0,   // [0:70] is the sub-list for field type_name
+	39,  // 51: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
+	40,  // 52: sheaf.wire.v1.Locality.preferences:type_name -> sheaf.wire.v1.Preference
+	3,   // 53: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
+	44,  // 54: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
+	47,  // 55: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
+	47,  // 56: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
+	1,   // 57: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
+	53,  // 58: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
+	3,   // 59: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
+	3,   // 60: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
+	2,   // 61: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
+	64,  // 62: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
+	74,  // 63: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	80,  // 64: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	85,  // 65: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 66: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 67: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	82,  // 68: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	96,  // 69: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
+	97,  // 70: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
+	98,  // 71: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
+	107, // 72: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	108, // 73: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	109, // 74: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	110, // 75: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	70,  // 76: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	82,  // 77: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 78: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 79: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 80: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	38,  // 81: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	42,  // 82: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	44,  // 83: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	49,  // 84: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	51,  // 85: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	54,  // 86: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	56,  // 87: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	58,  // 88: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	60,  // 89: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
+	46,  // 90: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
+	62,  // 91: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	68,  // 92: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	70,  // 93: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	72,  // 94: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	77,  // 95: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	75,  // 96: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	82,  // 97: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	84,  // 98: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	66,  // 99: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	65,  // 100: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	91,  // 101: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	87,  // 102: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	89,  // 103: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	79,  // 104: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	93,  // 105: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
+	95,  // 106: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
+	100, // 107: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
+	101, // 108: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	103, // 109: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	105, // 110: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	111, // 111: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 112: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 113: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	113, // 114: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	114, // 115: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	66,  // 116: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	115, // 117: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	116, // 118: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 119: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	26,  // 120: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	41,  // 121: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	36,  // 122: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	45,  // 123: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	50,  // 124: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	52,  // 125: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	55,  // 126: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	57,  // 127: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	59,  // 128: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	61,  // 129: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
+	48,  // 130: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
+	63,  // 131: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	69,  // 132: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	71,  // 133: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	73,  // 134: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	78,  // 135: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	76,  // 136: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	83,  // 137: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	86,  // 138: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	67,  // 139: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	86,  // 140: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	92,  // 141: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	88,  // 142: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	90,  // 143: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	81,  // 144: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	94,  // 145: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
+	99,  // 146: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
+	83,  // 147: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
+	102, // 148: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	104, // 149: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	106, // 150: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	112, // 151: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 152: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	26,  // 153: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	38,  // 154: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	38,  // 155: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	67,  // 156: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	71,  // 157: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	83,  // 158: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	119, // [119:159] is the sub-list for method output_type
+	79,  // [79:119] is the sub-list for method input_type
+	79,  // [79:79] is the sub-list for extension type_name
+	79,  // [79:79] is the sub-list for extension extendee
+	0,   // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -9084,11 +10034,16 @@ func file_wire_proto_init() {
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
-	file_wire_proto_msgTypes[55].OneofWrappers = []any{
+	file_wire_proto_msgTypes[60].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),
 		(*PreviewReply_Chunk)(nil),
 		(*PreviewReply_Piece)(nil),
+	}
+	file_wire_proto_msgTypes[92].OneofWrappers = []any{
+		(*SwarmRequest_File)(nil),
+		(*SwarmRequest_Join)(nil),
+		(*SwarmRequest_Done)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -9096,7 +10051,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   102,
+			NumMessages:   115,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -33,6 +33,7 @@ const (
 	Servers_FindCheckpoint_FullMethodName = "/sheaf.wire.v1.Servers/FindCheckpoint"
 	Servers_DrainSelf_FullMethodName      = "/sheaf.wire.v1.Servers/DrainSelf"
 	Servers_LeaderTerm_FullMethodName     = "/sheaf.wire.v1.Servers/LeaderTerm"
+	Servers_ReportMerge_FullMethodName    = "/sheaf.wire.v1.Servers/ReportMerge"
 )
 
 // ServersClient is the client API for Servers service.
@@ -53,6 +54,7 @@ type ServersClient interface {
 	FindCheckpoint(ctx context.Context, in *FindCheckpointRequest, opts ...grpc.CallOption) (*FindCheckpointResponse, error)
 	DrainSelf(ctx context.Context, in *DrainSelfRequest, opts ...grpc.CallOption) (*DrainSelfResponse, error)
 	LeaderTerm(ctx context.Context, in *LeaderTermRequest, opts ...grpc.CallOption) (*LeaderTermResponse, error)
+	ReportMerge(ctx context.Context, in *MergeReport, opts ...grpc.CallOption) (*MergeReportReply, error)
 }
 
 type serversClient struct {
@@ -197,6 +199,16 @@ func (c *serversClient) LeaderTerm(ctx context.Context, in *LeaderTermRequest, o
 	return out, nil
 }
 
+func (c *serversClient) ReportMerge(ctx context.Context, in *MergeReport, opts ...grpc.CallOption) (*MergeReportReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MergeReportReply)
+	err := c.cc.Invoke(ctx, Servers_ReportMerge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ServersServer is the server API for Servers service.
 // All implementations must embed UnimplementedServersServer
 // for forward compatibility.
@@ -215,6 +227,7 @@ type ServersServer interface {
 	FindCheckpoint(context.Context, *FindCheckpointRequest) (*FindCheckpointResponse, error)
 	DrainSelf(context.Context, *DrainSelfRequest) (*DrainSelfResponse, error)
 	LeaderTerm(context.Context, *LeaderTermRequest) (*LeaderTermResponse, error)
+	ReportMerge(context.Context, *MergeReport) (*MergeReportReply, error)
 	mustEmbedUnimplementedServersServer()
 }
 
@@ -257,6 +270,9 @@ func (UnimplementedServersServer) DrainSelf(context.Context, *DrainSelfRequest) 
 }
 func (UnimplementedServersServer) LeaderTerm(context.Context, *LeaderTermRequest) (*LeaderTermResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method LeaderTerm not implemented")
+}
+func (UnimplementedServersServer) ReportMerge(context.Context, *MergeReport) (*MergeReportReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportMerge not implemented")
 }
 func (UnimplementedServersServer) mustEmbedUnimplementedServersServer() {}
 func (UnimplementedServersServer) testEmbeddedByValue()                 {}
@@ -441,6 +457,24 @@ func _Servers_LeaderTerm_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Servers_ReportMerge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MergeReport)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ServersServer).ReportMerge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Servers_ReportMerge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ServersServer).ReportMerge(ctx, req.(*MergeReport))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Servers_ServiceDesc is the grpc.ServiceDesc for Servers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -475,6 +509,10 @@ var Servers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "LeaderTerm",
 			Handler:    _Servers_LeaderTerm_Handler,
+		},
+		{
+			MethodName: "ReportMerge",
+			Handler:    _Servers_ReportMerge_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -519,6 +557,9 @@ const (
 	Nodes_PutPack_FullMethodName     = "/sheaf.wire.v1.Nodes/PutPack"
 	Nodes_Space_FullMethodName       = "/sheaf.wire.v1.Nodes/Space"
 	Nodes_CheckTraces_FullMethodName = "/sheaf.wire.v1.Nodes/CheckTraces"
+	Nodes_Publish_FullMethodName     = "/sheaf.wire.v1.Nodes/Publish"
+	Nodes_Swarm_FullMethodName       = "/sheaf.wire.v1.Nodes/Swarm"
+	Nodes_ReadShared_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadShared"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -541,6 +582,9 @@ type NodesClient interface {
 	PutPack(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PackPiece, PutPackReply], error)
 	Space(ctx context.Context, in *SpaceRequest, opts ...grpc.CallOption) (*SpaceReply, error)
 	CheckTraces(ctx context.Context, in *CheckTracesRequest, opts ...grpc.CallOption) (*CheckTracesReply, error)
+	Publish(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PublishRequest, PublishReply], error)
+	Swarm(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SwarmRequest, SwarmOrder], error)
+	ReadShared(ctx context.Context, in *ReadSharedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
 }
 
 type nodesClient struct {
@@ -769,6 +813,51 @@ func (c *nodesClient) CheckTraces(ctx context.Context, in *CheckTracesRequest, o
 	return out, nil
 }
 
+func (c *nodesClient) Publish(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PublishRequest, PublishReply], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[10], Nodes_Publish_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PublishRequest, PublishReply]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PublishClient = grpc.BidiStreamingClient[PublishRequest, PublishReply]
+
+func (c *nodesClient) Swarm(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SwarmRequest, SwarmOrder], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[11], Nodes_Swarm_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[SwarmRequest, SwarmOrder]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_SwarmClient = grpc.BidiStreamingClient[SwarmRequest, SwarmOrder]
+
+func (c *nodesClient) ReadShared(ctx context.Context, in *ReadSharedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[12], Nodes_ReadShared_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReadSharedRequest, FilePiece]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_ReadSharedClient = grpc.ServerStreamingClient[FilePiece]
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -789,6 +878,9 @@ type NodesServer interface {
 	PutPack(grpc.ClientStreamingServer[PackPiece, PutPackReply]) error
 	Space(context.Context, *SpaceRequest) (*SpaceReply, error)
 	CheckTraces(context.Context, *CheckTracesRequest) (*CheckTracesReply, error)
+	Publish(grpc.BidiStreamingServer[PublishRequest, PublishReply]) error
+	Swarm(grpc.BidiStreamingServer[SwarmRequest, SwarmOrder]) error
+	ReadShared(*ReadSharedRequest, grpc.ServerStreamingServer[FilePiece]) error
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -840,6 +932,15 @@ func (UnimplementedNodesServer) Space(context.Context, *SpaceRequest) (*SpaceRep
 }
 func (UnimplementedNodesServer) CheckTraces(context.Context, *CheckTracesRequest) (*CheckTracesReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckTraces not implemented")
+}
+func (UnimplementedNodesServer) Publish(grpc.BidiStreamingServer[PublishRequest, PublishReply]) error {
+	return status.Error(codes.Unimplemented, "method Publish not implemented")
+}
+func (UnimplementedNodesServer) Swarm(grpc.BidiStreamingServer[SwarmRequest, SwarmOrder]) error {
+	return status.Error(codes.Unimplemented, "method Swarm not implemented")
+}
+func (UnimplementedNodesServer) ReadShared(*ReadSharedRequest, grpc.ServerStreamingServer[FilePiece]) error {
+	return status.Error(codes.Unimplemented, "method ReadShared not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -1036,6 +1137,31 @@ func _Nodes_CheckTraces_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Nodes_Publish_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodesServer).Publish(&grpc.GenericServerStream[PublishRequest, PublishReply]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_PublishServer = grpc.BidiStreamingServer[PublishRequest, PublishReply]
+
+func _Nodes_Swarm_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodesServer).Swarm(&grpc.GenericServerStream[SwarmRequest, SwarmOrder]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_SwarmServer = grpc.BidiStreamingServer[SwarmRequest, SwarmOrder]
+
+func _Nodes_ReadShared_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReadSharedRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodesServer).ReadShared(m, &grpc.GenericServerStream[ReadSharedRequest, FilePiece]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_ReadSharedServer = grpc.ServerStreamingServer[FilePiece]
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1110,6 +1236,23 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "PutPack",
 			Handler:       _Nodes_PutPack_Handler,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "Publish",
+			Handler:       _Nodes_Publish_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Swarm",
+			Handler:       _Nodes_Swarm_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "ReadShared",
+			Handler:       _Nodes_ReadShared_Handler,
+			ServerStreams: true,
 		},
 	},
 	Metadata: "wire.proto",
