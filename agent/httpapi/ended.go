@@ -19,6 +19,8 @@ import (
 const (
 	// endedBatch is the maximum number of partitions whose logs are requested together.
 	endedBatch = 1024
+	// maxRecordWindow is more than the records of any batch.
+	maxRecordWindow = 2 * endedBatch
 	// endedLogBytes is the size from which the logs of a partition are cut. Longer ones are faster to read directly.
 	endedLogBytes = 64 << 10
 	// endedLineBytes is the size of logs at which a line is full.
@@ -53,7 +55,7 @@ func (a *API) ended(w http.ResponseWriter, r *http.Request, in *struct {
 	defer release()
 	headers.write(w)
 	a.announceHeartbeat(w)
-	out := &endedWriter{api: a, lines: newNDJSONWriter(w), control: http.NewResponseController(w), logs: in.Logs}
+	out := &endedWriter{api: a, lines: newNDJSONWriter(w), control: http.NewResponseController(w), logs: in.Logs, window: maxRecordWindow}
 	beat := time.NewTicker(a.Limits.Heartbeat)
 	defer beat.Stop()
 	for id, lastBatch := run.ID, (time.Time{}); ; snap = a.Server.Snapshot() {
@@ -157,6 +159,7 @@ type endedWriter struct {
 	lines   *ndjsonWriter
 	control *http.ResponseController
 	logs    bool
+	window  int // how many records are requested together
 }
 
 func (w *endedWriter) write(line api.EndedLine) error {
@@ -166,7 +169,7 @@ func (w *endedWriter) write(line api.EndedLine) error {
 	return w.control.Flush()
 }
 
-// errCutLog ends the reading of records at a partition with long logs.
+// errCutLog ends the reading of records at a partition with long logs, whose node is too old to cut them.
 var errCutLog = errors.New("the logs of the partition are long")
 
 // send writes partitions with their logs.
@@ -197,8 +200,13 @@ func (w *endedWriter) send(ctx context.Context, snap *state.Snapshot, run *state
 		return w.write(api.EndedLine{Partitions: line})
 	}
 	for len(refs) > 0 {
-		if err := w.readLogs(ctx, refs, list, complete); err != nil && !errors.Is(err, errCutLog) {
+		switch err := w.readLogs(ctx, refs[:min(len(refs), w.window)], list, complete); {
+		case errors.Is(err, errCutLog): // what the nodes have sent ahead is lost, so request little while logs are long
+			w.window = 1
+		case err != nil:
 			return err
+		default:
+			w.window = min(2*w.window, maxRecordWindow)
 		}
 	}
 	return w.write(api.EndedLine{Partitions: list[written:]})
@@ -225,11 +233,11 @@ func hasSeveralHosts(snap *state.Snapshot, run *state.Run) bool {
 	return false
 }
 
-// readLogs adds the logs to the partitions in list, and calls complete for each. It returns errCutLog after a partition with
-// long logs, so that their rest is not transferred.
+// readLogs adds the logs to the partitions in list, and calls complete for each. It returns errCutLog if a node sends more than
+// endedLogBytes, so that the rest is not transferred.
 func (w *endedWriter) readLogs(ctx context.Context, refs []outputs.RecordRef, list []api.Ended,
 	complete func(outputs.RecordRef) error) error {
-	reader := outputs.RecordReader{Node: w.api.Server.Node, Logs: true, Failed: recordError}
+	reader := outputs.RecordReader{Node: w.api.Server.Node, Logs: true, LogLimit: endedLogBytes, Failed: recordError}
 	reader.Each = func(ref outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 		e := &list[ref.Tag]
 		if reply.Message != "" {
@@ -242,12 +250,12 @@ func (w *endedWriter) readLogs(ctx context.Context, refs []outputs.RecordRef, li
 			e.Trace = reply.Trace
 		}
 		e.Stdout, e.Stderr = append(e.Stdout, reply.Stdout...), append(e.Stderr, reply.Stderr...)
-		e.More = reply.More && len(e.Stdout)+len(e.Stderr) >= endedLogBytes
+		isOverLimit := reply.More && len(e.Stdout)+len(e.Stderr) >= endedLogBytes
+		e.More = reply.Cut || isOverLimit
 		if !e.More && (reply.More || reply.ManifestMore) {
 			return nil
 		}
-		cut := e.More
-		if err := complete(ref); err != nil || !cut {
+		if err := complete(ref); err != nil || !isOverLimit {
 			return err
 		}
 		return errCutLog

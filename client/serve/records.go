@@ -99,17 +99,18 @@ func sendRecord(stream recordStream, req *wire.ReadRecordsRequest, st *store.Run
 			return err
 		}
 	}
+	logs := logSender{stream: stream, store: st, next: m, limit: int(req.GetLogLimit())}
 	if req.GetLogs() && rec.Stdout.Size > 0 {
-		if m, err = sendLog(stream, st, m, false); err != nil {
+		if err := logs.add(false); err != nil {
 			return err
 		}
 	}
 	if req.GetLogs() && rec.Stderr.Size > 0 {
-		if m, err = sendLog(stream, st, m, true); err != nil {
+		if err := logs.add(true); err != nil {
 			return err
 		}
 	}
-	return stream.Send(m)
+	return stream.Send(logs.next)
 }
 
 // sendManifest sends all pieces of a manifest except the last, and returns the message with the last one. m
@@ -133,32 +134,47 @@ func continuation(m *wire.ReadRecordsReply) *wire.ReadRecordsReply {
 	return &wire.ReadRecordsReply{Partition: m.Partition, Attempt: m.Attempt, ExitCode: m.ExitCode}
 }
 
-// sendLog is like sendManifest, for a log. Each message has one piece, and all but the last have More set.
-func sendLog(stream recordStream, st *store.Run, m *wire.ReadRecordsReply, stderr bool) (*wire.ReadRecordsReply, error) {
-	l, err := st.OpenLog(stream.Context(), int(m.Partition), m.Attempt, stderr, false)
+// logSender sends the logs of a record. Each message has one piece, and all but the last have More set.
+type logSender struct {
+	stream recordStream
+	store  *store.Run
+	next   *wire.ReadRecordsReply // not sent yet
+	size   int                    // of the pieces so far
+	limit  int                    // 0 for none
+}
+
+// add sends a log, except for its last piece.
+func (s *logSender) add(stderr bool) error {
+	l, err := s.store.OpenLog(s.stream.Context(), int(s.next.Partition), s.next.Attempt, stderr, false)
 	if err != nil {
-		return nil, toStatus(err)
+		return toStatus(err)
 	}
 	defer func() { _ = l.Close() }() // only read
 	for {
 		p, err := l.Next()
 		if errors.Is(err, io.EOF) {
-			return m, nil
+			return nil
 		}
 		if err != nil {
-			return nil, toStatus(err)
+			return toStatus(err)
 		}
-		if len(m.Stdout)+len(m.Stderr) > 0 {
-			m.More = true
-			if err := stream.Send(m); err != nil {
-				return nil, err
+		if s.limit > 0 && s.size >= s.limit {
+			s.next.Cut = true
+			return nil
+		}
+		if len(s.next.Stdout)+len(s.next.Stderr) > 0 {
+			s.next.More = true
+			if err := s.stream.Send(s.next); err != nil {
+				return err
 			}
-			m = continuation(m)
+			s.next = continuation(s.next)
 		}
+		data := append(gapMarker(p), p.Data...)
+		s.size += len(data)
 		if stderr {
-			m.Stderr = append(gapMarker(p), p.Data...)
+			s.next.Stderr = data
 		} else {
-			m.Stdout = append(gapMarker(p), p.Data...)
+			s.next.Stdout = data
 		}
 	}
 }

@@ -119,15 +119,9 @@ func (f *Follower) Follow(parent context.Context) error {
 		delivered = true
 		return f.add(ctx, e)
 	}
-	spoolAndAdd := func(e api.Ended) error {
-		if err := f.spoolOrRepeat(ctx, &e); err != nil {
-			return err
-		}
-		return add(e)
-	}
 	var err error
-	if f.Prefetch == nil {
-		err = f.ended(ctx, spoolAndAdd)
+	if f.Prefetch == nil && f.Spool == nil {
+		err = f.ended(ctx, add)
 	} else {
 		err = f.stream(ctx, add)
 	}
@@ -146,7 +140,7 @@ func (f *Follower) Follow(parent context.Context) error {
 	return err
 }
 
-// stream passes the ended partitions to add. Those that end while Prefetch runs form its next batch.
+// stream passes the ended partitions to add. Those that end while a batch is being fetched form the next one.
 func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	queue := make(chan api.Ended, maxBatch)
@@ -169,12 +163,12 @@ func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error 
 			for range len(queue) {
 				batch = append(batch, <-queue)
 			}
-			for i := range batch {
-				if err := f.spoolOrRepeat(ctx, &batch[i]); err != nil {
-					return err
-				}
+			if err := f.spoolLongLogs(ctx, batch); err != nil {
+				return err
 			}
-			f.Prefetch(ctx, batch)
+			if f.Prefetch != nil {
+				f.Prefetch(ctx, batch)
+			}
 			for _, e := range batch {
 				if err := add(e); err != nil {
 					return err

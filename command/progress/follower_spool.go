@@ -9,10 +9,13 @@ import (
 	"io/fs"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/wait"
@@ -22,17 +25,61 @@ import (
 // stallDelay is how long the stream of partitions is silent before the follower checks whether it waits for a lost node.
 const stallDelay = 3 * time.Second
 
+// maxSpools is how many long logs are fetched concurrently, to hide the round trips to a distant cluster.
+const maxSpools = 16
+
+// prepareSpool sets spoolPrefix at its first use.
+func (f *Follower) prepareSpool() (err error) {
+	if f.spoolPrefix == "" {
+		f.spoolPrefix, err = f.Spool()
+	}
+	return err
+}
+
+// spoolLongLogs spools the long logs of partitions concurrently. From the first error on it takes one after the other, because each
+// may have to run again.
+func (f *Follower) spoolLongLogs(ctx context.Context, batch []api.Ended) error {
+	if f.Spool == nil || !slices.ContainsFunc(batch, func(e api.Ended) bool { return e.More }) {
+		return nil
+	}
+	spooled := make([]bool, len(batch))
+	var failed atomic.Bool
+	failed.Store(f.prepareSpool() != nil)
+	var group errgroup.Group
+	group.SetLimit(maxSpools)
+	for i, e := range batch {
+		if !e.More || failed.Load() {
+			continue
+		}
+		group.Go(func() error {
+			spooled[i] = f.spool(ctx, e) == nil
+			if !spooled[i] {
+				failed.Store(true)
+			}
+			return nil
+		})
+	}
+	_ = group.Wait() // spooled has the results
+	for i := range batch {
+		if spooled[i] {
+			continue
+		}
+		if err := f.spoolOrRepeat(ctx, &batch[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // spoolName returns the file that has a whole log of a partition until it is printed.
 func (f *Follower) spoolName(partition int, stderr bool) string {
 	return f.spoolPrefix + strconv.Itoa(partition) + "-" + strconv.FormatBool(stderr)
 }
 
 // spool saves the logs of a partition, so that they outlast its node. After an error they are read from the node at their turn.
-func (f *Follower) spool(ctx context.Context, e api.Ended) (err error) {
-	if f.spoolPrefix == "" {
-		if f.spoolPrefix, err = f.Spool(); err != nil {
-			return err
-		}
+func (f *Follower) spool(ctx context.Context, e api.Ended) error {
+	if err := f.prepareSpool(); err != nil {
+		return err
 	}
 	for i, head := range [2][]byte{e.Stdout, e.Stderr} {
 		if err := f.spoolLog(ctx, e, i == stderrLog, head); err != nil {
@@ -67,7 +114,7 @@ func (f *Follower) unspool(partition int) {
 // the new attempt. Other errors are ignored, because the logs can still be read from the node when they are printed.
 func (f *Follower) spoolOrRepeat(ctx context.Context, e *api.Ended) error {
 	var retrier Retrier
-	for f.Spool != nil && e.More {
+	for e.More {
 		err := f.spool(ctx, *e)
 		_, isLocal := errors.AsType[*fs.PathError](err)
 		isLost := sheaf.ClassOf(err) == sheaf.Unavailable || sheaf.ClassOf(err) == sheaf.NotFound

@@ -28,6 +28,8 @@ type RecordRef struct {
 type RecordReader struct {
 	Node func(sheaf.NodeID) (wire.NodesClient, error)
 	Logs bool
+	// LogLimit is that of [wire.ReadRecordsRequest].
+	LogLimit uint32
 	// Each receives each message about a record, in the order of the items. The last one about an item has neither More
 	// nor ManifestMore.
 	Each func(RecordRef, *wire.ReadRecordsReply) error
@@ -58,7 +60,7 @@ func (r *RecordReader) Add(ctx context.Context, i RecordRef) error {
 	from := streamKey{i.Node, i.Run, i.Optional}
 	req := r.requests[from]
 	if req == nil {
-		req = &wire.ReadRecordsRequest{Run: string(i.Run), Logs: r.Logs, Pieces: true}
+		req = &wire.ReadRecordsRequest{Run: string(i.Run), Logs: r.Logs, LogLimit: r.LogLimit, Pieces: true}
 		r.requests[from] = req
 	}
 	if n := len(req.First) - 1; n >= 0 && req.First[n]+req.Count[n] == uint32(i.Partition) && req.Attempt[n] == i.Attempt {

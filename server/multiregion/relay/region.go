@@ -70,7 +70,7 @@ func (r *Region) ReadRecords(req *wire.ReadRecordsRequest, st grpc.ServerStreami
 		return status.Error(codes.InvalidArgument, "the ranges' columns have different lengths")
 	}
 	read := outputs.RecordReader{
-		Node: r.Node, Logs: req.Logs, Failed: nodeError,
+		Node: r.Node, Logs: req.Logs, LogLimit: req.LogLimit, Failed: nodeError,
 		Each: func(_ outputs.RecordRef, reply *wire.ReadRecordsReply) error {
 			reply.Attempt = wire.AtHome(reply.Attempt)
 			return st.Send(reply)
