@@ -170,6 +170,7 @@ func withCache(c *cache.Cache, scope string, open source.Opener) source.Opener {
 		if err != nil {
 			return nil, err
 		}
-		return &cache.Source{Source: s, URL: rawURL, Scope: scope, Cache: c}, nil
+		_, _, isResult := sheaf.CutResult(rawURL)
+		return &cache.Source{Source: s, URL: rawURL, Scope: scope, ByContent: isResult, Cache: c}, nil
 	}
 }

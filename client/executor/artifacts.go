@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/client/executor/driverpool"
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/drivers/driverpb"
@@ -56,6 +57,7 @@ func fetchOne(ctx context.Context, rawURL string, from source.Config) (host stri
 		return "", nil, err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
+	cache.MarkShared(s)
 	fetcher, ok := s.(stage.Fetcher)
 	if !ok {
 		return "", nil, fmt.Errorf("source %q cannot be fetched", rawURL)

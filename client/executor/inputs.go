@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/merge"
 	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
@@ -23,6 +24,8 @@ import (
 type inputs struct {
 	stager *stage.Stager
 	whole  sheaf.Shard // the shard of a partition without a split: all inputs
+	// isSingle is set if the run has one partition, so that nobody else reads its inputs.
+	isSingle bool
 	// fetches is a semaphore for the run's stagings that fetch remote files; nil if none does. So a
 	// slow host delays only this run, and other runs can use the disk.
 	fetches    chan struct{}
@@ -41,8 +44,9 @@ func (d *runData) ensureInputs() *inputs {
 		return d.inputs
 	}
 	in := &inputs{
-		stager: &stage.Stager{Links: !d.driver.HostPaths, ShardMount: sandbox.ShardMount, Unprivileged: d.user != 0},
-		whole:  shard.Whole(d.job.Inputs),
+		stager:   &stage.Stager{Links: !d.driver.HostPaths, ShardMount: sandbox.ShardMount, Unprivileged: d.user != 0},
+		whole:    shard.Whole(d.job.Inputs),
+		isSingle: d.spec.GetPartitions() == 1,
 	}
 	if d.job.Split != nil && d.job.Split.Columns() == nil {
 		in.stager.Stdin = d.job.Split.Stdin && !d.reduce
@@ -64,6 +68,14 @@ func hasRemoteInputs(job *sheaf.Job) bool {
 	return slices.ContainsFunc(job.Inputs, func(i sheaf.Input) bool { return sheaf.Origin(i.Source) != "" })
 }
 
+// readsWholeInputs reports whether each partition of a job gets all files of its inputs.
+func readsWholeInputs(job *sheaf.Job) bool {
+	if job.Task.Workspace != nil { // its rows name their items
+		return false
+	}
+	return job.Split == nil || job.Split.Columns() != nil && job.Split.Listed == nil
+}
+
 // open opens the sources, once. Some call their service first, so this never runs in the loop.
 func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error) {
 	in.mu.Lock()
@@ -83,6 +95,10 @@ func (in *inputs) open(job *sheaf.Job, from source.Config) ([]stage.Input, error
 				err = errors.Join(err, s.Close())
 			}
 			return nil, fmt.Errorf("its inputs cannot be read: input %q: %w", i.Name, err)
+		}
+		if cached, ok := src.(*cache.Source); ok && !in.isSingle {
+			cached.Retain = !i.Broadcast && readsWholeInputs(job) // a broadcast is staged only once
+			cached.Shared = i.Broadcast || cached.Retain
 		}
 		sources = append(sources, src)
 		list = append(list, stage.Input{Name: i.Name, Mount: i.Mount, Source: src})

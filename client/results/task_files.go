@@ -1,12 +1,14 @@
 package results
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"os"
 	"slices"
 
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -53,7 +55,15 @@ func readTaskFile(ctx context.Context, f *sheaf.JobFile, from source.Config, lim
 	if r.Entry().Size > limit {
 		return nil, sheaf.Invalid.New("the files of the task are too large").WithLimit(sheaf.Size(sheaf.MaxTaskFileBytes).String())
 	}
-	b := bytes.NewBuffer(make([]byte, 0, r.Entry().Size+bytes.MinRead))
-	_, err = b.ReadFrom(r)
-	return b.Bytes(), err
+	cached, ok := s.(*cache.Source)
+	if !ok {
+		return io.ReadAll(r)
+	}
+	cached.Shared = true
+	host, release, err := cached.Fetch(ctx, f.Path, "")
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	return os.ReadFile(host)
 }

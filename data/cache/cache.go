@@ -33,7 +33,7 @@ type Key struct {
 	Size     int64  // bytes; [UnknownSize] until fetched
 	Origin   string // of sheaf.Origin; not part of the identity
 
-	// Attributes that tasks see. The same content is stored once for each combination.
+	// Attributes that tasks see. The same content is fetched once, and copied for each combination.
 	Modified int64 // ns since 1970; 0 is the time of the fetch
 	Exec     bool  // executable
 }
@@ -50,16 +50,20 @@ func NewKey(source, identity string, size int64) Key {
 	return Key{Source: source, Identity: identity, Size: size}
 }
 
-// digest returns a hash of the key.
+// contentDigits is the length of the prefix that the digests of one content have in common.
+const contentDigits = 48
+
+// digest returns a hash of the key. The attributes affect only its end.
 func (k Key) digest() string {
 	data := k.Source + "\x00" + k.Identity
 	if k.Size != UnknownSize {
 		data += "\x00" + fmt.Sprint(k.Size)
 	}
-	if k.Modified != 0 || k.Exec {
-		data += fmt.Sprintf("\x00%d %t", k.Modified, k.Exec)
-	}
 	sum := sha256.Sum256([]byte(data))
+	if k.Modified != 0 || k.Exec {
+		attributes := sha256.Sum256(fmt.Appendf(nil, "%d %t", k.Modified, k.Exec))
+		copy(sum[contentDigits/2:], attributes[:])
+	}
 	return hex.EncodeToString(sum[:])
 }
 
@@ -77,6 +81,7 @@ type Cache struct {
 
 	mu         sync.Mutex
 	files      map[string]*file // by digest of the key
+	contents   map[string]*file // the most recently used file of each content
 	idle       *list.List       // of unused *file, most recently used first
 	bytes      int64            // total size of complete files
 	byOrigin   map[string]int64 // bytes by origin, for files that have one
@@ -106,6 +111,9 @@ type file struct {
 // first origin.
 func (f *file) name() string { return f.digest + "-" + fmt.Sprint(f.size) + "-" + f.origin }
 
+// content identifies the file's bytes, whatever its attributes.
+func (f *file) content() string { return f.digest[:contentDigits] }
+
 // Open takes ownership of a directory and of the files already in it. It creates the directory if needed. limit is in
 // bytes.
 func Open(dir string, limit int64) (*Cache, error) {
@@ -120,7 +128,8 @@ func Open(dir string, limit int64) (*Cache, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the cache: %w", err)
 	}
-	c := &Cache{dir: dir, limit: limit, files: map[string]*file{}, idle: list.New(), byOrigin: map[string]int64{}}
+	c := &Cache{dir: dir, limit: limit, files: map[string]*file{}, contents: map[string]*file{}, idle: list.New(),
+		byOrigin: map[string]int64{}}
 	var found []os.FileInfo
 	for _, e := range entries {
 		info, err := e.Info()
@@ -147,7 +156,7 @@ func Open(dir string, limit int64) (*Cache, error) {
 		parts := strings.Split(info.Name(), "-")
 		f := &file{digest: parts[0], origin: parts[2], size: info.Size(), ready: done}
 		f.idle = c.idle.PushFront(f)
-		c.files[f.digest] = f
+		c.files[f.digest], c.contents[f.content()] = f, f
 		c.account(f, f.size)
 	}
 	c.mu.Lock()
@@ -174,18 +183,20 @@ func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, rel
 	for {
 		c.mu.Lock()
 		f, owner := c.files[digest], false
+		var twin *file
 		if f == nil {
 			f, owner = &file{digest: digest, origin: key.Origin, size: key.Size, ready: make(chan struct{})}, true
 			c.files[digest] = f
 			c.stats.Misses++
-		} else if f.idle != nil {
-			c.idle.Remove(f.idle)
-			f.idle = nil
+			twin = c.contents[f.content()]
 		}
-		f.refs++
+		if twin != nil {
+			c.use(twin)
+		}
+		c.use(f)
 		c.mu.Unlock()
 		if owner {
-			c.fetch(ctx, f, key, fetch)
+			c.fetch(ctx, f, twin, key, fetch)
 		}
 		select {
 		case <-f.ready:
@@ -208,8 +219,50 @@ func (c *Cache) Get(ctx context.Context, key Key, fetch Fetch) (path string, rel
 	}
 }
 
-// fetch fetches a file and wakes its waiters.
-func (c *Cache) fetch(ctx context.Context, f *file, key Key, fetch Fetch) {
+// use begins one use of a file. The caller holds the lock.
+func (c *Cache) use(f *file) {
+	if f.idle != nil {
+		c.idle.Remove(f.idle)
+		f.idle = nil
+	}
+	f.refs++
+	c.contents[f.content()] = f
+}
+
+// forget removes a file from the indexes. The caller holds the lock.
+func (c *Cache) forget(f *file) {
+	delete(c.files, f.digest)
+	if c.contents[f.content()] == f {
+		delete(c.contents, f.content())
+	}
+}
+
+// copyOr returns a Fetch that copies a file of the cache once that is complete, and otherwise calls fetch. It releases the file.
+func (c *Cache) copyOr(f *file, fetch Fetch) Fetch {
+	return func(ctx context.Context, w io.Writer) error {
+		defer c.release(f)
+		select {
+		case <-f.ready:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if f.err != nil {
+			return fetch(ctx, w)
+		}
+		content, err := os.Open(filepath.Join(c.dir, f.name()))
+		if err != nil {
+			return fetch(ctx, w)
+		}
+		defer content.Close()
+		return download(ctx, w, content, f.size)
+	}
+}
+
+// fetch fetches a file and wakes its waiters. twin has the same content with other attributes, or is nil.
+func (c *Cache) fetch(ctx context.Context, f, twin *file, key Key, fetch Fetch) {
+	if twin != nil {
+		fetch = c.copyOr(twin, fetch)
+	}
 	c.makeSpace(max(key.Size, 0))
 	size, err := c.write(ctx, f, key, fetch)
 	c.mu.Lock()
@@ -217,7 +270,7 @@ func (c *Cache) fetch(ctx context.Context, f *file, key Key, fetch Fetch) {
 	defer close(f.ready)
 	f.err = err
 	if err != nil {
-		delete(c.files, f.digest)
+		c.forget(f)
 		return
 	}
 	f.size = size
@@ -286,7 +339,7 @@ type limitWriter struct {
 }
 
 // fillAt calls a function that writes all of the content in any order, or fails.
-func (c *limitWriter) fillAt(fill func(io.WriterAt) error) error {
+func (c *limitWriter) fillAt(fill func(*os.File) error) error {
 	err := c.w.create()
 	if err == nil {
 		err = fill(c.w.file)
@@ -315,6 +368,7 @@ func (c *Cache) release(f *file) {
 		return
 	}
 	f.idle = c.idle.PushFront(f)
+	c.contents[f.content()] = f
 	_ = c.evict() // the next eviction retries the rest
 }
 
@@ -328,7 +382,7 @@ func (c *Cache) evictTo(limit int64) error {
 			return fmt.Errorf("evict from the cache: %w", err)
 		}
 		c.idle.Remove(f.idle)
-		delete(c.files, f.digest)
+		c.forget(f)
 		c.account(f, -f.size)
 		c.stats.Evicted++
 	}

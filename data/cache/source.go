@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sync"
 
 	"github.com/sheaf-run/agent/data/source"
@@ -19,9 +20,15 @@ type Source struct {
 	// ByContent means that every identity is computed from the content, and so counts like a digest.
 	ByContent bool
 	Cache     *Cache
+	// Shared means that other nodes fetch the same files at about the same time.
+	Shared bool
+	// Retain keeps fetched files in the cache until Close, even beyond its limit.
+	Retain bool
 
-	initOnce sync.Once
-	slots    chan struct{} // semaphore of the fetches
+	initOnce    sync.Once
+	slots       chan struct{} // semaphore of the fetches
+	sharedSlots chan struct{} // and of those among them that use other nodes
+	retained    retainedFiles
 }
 
 // maxConcurrentFetches is the number of files that a source fetches concurrently. At 20 ms a request that is 6,400 small files
@@ -31,7 +38,9 @@ const maxConcurrentFetches = 128
 // acquire waits until another file may be fetched. The caller must call release. Slots are granted in FIFO order, so the partition that
 // began first is ready first.
 func (s *Source) acquire(ctx context.Context) error {
-	s.initOnce.Do(func() { s.slots = make(chan struct{}, maxConcurrentFetches) })
+	s.initOnce.Do(func() {
+		s.slots, s.sharedSlots = make(chan struct{}, maxConcurrentFetches), make(chan struct{}, maxSharedFetches)
+	})
 	select {
 	case s.slots <- struct{}{}:
 		return nil
@@ -94,23 +103,36 @@ func (s *Source) get(ctx context.Context, rel string, e *sheaf.Entry, body io.Re
 	if e.Tag != "" { // otherwise the identity already contains it
 		key.Modified = e.MTime
 	}
-	return s.Cache.Get(ctx, key, func(ctx context.Context, w io.Writer) error {
+	host, release, err = s.Cache.Get(ctx, key, func(ctx context.Context, w io.Writer) error {
 		if err := s.acquire(ctx); err != nil {
 			return err
 		}
 		defer s.release()
+		if s.fetchShared(ctx, w, body, e.Size) {
+			return nil
+		}
 		if err := download(ctx, w, body, e.Size); err != nil {
 			return fmt.Errorf("fetch %q: %w", rel, err)
 		}
 		return errors.Join(ctx.Err(), check())
 	})
+	if err == nil && s.Retain {
+		s.retained.add(s.Cache, rel, key)
+	}
+	return host, release, err
+}
+
+// Close releases the retained files, and closes the source.
+func (s *Source) Close() error {
+	s.retained.close(s.Cache)
+	return s.Source.Close()
 }
 
 // download copies a file to the writer of a [Fetch], a large one in ranges if its source allows that.
 func download(ctx context.Context, w io.Writer, body io.Reader, size int64) error {
 	sections, hasSections := body.(sectioner)
 	if file, isFile := w.(*limitWriter); isFile && hasSections && size > minRangedBytes {
-		err := file.fillAt(func(to io.WriterAt) error { return fetchRanges(ctx, sections, to, size) })
+		err := file.fillAt(func(to *os.File) error { return fetchRanges(ctx, sections, to, size) })
 		if !errors.Is(err, errNoRanges) {
 			return err
 		}

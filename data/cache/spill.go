@@ -42,8 +42,11 @@ func (s *spillFile) Write(p []byte) (int, error) {
 	return s.file.Write(p)
 }
 
-// create creates the file with the bytes in memory.
+// create creates the file with the bytes in memory, unless it exists.
 func (s *spillFile) create() (err error) {
+	if s.file != nil {
+		return nil
+	}
 	if s.file, err = os.OpenFile(s.path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600); err == nil {
 		_, err = s.file.Write(s.buffer[:s.n])
 	}
@@ -55,10 +58,8 @@ func (s *spillFile) create() (err error) {
 
 // finish creates the file if it is not there yet, and closes it.
 func (s *spillFile) finish(mode os.FileMode) error {
-	if s.file == nil {
-		if err := s.create(); err != nil {
-			return err
-		}
+	if err := s.create(); err != nil {
+		return err
 	}
 	return errors.Join(s.file.Chmod(mode), s.file.Close())
 }
