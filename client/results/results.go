@@ -10,10 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/source"
@@ -34,6 +36,9 @@ type Reader struct {
 	Stores func(run sheaf.RunID) (*store.Run, error)
 	// Cache keeps manifests.
 	Cache *cache.Cache
+	// Swarm, if set, fetches shared files together with other nodes, and Logger reports when that fails.
+	Swarm  *swarm.Peer
+	Logger *slog.Logger
 }
 
 type grantsKey struct{}
@@ -52,14 +57,15 @@ func (r *Reader) Open(rawURL string) (source.Source, error) {
 			WithHint("write job://NAME/OUTPUT")
 	}
 	x := &result{reader: r, run: sheaf.RunID(run)}
-	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open}), nil
+	return merged.New(merged.Config{Output: name, Manifest: x.manifest, Open: x.open, FetchShared: x.sharedFetcher(x.open)}), nil
 }
 
 // result is the result of one run.
 type result struct {
-	reader *Reader
-	run    sheaf.RunID
-	pages  pageCache
+	reader   *Reader
+	run      sheaf.RunID
+	pages    pageCache
+	activity swarm.Activity
 }
 
 // queryOutputs reads the first message of the servers' list of outputs.

@@ -32,7 +32,10 @@ func (r *Reader) OpenUpload(rawURL string) (source.Source, error) {
 		return nil, source.InvalidURL(rawURL, "names no upload", "write the URL that `agent input upload` prints")
 	}
 	u := &upload{result{reader: r, run: sheaf.RunID(rawURL)}}
-	files := merged.New(merged.Config{Output: pack.OutputName, Manifest: u.manifest, Open: u.open, Corrupt: u.corrupt, LinkTargets: true})
+	files := merged.New(merged.Config{
+		Output: pack.OutputName, Manifest: u.manifest, Open: u.open, Corrupt: u.corrupt, LinkTargets: true,
+		FetchShared: u.sharedFetcher(u.open), Locate: u.holder,
+	})
 	return &cache.Source{Source: files, URL: rawURL, Scope: sheaf.UploadURL(namespace, ""), ByContent: true, Cache: r.Cache}, nil
 }
 
@@ -46,6 +49,11 @@ func (u *upload) openPack(ctx context.Context, n int, offset, length int64) (io.
 		return nil, u.lost(err)
 	}
 	return r, err
+}
+
+func (u *upload) holder(ctx context.Context, p sheaf.Part) (sheaf.NodeID, error) {
+	loc, err := u.locate(ctx, p.Partition, false)
+	return loc.node, err
 }
 
 func (u *upload) lost(cause error) error {

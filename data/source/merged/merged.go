@@ -28,6 +28,12 @@ const (
 	maxLine = 256 << 20
 )
 
+// OpenFunc reads a part of a file from an offset on. Length 0 reads to its end.
+type OpenFunc func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
+
+// FetchSharedFunc writes a whole file with the help of its other readers, and passes its content to verify.
+type FetchSharedFunc func(ctx context.Context, f *sheaf.File, to *os.File, verify func(io.Reader) error) error
+
 // Config gives access to a result.
 type Config struct {
 	Output string // name of the output
@@ -36,8 +42,11 @@ type Config struct {
 	// After an error it is called again.
 	Manifest func(ctx context.Context) (path string, release func(), err error)
 
-	// Open reads a part of a file from an offset on. Length 0 reads to its end.
-	Open func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
+	Open        OpenFunc
+	FetchShared FetchSharedFunc // may be nil
+
+	// Locate, if set, returns the node that stores a part. Otherwise the manifest names it.
+	Locate func(ctx context.Context, p sheaf.Part) (sheaf.NodeID, error)
 
 	// LinkTargets gives links to files a Link, like those to directories.
 	LinkTargets bool

@@ -22,16 +22,17 @@ func (s *Source) Open(ctx context.Context, rel, identity string) (source.File, e
 	if err != nil {
 		return nil, err
 	}
-	return &file{ctx: ctx, open: s.cfg.Open, corrupt: s.cfg.Corrupt, meta: meta, entry: e}, nil
+	return &file{ctx: ctx, open: s.cfg.Open, fetchShared: s.cfg.FetchShared, corrupt: s.cfg.Corrupt, meta: meta, entry: e}, nil
 }
 
 // file is an open file of a result.
 type file struct {
-	ctx     context.Context // of Open, since Read has none
-	open    func(ctx context.Context, f *sheaf.File, p sheaf.Part, offset, length int64) (io.ReadCloser, error)
-	corrupt func(ctx context.Context, f *sheaf.File, p sheaf.Part) error
-	meta    *sheaf.File
-	entry   sheaf.Entry
+	ctx         context.Context // of Open, since Read has none
+	open        OpenFunc
+	fetchShared FetchSharedFunc
+	corrupt     func(ctx context.Context, f *sheaf.File, p sheaf.Part) error
+	meta        *sheaf.File
+	entry       sheaf.Entry
 
 	next      int           // index of the next part
 	body      io.ReadCloser // the current part; nil between parts
@@ -84,6 +85,25 @@ func (f *file) Read(b []byte) (int, error) {
 			return n, err
 		}
 	}
+}
+
+// FetchShared writes and verifies the whole file with the help of its other readers.
+func (f *file) FetchShared(ctx context.Context, to *os.File) error {
+	if f.fetchShared == nil {
+		return errors.ErrUnsupported
+	}
+	return f.fetchShared(ctx, f.meta, to, func(content io.Reader) error {
+		for _, p := range f.meta.Parts {
+			sum := f.meta.Hash(p)
+			if _, err := io.CopyN(sum, content, p.Size); err != nil {
+				return err
+			}
+			if hex.EncodeToString(sum.Sum(nil)) != p.SHA256 {
+				return errors.New("a node has sent a corrupt block") // it may be any peer, so the holder is not blamed
+			}
+		}
+		return nil
+	})
 }
 
 func (f *file) wrapError(p sheaf.Part, err error) error {

@@ -1,0 +1,70 @@
+package swarm
+
+import "time"
+
+const (
+	// timeoutFactor is how many usual times a transfer may take, and minTimeout is the least time that it gets.
+	timeoutFactor = 4
+	minTimeout    = 2 * time.Second
+	// firstTimeout applies before any transfer has ended.
+	firstTimeout = 10 * time.Second
+	// A transfer should last minTransferTime and transferRoundTrips, so that its messages cost little time and CPU. On fast or long
+	// links it therefore has several blocks, up to maxSpan.
+	minTransferTime    = 20 * time.Millisecond
+	transferRoundTrips = 6
+	maxSpan            = maxBlocks / 4
+)
+
+// average is a moving average of the time of a block. It is 0 before the first sample.
+type average time.Duration
+
+func (a *average) add(sample time.Duration) {
+	if *a == 0 {
+		*a = average(sample)
+	}
+	*a += (average(sample) - *a) / 8
+}
+
+// pace has the measurements of a swarm, and derives the size and the timeout of its transfers.
+type pace struct {
+	fromHolder, fromPeers average
+	roundTrip             time.Duration // the shortest; 0 if none is known
+	span                  int           // blocks of a transfer
+}
+
+func (p *pace) addRoundTrip(d time.Duration) {
+	if d > 0 && (p.roundTrip == 0 || d < p.roundTrip) {
+		p.roundTrip = d
+	}
+}
+
+// addTransfer records a transfer that has succeeded.
+func (p *pace) addTransfer(blocks int, elapsed time.Duration, isFromHolder bool) {
+	if p.usual() > 0 { // one slow reader must not set the pace
+		elapsed = min(elapsed, p.timeout(blocks))
+	}
+	if !isFromHolder {
+		p.fromPeers.add(elapsed / time.Duration(blocks))
+	} else {
+		p.fromHolder.add(elapsed / time.Duration(blocks))
+	}
+	switch target := max(minTransferTime, transferRoundTrips*p.roundTrip); {
+	case elapsed > 2*target:
+		p.span = max(1, min(p.span, blocks/2))
+	case elapsed < target/2 && blocks >= p.span && (isFromHolder || p.fromHolder == 0): // an idle link may allow a burst
+		p.span = min(2*p.span, maxSpan)
+	}
+}
+
+// usual returns the usual time of a block, or 0.
+func (p *pace) usual() time.Duration { return time.Duration(max(p.fromHolder, p.fromPeers)) }
+
+func (p *pace) timeout(blocks int) time.Duration {
+	if p.usual() == 0 {
+		return firstTimeout
+	}
+	return max(minTimeout, timeoutFactor*time.Duration(blocks)*p.usual())
+}
+
+// isHolderFaster reports whether the holder sends much faster than its readers, so that sparing it would cost time.
+func (p *pace) isHolderFaster() bool { return p.fromHolder > 0 && p.fromPeers > 3*p.fromHolder }
