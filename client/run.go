@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/data/cache"
 
 	"golang.org/x/sync/errgroup"
@@ -116,7 +117,11 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	}
 	p.devices = c.deviceReader()
 	inventory := p.devices.Read(ctx)
-	resultReader := &results.Reader{Node: c.id, Peer: p.peers.node, Stores: p.store.Run}
+	resultReader := &results.Reader{Node: c.id, Peer: p.peers.node, Stores: p.store.Run, Logger: c.cfg.Logger}
+	swarmPeer := &swarm.Peer{}
+	if c.cfg.Transient == nil { // others cannot reach a transient client
+		resultReader.Swarm = swarmPeer
+	}
 	throttle := &httpio.Throttle{}
 	sources, fileCache, err := c.sources(resultReader, throttle, isolation.Users)
 	if err != nil {
@@ -179,6 +184,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	p.executor.Link.Attach(p.session)
 	resultReader.Leader = p.session.Leader
 	p.source = serve.Source{
+		Node:                c.id,
 		Store:               p.store,
 		Sources:             sources,
 		Dir:                 c.dir,
@@ -187,6 +193,8 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Hold:                p.executor.Holder.Hold,
 		Keys:                keys,
 		FreeSpace:           c.freeSpace,
+		Swarm:               swarmPeer,
+		Destinations:        c.publishConfig(throttle),
 		ReportMissing:       p.executor.Auditor.ReportMissing,
 		ReportMissingResult: p.executor.Auditor.ReportMissingResult,
 	}

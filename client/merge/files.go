@@ -44,12 +44,14 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 	}
 	peer, done, err := m.Peer(p.Node)
 	if err != nil {
+		m.observe(ctx, p.Node, err)
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(datatoken.NewContext(ctx, token))
 	stream, err := peer.ReadFile(ctx,
 		&wire.ReadFileRequest{Run: string(run), Partition: uint32(sourcePartition), Attempt: p.Attempt, Output: f.Output,
 			Path: []byte(name), Offset: uint64(offset), Length: uint64(length)})
+	m.observe(ctx, p.Node, err)
 	if err != nil {
 		cancel()
 		done()

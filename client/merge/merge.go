@@ -52,7 +52,9 @@ type Merge struct {
 	Logger       *slog.Logger
 
 	tokens    tokenCache
+	grant     tokenCache
 	producers producers
+	report    report
 }
 
 // Do merges the outputs, or reuses the merge of an earlier run with the same outputs. It has the result

@@ -127,9 +127,14 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.
 	if ms := head.GetSubmittedMs(); ms > 0 { // servers below level 14 send none
 		submitted = time.UnixMilli(ms).UTC()
 	}
+	var holders publish.Holders
+	if len(head.GetPublishGrant()) > 0 { // older servers sign none
+		holders = m.publishOnHolder
+	}
 	req.Root, err = publish.Write(ctx, dest, publish.Input{
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
 		Missing: head.GetMissing(), Submitted: submitted, Params: m.Job.Params(), Manifest: manifest, Open: m.open, Dir: m.Dir,
+		Holders: holders, Node: m.Node,
 		OnCorrupt: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
 				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)

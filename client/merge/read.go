@@ -259,7 +259,11 @@ func (m *Merge) readManifest(next func() (store.Record, error, bool), want merge
 
 // remoteRecords reads records from another node.
 func (m *Merge) remoteRecords(ctx context.Context, id sheaf.NodeID, run sheaf.RunID, spans []store.Span) iter.Seq2[store.Record, error] {
-	return func(yield func(store.Record, error) bool) {
+	return func(next func(store.Record, error) bool) {
+		yield := func(rec store.Record, err error) bool {
+			m.observe(ctx, id, err)
+			return next(rec, err)
+		}
 		peer, done, err := m.Peer(id)
 		if err != nil {
 			yield(store.Record{}, err)

@@ -27,12 +27,21 @@ func (s *Source) authorize(ctx context.Context, run sheaf.RunID, outputs *wire.E
 	if token == nil && (!authenticated || id.Role == pki.Server) {
 		return nil
 	}
-	c, err := s.Keys.Check(token)
+	c, err := s.claims(ctx, token)
 	if err != nil {
 		return err
 	}
-	if authenticated && id.Role != pki.Server && id.Name != c.HolderName {
-		return sheaf.Denied.Errorf("the data token is for node %s, not for %s", c.HolderName, id)
-	}
 	return datatoken.Allows(c, run, outputs)
+}
+
+// claims returns the claims of a valid token that the caller of ctx may use.
+func (s *Source) claims(ctx context.Context, token []byte) (*wire.DataClaims, error) {
+	c, err := s.Keys.Check(token)
+	if err != nil {
+		return nil, err
+	}
+	if id, authenticated := wire.PeerIdentity(ctx); authenticated && id.Role != pki.Server && id.Name != c.HolderName {
+		return nil, sheaf.Denied.Errorf("the data token is for node %s, not for %s", c.HolderName, id)
+	}
+	return c, nil
 }

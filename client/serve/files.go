@@ -53,7 +53,9 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 	}
 	sum := sha256.New()
 	err = copyPieces(f, func(b []byte) error {
-		sum.Write(b)
+		if whole {
+			sum.Write(b)
+		}
 		p := cmp.Or(head, &wire.FilePiece{}) // the first piece carries the header
 		head = nil
 		p.Data = b

@@ -11,8 +11,10 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/sheaf-run/agent/client/swarm"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -25,11 +27,13 @@ const pieceLen = 64 << 10
 // Nodes is the service. Its zero value returns Unavailable; it works from [Nodes.Open] to [Nodes.Close].
 type Nodes struct {
 	wire.UnimplementedNodesServer
-	gate gate
+	gate   gate
+	swarms swarm.Coordinator
 }
 
 // Source is the data behind a Nodes.
 type Source struct {
+	Node    sheaf.NodeID
 	Store   *store.Store
 	Sources source.Config
 	Dir     string // the client's
@@ -47,6 +51,10 @@ type Source struct {
 	ReportMissingResult func(run sheaf.RunID, attempt uint32)
 	// FreeSpace returns how many bytes of uploads the store can take.
 	FreeSpace func() (int64, error)
+	// Swarm has the files that this node shares with their other readers.
+	Swarm *swarm.Peer
+	// Destinations configures where this node may publish its outputs.
+	Destinations publish.Config
 
 	manifests *manifestCache
 }

@@ -45,6 +45,7 @@ const (
 	listName     = "files.jsonl"
 	outputsName  = "outputs"
 	carName      = "result.car"
+	probeDir     = ".probe" // only while holders write their files
 )
 
 // format is the version of the manifest format.
@@ -195,7 +196,7 @@ func isForeign(run sheaf.RunID, name string) bool {
 		return top != ManifestName && !strings.HasPrefix(top, "."+ManifestName+".")
 	}
 	first, _, _ := strings.Cut(rest, "/")
-	return !slices.Contains([]string{"", stagedName, listName, outputsName, carName, partCar}, first)
+	return !slices.Contains([]string{"", stagedName, listName, outputsName, carName, partCar, probeDir}, first)
 }
 
 // attemptIn returns the attempt whose directory contains an object.

@@ -57,6 +57,9 @@ type Input struct {
 	// OnCorrupt is called for a part whose content does not match its digest.
 	OnCorrupt func(p sheaf.Part, reason string)
 	Dir       string // for temporary files
+	// Holders, if set, lets other nodes write their files to a bucket themselves. Manifest must then be an io.ReaderAt.
+	Holders Holders
+	Node    sheaf.NodeID // this one
 }
 
 // Write writes all files of a result below the attempt's directory, with their list and manifest, and makes them
@@ -82,7 +85,7 @@ func Write(ctx context.Context, p Destination, in Input) (root string, err error
 	listWriter := io.MultiWriter(list, w.hash)
 	if dir, ok := p.(*dirDestination); ok && dir.packed {
 		root, err = w.pack(ctx, dir, listWriter)
-	} else {
+	} else if w.written, err = w.writeByHolders(ctx); err == nil {
 		err = w.writeFiles(ctx, listWriter)
 	}
 	if err != nil {
@@ -129,13 +132,14 @@ func (w *writer) writeManifest(ctx context.Context, root string, list *os.File) 
 
 // writer is a Write in progress.
 type writer struct {
-	dest  Destination
-	in    *Input
-	dir   string
-	hash  hash.Hash // of the list
-	count int64
-	bytes int64
-	large chan struct{}
+	dest    Destination
+	in      *Input
+	dir     string
+	hash    hash.Hash // of the list
+	count   int64
+	bytes   int64
+	large   chan struct{}
+	written []bool // the files that their holders have written, by line of the manifest; may be nil
 }
 
 // pendingFile is a file being written. Its line is set when done is closed.
@@ -169,17 +173,25 @@ func (w *writer) writeFiles(ctx context.Context, list io.Writer) error {
 		defer close(queue)
 		workers, ctx := errgroup.WithContext(ctx)
 		workers.SetLimit(maxConcurrent)
+		index := -1
 		err := w.each(ctx, func(f *sheaf.File) error {
+			index++
 			x := &pendingFile{done: make(chan struct{})}
 			select {
 			case queue <- x:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
+			if w.written != nil && w.written[index] {
+				x.line = listEntry(f)
+				x.line.Name, x.line.SHA256 = w.relative(w.objectName(f)), f.Parts[0].SHA256
+				close(x.done)
+				return nil
+			}
 			workers.Go(func() error {
 				var err error
 				if x.line, err = w.writeFile(ctx, f); err != nil {
-					return fmt.Errorf("publish %q of output %q: %w", output.Clip(f.Path), f.Output, err)
+					return publishError(f, err)
 				}
 				close(x.done)
 				return nil
@@ -192,6 +204,10 @@ func (w *writer) writeFiles(ctx context.Context, list io.Writer) error {
 		return err
 	})
 	return g.Wait()
+}
+
+func publishError(f *sheaf.File, err error) error {
+	return fmt.Errorf("publish %q of output %q: %w", output.Clip(f.Path), f.Output, err)
 }
 
 // each reads the merged manifest.
@@ -223,17 +239,14 @@ func (w *writer) writeFile(ctx context.Context, f *sheaf.File) (File, error) {
 	if f.Link != "" {
 		return line, w.dest.Put(ctx, o, nil)
 	}
-	if f.Size > largeObject {
-		select {
-		case w.large <- struct{}{}:
-			defer func() { <-w.large }()
-		case <-ctx.Done():
-			return line, ctx.Err()
-		}
+	release, err := w.reserve(ctx, f.Size)
+	if err != nil {
+		return line, err
 	}
+	defer release()
 	line.Name = w.relative(o.Name)
 	var body *partsReader
-	err := retryUnavailable(ctx, func() error {
+	err = retryUnavailable(ctx, func() error {
 		return w.dest.Put(ctx, o, func() (io.ReadCloser, error) {
 			body = w.newPartsReader(ctx, f)
 			return body, nil
@@ -244,6 +257,19 @@ func (w *writer) writeFile(ctx context.Context, f *sheaf.File) (File, error) {
 	}
 	line.SHA256 = hex.EncodeToString(body.sum.Sum(nil))
 	return line, nil
+}
+
+// reserve waits until a file of a size may be written.
+func (w *writer) reserve(ctx context.Context, size int64) (release func(), err error) {
+	if size <= largeObject {
+		return func() {}, nil
+	}
+	select {
+	case w.large <- struct{}{}:
+		return func() { <-w.large }, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // listEntry returns the fields of a file's line that do not depend on its content.
