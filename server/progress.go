@@ -122,6 +122,10 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	if len(e.Summary) == 0 {
 		e.Summary = append(e.Summary, summarizeRun(snap, r))
 	}
+	if t := s.term.Load(); t != nil && partition < 0 {
+		relayed, _ := t.Tracker.MergeReport(r)
+		e.Summary = append(e.Summary, relayed...)
+	}
 	if n := len(r.Manifest.Largest); n > 0 && partition < 0 && !r.Status.Terminal() {
 		e.Summary = append(e.Summary, fmt.Sprintf("partitions that are much larger than the others are placed first: there are %d", n))
 	}

@@ -46,6 +46,8 @@ type Upload struct {
 	Image string
 	// Leader waits for the servers' leader and the session's number there.
 	Leader func(ctx context.Context) (wire.ServersClient, uint64, error)
+
+	locality *wire.Locality // set with the seal
 }
 
 // Do splits and uploads. It returns nil when the manifest is sealed.
@@ -80,8 +82,11 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 		}
 	}
 	var large shard.Largest
+	locator := newLocator(u.Job, u.Sources)
+	defer locator.close()
 	stats, err := List(ctx, u.Job, u.Rows, u.Sources, func(v *shard.View) error {
 		v.Index += u.First
+		locator.add(ctx, v)
 		large.Add(v.Index, v.Bytes)
 		return w.Add(v)
 	})
@@ -99,6 +104,7 @@ func (u *Upload) produce(ctx context.Context, sp *spool, seal *wire.ManifestSeal
 	seal.Warnings = stats.Warnings
 	seal.ImageDigest = u.Image
 	seal.Largest = large.Partitions()
+	u.locality = locator.result()
 	sp.finish()
 	return nil
 }
@@ -175,7 +181,8 @@ func (u *Upload) sendOnce(ctx context.Context, sp *spool, seal *wire.ManifestSea
 			}
 		}
 		seal.Session = session
-		_ = stream.Send(&wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: seal}}) // the receiving side reports errors
+		last := &wire.PutManifestRequest{Body: &wire.PutManifestRequest_Seal{Seal: seal}, Locality: u.locality}
+		_ = stream.Send(last) // the receiving side reports errors
 		return nil
 	})
 	err = g.Wait()

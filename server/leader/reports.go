@@ -105,6 +105,17 @@ func (t *Term) DiskPressure(node sheaf.NodeID, c *wire.Crowded) {
 	t.retention.ReportDiskPressure(node, c)
 }
 
+// Locality implements rpc.Observer.
+func (t *Term) Locality(seal *wire.ManifestSeal, l *wire.Locality) {
+	t.Evaluator.SetLocality(seal, l)
+	t.liveRun(sheaf.RunID(seal.GetRun()))
+}
+
+// MergeReport implements rpc.Observer.
+func (t *Term) MergeReport(r *state.Run, report *wire.MergeReport) {
+	t.Tracker.SetMergeReport(r, report)
+}
+
 // renew extends the lease of a client. A region needs none: it is never declared lost.
 func (t *Term) renew(node sheaf.NodeID, from time.Time) {
 	if region, ok := sheaf.RegionOfNode(node); ok {
@@ -129,6 +140,7 @@ func (t *Term) liveRun(id sheaf.RunID) *state.Run {
 func (t *Term) forgetReports(id sheaf.RunID) {
 	t.tails.Forget(id)
 	t.Tracker.Forget(id)
+	t.Evaluator.Forget(id)
 	t.Health.Forget(id)
 	t.rejections.Forget(id)
 }

@@ -37,6 +37,10 @@ type Observer interface {
 	Deleted(node sheaf.NodeID, runs []string)
 	// DiskPressure reports that a node's disk is too full, and how much of it runs use.
 	DiskPressure(node sheaf.NodeID, c *wire.Crowded)
+	// Locality reports where the partitions of a split would best run, before its seal is logged. l may be nil.
+	Locality(seal *wire.ManifestSeal, l *wire.Locality)
+	// MergeReport reports the nodes that delay a merge or a reduce.
+	MergeReport(r *state.Run, report *wire.MergeReport)
 }
 
 // Rejections decides what the failed preparations of nodes mean for their runs.
@@ -242,10 +246,14 @@ func (h *Hub) Fetch(node, from *sheaf.Node, f *wire.Fetch) bool {
 
 // token lets a node read outputs of a run from other nodes; nil selects all outputs.
 func (h *Hub) token(holder *sheaf.Node, run sheaf.RunID, outputs *wire.Executions) []byte {
-	return h.tokens.Sign(&wire.DataClaims{
+	return h.tokens.Sign(h.claims(holder, run, outputs))
+}
+
+func (h *Hub) claims(holder *sheaf.Node, run sheaf.RunID, outputs *wire.Executions) *wire.DataClaims {
+	return &wire.DataClaims{
 		Run: string(run), Holder: string(holder.ID), HolderName: holder.Name, Outputs: outputs,
 		ExpiresMs: h.NowMs() + datatoken.Lifetime.Milliseconds(),
-	})
+	}
 }
 
 // CancelBackups ends backups of a run, which must be sorted by partition, without counting them as losses, and makes the node kill them.

@@ -131,7 +131,24 @@ func (o *outputStream) token(r *state.Run) []byte {
 	if o.reader == nil {
 		return nil
 	}
-	return o.hub.Grant(&o.reader.Node, r.ID)
+	return o.hub.tokens.Sign(o.claims(r))
+}
+
+func (o *outputStream) claims(r *state.Run) *wire.DataClaims {
+	c := o.hub.claims(&o.reader.Node, r.ID, nil)
+	c.Namespace = r.Job.Namespace
+	return c
+}
+
+// publishGrant returns the token with which the active merge has other nodes publish their files. Other readers get none.
+func (o *outputStream) publishGrant() []byte {
+	r := o.run
+	if o.reader == nil || !r.Merge.Active || r.Merge.Node != o.reader.Number {
+		return nil
+	}
+	c := o.claims(r)
+	c.PublishTo, c.MergeAttempt = r.Job.Publish.To, r.Merge.Attempt
+	return o.hub.tokens.Sign(c)
 }
 
 // sendResult sends the location of the run's merged manifest, if its result is complete.
@@ -181,6 +198,8 @@ func (o *outputStream) sendDestination() error {
 		SubmittedMs: o.run.SubmittedMs, Created: o.run.Created}
 	if result := &o.run.Result; result.Publishing {
 		out.SealedAttempt, out.SealedDigest = result.Attempt, result.Digest[:]
+	} else {
+		out.PublishGrant = o.publishGrant()
 	}
 	return o.send(out)
 }

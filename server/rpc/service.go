@@ -156,6 +156,7 @@ func (s *Service) putManifest(st grpc.BidiStreamingServer[wire.PutManifestReques
 			if err := authorizeNode(st.Context(), h.Snapshot(), sheaf.NodeID(b.Seal.GetNode())); err != nil {
 				return err
 			}
+			h.Observer.Locality(b.Seal, req.Locality)
 			c.Body = &fsm.Command_SealManifest{SealManifest: &fsm.SealManifest{Seal: b.Seal}}
 		default:
 			return sheaf.Unsupported.Errorf("unknown part of a manifest %T", req.Body)

@@ -96,12 +96,12 @@ func fill(candidates []candidate, n int) {
 // occupancy returns how full a node is with the work of all runs, in units of slots. A node that meets all of the
 // job's affinities counts as emptier by all its slots. So it is filled before a node that meets none gets anything.
 func occupancy(c *candidate) float64 {
-	return max(c.Load, float64(c.Assigned)/float64(c.slots)) - c.preference
+	return max(c.Load, float64(c.Assigned)/float64(c.slots)) + float64(c.planned)/float64(c.slots) - c.preference
 }
 
 // countAtLevel returns how many executions bring a node to a level.
 func countAtLevel(c *candidate, level float64) int {
-	return min(max(int((level-occupancy(c))*float64(c.slots)), 0), max(0, c.budget-c.Assigned))
+	return min(max(int((level-occupancy(c))*float64(c.slots)), 0), max(0, c.budget-c.Assigned-c.planned))
 }
 
 func totalAtLevel(candidates []candidate, level float64) int {

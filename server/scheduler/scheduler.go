@@ -68,6 +68,8 @@ type Request struct {
 	// Ready lists pending partitions that may be placed, in order. There may be more than are listed; list as many as
 	// the nodes could take.
 	Ready sheaf.Ranges
+	// Local is nil unless partitions prefer nodes.
+	Local *LocalRequest
 	// Retries lists the partitions in Ready that failed before, ascending. With retry.other_node, they should go to another node.
 	Retries []Retry
 	// Bound names, for a run of type ops, the only node for each partition in Ready, in the same order. It is nil for
@@ -107,10 +109,11 @@ type candidate struct {
 	// preference scores how well the node meets the job's affinities, from -1 to 1, plus a little for data that it already has.
 	preference float64
 
-	budget int // executions of this run that it may hold, including queued ones
-	quota  int // executions that it gets
-	placed int // how many of those are in ranges already
-	ranges sheaf.Ranges
+	budget  int // executions of this run that it may hold, including queued ones
+	planned int // executions that earlier steps of fillLocal have given it
+	quota   int // executions that it gets
+	placed  int // how many of those are in ranges already
+	ranges  sheaf.Ranges
 }
 
 // assign adds the partitions first to last to the candidate, up to its quota. It returns how many it added.
@@ -122,7 +125,7 @@ func (c *candidate) assign(first, last int) int {
 }
 
 // spare returns how many more executions the node may get.
-func (c *candidate) spare() int { return max(0, c.budget-c.Assigned-c.quota) }
+func (c *candidate) spare() int { return max(0, c.budget-c.Assigned-c.planned-c.quota) }
 
 // Schedule places the executions of a request. It is deterministic.
 func Schedule(r Request) Plan {
@@ -143,7 +146,6 @@ func Schedule(r Request) Plan {
 		plan.Placements, plan.Unplaced = placeBound(&r, candidates)
 		return plan
 	}
-	ready := r.Ready.Len()
 	full := &reasonSet{}
 	cooldown := honorCooldown(candidates)
 	for i := range candidates {
@@ -162,8 +164,12 @@ func Schedule(r Request) Plan {
 		}
 	}
 	plan.Explanation.Reasons = append(plan.Explanation.Reasons, full.reasons()...)
-	fill(candidates, ready)
-	plan.Unplaced = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
+	if r.Local != nil && len(candidates) > 1 {
+		plan.Unplaced = fillLocal(&r, candidates)
+	} else {
+		fill(candidates, r.Ready.Len())
+		plan.Unplaced = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
+	}
 	if plan.Unplaced == 0 {
 		plan.RetryAfter = 0
 	}

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -53,9 +54,10 @@ type Evaluator struct {
 	// OutputsGrace is how long a merge waits for nodes that are down. It only appears in explanations.
 	OutputsGrace time.Duration
 
-	loads     loadCache
-	pools     poolCache
-	shortages shortageCache
+	loads      loadCache
+	pools      poolCache
+	shortages  shortageCache
+	localities sync.Map // *scheduler.Locality by run
 }
 
 // Enqueue requests an evaluation of a run if it needs work placed, now or at a known time.
@@ -122,7 +124,7 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	if spare == 0 {
 		e.Limiter.Wake() // the run may have more to place than at the last division, after a delay or with faster nodes
 	}
-	req, kind, ok := e.request(snap, r, need, nowMs, spare)
+	req, kind, ok := e.request(snap, r, need, nowMs, spare, e.locality(r))
 	if !ok {
 		return 0, nil
 	}
@@ -154,9 +156,9 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 }
 
 // request builds the request to the scheduler, and reports whether the run needs anything placed. spare is how many executions its
-// quota allows in this region.
+// quota allows in this region. locality may be nil.
 func (e *Evaluator) request(
-	snap *state.Snapshot, r *state.Run, need state.Need, nowMs int64, spare int,
+	snap *state.Snapshot, r *state.Run, need state.Need, nowMs int64, spare int, locality *scheduler.Locality,
 ) (scheduler.Request, wire.Kind, bool) {
 	req := scheduler.Request{Job: r.LocalJob(), Pin: pinnedNode(snap, r)}
 	kind := wire.Kind_KIND_PARTITION
@@ -193,11 +195,7 @@ func (e *Evaluator) request(
 		if r.Nodes != nil {
 			return e.opsRequest(snap, r, limit, nowMs), kind, true
 		}
-		req.Ready = largestUnplaced(r, limit)
-		if req.Ready == nil {
-			req.Ready = r.Ready(nowMs, 0, min(limit, maxReady))
-		}
-		req.Retries = retries(snap, r, req.Ready)
+		listReady(snap, r, &req, locality, need.Ready, limit, nowMs)
 	default:
 		return req, kind, false
 	}
@@ -255,10 +253,7 @@ func parallelism(snap *state.Snapshot, r *state.Run) int {
 
 // largestUnplaced returns up to limit partitions of r that were never placed and have far more bytes than the others, or nil.
 func largestUnplaced(r *state.Run, limit int) sheaf.Ranges {
-	return scheduler.Largest(r.Manifest.Largest, limit, func(p int) bool {
-		row := r.Partitions.Row(p)
-		return row.State == sheaf.PartitionPending && row.Fence == 0
-	})
+	return scheduler.Largest(r.Manifest.Largest, limit, isFresh(r))
 }
 
 // nodeID returns the ID of the node with a number. For a purged node it returns an ID that no node has, so that work pinned to it is

@@ -50,6 +50,11 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 				n, e.OutputsGrace)
 		}
 	}
+	if r.Merge.Active || r.Reduce.Active {
+		if _, unreachable := e.Tracker.MergeReport(r); unreachable != "" {
+			waits = append(waits, unreachable)
+		}
+	}
 	if limit := parallelism(snap, r); limit > 0 && need.Ready > 0 && r.InFlight() >= limit {
 		addf("%d of its executions are under way, and its parallelism allows %d", r.InFlight(), limit)
 	}
@@ -60,7 +65,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	}
 	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.pushWaits(snap, r), e.Lister.WaitReasons(snap, r),
 		e.Regions.WaitReasons(snap, r))
-	if req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions); ok {
+	if req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions, nil); ok {
 		plan := multiregion.Schedule(snap, r, req)
 		explanation = plan.Explanation
 		var poolWaits []string

@@ -132,7 +132,7 @@ func (e *Evaluator) Infeasible(run sheaf.RunID) string {
 	}
 	nowMs := e.Clock.NowMs()
 	need := r.Need(nowMs)
-	req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions)
+	req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions, nil)
 	if !ok || need.Ready == 0 {
 		return ""
 	}

@@ -170,7 +170,7 @@ func (l *Limiter) placeable(snap *state.Snapshot, r *state.Run, limit int) (n in
 	}
 	nowMs := l.Clock.NowMs()
 	need := r.Need(nowMs)
-	req, _, ok := l.evaluator.request(snap, r, need, nowMs, limit)
+	req, _, ok := l.evaluator.request(snap, r, need, nowMs, limit, nil)
 	if !ok {
 		return 0
 	}

@@ -32,6 +32,7 @@ type Tracker struct {
 	nodes             map[sheaf.NodeID]nodeReport
 	committed, failed uint64 // results in this term
 	preempted         uint64
+	merges            []mergeReport // oldest first
 }
 
 // nodeReport is the latest heartbeat of a node.
