@@ -79,6 +79,23 @@ func checkComplexity(name string, src []byte) Diagnostics {
 	if ds := checkHeredocs(name, src, tokens); len(ds) > 0 {
 		return ds
 	}
+	return checkTokens(name, src, tokens)
+}
+
+// CheckLimits returns an error if any file in HCL exceeds a jobspec's limits of size and nesting. The parser of HCL has none.
+func CheckLimits(name string, src []byte) error {
+	if len(src) > MaxSource {
+		return sheaf.TooLarge.Errorf("%s is %s bytes long", name, humanize.Comma(int64(len(src)))).
+			WithLimit(humanize.Comma(MaxSource) + " bytes").WithHint("divide it into several files")
+	}
+	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
+	if ds := checkTokens(name, src, tokens); len(ds) > 0 {
+		return sheaf.Invalid.New(ds[0].Error()) // without the remedy, which is for jobspecs
+	}
+	return nil
+}
+
+func checkTokens(name string, src []byte, tokens hclsyntax.Tokens) Diagnostics {
 	reject := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {
 		return Diagnostics{diagnosticAt(name, src, t.Range.Start.Byte, t.Range.End.Byte,
 			sheaf.Invalid.New(msg).WithLimit(limit).WithHint(hint))}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -56,6 +57,9 @@ type poolBlock struct {
 func ParsePools(filename string, src []byte) ([]sheaf.Pool, error) {
 	var content struct {
 		Pools []poolBlock `hcl:"pool,block"`
+	}
+	if err := jobspec.CheckLimits(filename, src); err != nil {
+		return nil, err
 	}
 	file, diags := hclsyntax.ParseConfig([]byte(strings.ReplaceAll(string(src), "\r\n", "\n")), filename, hcl.InitialPos)
 	if !diags.HasErrors() {
