@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -142,9 +143,24 @@ type Area struct {
 // finds its area again after a restart.
 func Owner(driver, stateDir string) string {
 	h := fnv.New64a()
-	h.Write([]byte(stateDir))
+	h.Write([]byte(stateDir + containerID()))
 	return fmt.Sprintf("%s-%016x", driver, h.Sum64())
 }
+
+// initialPIDNamespace is the same on all versions of Linux.
+const initialPIDNamespace = "pid:[4026531836]"
+
+// containerID distinguishes containers that see the same cgroups, and in which one path names different directories. It is "" on the host.
+var containerID = sync.OnceValue(func() string {
+	if namespace, err := os.Readlink("/proc/self/ns/pid"); err == nil && namespace != initialPIDNamespace {
+		return namespace
+	}
+	var own, host unix.Stat_t
+	if unix.Stat("/", &own) == nil && unix.Stat("/proc/1/root", &host) == nil && (own.Dev != host.Dev || own.Ino != host.Ino) {
+		return fmt.Sprint("root:", own.Dev, own.Ino)
+	}
+	return ""
+})
 
 // Area creates an owner's part of the tree. The owner's name must be a valid file name that stays the same
 // over restarts.
