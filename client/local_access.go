@@ -60,3 +60,13 @@ func (c *Client) Flush(ctx context.Context) {
 		running.executor.Flush(ctx)
 	}
 }
+
+// AwaitSession reports whether the client has a session with a leader before ctx is done.
+func (c *Client) AwaitSession(ctx context.Context) bool {
+	running := c.running.Load()
+	if running == nil {
+		return false
+	}
+	_, _, err := running.session.Leader(ctx)
+	return err == nil
+}

@@ -147,6 +147,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Link: uplink.Config{
 			Node:            c.id,
 			CachedBytes:     fileCache.BytesByOrigin,
+			WasReached:      c.nodes.WasReached,
 			Paused:          throttle.Paused,
 			StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.StopsOnFullDisk,
 			FreeDisk:        func() { _, _ = fileCache.Shrink(math.MaxInt64) }, // the link notices if that was not enough

@@ -143,6 +143,12 @@ func (s *Server) findSpace(ctx context.Context, snap *state.Snapshot, namespace 
 		return nil, sheaf.Conflict.New("no node can store uploads: all are ineligible, draining or transient").
 			WithHint("see `agent node list`; `agent node eligibility -enable NODE` admits one")
 	}
+	if t := s.term.Load(); t != nil {
+		isUnreachable := func(n *state.Node) bool { return t.Prober.Status(&n.Node).Problem != "" }
+		if reachable := slices.DeleteFunc(slices.Clone(candidates), isUnreachable); len(reachable) > 0 {
+			candidates = reachable
+		}
+	}
 	rank := func(n *state.Node) []byte {
 		sum := sha256.Sum256([]byte(namespace + "/" + string(n.ID)))
 		return sum[:]

@@ -31,12 +31,16 @@ func (n *Nodes) Space(ctx context.Context, _ *wire.SpaceRequest) (*wire.SpaceRep
 		return nil, err
 	}
 	defer done()
+	n.reached.Store(true)
 	free, err := s.FreeSpace()
 	if err != nil {
 		return nil, toStatus(err)
 	}
 	return &wire.SpaceReply{Bytes: uint64(free)}, nil
 }
+
+// WasReached reports whether a server has called Space, with which leaders probe a node.
+func (n *Nodes) WasReached() bool { return n.reached.Load() }
 
 // PutPack implements the service. It stores a pack as the output of the first attempt of a run's only partition.
 func (n *Nodes) PutPack(stream packStream) error {

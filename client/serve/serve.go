@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -27,8 +28,9 @@ const pieceLen = 64 << 10
 // Nodes is the service. Its zero value returns Unavailable; it works from [Nodes.Open] to [Nodes.Close].
 type Nodes struct {
 	wire.UnimplementedNodesServer
-	gate   gate
-	swarms swarm.Coordinator
+	gate    gate
+	swarms  swarm.Coordinator
+	reached atomic.Bool
 }
 
 // Source is the data behind a Nodes.

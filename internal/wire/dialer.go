@@ -3,6 +3,7 @@ package wire
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 
@@ -17,6 +18,8 @@ import (
 // the peer. Its zero value connects without TLS.
 type Dialer struct {
 	Keys *pki.Keys // nil: no TLS
+	// PeerKey, if set, is the pki.KeyDigest that the peer of a gRPC connection must have.
+	PeerKey string
 }
 
 // Server returns a connection to the server at address, "host:port". The first call connects; while the peer is
@@ -35,7 +38,7 @@ func (d Dialer) Node(address, name string) (*grpc.ClientConn, error) {
 func (d Dialer) Raft(ctx context.Context, address string) (net.Conn, error) {
 	if d.Keys != nil {
 		conf := dialTLS(d.Keys, d.verifyServer)
-		conf.NextProtos = []string{raftProtocol}
+		conf.NextProtos = []string{RaftProtocol}
 		return (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", address)
 	}
 	var plain net.Dialer
@@ -84,7 +87,16 @@ func (d Dialer) verifyNode(id pki.Identity, name string) error {
 func (d Dialer) connect(address string, verify func(pki.Identity) error) (*grpc.ClientConn, error) {
 	creds := insecure.NewCredentials()
 	if d.Keys != nil {
-		creds = credentials.NewTLS(dialTLS(d.Keys, verify))
+		conf := dialTLS(d.Keys, verify)
+		verifyIdentity := conf.VerifyConnection
+		conf.VerifyConnection = func(s tls.ConnectionState) error {
+			err := verifyIdentity(s)
+			if err == nil && d.PeerKey != "" && pki.KeyDigest(s.PeerCertificates[0]) != d.PeerKey {
+				err = errors.New("the peer has another key than the member of that name")
+			}
+			return err
+		}
+		creds = credentials.NewTLS(conf)
 	}
 	return dial(address, creds)
 }

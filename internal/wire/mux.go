@@ -16,7 +16,7 @@ const grpcByte byte = 'P'
 type Mux struct{ *Port }
 
 // The protocols of a Mux, in the order of its listeners.
-var muxProtocols = []Protocol{{Name: raftProtocol, First: RaftByte}, {Name: grpcProtocol, First: grpcByte, KeepFirst: true},
+var muxProtocols = []Protocol{{Name: RaftProtocol, First: RaftByte}, {Name: grpcProtocol, First: grpcByte, KeepFirst: true},
 	transientProtocol, joinProtocol}
 
 // NewMux returns a mux that takes ownership of l. It accepts connections once Run is called.

@@ -16,7 +16,7 @@ import (
 
 // The ALPN names of the protocols on the RPC port.
 const (
-	raftProtocol = "sheaf-raft"
+	RaftProtocol = "sheaf-raft"
 	grpcProtocol = "h2"
 )
 
@@ -25,11 +25,11 @@ const (
 func acceptTLS(keys *pki.Keys) *tls.Config {
 	conf := AcceptTLS(keys, func(s tls.ConnectionState) error {
 		id, err := verifyRegion(keys, s)
-		if err == nil && s.NegotiatedProtocol == raftProtocol && id.Role != pki.Server {
+		if err == nil && s.NegotiatedProtocol == RaftProtocol && id.Role != pki.Server {
 			return fmt.Errorf("%s is not a server, and only servers may use raft", id)
 		}
 		return err
-	}, grpcProtocol, raftProtocol)
+	}, grpcProtocol, RaftProtocol)
 	transient, join := acceptTransientTLS(keys), acceptJoinTLS(keys)
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		for _, other := range []*tls.Config{transient, join} {

@@ -726,7 +726,8 @@ type RegisterRequest struct {
 	// The last session in the data directory, or 0. If the log has a higher one, the directory is an older copy: from a
 	// backup, or from a cloned machine.
 	LastSession   uint64 `protobuf:"varint,4,opt,name=last_session,json=lastSession,proto3" json:"last_session,omitempty"`
-	Adopted       bool   `protobuf:"varint,5,opt,name=adopted,proto3" json:"adopted,omitempty"` // an operator decided that this copy replaces the node
+	Adopted       bool   `protobuf:"varint,5,opt,name=adopted,proto3" json:"adopted,omitempty"`                            // an operator decided that this copy replaces the node
+	NotAccepted   bool   `protobuf:"varint,6,opt,name=not_accepted,json=notAccepted,proto3" json:"not_accepted,omitempty"` // from a region: it takes no work until an operator there accepts the state of this one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -792,6 +793,13 @@ func (x *RegisterRequest) GetLastSession() uint64 {
 func (x *RegisterRequest) GetAdopted() bool {
 	if x != nil {
 		return x.Adopted
+	}
+	return false
+}
+
+func (x *RegisterRequest) GetNotAccepted() bool {
+	if x != nil {
+		return x.NotAccepted
 	}
 	return false
 }
@@ -1547,6 +1555,7 @@ type Pulse struct {
 	Pauses        []*Pause               `protobuf:"bytes,6,rep,name=pauses,proto3" json:"pauses,omitempty"`   // hosts that asked the client to retry later
 	Outages       *Outages               `protobuf:"bytes,7,opt,name=outages,proto3" json:"outages,omitempty"` // from a region, only when they have changed: replaces the previous list
 	Preparing     []*Preparing           `protobuf:"bytes,8,rep,name=preparing,proto3" json:"preparing,omitempty"`
+	Reached       bool                   `protobuf:"varint,9,opt,name=reached,proto3" json:"reached,omitempty"` // a server has connected to this node since it started
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1635,6 +1644,13 @@ func (x *Pulse) GetPreparing() []*Preparing {
 		return x.Preparing
 	}
 	return nil
+}
+
+func (x *Pulse) GetReached() bool {
+	if x != nil {
+		return x.Reached
+	}
+	return false
 }
 
 // Preparing is a run whose task the node is preparing.
@@ -8962,14 +8978,15 @@ const file_wire_proto_rawDesc = "" +
 	"\averdict\x18\x06 \x01(\fR\averdict\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x1a\n" +
 	"\bexecutor\x18\b \x01(\tR\bexecutor\x12\x14\n" +
-	"\x05saved\x18\t \x03(\rR\x05saved\"\xa3\x01\n" +
+	"\x05saved\x18\t \x03(\rR\x05saved\"\xc6\x01\n" +
 	"\x0fRegisterRequest\x12\x1b\n" +
 	"\tnode_json\x18\x01 \x01(\fR\bnodeJson\x12\x17\n" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12!\n" +
 	"\flast_session\x18\x04 \x01(\x04R\vlastSession\x12\x18\n" +
-	"\aadopted\x18\x05 \x01(\bR\aadopted\"a\n" +
+	"\aadopted\x18\x05 \x01(\bR\aadopted\x12!\n" +
+	"\fnot_accepted\x18\x06 \x01(\bR\vnotAccepted\"a\n" +
 	"\x10RegisterResponse\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1d\n" +
 	"\n" +
@@ -9023,7 +9040,7 @@ const file_wire_proto_rawDesc = "" +
 	" \x01(\rR\x05level\"P\n" +
 	"\tTakenBack\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x123\n" +
-	"\adropped\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\adropped\"\xba\x02\n" +
+	"\adropped\x18\x02 \x01(\v2\x19.sheaf.wire.v1.ExecutionsR\adropped\"\xd4\x02\n" +
 	"\x05Pulse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\x01R\x04rate\x12*\n" +
@@ -9032,7 +9049,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x04held\x18\x05 \x03(\v2\x13.sheaf.wire.v1.HeldR\x04held\x12,\n" +
 	"\x06pauses\x18\x06 \x03(\v2\x14.sheaf.wire.v1.PauseR\x06pauses\x120\n" +
 	"\aoutages\x18\a \x01(\v2\x16.sheaf.wire.v1.OutagesR\aoutages\x126\n" +
-	"\tpreparing\x18\b \x03(\v2\x18.sheaf.wire.v1.PreparingR\tpreparing\"<\n" +
+	"\tpreparing\x18\b \x03(\v2\x18.sheaf.wire.v1.PreparingR\tpreparing\x12\x18\n" +
+	"\areached\x18\t \x01(\bR\areached\"<\n" +
 	"\tPreparing\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1d\n" +
 	"\n" +

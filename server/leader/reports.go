@@ -34,6 +34,9 @@ func (t *Term) Ended(r *wire.Results, a *wire.Answers) {
 // Heartbeat implements rpc.Observer. A change of a node's capacity triggers evaluations.
 func (t *Term) Heartbeat(node sheaf.NodeID, p *wire.Pulse) {
 	changed, grown := t.Tracker.Heartbeat(node, p, time.Now())
+	if p.Reached {
+		t.Prober.Reached(node)
+	}
 	for _, x := range p.Runs {
 		t.liveRun(sheaf.RunID(x.Run))
 	}
@@ -123,6 +126,7 @@ func (t *Term) renew(node sheaf.NodeID, from time.Time) {
 		return
 	}
 	t.Liveness.Renew(node, from)
+	t.Prober.Watch(node)
 }
 
 // liveRun returns a run after a report about it was recorded, or nil if the run has ended. A report may arrive after the components

@@ -24,6 +24,7 @@ import (
 	"github.com/sheaf-run/agent/server/leader/nodehealth"
 	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/leader/planner"
+	"github.com/sheaf-run/agent/server/leader/reachability"
 	"github.com/sheaf-run/agent/server/leader/recovery"
 	"github.com/sheaf-run/agent/server/leader/rejection"
 	"github.com/sheaf-run/agent/server/leader/retention"
@@ -87,6 +88,7 @@ type Term struct {
 	Evaluator *placement.Evaluator
 	Health    *nodehealth.Monitor
 	Liveness  *liveness.Monitor
+	Prober    *reachability.Prober
 	Drainer   *drain.Drainer
 	Recovery  *recovery.Controller
 	Conflicts *conflict.Detector
@@ -135,17 +137,18 @@ func New(c Config) *Term {
 		OnBack: t.nodesChanged,
 	})
 	t.Health = nodehealth.NewMonitor(env, t.nodesChanged)
+	t.Prober = reachability.NewProber(env, c.Node, t.nodesChanged)
 	t.Regions = multiregion.NewMonitor(env, t.Hub.Connected)
 	t.lister = multiregion.NewLister(env, t.Hub, c.Federation)
 	t.Evaluator = &placement.Evaluator{
 		Env: env, Broker: t.Broker, Planner: plans, Tracker: t.Tracker, Health: t.Health, Regions: t.Regions, Lister: t.lister,
-		Suspected: t.Liveness.Suspected, OutputsGrace: c.OutputsGrace,
+		Suspected: t.Liveness.Suspected, Prober: t.Prober, OutputsGrace: c.OutputsGrace,
 	}
 	t.retractor = placement.NewRetractor(env, t.Hub, t.Regions)
 	t.Evaluator.Limiter, t.Evaluator.Preemptor = placement.NewLimiter(t.Evaluator, t.retractor), placement.NewPreemptor(t.Evaluator, t.Hub)
 	t.balancer = placement.NewBalancer(t.Evaluator, t.Hub)
 	t.tails = tail.New(env, t.Hub, t.Tracker, t.Evaluator, plans)
-	t.Drainer = drain.New(env, t.Hub, t.Liveness.Suspected)
+	t.Drainer = drain.New(env, t.Hub, t.Evaluator.CannotServe)
 	t.Conflicts = conflict.NewDetector(env, c.Node)
 	t.adopter = reuse.NewAdopter(env, c.Store, c.ReuseNodes)
 	t.Skew = &clock.SkewDetector{Peers: c.PeerClocks, Logger: env.Logger}
@@ -163,7 +166,7 @@ func New(c Config) *Term {
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)
 	t.components = append(t.components,
 		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
-		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer,
+		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer, t.Prober,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env},
 		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},
 		&rejection.Watcher{Loop: control.NewLoop(env), Judge: t.rejections},
@@ -193,6 +196,11 @@ func (t *Term) Run(ctx context.Context, ready func()) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for _, c := range t.components {
 		g.Go(func() error { return c.Run(ctx) })
+	}
+	for n := range t.Snapshot().Nodes() {
+		if n.Status == sheaf.NodeReady {
+			t.Prober.Watch(n.ID)
+		}
 	}
 	t.nodesChanged()
 	t.retractor.CheckAll()

@@ -111,12 +111,24 @@ func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
 func (r *Requirement) checkDriver(n *sheaf.Node) (Code, string) {
 	i := slices.IndexFunc(n.Drivers, func(d sheaf.NodeDriver) bool { return d.Name == r.job.Task.Driver })
 	if i < 0 {
-		return NoDriver, fmt.Sprintf("has no driver %q", r.job.Task.Driver)
+		return NoDriver, fmt.Sprintf("has no driver %q (%s)", r.job.Task.Driver, driverRemedy(r.job.Task.Driver))
 	}
 	if d := n.Drivers[i]; !d.Healthy {
 		return Unhealthy, fmt.Sprintf("driver %q is not healthy: %s", d.Name, cmp.Or(d.Reason, "it gives no reason"))
 	}
 	return "", ""
+}
+
+// driverRemedy says how a node gets a driver.
+func driverRemedy(name string) string {
+	const enable = "add it to client.drivers in the node's configuration"
+	switch name {
+	case "exec", "wasm", "mock":
+		return enable
+	case "containerd", "apptainer":
+		return "install " + name + ", and " + enable
+	}
+	return "put it into client.plugin_dir, and add a client.plugin block to the node's configuration"
 }
 
 func (r *Requirement) checkResources(n *sheaf.Node, logLevel uint32) (Code, string) {

@@ -64,7 +64,11 @@ func filter(r *Request) ([]candidate, Explanation) {
 		}
 		candidates = append(candidates, c)
 	}
-	candidates = applyPin(r, candidates, inputs, &rejected)
+	if r.Pin == "" { // applyPin may choose a node
+		candidates = applyPin(r, dropUnreachable(r, candidates, &rejected), inputs, &rejected)
+	} else {
+		candidates = dropUnreachable(r, applyPin(r, candidates, inputs, &rejected), &rejected)
+	}
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
 	return candidates, Explanation{Nodes: len(r.Nodes), Feasible: len(candidates), Reasons: rejected.reasons(),
 		Preferred: slices.Concat(penalizeFailing(candidates), penalizeBusyDevices(r, candidates), preferLocal(r, candidates))}

@@ -35,6 +35,7 @@ const (
 	OtherRegion   Code = "elsewhere"      // another region, for work that stays in the home region
 	Rejecting     Code = "refusing"       // the client reports that it takes no work
 	Prepare       Code = "prepare_failed" // the node could not prepare the image or module
+	Unreachable   Code = "unreachable"    // nobody could read its outputs, and another node can take the work
 	Full          Code = "full"           // suitable, but has its share of this run already
 	Failing       Code = "failing"        // executions of other runs fail there, so that other nodes come first
 	DataLocality  Code = "near"           // has data of the run: a reason for the node, not against it

@@ -25,6 +25,8 @@ type Node struct {
 	*sheaf.Node
 	Joined       bool   // reconciled, so that it may get placements
 	Suspected    bool   // gossip considers it dead
+	Unreached    bool   // no server has connected to it yet
+	ProbeError   string // why the latest attempt to do so has failed; empty before the first has ended
 	RejectReason string // why its client takes no work at present; empty if it does
 	PrepareError string // why this run cannot be prepared there; empty if it can
 	Outdated     bool   // the run needs a newer version of the client

@@ -40,6 +40,7 @@ func (l *Link) Heartbeat() {
 	}
 	core := l.loop.Core
 	m := &wire.Pulse{Sequence: l.last.sequence + 1, Rate: core.Rate(), Error: l.problem(), Held: l.cachedBytes(), Pauses: l.pauses()}
+	m.Reached = l.cfg.WasReached != nil && l.cfg.WasReached()
 	if l.cfg.Preparing != nil {
 		m.Preparing = l.cfg.Preparing()
 	}

@@ -24,6 +24,8 @@ type Config struct {
 	CachedBytes func() map[string]int64
 	// Paused lists the hosts that throttle this node. It may be nil.
 	Paused func() []httpio.Pause
+	// WasReached reports whether a server has connected to this node. It may be nil.
+	WasReached func() bool
 	// Preparing lists the runs that are being prepared. It may be nil.
 	Preparing func() []*wire.Preparing
 	// StopsOnFullDisk fails the loop if the disk stays full, although FreeDisk has removed what can be fetched again.

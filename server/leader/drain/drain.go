@@ -56,7 +56,7 @@ type progress struct {
 	checkpoints map[outputKey]uint32
 }
 
-// New returns the drainer of a term. Nodes that are suspected of being dead get no outputs.
+// New returns the drainer of a term. Nodes that are suspected of being dead or unreachable get no outputs.
 func New(env control.Env, hub Hub, suspected func(sheaf.NodeID) bool) *Drainer {
 	return &Drainer{
 		Loop: control.NewLoop(env), hub: hub, suspected: suspected, nodes: map[sheaf.NodeID]*progress{},

@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/server/leader/broker"
 	"github.com/sheaf-run/agent/server/leader/nodehealth"
 	"github.com/sheaf-run/agent/server/leader/planner"
+	"github.com/sheaf-run/agent/server/leader/reachability"
 	"github.com/sheaf-run/agent/server/leader/tracker"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/multiregion"
@@ -44,6 +45,7 @@ type Evaluator struct {
 	Planner *planner.Planner
 	Tracker *tracker.Tracker
 	Health  *nodehealth.Monitor
+	Prober  *reachability.Prober
 	Regions *multiregion.Monitor
 	Lister  *multiregion.Lister
 	// Limiter and Preemptor apply the quotas.

@@ -69,7 +69,7 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 		}
 	}
 	needs, inputs := match.ForJob(&local), match.Inputs(&local)
-	var denied string
+	var denied, unreachable string
 	var fallback sheaf.NodeID
 	for n := range e.Snapshot().Nodes() {
 		if n.Status != sheaf.NodeReady || n.Transient != nil || level.ForNode(n.Attributes) < required {
@@ -77,6 +77,10 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 		}
 		if reason, ok := rejected[n.ID]; ok {
 			denied = reason
+			continue
+		}
+		if problem := e.Prober.Status(&n.Node).Problem; problem != "" {
+			unreachable = "node " + n.Name + ": " + problem
 			continue
 		}
 		seesOtherFiles := slices.ContainsFunc(inputs, func(in match.Input) bool {
@@ -90,6 +94,9 @@ func (e *Evaluator) FindReader(job *sheaf.Job, required int) (sheaf.NodeID, erro
 	}
 	if fallback != "" {
 		return fallback, nil
+	}
+	if unreachable != "" {
+		return "", sheaf.Unavailable.New("no node can read the inputs: " + unreachable)
 	}
 	if denied == "" {
 		return "", sheaf.Unavailable.New("no node can read the inputs: no node is up").WithHint("`agent node list` lists the nodes")
@@ -120,7 +127,7 @@ func (e *Evaluator) Preparers(snap *state.Snapshot, r *state.Run) []sheaf.NodeID
 // transientCodes are the reasons against a node that may soon no longer apply.
 var transientCodes = []scheduler.Code{
 	scheduler.Down, scheduler.Ineligible, scheduler.Joining, scheduler.Outdated, scheduler.Unhealthy, scheduler.Rejecting,
-	scheduler.Prepare, scheduler.Full, scheduler.Pinned,
+	scheduler.Prepare, scheduler.Full, scheduler.Pinned, scheduler.Unreachable,
 }
 
 // Infeasible returns why no node of this region can run the pending partitions of a share, or "" if one can or soon may.

@@ -18,9 +18,10 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 	required := clientLevel(snap, job, r)
 	for n := range snap.Nodes() {
 		index[n.Number] = len(nodes)
+		probe := e.Prober.Status(&n.Node)
 		nodes = append(nodes, scheduler.Node{
 			Node: &n.Node, Joined: n.Joined, Suspected: e.Suspected(n.ID), Outdated: level.ForNode(n.Attributes) < required,
-			LogLevel: snap.Level(), TimeLeft: timeLeft(n),
+			LogLevel: snap.Level(), TimeLeft: timeLeft(n), Unreached: !probe.IsReachable, ProbeError: probe.Problem,
 		})
 	}
 	if len(nodes) > 1 {
@@ -66,10 +67,16 @@ func timeLeft(n *state.Node) time.Duration {
 	return time.Until(*n.Transient.Until)
 }
 
+// CannotServe reports whether a node may be dead, or has failed all probes, so that it should store nothing for others.
+func (e *Evaluator) CannotServe(id sheaf.NodeID) bool {
+	n := e.Snapshot().Node(id)
+	return n == nil || e.Suspected(id) || e.Prober.Status(&n.Node).Problem != ""
+}
+
 // Holders returns the nodes to which transient clients may push results, by ID.
 func (e *Evaluator) Holders(snap *state.Snapshot) (holders []*state.Node) {
 	for n := range snap.Nodes() {
-		if n.CanHold() && n.Placeable() && level.ForNode(n.Attributes) >= level.Pools && !e.Suspected(n.ID) &&
+		if n.CanHold() && n.Placeable() && level.ForNode(n.Attributes) >= level.Pools && !e.CannotServe(n.ID) &&
 			e.Tracker.Rejection(n.ID) == "" {
 			holders = append(holders, n)
 		}
