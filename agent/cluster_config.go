@@ -54,15 +54,33 @@ func (c Config) CheckCluster() error {
 		{"server.enabled", c.Server.Enabled && !c.Cluster.isServer()},
 		{"federation", c.Federation != nil && c.Federation.CA+c.Federation.KeyFile+c.Federation.Authoritative != ""},
 	} {
-		if s.isSet {
-			return sheaf.Invalid.Errorf("%s contradicts the cluster block, which sets roles and keys", s.field).WithField(s.field).
-				WithHint("remove it from the configuration")
+		if !s.isSet {
+			continue
 		}
+		hint := "remove it from the configuration"
+		if s.field == "federation" {
+			hint = "remove ca, key_file and authoritative; `agent cluster init -federate` and `agent region remove` change the federation"
+		}
+		return sheaf.Invalid.Errorf("%s contradicts the cluster block, which sets roles and keys", s.field).WithField(s.field).WithHint(hint)
 	}
 	if _, err := c.Cluster.lifetime(); err != nil {
 		return err
 	}
 	return cmp.Or(c.certificateRequest().CheckNames(), c.Endpoints().Check())
+}
+
+// findsAddress reports whether the agent is a member's client without a configured address.
+func (c Config) findsAddress() bool {
+	return c.Cluster != nil && !c.Cluster.isServer() && c.Advertise == "" && (c.Bind == "" || net.ParseIP(c.Bind).IsUnspecified())
+}
+
+// withOwnAddress gives such a client the address from which it reaches its servers now.
+func (c Config) withOwnAddress() (_ Config, err error) {
+	if dir := membership.Dir(c.DataDir); c.findsAddress() && dir.Has(membership.CertFile) { // otherwise applyCluster fails
+		c.Advertise, err = dir.OwnAddress()
+		c.Bind = cmp.Or(c.Bind, c.Advertise)
+	}
+	return c, err
 }
 
 // applyCluster returns the settings that the cluster block stands for. It changes none of the blocks that c shares with its caller.
@@ -75,8 +93,8 @@ func (c Config) applyCluster() (Config, error) {
 		return c, sheaf.Invalid.Errorf("this machine has not joined its cluster: there is no %s", dir.Path(membership.CertFile)).
 			WithField("cluster").WithHint("run `agent cluster join`, or repeat an `agent cluster init` that was interrupted")
 	}
-	var view membership.View
-	if err := dir.ReadJSON(membership.ViewFile, &view); err != nil {
+	view, err := dir.View()
+	if err := cmp.Or(err, dir.CheckHost()); err != nil {
 		return c, err
 	}
 	c.TLS = &TLSConfig{CA: dir.Path(membership.CAFile), Cert: dir.Path(membership.CertFile), Key: dir.Path(membership.KeyFile)}

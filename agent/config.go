@@ -215,9 +215,9 @@ func LoadConfig(paths []string) (Config, error) {
 			return Config{}, err
 		}
 		for _, f := range files {
-			parsed, diags := parseFile(parser, f)
-			if diags.HasErrors() {
-				return Config{}, configError(parser, diags)
+			parsed, err := parseFile(parser, f)
+			if err != nil {
+				return Config{}, err
 			}
 			bodies, conf.files = append(bodies, parsed.Body), append(conf.files, f)
 		}
@@ -257,10 +257,13 @@ func configFiles(path string) ([]string, error) {
 	return files, nil
 }
 
+// maxDiagnostics limits the errors of a file that are shown. Each repeats its line.
+const maxDiagnostics = 10
+
 func configError(parser *hclparse.Parser, diags hcl.Diagnostics) error {
 	var b strings.Builder
 	w := hcl.NewDiagnosticTextWriter(&b, parser.Files(), 100, false)
-	if err := w.WriteDiagnostics(diags); err != nil {
+	if err := w.WriteDiagnostics(diags[:min(len(diags), maxDiagnostics)]); err != nil {
 		return fmt.Errorf("describe the configuration's errors: %w", err)
 	}
 	return sheaf.Invalid.New("the configuration has errors:\n" + strings.TrimSpace(b.String())).WithField("config")
@@ -304,7 +307,10 @@ func (c Config) merge(o Config) Config {
 
 // Finalize sets the defaults of an agent and checks the whole configuration.
 func (c Config) Finalize() (Config, error) {
-	c, err := c.withDefaults()
+	c, err := c.withOwnAddress()
+	if err == nil {
+		c, err = c.withDefaults()
+	}
 	if err != nil {
 		return c, err
 	}

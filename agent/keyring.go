@@ -116,7 +116,10 @@ func keyringRequest(change *api.KeyringChange) (*wire.KeyringRequest, error) {
 
 // broadcastKeyring sends the same request to every agent and tallies the responses.
 func (a *Agent) broadcastKeyring(ctx context.Context, request *wire.KeyringRequest) api.Keyring {
-	members := a.gossip.Members()
+	members := slices.DeleteFunc(slices.Clone(a.gossip.Members()), func(m gossip.Member) bool {
+		_, isMember := a.memberKey(m.Name)
+		return !isMember
+	})
 	report := api.Keyring{Members: len(members), Keys: []api.GossipKey{}}
 	keys := map[string]*api.GossipKey{}
 	key := func(id string) *api.GossipKey {
@@ -158,13 +161,28 @@ func (a *Agent) broadcastKeyring(ctx context.Context, request *wire.KeyringReque
 	return report
 }
 
+// memberKey returns the digest of an agent's key, or "" in a cluster with a CA of its own, where all agents count as members. A removed
+// agent still gossips, and its certificate is still valid.
+func (a *Agent) memberKey(name string) (key string, isMember bool) {
+	if a.conf.Cluster == nil || a.server == nil {
+		return "", true
+	}
+	m := a.server.Snapshot().Member(sheaf.MemberClient, name)
+	if m == nil {
+		return "", false
+	}
+	return m.Key, true
+}
+
 func (a *Agent) callKeyring(ctx context.Context, m gossip.Member, request *wire.KeyringRequest) (*wire.KeyringResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, keyringTimeout)
 	defer cancel()
 	if m.Name == a.conf.Name {
 		return agentsServer{pool: a.gossip}.Keyring(ctx, request)
 	}
-	conn, err := a.dialer.Node(m.Address, m.Name)
+	dialer := a.dialer
+	dialer.PeerKey, _ = a.memberKey(m.Name) // another machine may have taken the name of a removed one
+	conn, err := dialer.Node(m.Address, m.Name)
 	if err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -21,6 +20,8 @@ const (
 	firstRetryDelay = 250 * time.Millisecond
 	// quietRetries are not logged: servers start and elect at their own pace.
 	quietRetries = 5
+	// sessionGrace is how long a client is without a leader before it asks whether it was removed. An election takes less.
+	sessionGrace = 3 * time.Second
 )
 
 // Member returns the identity that a configuration with a cluster block gives its machine.
@@ -38,11 +39,16 @@ func Renew(ctx context.Context, conf Config, log *slog.Logger) error {
 	if conf.Cluster == nil {
 		return nil
 	}
-	conf, err := conf.Finalize()
+	final, err := conf.Finalize()
 	if err != nil {
 		return err
 	}
-	m := conf.Member()
+	m := final.Member()
+	if conf.findsAddress() { // nothing else would keep a copy of this machine out
+		if err := m.Dir.ClaimHost(); err != nil {
+			return err
+		}
+	}
 	for retry := 0; ; retry++ {
 		expires, err := m.RenewOwn()
 		if err != nil || m.Role == sheaf.MemberServer || time.Until(expires) > min(time.Minute, m.Certificate.Validity/3) {
@@ -63,6 +69,10 @@ func (a *Agent) stayMember(ctx context.Context) {
 	m := a.conf.Member()
 	interval := min(checkInterval, m.Certificate.Validity/12)
 	var known []string // the servers in gossip at the last check-in
+	disconnected := make(chan struct{}, 1)
+	if a.server == nil {
+		go a.watchSession(ctx, disconnected)
+	}
 	for failures := 0; ctx.Err() == nil; {
 		changed, servers, delay := a.watchMembers(), serverAddresses(a.gossip.Servers()), interval
 		if a.server != nil || len(servers) == 0 || !slices.Equal(servers, known) || failures > 0 ||
@@ -78,10 +88,26 @@ func (a *Agent) stayMember(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
+		case <-disconnected:
+			known = nil
 		case <-changed:
 			_ = wait.Sleep(ctx, wait.Jitter(firstRetryDelay)) // members come in bursts; the loop checks ctx
 		case <-time.After(wait.Jitter(delay)):
 		}
+	}
+}
+
+// watchSession notifies disconnected while the client has no session, which is all that a removed client notices.
+func (a *Agent) watchSession(ctx context.Context, disconnected chan<- struct{}) {
+	for failures := 0; wait.Sleep(ctx, wait.Jitter(wait.Backoff(sessionGrace, checkInterval, failures))) == nil; {
+		grace, cancel := context.WithTimeout(ctx, sessionGrace)
+		if a.clients[0].AwaitSession(grace) {
+			failures = 0
+		} else {
+			failures++
+			wait.Notify(disconnected)
+		}
+		cancel()
 	}
 }
 
@@ -119,10 +145,5 @@ func (a *Agent) checkIn(ctx context.Context, m *membership.Member) error {
 		!(a.server != nil && a.server.IsLeader()) {
 		err = a.gossip.ReplaceKeys(reply.Keyring) // it may have missed a rotation; one that gossips takes part in them
 	}
-	if reply.Authority != nil {
-		if regionErr := m.FollowAuthority(ctx); regionErr != nil {
-			err = errors.Join(err, fmt.Errorf("ask region %s for the CAs of the regions: %w", reply.Authority.Region, regionErr))
-		}
-	}
-	return errors.Join(err, a.Reload())
+	return errors.Join(err, m.FollowAuthority(ctx), a.Reload())
 }

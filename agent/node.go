@@ -15,6 +15,7 @@ type clientNode interface {
 	ID() sheaf.NodeID
 	Cluster() string
 	Dir() string
+	AwaitSession(context.Context) bool
 	Busy(context.Context) bool
 	Flush(context.Context)
 	OpenOutput(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)

@@ -258,6 +258,9 @@ func (a *Agent) Reload() error {
 	changed, trustErr := a.trust.Reload()
 	if changed {
 		a.log.Info("loaded new CAs of other regions")
+		if a.conf.Cluster != nil { // elsewhere a CA that has gone was probably replaced, and connections outlast that
+			a.federation.CloseUntrusted()
+		}
 	}
 	return errors.Join(err, trustErr)
 }

@@ -31,17 +31,20 @@ type Region struct {
 
 // RegionRequest names a region.
 type RegionRequest struct {
-	Region string `json:"region"` // its name in the federation
+	Region string `json:"region"`          // its name in the federation
+	Force  bool   `json:"force,omitempty"` // for forgetting: as in a removal
 }
 
 // RegionRemoval removes a region.
 type RegionRemoval struct {
 	Region string `json:"region"`            // its name in the federation
 	DryRun bool   `json:"dry_run,omitempty"` // change nothing, and only return the claims
+	Force  bool   `json:"force,omitempty"`   // remove it even if it is running; only in federations of `agent cluster init`
 }
 
 // RegionClaims is what is lost when a region is removed.
 type RegionClaims struct {
+	Hint         string   `json:"hint,omitempty"`     // what the operator has to do next
 	Runs         int      `json:"runs"`               // unfinished runs that have partitions or outputs there
 	Assigned     int      `json:"assigned"`           // their partitions that the region has: others run them if they can read the inputs
 	Outputs      int      `json:"outputs"`            // outputs that are stored there and are lost, also those of finished runs
@@ -57,7 +60,12 @@ func (c *Client) AcceptRegion(ctx context.Context, region string) error {
 
 // RemoveRegion removes a region that cannot be reached, and returns the claims that ended. With dryRun it changes nothing.
 func (c *Client) RemoveRegion(ctx context.Context, region string, dryRun bool) (RegionClaims, error) {
-	return call[RegionClaims](ctx, c, http.MethodPost, "/v1/regions/remove", nil, RegionRemoval{Region: region, DryRun: dryRun})
+	return c.RemoveRegionWith(ctx, RegionRemoval{Region: region, DryRun: dryRun})
+}
+
+// RemoveRegionWith is RemoveRegion with all options.
+func (c *Client) RemoveRegionWith(ctx context.Context, req RegionRemoval) (RegionClaims, error) {
+	return call[RegionClaims](ctx, c, http.MethodPost, "/v1/regions/remove", nil, req)
 }
 
 // ForgetRegion makes the responding server forget a region that cannot be reached, so that another cluster may take its

@@ -82,7 +82,7 @@ func (c *Client) connectionError(host string, err error) error {
 		e.Msg, e.Err = fmt.Sprintf("the agent at %s rejects the certificate of this client", host), err
 		e.Hint = "SHEAF_CLIENT_CERT must be from the agent's cluster and region, and must not have expired"
 	case op != nil && op.Op == "dial":
-		e.Msg, e.Err, e.Hint = "no agent answers at "+host, op.Err, "start one with `agent dev`, or set SHEAF_ADDR"
+		e.Msg, e.Err, e.Hint = "no agent answers at "+host, op.Err, HintNoAgent
 	default:
 		e.Unsent = false
 	}
@@ -103,3 +103,6 @@ const alertCertificateRequired = tls.AlertError(116)
 
 // plainHTTPReply is the reply of Go's HTTPS server to a plain HTTP request. It has no other mark.
 const plainHTTPReply = "Client sent an HTTP request to an HTTPS server."
+
+// HintNoAgent is the hint of the error for an address at which nothing listens.
+const HintNoAgent = "start one with `agent dev`, or set SHEAF_ADDR"

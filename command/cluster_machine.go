@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/cluster"
+	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
@@ -51,7 +52,21 @@ func (f *machineFlags) bind(c *cobra.Command) {
 	c.Flags().BoolVar(&f.foreground, "foreground", false, "run the agent in this process, instead of a service")
 }
 
-func (f *machineFlags) readToken(e *env) (membership.Token, error) {
+func (f *machineFlags) readToken(ctx context.Context, e *env) (membership.Token, error) {
+	if token, err := membership.ParseToken(e.conn.Flags.Token); err == nil && f.tokenFile == "-" {
+		e.ui.MarkIgnored("token") // here it admits the machine, so no warning applies
+		e.conn.Flags.Token = ""   // suggested commands would get it
+		return token, nil
+	} else if strings.HasPrefix(e.conn.Flags.Token, "sheaf-") && f.tokenFile == "-" {
+		return token, err
+	}
+	if f.tokenFile == "-" && output.IsTerminal(e.ui.Stdin) {
+		text, err := e.ui.PromptSecret(ctx, e.ui.Rename("paste the token that `agent cluster token` has printed: "))
+		if err != nil {
+			return membership.Token{}, fmt.Errorf("read the token: %w", err)
+		}
+		return membership.ParseToken(string(text))
+	}
 	text, err := userfile.Read(f.tokenFile, e.ui.Stdin, membership.MaxToken)
 	if err != nil && strings.HasPrefix(f.tokenFile, "sheaf-") { // the error would repeat the secret
 		return membership.Token{}, exit.Usagef("-token-file names a file\npass the token itself on stdin")
@@ -63,6 +78,10 @@ func (f *machineFlags) readToken(e *env) (membership.Token, error) {
 
 // withRPCPort adds the default port to a server's address.
 func withRPCPort(address string) (string, error) {
+	if u, err := url.Parse(address); err == nil && strings.HasPrefix(u.Scheme, "http") && u.Host != "" {
+		return "", exit.Usagef("%s is the address of the API\nname a server as HOST or HOST:PORT, with its RPC port: %s",
+			u.Redacted(), net.JoinHostPort(u.Hostname(), strconv.Itoa(defaultRPCPort)))
+	}
 	if strings.HasPrefix(address, "sheaf-") && len(address) > 100 || strings.Contains(address, "/") {
 		return "", exit.Usagef("name a server as HOST or HOST:PORT, and pass the token on stdin")
 	}
@@ -87,7 +106,8 @@ type machine struct {
 	conf      agentConfig
 	settings  *cluster.Settings // nil if the configuration has a cluster block already
 
-	isNewRegion bool // it joins a federation
+	isNewRegion  bool // it joins a federation
+	needsRestart bool // its federation has changed
 }
 
 // plan checks that this machine can get a role, and writes nothing. findAddress returns its address unless a flag does.
@@ -107,17 +127,62 @@ func (f *machineFlags) plan(role sheaf.MemberRole, findAddress func() (string, e
 			return nil, err
 		}
 	}
+	if err := m.checkHost(); err != nil {
+		return nil, err
+	}
 	c := m.conf.Cluster
 	if c.Role != string(role) || cmp.Or(f.name, m.conf.Name) != m.conf.Name || cmp.Or(f.advertise, m.conf.Advertise) != m.conf.Advertise ||
 		f.client && !c.Client && role == sheaf.MemberServer || f.dns != nil && !slices.Equal(f.dns, c.DNS) {
 		return nil, exit.Usagef("%s configures the %s %s at %s, with other settings than this command's\nedit it, or move it aside",
-			configDir, c.Role, m.conf.Name, m.conf.Advertise)
+			configDir, c.Role, m.conf.Name, cmp.Or(m.conf.Advertise, "any address"))
 	}
 	if err := m.conf.CheckCluster(); err != nil {
 		return nil, err
 	}
 	m.Member = m.conf.Member()
+	if !f.foreground && cluster.HasSystemd() {
+		return m, m.service().Check()
+	}
 	return m, nil
+}
+
+// checkHost returns an error if the member is another machine's. Of those that 0.6.0 has made, only the address shows that.
+func (m *machine) checkHost() error {
+	dir, bind := membership.Dir(m.conf.DataDir), net.ParseIP(m.conf.Bind)
+	if err := dir.CheckHost(); err != nil || bind == nil || bind.IsUnspecified() || cluster.BindAddress(m.conf.Bind) == m.conf.Bind {
+		return err
+	}
+	return exit.Usagef("%s configures %s at %s, which is no address of this machine\n"+
+		"%s; if it is that machine, correct bind and advertise there, or remove both from a client's",
+		m.configDir, m.conf.Name, m.conf.Bind, membership.OtherMachineHint)
+}
+
+func runsTasks(c agentConfig) bool {
+	return c.Cluster.Role == string(sheaf.MemberClient) || c.Cluster.Client || c.Client != nil && c.Client.Enabled
+}
+
+func (m *machine) service() cluster.Service {
+	return cluster.Service{
+		RunsTasks: runsTasks(m.conf), IsNew: m.settings != nil, Dirs: []string{m.configDir, m.conf.DataDir}, Restart: m.needsRestart,
+	}
+}
+
+// enroll binds the member to this machine, has write create its files, and writes the configuration. If write fails and no server can
+// have admitted the machine, the new files are removed again.
+func (m *machine) enroll(write func() error) error {
+	undo := cluster.NewUndo(append(m.Dir.Files(), connection.SavedClusterFile())...)
+	if !m.Dir.IsComplete() {
+		if err := m.Dir.ClaimHost(); err != nil {
+			return err
+		}
+	}
+	if err := write(); err != nil {
+		if !m.MayBeAdmitted {
+			undo.Run()
+		}
+		return err
+	}
+	return m.writeConfig()
 }
 
 // planSettings gives a machine without a cluster block its configuration.
@@ -127,7 +192,7 @@ func (f *machineFlags) planSettings(m *machine, role sheaf.MemberRole, dataDir s
 		Name: cmp.Or(c.Name, f.name), Advertise: cmp.Or(c.Advertise, f.advertise), DataDir: cmp.Or(c.DataDir, dataDir)}
 	dir := membership.Dir(s.DataDir)
 	switch {
-	case c.Server != nil && c.Server.Enabled || c.Join != nil || membership.Dir(m.configDir).Has(clusterFile):
+	case c.Server != nil && c.Server.Enabled || c.Join != nil || membership.Dir(m.configDir).Has(cluster.ConfigFile):
 		return exit.Usagef("%s configures another agent\nmove its files aside, and its data directory too", m.configDir)
 	case dir.Has("server") || dir.Has("client"):
 		return exit.Usagef("%s has the state of another agent\nmove it aside", dir)
@@ -140,22 +205,28 @@ func (f *machineFlags) planSettings(m *machine, role sheaf.MemberRole, dataDir s
 		}
 	}
 	if s.Advertise == "" {
-		if s.Advertise, err = findAddress(); err != nil {
-			return err
+		address, err := findAddress()
+		if err != nil {
+			return exit.Usagef("%v", err)
+		}
+		if role == sheaf.MemberServer { // a client finds it at each start
+			s.Advertise = address
 		}
 	}
-	if ip := net.ParseIP(s.Advertise); ip == nil || ip.IsUnspecified() {
-		return exit.Usagef("-advertise %q: it must be an IP address that others can dial", s.Advertise)
+	s.Bind = c.Bind
+	if s.Advertise != "" {
+		if ip := net.ParseIP(s.Advertise); ip == nil || ip.IsUnspecified() {
+			return exit.Usagef("-advertise %q: it must be an IP address that others can dial", s.Advertise)
+		}
+		s.Bind = cmp.Or(s.Bind, cluster.BindAddress(s.Advertise))
 	}
-	if s.Bind = cmp.Or(c.Bind, cluster.BindAddress(s.Advertise)); s.Client || role == sheaf.MemberClient {
+	if s.Client || role == sheaf.MemberClient {
 		s.Users = cluster.FreeUsers()
 	}
 	c.Name, c.Bind, c.Advertise, c.DataDir = s.Name, s.Bind, s.Advertise, s.DataDir
 	c.Cluster, m.settings = &clusterConfig{Role: s.Role, Client: s.Client, DNS: s.DNS, Users: s.Users}, s
 	return nil
 }
-
-const clusterFile = "cluster.hcl"
 
 // writeConfig comes after the member's files: a machine that was rejected can try again with other flags.
 func (m *machine) writeConfig() error {
@@ -165,81 +236,7 @@ func (m *machine) writeConfig() error {
 	if err := durable.MkdirAll(m.configDir, 0o700); err != nil {
 		return err
 	}
-	return durable.WriteFile(filepath.Join(m.configDir, clusterFile), m.settings.HCL())
-}
-
-// start starts the agent as a service, runs it in this process, or says how to start it.
-func (m *machine) start(ctx context.Context, e *env, foreground bool) error {
-	conf, err := loadConfig([]string{m.configDir})
-	if err != nil {
-		return err
-	}
-	final, err := conf.Finalize()
-	switch {
-	case err != nil:
-		return err
-	case foreground:
-		return e.startAgent(ctx, conf)
-	case !cluster.HasSystemd():
-		e.ui.Hintf("start the agent with: agent start -config %s", output.ShellQuote(m.configDir))
-		return nil
-	}
-	if err := cluster.StartService(ctx, final.Client.Enabled, m.configDir, conf.DataDir); err != nil {
-		return err
-	}
-	return m.awaitReady(ctx, final)
-}
-
-func (m *machine) awaitReady(ctx context.Context, conf agentConfig) error {
-	host := conf.Bind
-	if net.ParseIP(host).IsUnspecified() {
-		host = "127.0.0.1"
-	}
-	own := api.Config{Address: "https://" + net.JoinHostPort(host, strconv.Itoa(conf.Ports.HTTP)),
-		CACert: m.Dir.Path(membership.CAFile), TLSServerName: "localhost"}
-	for deadline := time.Now().Add(readyTimeout); ; {
-		err := checkReady(ctx, own)
-		if f := conf.Federation; err == nil && f != nil && f.Authoritative != "" && m.isNewRegion {
-			err = checkKnownRegion(ctx, own, f.Authoritative, f.Name)
-		}
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() == nil && (time.Now().After(deadline) || !cluster.IsServiceActive(ctx)) {
-			return exit.Errorf(exit.Failure, "the agent is not ready: %v\nsee `journalctl -u sheaf`, and repeat this command", err)
-		}
-		if err := wait.Sleep(ctx, clusterPoll); err != nil {
-			return err
-		}
-	}
-}
-
-func checkReady(ctx context.Context, conf api.Config) error {
-	client, err := api.New(conf)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	health, err := client.Health(ctx)
-	if err == nil && !health.Ready {
-		err = errors.New(strings.Join(health.Reasons, "; "))
-	}
-	return err
-}
-
-// checkKnownRegion returns an error until the authoritative region can be reached, and lists the new one.
-func checkKnownRegion(ctx context.Context, conf api.Config, authoritative, name string) error {
-	conf.Region = authoritative
-	client, err := api.New(conf)
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	names, err := client.Regions(ctx)
-	if err == nil && !slices.Contains(names, name) {
-		err = fmt.Errorf("region %s does not know this one yet", authoritative)
-	}
-	return err
+	return durable.WriteFile(filepath.Join(m.configDir, cluster.ConfigFile), m.settings.HCL())
 }
 
 // duringElection repeats a request while it is Unavailable, for a while.

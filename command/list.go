@@ -30,6 +30,7 @@ type list[T any] struct {
 	namespace  func(T) string        // if set, -namespace '*' adds this column
 	params     func(T) *sheaf.Params // if set, it adds a last column if an item has any
 	order      func(a, b T) int      // if set, it sorts a table that has all pages
+	note       func(T) string        // if set, it returns a note about an item, or ""
 	emptyHint  string                // if set, it replaces an empty table
 
 	table func(rows [][]string) error // if set, it prints the table
@@ -218,7 +219,15 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 	if l.table != nil {
 		return l.table(rows)
 	}
-	return l.ui.Table(rows)
+	if err := l.ui.Table(rows); err != nil || l.note == nil {
+		return err
+	}
+	for _, x := range items {
+		if note := l.note(x.item); note != "" {
+			l.ui.Hintf("%s", output.Escape(note))
+		}
+	}
+	return nil
 }
 
 // withParams inserts a column with the parameters of each row into a table with a header, unless no row has any.

@@ -24,6 +24,12 @@ func (e *env) nodeList() *cobra.Command {
 				formatMiB(n.Resources.Memory), healthyDrivers(n)}
 		},
 		id: func(n sheaf.Node) string { return string(n.ID) },
+		note: func(n sheaf.Node) string {
+			if n.Avoided == "" {
+				return ""
+			}
+			return "node " + n.Name + " is avoided: " + n.Avoided
+		},
 	}.command(e, "list", "List nodes", "Lists the clients of the cluster.")
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +31,7 @@ func (e *env) nodePurge() *cobra.Command {
 			if p.filter != "" {
 				return p.purgeMatching(ctx, client)
 			}
-			n, err := client.PurgeNode(ctx, node, p.force)
+			n, err := p.purge(ctx, client, node)
 			if err != nil {
 				return err
 			}
@@ -43,6 +44,33 @@ func (e *env) nodePurge() *cobra.Command {
 	c.Flags().BoolVar(&p.yes, "yes", false, "do not ask for confirmation, with -filter")
 	acceptFilter(c, "remove", "node")
 	return c
+}
+
+// maxNamedJobs is how many jobs with results on a node are named.
+const maxNamedJobs = 20
+
+// resultsOnNode names the jobs whose only results are on a node. It returns "" if there are none, or if it cannot find out.
+func resultsOnNode(ctx context.Context, client *api.Client, node string) string {
+	work, _ := client.NodeWork(ctx, node) // the removal itself reports errors
+	names := strings.Join(work.Results[:min(len(work.Results), maxNamedJobs)], ", ")
+	if more := len(work.Results) - maxNamedJobs; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return names
+}
+
+// purge removes one node, and names the jobs that lose results with it.
+func (p *nodePurger) purge(ctx context.Context, client *api.Client, node string) (sheaf.Node, error) {
+	jobs := resultsOnNode(ctx, client, node)
+	n, err := client.PurgeNode(ctx, node, p.force)
+	switch {
+	case jobs == "":
+	case err == nil:
+		p.ui.Warnf("these jobs have lost results with node %s: %s\n`agent job retry -lost RUN` recomputes them", n.Name, jobs)
+	case sheaf.ClassOf(err) == sheaf.Conflict:
+		p.ui.Hintf("these jobs have results only on node %s: %s", node, jobs)
+	}
+	return n, err
 }
 
 // purgeMatching removes the nodes that match the filter and are down. It continues after a failure.
@@ -65,7 +93,7 @@ func (p *nodePurger) purgeMatching(ctx context.Context, client *api.Client) erro
 	var ids []string
 	var errs []error
 	for _, n := range nodes {
-		if _, err := client.PurgeNode(ctx, string(n.ID), p.force); err != nil {
+		if _, err := p.purge(ctx, client, string(n.ID)); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", n.Name, err))
 			continue
 		}

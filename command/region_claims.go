@@ -27,13 +27,13 @@ func (e *env) regionAccept() *cobra.Command {
 }
 
 func (e *env) regionRemove() *cobra.Command {
-	yes := false
+	var yes, force bool
 	c := e.apiCommand("remove REGION", "Remove a region that is permanently gone",
 		"Releases all claims of a region that cannot be reached, and makes the servers of this region forget it. Another cluster "+
 			"may then use its name.\n"+
 			"Other regions keep their claims: remove it in each of them, with -region.",
 		func(ctx context.Context, client *api.Client, region string) error {
-			claims, err := client.RemoveRegion(ctx, region, true)
+			claims, err := client.RemoveRegionWith(ctx, api.RegionRemoval{Region: region, Force: force, DryRun: true})
 			if err != nil {
 				return err
 			}
@@ -45,7 +45,7 @@ func (e *env) regionRemove() *cobra.Command {
 					return err
 				}
 			}
-			claims, err = client.RemoveRegion(ctx, region, false)
+			claims, err = client.RemoveRegionWith(ctx, api.RegionRemoval{Region: region, Force: force})
 			if err != nil {
 				return err
 			}
@@ -57,8 +57,12 @@ func (e *env) regionRemove() *cobra.Command {
 				return err
 			}
 			e.ui.Hintf("region %s is removed", region)
+			if claims.Hint != "" {
+				e.ui.Hintf("%s", claims.Hint)
+			}
 			return nil
 		})
+	c.Flags().BoolVar(&force, "force", false, "cut off a region that is still running, in a federation of agent cluster init")
 	c.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return c
 }

@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -15,6 +17,7 @@ import (
 
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/cluster"
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/flagjob"
@@ -142,13 +145,17 @@ func (e *env) configCheck() *cobra.Command {
 	var roles roleFlags
 	c := newCommand("check PATH...", "Check the configuration of an agent",
 		"Reads files and folders as `agent start -config` does, with the keys that they name, and reports what that would reject.\n"+
-			"It writes nothing and opens no port, so it works beside the running agent. Run it as the agent's user.",
-		func(_ *cobra.Command, args []string) error {
+			"It writes nothing and opens no port, so it works beside the running agent. Run it as the agent's user; root also checks\n"+
+			cluster.ServiceConfigDir+" as the user of the service.",
+		func(c *cobra.Command, args []string) error {
 			conf, err := roles.load(args)
 			if err == nil {
 				var warnings []string
 				warnings, err = agent.Check(conf)
 				e.ui.Warn(warnings...)
+			}
+			if err == nil && slices.ContainsFunc(args, isServiceConfig) {
+				err = e.checkAsServiceUser(c.Context(), conf.DataDir)
 			}
 			if err != nil && exit.Code(err) != exit.Usage {
 				return exit.Usagef("%v", err)
@@ -157,6 +164,26 @@ func (e *env) configCheck() *cobra.Command {
 		})
 	roles.bind(c)
 	return c
+}
+
+func isServiceConfig(path string) bool {
+	path, _ = filepath.Abs(path) // then it is empty
+	return path == cluster.ServiceConfigDir || filepath.Dir(path) == cluster.ServiceConfigDir
+}
+
+// checkAsServiceUser repeats this command as the user of the service, who may read less than root.
+func (e *env) checkAsServiceUser(ctx context.Context, dataDir string) error {
+	cmd := cluster.AsServiceUser(ctx, dataDir, e.ui.Args...)
+	if cmd == nil {
+		return nil
+	}
+	out, _ := cmd.CombinedOutput() // that user may not be allowed to run this binary
+	if _, problem, failed := strings.Cut(string(out), "error: "); failed {
+		problem, _, _ = strings.Cut(problem, "\n")
+		return exit.Usagef("the service runs as the user %s: %s\ngive that user the file, as with: chown -R %[1]s: %[3]s",
+			cluster.ServiceUser(), problem, cluster.ServiceConfigDir)
+	}
+	return nil
 }
 
 // newLogger returns a logger that writes records of the given level and above to w.
@@ -193,6 +220,9 @@ func (e *env) runAgent(ctx context.Context, conf agent.Config, opts agent.Option
 			fmt.Fprintf(e.ui.Stderr, "ready at %s\n", a.HTTPAddress())
 			if opts.Dev {
 				hintDev(e.ui, conf, opts, a)
+			}
+			if conf.Cluster != nil {
+				e.describeMember(ctx, conf)
 			}
 		}
 	}()

@@ -105,6 +105,9 @@ func (s *Server) DescribeMembers(snap *state.Snapshot) (list []sheaf.ClusterMemb
 		return nil, errCannotSign
 	}
 	for m := range snap.Members() {
+		if m.Role == sheaf.MemberRegion && s.AuthoritativeRegion() != "" { // the row is from before the region joined a federation
+			continue
+		}
 		expires := time.UnixMilli(m.ExpiresMs).UTC()
 		list = append(list, sheaf.ClusterMember{Name: m.Name, Role: m.Role, Address: m.Endpoints.HTTP,
 			Joined:  time.UnixMilli(m.JoinedMs).UTC(),

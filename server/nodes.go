@@ -1,10 +1,13 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/membership"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/leader"
 	"github.com/sheaf-run/agent/server/leader/placement"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -63,9 +66,35 @@ func (s *Server) DescribeNodes(snap *state.Snapshot) func(*state.Node) sheaf.Nod
 		node.Avoided, node.Refuses, node.Load = avoided[n.ID], "", loads[n.Number]
 		if t != nil {
 			node.Refuses = t.Tracker.Rejection(n.ID)
+			node.Avoided = cmp.Or(t.Prober.Status(&n.Node).Problem, node.Avoided)
 		}
 		return node
 	}
+}
+
+// MemberNode describes the connected node with a name. It returns nil until the leader has probed it.
+func (s *Server) MemberNode(name string) *membership.Node {
+	t := s.term.Load()
+	for _, n := range s.store.Snapshot().NodesNamed(name) {
+		if t == nil || !t.Hub.Connected(n.ID) {
+			continue
+		}
+		if probe := t.Prober.Status(&n.Node); probe.IsReachable || probe.Problem != "" {
+			return &membership.Node{Drivers: n.Drivers, Unreachable: probe.Problem}
+		}
+	}
+	return nil
+}
+
+// describeUnreachable says which nodes the servers cannot reach. Of a finished run it names only those with its outputs.
+func describeUnreachable(t *leader.Term, snap *state.Snapshot, r *state.Run) (lines []string) {
+	for n := range snap.Nodes() {
+		problem := t.Prober.Status(&n.Node).Problem
+		if problem != "" && len(lines) < maxAvoidedListed && (!r.Status.Terminal() || r.OutputsOn(n.Number) > 0) {
+			lines = append(lines, "node "+n.Name+": "+problem)
+		}
+	}
+	return lines
 }
 
 // DrainProgress returns the progress of a node's drain.

@@ -124,7 +124,7 @@ func (s *Server) Explain(id sheaf.RunID, partition int) (Explanation, error) {
 	}
 	if t := s.term.Load(); t != nil && partition < 0 {
 		relayed, _ := t.Tracker.MergeReport(r)
-		e.Summary = append(e.Summary, relayed...)
+		e.Summary = slices.Concat(e.Summary, relayed, describeUnreachable(t, snap, r))
 	}
 	if n := len(r.Manifest.Largest); n > 0 && partition < 0 && !r.Status.Terminal() {
 		e.Summary = append(e.Summary, fmt.Sprintf("partitions that are much larger than the others are placed first: there are %d", n))

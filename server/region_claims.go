@@ -3,7 +3,9 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 
+	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/link"
 	"github.com/sheaf-run/agent/server/state"
@@ -17,6 +19,23 @@ func (s *Server) RegionRejection(region string) error {
 		return t.Links.Rejection(region)
 	}
 	return nil
+}
+
+// NotAccepted says which regions of a run wait for an operator to accept the state of this one. Only the leader knows it.
+func (s *Server) NotAccepted(snap *state.Snapshot, r *state.Run) []string {
+	if t := s.term.Load(); t != nil {
+		return t.Regions.NotAccepted(snap, r)
+	}
+	return nil
+}
+
+// HasRemovedAuthority reports whether the authoritative region was removed from a federation of `agent cluster init`.
+func (s *Server) HasRemovedAuthority() bool {
+	if s.config.Signing == nil {
+		return false
+	}
+	view, err := s.config.Signing.Dir.View()
+	return err == nil && view.Authority != nil && view.Authority.IsRemoved
 }
 
 // AcceptRegion accepts the present state of a region, so that this one takes its work again. The region must have requested it in this
@@ -79,12 +98,29 @@ func (c *RegionClaims) add(snap *state.Snapshot, r *state.Run, n *state.Node) {
 	}
 }
 
-// RemoveRegion ends all claims of a region permanently. The region must not be reachable: it would register again.
-func (s *Server) RemoveRegion(ctx context.Context, region string) error {
+// CheckDistrust returns an error unless this region can end its trust in another one by itself.
+func (s *Server) CheckDistrust(region string) error {
+	err := sheaf.Conflict.Errorf("region %q can still be reached", region).WithField("region")
+	if s.config.Signing == nil {
+		return err.WithHint("stop its servers, or remove the federation block from their configuration, " +
+			"or take its CA out of federation.ca and restart the servers of this region")
+	}
+	view, viewErr := s.config.Signing.Dir.View()
+	if viewErr != nil || view.MayDistrust(region) {
+		return viewErr
+	}
+	return err.WithHintf("first run `agent region remove -force -region %s %s`, and wait a minute", view.Authority.Region, region)
+}
+
+// RemoveRegion ends all claims of a region permanently, and makes this server forget it. A region that can be reached needs force.
+func (s *Server) RemoveRegion(ctx context.Context, region string, force bool) error {
 	if s.store.Snapshot().Member(sheaf.MemberRegion, region) != nil {
 		if err := s.deleteMember(ctx, sheaf.MemberRegion, region); err != nil {
 			return err
 		}
+	}
+	if err := s.ForgetRegion(region, force); err != nil { // first, or it could register again
+		return err
 	}
 	if _, known := s.RegionClaims(region); !known {
 		return nil
@@ -97,11 +133,15 @@ func (s *Server) RemoveRegion(ctx context.Context, region string) error {
 }
 
 // ForgetRegion makes this server forget a region that cannot be reached, so that another cluster may use its name. It
-// does nothing if the server does not know the region.
-func (s *Server) ForgetRegion(region string) error {
+// does nothing if the server does not know the region. Where the servers manage the trust, it ends; with force also in a running region.
+func (s *Server) ForgetRegion(region string, force bool) error {
 	f := s.regions.federation
 	if f == nil {
 		return nil
+	}
+	isReachable := slices.ContainsFunc(f.List(), func(r federation.Region) bool { return r.Name == region && r.Reachable })
+	if s.CheckDistrust(region) == nil && (force || !isReachable) {
+		return f.Distrust(region, func(caID string) error { return s.config.Signing.Dir.Distrust(region, caID) })
 	}
 	if err := f.Forget(region); sheaf.ClassOf(err) != sheaf.NotFound {
 		return err

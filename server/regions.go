@@ -98,6 +98,9 @@ func (r regionService) Register(ctx context.Context, req *wire.RegisterRequest) 
 		return nil, rpc.Status(ctx, err)
 	}
 	resp, err := hub.RegisterRegion(ctx, region, req)
+	if t := r.server.term.Load(); t != nil && err == nil && req.GetNotAccepted() {
+		t.Regions.SetNotAccepted(region)
+	}
 	return resp, rpc.Status(ctx, err)
 }
 

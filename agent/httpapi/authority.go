@@ -15,6 +15,8 @@ import (
 const (
 	// headerCallerRegion names the region that a request came from. Package federation sets it, and forwarding keeps it.
 	headerCallerRegion = "X-Sheaf-Region"
+	// takeAuthorityHint is the remedy for a region whose authoritative one was removed.
+	takeAuthorityHint = "to make this region the authoritative one, run `agent cluster init` on each of its servers"
 	// authorityTimeout bounds a write in the authoritative region.
 	authorityTimeout = 5 * time.Second
 )
@@ -49,6 +51,10 @@ func (a *API) forwardToAuthority(ctx context.Context, method, path string, body,
 	unavailable := func(err error, hint string) error {
 		return sheaf.Unavailable.Errorf("policies, namespaces and global tokens are written in region %q", region).WithCause(err).
 			WithField("region").WithHint(hint)
+	}
+	if a.Server.HasRemovedAuthority() {
+		return sheaf.Conflict.Errorf("region %q, which wrote policies, namespaces and global tokens, was removed", region).
+			WithHint(takeAuthorityHint)
 	}
 	if _, err := a.Regions.To(region); err != nil {
 		return unavailable(err, "try again when that region can be reached; local tokens can always be created and deleted")

@@ -307,6 +307,9 @@ func (a *API) summary(ctx context.Context, in *struct {
 	out.Rate, out.Slowest, out.Waiting, out.Stuck, out.Backups = p.Rate, p.Slowest, p.Waiting, p.Stuck, p.Backups
 	out.Warnings = slices.Concat(r.Warnings(), unusableHosts(snap, r),
 		a.Server.InputWarnings(snap, r.Reads, r.Status != sheaf.RunSucceeded))
+	if reasons := a.Server.NotAccepted(snap, r); r.Status == sheaf.RunFailed && len(reasons) > 0 { // the log knows only of their silence
+		out.Error = strings.TrimPrefix(out.Error+"; ", "; ") + strings.Join(reasons, "; ")
+	}
 	if len(r.Job.Notify) > 0 {
 		if problem := snap.NotificationError(r.Job.Namespace, r.Job.Name); problem != "" {
 			out.Warnings = append(out.Warnings, problem)

@@ -2,9 +2,12 @@ package httpapi
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -17,7 +20,7 @@ func (a *API) nodeWork(ctx context.Context, in *NodeParam) (*Body[api.NodeWork],
 	if err != nil {
 		return nil, err
 	}
-	work := api.NodeWork{Runs: []api.NodeRun{}}
+	work := api.NodeWork{Runs: []api.NodeRun{}, Results: jobsWithOutputs(ctx, snap, n)}
 	for r := range snap.LiveRuns() {
 		assigned := snap.AssignedOn(r, n.Number)
 		if assigned == 0 {
@@ -42,4 +45,15 @@ func (a *API) nodeWork(ctx context.Context, in *NodeParam) (*Body[api.NodeWork],
 		work.Runs = append(work.Runs, api.NodeRun{Run: a.stub(ctx, r), Assigned: assigned, Running: running})
 	}
 	return &Body[api.NodeWork]{Body: work}, nil
+}
+
+// jobsWithOutputs returns the jobs that the caller may read, and that have outputs on a node.
+func jobsWithOutputs(ctx context.Context, snap *state.Snapshot, n *state.Node) []string {
+	jobs := map[string]bool{}
+	for r := range snap.Runs() {
+		if !r.IsPack() && r.OutputsOn(n.Number) > 0 && aclFrom(ctx).Allows(ReadJobs, r.Job.Namespace) {
+			jobs[strings.TrimPrefix(r.Job.Namespace+"/"+r.Job.Name, sheaf.DefaultNamespace+"/")] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(jobs))
 }

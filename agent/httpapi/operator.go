@@ -136,7 +136,12 @@ func (a *API) restoreSnapshot(w http.ResponseWriter, r *http.Request, in *struct
 	}
 	w.Header().Set("Content-Type", "application/json")
 	restored := api.RestoredSnapshot{Index: got.Index, Runs: got.Runs, Nodes: got.Nodes}
-	if warnings := rollbackWarnings(got.Rollback); warnings != nil {
+	warnings := rollbackWarnings(got.Rollback)
+	if a.Regions != nil && (len(a.Regions.List()) > 1 || len(a.Server.Snapshot().Regions()) > 0) {
+		warnings = append(warnings, fmt.Sprintf("the other regions take no work of a restored one\n"+
+			"run `agent region accept -region OTHER %s` for each of them", a.Regions.Name()))
+	}
+	if warnings != nil {
 		restored.Rollback = &api.Rollback{Warnings: warnings}
 	}
 	return json.NewEncoder(w).Encode(restored)

@@ -55,15 +55,21 @@ func (a *API) otherRegion(name string) (federation.Region, error) {
 // removeRegion ends all claims of a region permanently, and makes the servers of this one forget it.
 func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemoval }) (*Body[api.RegionClaims], error) {
 	x, err := a.otherRegion(in.Body.Region)
-	if sheaf.ClassOf(err) == sheaf.NotFound && a.Server.Snapshot().Member(sheaf.MemberRegion, in.Body.Region) != nil {
-		x.Name, err = in.Body.Region, nil // it has joined, and never started
+	isMember := a.Server.Snapshot().Member(sheaf.MemberRegion, in.Body.Region) != nil
+	if sheaf.ClassOf(err) == sheaf.NotFound && (isMember || in.Body.Region == a.Server.AuthoritativeRegion()) {
+		x.Name, err = in.Body.Region, nil // it has joined and never started, or only other servers still know it
 	}
 	if err != nil {
 		return nil, err
 	}
 	if x.Reachable {
-		return nil, sheaf.Conflict.Errorf("region %q can still be reached", x.Name).WithField("region").
-			WithHint("stop its servers, or remove the federation block from their configuration")
+		if err := a.Server.CheckDistrust(x.Name); err != nil {
+			return nil, err
+		}
+		if !in.Body.Force {
+			return nil, sheaf.Conflict.Errorf("region %q can still be reached", x.Name).WithField("region").
+				WithHint("stop its servers, or cut it off with -force")
+		}
 	}
 	claims, _ := a.Server.RegionClaims(x.Name)
 	out := api.RegionClaims{Runs: claims.Runs, Assigned: claims.Assigned, Outputs: claims.Outputs, Shares: claims.Shares,
@@ -71,19 +77,19 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 	if in.Body.DryRun {
 		return &Body[api.RegionClaims]{Body: out}, nil
 	}
-	if err := a.Server.RemoveRegion(ctx, x.Name); err != nil {
+	if err := a.Server.RemoveRegion(ctx, x.Name, in.Body.Force); err != nil {
 		return nil, err
 	}
-	if err := a.Server.ForgetRegion(x.Name); err != nil {
-		return nil, err
+	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Force: in.Body.Force})
+	if a.Server.HasRemovedAuthority() {
+		out.Hint = takeAuthorityHint
 	}
-	out.Remember = a.forgetEverywhere(ctx, x.Name)
 	return &Body[api.RegionClaims]{Body: out}, nil
 }
 
 // forgetEverywhere makes the other servers forget a region, and returns the names of the servers that failed.
-func (a *API) forgetEverywhere(ctx context.Context, region string) []string {
-	body, err := json.Marshal(api.RegionRequest{Region: region})
+func (a *API) forgetEverywhere(ctx context.Context, req api.RegionRequest) []string {
+	body, err := json.Marshal(req)
 	if err != nil {
 		return nil
 	}
@@ -135,7 +141,7 @@ func (a *API) forgetRegion(_ context.Context, in *struct{ Body api.RegionRequest
 	if err := a.requireServer(); err != nil {
 		return nil, err
 	}
-	return &struct{}{}, a.Server.ForgetRegion(in.Body.Region)
+	return &struct{}{}, a.Server.ForgetRegion(in.Body.Region, in.Body.Force)
 }
 
 // regionRejections returns why this region rejects the work of others, by region. Only the leader knows it, so other servers query it.

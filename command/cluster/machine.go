@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,12 +16,13 @@ import (
 
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/membership"
 )
 
 // Dirs returns where this user's agent has its configuration and its data.
 func Dirs() (config, data string, err error) {
 	if os.Geteuid() == 0 {
-		return "/etc/sheaf.d", "/var/lib/sheaf", nil
+		return ServiceConfigDir, "/var/lib/sheaf", nil
 	}
 	if config, err = os.UserConfigDir(); err != nil {
 		return "", "", exit.Usagef("there is no directory for the configuration: %v", err)
@@ -29,12 +31,35 @@ func Dirs() (config, data string, err error) {
 	return filepath.Join(config, "sheaf", "agent.d"), filepath.Join(data, "sheaf", "agent"), nil
 }
 
-// OnlyAddress returns this machine's address, if it has no more than one.
-func OnlyAddress() (string, error) {
-	all, err := net.InterfaceAddrs()
+// ConfigFile is the file of the configuration directory that the commands write.
+const ConfigFile = "cluster.hcl"
+
+// IsMember reports whether `init` or `join` has configured an agent for this user, or a service.
+func IsMember() bool {
+	config, _, err := Dirs()
+	return err == nil && exists(filepath.Join(config, ConfigFile)) || exists(enabledUnit)
+}
+
+// DefaultAddress returns the address of this machine's default route or, without one, its only address.
+func DefaultAddress() (string, error) {
+	all, err := interfaceAddresses()
 	if err != nil {
 		return "", fmt.Errorf("list the addresses of this machine: %w", err)
 	}
+	if len(all) <= 1 {
+		return append(all, "127.0.0.1")[0], nil
+	}
+	// These are reserved for documentation, so only a default route leads there.
+	if address, err := membership.SourceAddress("203.0.113.1:9", "[2001:db8::1]:9"); err == nil && slices.Contains(all, address) {
+		return address, nil
+	}
+	return "", exit.Usagef("this machine has the addresses %s, and no default route\nname the one that the others reach with -advertise",
+		strings.Join(all, ", "))
+}
+
+// interfaceAddresses returns the global addresses of IPv4 or, without any, those of IPv6.
+func interfaceAddresses() ([]string, error) {
+	all, err := net.InterfaceAddrs()
 	var v4, v6 []string
 	for _, a := range all {
 		if ip, _, _ := net.ParseCIDR(a.String()); ip.IsGlobalUnicast() && ip.To4() != nil {
@@ -44,23 +69,9 @@ func OnlyAddress() (string, error) {
 		}
 	}
 	if v4 == nil {
-		v4 = v6
+		return v6, err
 	}
-	if len(v4) > 1 {
-		return "", exit.Usagef("this machine has the addresses %s\nname the one that the others reach with -advertise",
-			strings.Join(v4, ", "))
-	}
-	return append(v4, "127.0.0.1")[0], nil
-}
-
-// SourceAddress returns the address from which this machine reaches a server. It sends nothing.
-func SourceAddress(server string) (string, error) {
-	conn, err := net.Dial("udp", server)
-	if err != nil {
-		return "", exit.Usagef("cannot reach %s: %v", server, err)
-	}
-	defer func() { _ = conn.Close() }()
-	return conn.LocalAddr().(*net.UDPAddr).IP.String(), nil
+	return v4, err
 }
 
 // BindAddress returns the address to listen on: the advertised one, unless that belongs to a NAT.
@@ -102,7 +113,7 @@ func FreeUsers() string {
 
 // Settings are the content of the configuration file that the commands write.
 type Settings struct {
-	Name, Bind, Advertise, DataDir string
+	Name, Bind, Advertise, DataDir string // a client without an address finds one at each start
 
 	Role, Users string
 	Client      bool
@@ -114,7 +125,9 @@ func (s Settings) HCL() []byte {
 	file := hclwrite.NewEmptyFile()
 	body := file.Body()
 	for _, a := range [][2]string{{"name", s.Name}, {"bind", s.Bind}, {"advertise", s.Advertise}, {"data_dir", s.DataDir}} {
-		body.SetAttributeValue(a[0], cty.StringVal(a[1]))
+		if a[1] != "" {
+			body.SetAttributeValue(a[0], cty.StringVal(a[1]))
+		}
 	}
 	block := body.AppendNewBlock("cluster", nil).Body()
 	block.SetAttributeValue("role", cty.StringVal(s.Role))

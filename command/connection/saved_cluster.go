@@ -90,6 +90,11 @@ func (c *SavedCluster) Save() error {
 	return nil
 }
 
+// Config returns the settings with which a client reaches the cluster.
+func (c *SavedCluster) Config() api.Config {
+	return api.Config{Address: c.Address, CACert: SavedClusterFile(), TLSServerName: savedServerName, Token: c.Token}
+}
+
 // useSavedCluster completes a configuration without an address, if there is a saved cluster. The saved token goes only to servers of the
 // saved CA. It replaces that of the token file, which belongs to another cluster.
 func (s *Settings) useSavedCluster(conf *api.Config) error {

@@ -4,6 +4,7 @@ package output
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -175,6 +176,30 @@ func (ui *UI) Confirm(question string) error {
 		return exit.Usagef("nothing was changed")
 	}
 	return nil
+}
+
+// PromptSecret reads a line from the terminal without showing it. Stdin must be a terminal.
+func (ui *UI) PromptSecret(ctx context.Context, prompt string) ([]byte, error) {
+	fd := int(ui.Stdin.(*os.File).Fd())
+	state, err := term.GetState(fd)
+	if err != nil {
+		return nil, err
+	}
+	fmt.Fprint(ui.Stderr, prompt)
+	defer fmt.Fprintln(ui.Stderr)
+	var line []byte
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		line, err = term.ReadPassword(fd)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return line, err
+	case <-ctx.Done():
+		return nil, errors.Join(ctx.Err(), term.Restore(fd, state))
+	}
 }
 
 // IsTerminal reports whether a stream is an interactive terminal.

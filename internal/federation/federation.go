@@ -68,6 +68,8 @@ type Federation struct {
 	services  *grpc.Server
 	transport *http.Transport // to the HTTP APIs of other regions
 
+	conns *sync.Map // its keys are weak pointers to all TLS connections
+
 	watchers sync.WaitGroup // the loops that watch servers
 	wake     chan struct{}  // of size 1: there may be new servers to discover
 	dirty    chan struct{}  // of size 1: this server's entry in gossip has changed
@@ -105,7 +107,7 @@ func New(c Config) (*Federation, error) {
 	}
 	f := &Federation{
 		conf: c, log: c.Logger, address: net.JoinHostPort(cmp.Or(c.Advertise, host), port),
-		wake: make(chan struct{}, 1), dirty: make(chan struct{}, 1),
+		wake: make(chan struct{}, 1), dirty: make(chan struct{}, 1), conns: &sync.Map{},
 		regions: map[string]*region{}, callbacks: map[string]bool{}, changed: make(chan struct{}), logged: map[string]bool{},
 	}
 	f.port = f.newPort(netutil.LimitListener(c.Sockets.Streams, maxConnections))

@@ -93,7 +93,9 @@ func (f *Federation) dial(ctx context.Context, address string, protocol int, ver
 		}
 		return verify(h)
 	}, p.Name)}
-	return secured.DialContext(ctx, "tcp", address)
+	conn, err := secured.DialContext(ctx, "tcp", address)
+	f.track(conn)
+	return conn, err
 }
 
 // dialWith makes a transport connect through a function, which secures the connections itself.

@@ -283,7 +283,7 @@ func (f *Federation) serveHTTP(ctx context.Context) error {
 			_ = s.Close()
 		}
 	}()
-	err := s.Serve(f.port.Listener(protocolHTTP))
+	err := s.Serve(f.listener(protocolHTTP))
 	if ctx.Err() == nil {
 		return fmt.Errorf("serve HTTP to other regions: %w", err)
 	}

@@ -227,7 +227,7 @@ func (f *Federation) serveServices(ctx context.Context) error {
 		<-ctx.Done()
 		f.services.Stop()
 	}()
-	err := f.services.Serve(f.port.Listener(protocolGRPC))
+	err := f.services.Serve(f.listener(protocolGRPC))
 	if ctx.Err() == nil {
 		return fmt.Errorf("serve gRPC to other regions: %w", err)
 	}

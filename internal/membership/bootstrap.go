@@ -83,12 +83,6 @@ func (d Dir) CopyKeys(backup string) error {
 	return nil
 }
 
-// Federation names the authoritative region that a new region joins.
-type Federation struct {
-	Address string
-	Token   Token
-}
-
 // Bootstrap writes the files with which a server with keys bootstraps a cluster at its next start. management is the secret of the first
 // token. federation is nil for the first region. It may be repeated after any interruption.
 func (m *Member) Bootstrap(ctx context.Context, region, management string, federation *Federation) error {
@@ -123,33 +117,6 @@ func (m *Member) Bootstrap(ctx context.Context, region, management string, feder
 		return err
 	}
 	return m.takeNextKey(func() error { return nil })
-}
-
-// federate makes the region a member of the authoritative one, and returns that with the CAs of all regions.
-func (m *Member) federate(ctx context.Context, region string, f *Federation) (*Authority, [][]byte, error) {
-	reply, err := m.callAsRegion(ctx, []string{f.Address}, region, f.Token)
-	if err != nil {
-		return nil, nil, err
-	}
-	return &Authority{Region: reply.Region, CA: f.Token.CA, Servers: reply.Servers}, reply.RegionCAs,
-		m.Dir.Write(FederationKeyFile, reply.Keys[FederationKeyFile])
-}
-
-// FederateAgain lets a running region return to an authoritative one that has forgotten it. It spends nothing if that has not.
-func (m *Member) FederateAgain(ctx context.Context, f *Federation) error {
-	var view View
-	if err := m.Dir.ReadJSON(ViewFile, &view); err != nil {
-		return err
-	}
-	if view.Authority == nil {
-		return sheaf.Conflict.Errorf("region %s is authoritative, and cannot join another federation", view.Region).WithField("federate")
-	}
-	authority, cas, err := m.federate(ctx, view.Region, f)
-	if err != nil {
-		return err
-	}
-	view.Authority = authority
-	return errors.Join(m.Dir.WriteJSON(ViewFile, view), m.Dir.WriteCertificates(RegionsFile, cas...))
 }
 
 // saltFile makes the first tokens differ each time that a cluster is built, even with the same management token. Otherwise a recovery

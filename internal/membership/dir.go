@@ -29,6 +29,7 @@ const (
 	NextKeyFile = "member/next-key.pem" // exists while the machine joins
 	RegionsFile = "member/regions.pem"  // the CAs of all regions; only on servers
 	ViewFile    = "member/view.json"
+	HostFile    = "member/host.json" // identifies the machine; 0.6.0 has not written it
 	// BootstrapFile exists from `agent cluster init` until its content is in the log. No server bootstraps without it.
 	BootstrapFile = "member/bootstrap.json"
 )
@@ -102,6 +103,21 @@ func (d Dir) WriteJSON(name string, v any) error {
 		return err
 	}
 	return d.Write(name, append(b, '\n'))
+}
+
+// View reads ViewFile.
+func (d Dir) View() (view View, err error) {
+	err = d.ReadJSON(ViewFile, &view)
+	return view, err
+}
+
+// Files returns the paths of all that joining or bootstrapping may write, each directory before its files.
+func (d Dir) Files() (paths []string) {
+	for _, name := range []string{"", "keys", CAFile, CAKeyFile, SecretsKeyFile, FederationKeyFile, GossipKeyFile,
+		"member", HostFile, NextKeyFile, KeyFile, RegionsFile, ViewFile, saltFile, BootstrapFile, CertFile} {
+		paths = append(paths, d.Path(name))
+	}
+	return paths
 }
 
 // Certificates parses a file of certificates.

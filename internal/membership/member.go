@@ -20,6 +20,9 @@ type Member struct {
 	Role        sheaf.MemberRole
 	Endpoints   Endpoints   // of a server
 	Certificate pki.Request // of a server; for a client only the validity counts
+
+	// MayBeAdmitted is set once a server has got a token, and has not rejected it. The machine must keep its keys from then on.
+	MayBeAdmitted bool
 }
 
 func rpcAddresses(servers []Endpoints) []string {
@@ -42,8 +45,17 @@ func (m *Member) RenewOwn() (time.Time, error) {
 	return cert.NotAfter, nil
 }
 
-// CheckIn proves the member's key to a server, and saves the reply. It tries the live servers first.
-func (m *Member) CheckIn(ctx context.Context, live ...string) (*Reply, error) {
+// call is [Call], and sets MayBeAdmitted.
+func (m *Member) call(ctx context.Context, addresses []string, ca string, key crypto.Signer, hello Hello) (*Reply, error) {
+	reply, err := Call(ctx, addresses, ca, key, hello)
+	if hello.Token != "" && !IsUnsent(err) && sheaf.ClassOf(err) != sheaf.Denied {
+		m.MayBeAdmitted = true
+	}
+	return reply, err
+}
+
+// Query proves the member's key to a server, and returns the reply. It tries the live servers first.
+func (m *Member) Query(ctx context.Context, live ...string) (*Reply, error) {
 	var view View
 	ca, caErr := m.Dir.Certificate(CAFile)
 	cert, certErr := m.Dir.Certificate(CertFile)
@@ -52,13 +64,23 @@ func (m *Member) CheckIn(ctx context.Context, live ...string) (*Reply, error) {
 		return nil, err
 	}
 	stored := slices.DeleteFunc(rpcAddresses(view.Servers), func(address string) bool { return slices.Contains(live, address) })
-	reply, err := Call(ctx, slices.Concat(live, stored), pki.KeyDigest(ca), key, m.hello(cert.NotAfter))
+	return Call(ctx, slices.Concat(live, stored), pki.KeyDigest(ca), key, m.hello(cert.NotAfter))
+}
+
+// CheckIn is Query, and saves the reply. A server keeps its own idea of the federation: an operator changes that server by server.
+func (m *Member) CheckIn(ctx context.Context, live ...string) (*Reply, error) {
+	reply, err := m.Query(ctx, live...)
 	if err != nil {
 		return nil, err
 	}
-	if view.Authority != nil { // FollowAuthority has the news about that
-		reply.Authority, reply.RegionCAs = view.Authority, nil
+	view, err := m.Dir.View()
+	if err != nil {
+		return nil, err
 	}
+	if view.Authority != nil || reply.Authority != nil { // FollowAuthority has the news about those
+		reply.RegionCAs = nil
+	}
+	reply.Region, reply.Authority = view.Region, view.Authority
 	return reply, m.save(reply)
 }
 
@@ -75,31 +97,6 @@ func (m *Member) save(reply *Reply) error {
 		err = m.Dir.WriteCertificates(CertFile, reply.Certificate)
 	}
 	return err
-}
-
-// FollowAuthority asks the authoritative region for its servers and for the CAs of all regions.
-func (m *Member) FollowAuthority(ctx context.Context) error {
-	var view View
-	if err := m.Dir.ReadJSON(ViewFile, &view); err != nil {
-		return err
-	}
-	reply, err := m.callAsRegion(ctx, rpcAddresses(view.Authority.Servers), view.Region, Token{CA: view.Authority.CA})
-	if err != nil {
-		return err
-	}
-	view.Authority.Servers = reply.Servers
-	return errors.Join(m.Dir.WriteJSON(ViewFile, view), m.Dir.WriteCertificates(RegionsFile, reply.RegionCAs...))
-}
-
-// callAsRegion sends a hello with the key of the CA, which all servers of the region have.
-func (m *Member) callAsRegion(ctx context.Context, addresses []string, region string, token Token) (*Reply, error) {
-	ca, caErr := m.Dir.Certificate(CAFile)
-	key, keyErr := m.Dir.Key(CAKeyFile)
-	if err := errors.Join(caErr, keyErr); err != nil {
-		return nil, err
-	}
-	return Call(ctx, addresses, token.CA, key, Hello{Name: region, Role: sheaf.MemberRegion, Level: level.Newest, CA: ca.Raw,
-		Expires: ca.NotAfter, Token: token.ID, Secret: token.Secret})
 }
 
 // nextKey returns the key with which the machine joins. It is saved first, so that a repeated join spends no second use.
@@ -144,6 +141,10 @@ func (m *Member) Join(ctx context.Context, address string, token Token, admitted
 		return nil, sheaf.Conflict.Errorf("%s has the keys of another cluster", m.Dir.Path("keys")).
 			WithHint("move the data directory aside")
 	}
+	if m.Role == sheaf.MemberClient && slices.ContainsFunc(ServerKeyFiles, m.Dir.Has) {
+		return nil, sheaf.Conflict.Errorf("%s has the private keys of a server, which tasks must not read", m.Dir.Path("keys")).
+			WithHint("delete that directory; the other servers have the same keys")
+	}
 	key, err := m.nextKey()
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (m *Member) Join(ctx context.Context, address string, token Token, admitted
 	}
 	hello := m.hello(expires)
 	hello.Token, hello.Secret = token.ID, token.Secret
-	reply, err := Call(ctx, []string{address}, token.CA, key, hello)
+	reply, err := m.call(ctx, []string{address}, token.CA, key, hello)
 	if err != nil {
 		return nil, err
 	}

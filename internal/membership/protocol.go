@@ -68,6 +68,14 @@ type Authority struct {
 	Region  string      `json:"region"`
 	CA      string      `json:"ca"` // its pki.KeyDigest
 	Servers []Endpoints `json:"servers"`
+	// IsRemoved is set after `agent region remove`. This region may then become authoritative itself.
+	IsRemoved bool `json:"removed,omitempty"`
+}
+
+// Node is the leader's view of a member's client.
+type Node struct {
+	Drivers     []sheaf.NodeDriver `json:"drivers"`
+	Unreachable string             `json:"unreachable,omitempty"` // why the servers cannot connect to it
 }
 
 // Reply is the response to a Hello.
@@ -79,6 +87,8 @@ type Reply struct {
 	RegionCAs   [][]byte `json:"region_cas,omitempty"`  // in DER; for servers and regions
 	// Keys has the files of private keys by name, for a server or a region that joins.
 	Keys map[string][]byte `json:"keys,omitempty"`
+	// Node is set once the member's client is connected, and the leader has probed it.
+	Node *Node `json:"node,omitempty"`
 
 	Error *Failure `json:"error,omitempty"`
 }
@@ -113,11 +123,7 @@ func Exchange(ctx context.Context, address string, conf *tls.Config, hello Hello
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: conf}).DialContext(ctx, "tcp", address)
 	if err != nil {
-		class := sheaf.Unavailable
-		if errors.Is(err, wire.ErrUntrusted) && hello.Token != "" && hello.Forwarded == nil { // a member may know further servers
-			class = sheaf.Denied
-		}
-		return nil, class.Errorf("cannot use %s as a server of the cluster", address).WithCause(err)
+		return nil, dialError(address, err, hello.Token != "" && hello.Forwarded == nil)
 	}
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
@@ -134,6 +140,31 @@ func Exchange(ctx context.Context, address string, conf *tls.Config, hello Hello
 		return nil, sheaf.Denied.New(reply.Error.Message).WithHint(reply.Error.Hint)
 	}
 	return nil, sheaf.Unavailable.New(reply.Error.Message).WithHint(reply.Error.Hint)
+}
+
+// unsentError is the cause of an exchange that has sent nothing.
+type unsentError struct{ error }
+
+func (e unsentError) Unwrap() error { return e.error }
+
+// IsUnsent reports whether an exchange has failed before it reached a server of the CA.
+func IsUnsent(err error) bool { return errors.As(err, new(unsentError)) }
+
+// noApplicationProtocol is the alert with which an HTTPS port rejects the handshake.
+const noApplicationProtocol = tls.AlertError(120)
+
+// dialError describes a failed handshake. It is final only for a newcomer, because a member may know further servers.
+func dialError(address string, cause error, isNewcomer bool) error {
+	err := sheaf.Unavailable.Errorf("cannot use %s as a server of the cluster", address).WithCause(unsentError{cause})
+	op, _ := errors.AsType[*net.OpError](cause)
+	isOtherPort := op != nil && op.Err.Error() == noApplicationProtocol.Error() // crypto/tls does not export the type of op.Err
+	if isOtherPort {
+		err.Hint = "that may be the port of the API: name the server's RPC port, which is 7611 unless it is configured"
+	}
+	if isNewcomer && (isOtherPort || errors.Is(cause, wire.ErrUntrusted)) {
+		err.Class = sheaf.Denied
+	}
+	return err
 }
 
 // ErrorReply returns the reply for an error.

@@ -34,6 +34,8 @@ type Log interface {
 	VerifyRead(context.Context) error
 	// NowMs returns the cluster time of a leader.
 	NowMs() (int64, error)
+	// MemberNode describes the client of a member, or returns nil.
+	MemberNode(name string) *membership.Node
 	WriteMember(context.Context, *fsm.WriteMember) error
 }
 

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -47,6 +48,9 @@ func (d *Desk) decide(ctx context.Context, hello *membership.Hello) (*membership
 		if err != nil {
 			return nil, err
 		}
+	}
+	if hello.Role != sheaf.MemberRegion {
+		reply.Node = d.Log.MemberNode(hello.Name)
 	}
 	return reply, d.addMembers(reply, hello.Role)
 }
@@ -108,6 +112,9 @@ func (d *Desk) prepareReply(hello *membership.Hello) (*membership.Reply, error) 
 	if err == nil && hello.Role == sheaf.MemberRegion && reply.Authority != nil {
 		return nil, sheaf.Denied.Errorf("only the authoritative region, %s, admits regions", reply.Authority.Region)
 	}
+	if err == nil && hello.Role == sheaf.MemberRegion && hello.Name == reply.Region {
+		return nil, sheaf.Denied.Errorf("the federation has a region %q already", hello.Name).WithHint("choose another -region")
+	}
 	if hello.Token != "" {
 		reply.Keys = map[string][]byte{}
 		for i := 0; err == nil && i < len(names); i++ {
@@ -150,10 +157,13 @@ func (d *Desk) describe(m, old *state.Member, hello *membership.Hello, sender *x
 // addMembers adds the servers, and for servers and regions the CAs of all regions.
 func (d *Desk) addMembers(reply *membership.Reply, role sheaf.MemberRole) error {
 	reply.Servers = nil
+	if role != sheaf.MemberClient { // a region that has become authoritative is no member of itself
+		reply.RegionCAs = [][]byte{reply.CA}
+	}
 	for m := range d.Log.Snapshot().Members() {
 		if m.Role == sheaf.MemberServer {
 			reply.Servers = append(reply.Servers, m.Endpoints)
-		} else if m.Role == sheaf.MemberRegion && role != sheaf.MemberClient {
+		} else if m.Role == sheaf.MemberRegion && role != sheaf.MemberClient && !bytes.Equal(m.CA, reply.CA) {
 			reply.RegionCAs = append(reply.RegionCAs, m.CA)
 		}
 	}
@@ -161,6 +171,7 @@ func (d *Desk) addMembers(reply *membership.Reply, role sheaf.MemberRole) error 
 		return nil
 	}
 	cas, err := d.Dir.Certificates(membership.RegionsFile) // as the authoritative region has last listed them
+	reply.RegionCAs = nil
 	for _, ca := range cas {
 		reply.RegionCAs = append(reply.RegionCAs, ca.Raw)
 	}

@@ -35,6 +35,8 @@ type Monitor struct {
 	reported    map[string]bool          // an event has reported the region's silence
 	outages     map[sheaf.RunID][]Outage // neither the map nor its slices change once they are stored
 
+	notAccepted sync.Map // its keys are the regions that wait for an operator to accept the state of this one
+
 	blocked map[string]map[sheaf.RunID]blockage // by region
 }
 
@@ -65,6 +67,24 @@ func (m *Monitor) Registered(region string) {
 	}
 }
 
+// SetNotAccepted records that a region opens no session until an operator there accepts the state of this one.
+func (m *Monitor) SetNotAccepted(region string) { m.notAccepted.Store(region, nil) }
+
+// NotAccepted describes such regions among those of a run.
+func (m *Monitor) NotAccepted(snap *state.Snapshot, r *state.Run) (reasons []string) {
+	if r.Spread == nil {
+		return nil
+	}
+	for _, n := range snap.Regions() {
+		_, waits := m.notAccepted.Load(n.Remote)
+		if waits && (r.Excludes(n) == "" || slices.Contains(r.Spread.Silent, n.Number)) {
+			reasons = append(reasons, fmt.Sprintf("region %s takes no work of this region, which was restored, "+
+				"until you run `agent region accept -region %[1]s %s`", n.Remote, r.Spread.Home))
+		}
+	}
+	return reasons
+}
+
 // SetConnected records that the session of a region has begun or ended.
 func (m *Monitor) SetConnected(region string, connected bool) {
 	m.mu.Lock()
@@ -72,6 +92,7 @@ func (m *Monitor) SetConnected(region string, connected bool) {
 	if connected {
 		delete(m.silentSince, region)
 		delete(m.reported, region)
+		m.notAccepted.Delete(region)
 	} else {
 		m.silentSince[region] = time.Now()
 		m.Wake()
@@ -210,6 +231,7 @@ func (m *Monitor) WaitReasons(snap *state.Snapshot, r *state.Run) (waits []strin
 	if r.Spread == nil {
 		return nil
 	}
+	waits = m.NotAccepted(snap, r)
 	if names := m.Disconnected(snap, r); len(names) > 0 && (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing) {
 		waits = append(waits, "outputs are in regions that do not answer: "+strings.Join(names, ", "))
 	}

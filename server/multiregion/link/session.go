@@ -69,7 +69,7 @@ func (l *Links) serve(ctx context.Context, region string) error {
 	node := sheaf.RegionNode(l.Federation.Name())
 	registerCtx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	resp, err := home.Register(registerCtx, &wire.RegisterRequest{BootId: snap.Cluster().ID})
+	resp, err := home.Register(registerCtx, &wire.RegisterRequest{BootId: snap.Cluster().ID, NotAccepted: l.Rejection(region) != nil})
 	if err != nil {
 		return fmt.Errorf("register with region %s: %w", region, err)
 	}
