@@ -46,11 +46,42 @@ func newMemberSite(t *testing.T, machines ...machine) *site {
 	return s
 }
 
-// want runs commands, and checks that they print something.
-func (s *site) want(machine, commands, want string) {
+// want runs commands, and checks that they print some strings.
+func (s *site) want(machine, commands string, want ...string) string {
 	s.t.Helper()
-	if got, err := s.output(machine, s.fillTokens(commands)); err != nil || !strings.Contains(got, want) {
+	got, err := s.output(machine, s.fillTokens(commands))
+	if err != nil || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(got, w) }) {
 		s.t.Fatalf("on %s: %s\ngot %v and\n%s\nwant %q", machine, commands, err, got, want)
+	}
+	return got
+}
+
+// wantFailure is want for commands of which the last one fails.
+func (s *site) wantFailure(machine, commands string, want ...string) {
+	s.t.Helper()
+	s.want(machine, commands+" && exit 1", want...)
+}
+
+// wantRejection is wantFailure, and checks that the machine's files stay the same. No agent may run there.
+func (s *site) wantRejection(machine, command string, want ...string) {
+	s.t.Helper()
+	const list = "find /etc /var/lib /root /srv -type f -exec cksum {} + | sort; ls /etc /var/lib /usr/local/bin"
+	before := s.run(machine, list)
+	s.wantFailure(machine, command, want...)
+	if got := s.run(machine, list); got != before {
+		s.t.Fatalf("on %s: %s\ngot the files\n%s\nwant\n%s", machine, command, got, before)
+	}
+}
+
+// await repeats commands until they print a string.
+func (s *site) await(machine, commands, want string) {
+	s.t.Helper()
+	var got string
+	if !harness.Eventually(harness.Timeout, func() bool {
+		got, _ = s.output(machine, "sleep 0.3; "+commands) // each attempt costs several processes
+		return strings.Contains(got, want)
+	}) {
+		s.t.Fatalf("on %s: %s\ngot\n%s\nwant %q", machine, commands, got, want)
 	}
 }
 
@@ -94,10 +125,11 @@ func TestMembers(t *testing.T) {
 	rest, _ := readGuide(t, membersFile)
 	first = slices.DeleteFunc(first, func(k guideBlock) bool { return k.section != membersSection })
 	followBlocks(s, append(first, rest...), map[string]step{
-		membersSection:         {after: func(s *site) { spent = s.tokens["SERVER-TOKEN"]; checkMembersWork(s) }},
-		"Members of a cluster": {after: checkJoinsAreRejected},
-		"Add a region":         {after: func(s *site) { s.want(desk, regionsJob, "\nus-1\n") }},
-		"Remove a machine":     {after: checkRemovals},
+		membersSection:            {after: func(s *site) { spent = s.tokens["SERVER-TOKEN"]; checkMembersWork(s) }},
+		"Members of a cluster":    {after: checkJoinsAreRejected},
+		"Give a colleague access": {after: checkColleague},
+		"Add a region":            {after: func(s *site) { s.want(desk, regionsJob, "\nus-1\n") }},
+		"Remove a machine":        {before: checkNoTwin, after: checkRemovals},
 		"All servers lost": {before: loseAllMembers, after: func(s *site) {
 			s.want("server-1", "agent job results -o before kept; cat before/stdout", "kept\n")
 			s.want("server-1", secretJob, "6\n6\n6\n6\n")
@@ -148,11 +180,10 @@ func checkJoinsAreRejected(s *site) {
 		{valid, "-name server-1 10.20.0.11", "agent cluster remove server-1"},
 	}
 	for _, c := range rejected {
-		s.want("other", fmt.Sprintf("! echo %s | agent cluster join %s", c.token, c.args), c.want)
+		s.wantRejection("other", fmt.Sprintf("echo %s | agent cluster join %s", c.token, c.args), c.want)
 	}
-	s.want("other", fmt.Sprintf("! echo %s | agent cluster join 10.20.0.11", otherCA), "its CA is not the expected one")
-	s.want("other", fmt.Sprintf("! echo %s | agent cluster join 10.20.0.21", valid), "not for a server")
-	s.want("other", "cd /var/lib/sheaf; echo $(find . /etc/sheaf.d -type f 2> /dev/null).", "./member/next-key.pem.\n")
+	s.wantRejection("other", fmt.Sprintf("echo %s | agent cluster join 10.20.0.11", otherCA), "its CA is not the expected one")
+	s.wantRejection("other", fmt.Sprintf("echo %s | agent cluster join 10.20.0.21", valid), "not for a server")
 
 	audit := "for n in 1 2 3; do ssh server-$n cat /var/lib/sheaf/audit/audit.log; done | grep JOIN | grep 10.20.0.41 | grep -cw 403"
 	s.want(desk, audit, fmt.Sprintln(len(rejected)))
@@ -164,6 +195,26 @@ func checkJoinsAreRejected(s *site) {
 		{ ssh server-1 'cd /var/lib/sheaf/keys; cat *.key; sed -n 2p ca-key.pem'
 			sed -n 's/^token = //p' ~/.config/sheaf/cluster; echo %s; } | grep . > secrets
 		[ $(wc -l < secrets) = 6 ] && ! { cat leaks/*; zcat -f leaks/snapshot; } | grep -aFf secrets`, parts[3]))
+}
+
+func checkColleague(s *site) {
+	s.want("other", `mkdir -p .config/sheaf; (umask 077; ssh server-1 cat cluster-for-colleague > .config/sheaf/cluster)
+		agent job run -q -o out -exec -- echo hello; cat out/stdout`, "hello\n")
+	s.wantFailure("other", "agent cluster token client", "manage-acl")
+	s.run("other", "rm .config/sheaf/cluster")
+}
+
+// checkNoTwin: `init -keys` on a reinstalled server bootstrapped a second cluster beside the running one.
+func checkNoTwin(s *site) {
+	const restore = "agent cluster init -region eu -keys keys"
+	s.run("server-3", "cp -r /var/lib/sheaf/keys .; "+resetMachine)
+	s.wantRejection("server-3", restore, "is still running", "agent cluster remove server-3") // the leader dials it
+	s.run("other", "ssh server-3 tar c keys | tar x; ssh server-1 tar c .config/sheaf/cluster | tar x")
+	s.wantRejection("other", restore, "the server at https://10.20.0.1", "is still running")
+	s.run("other", "rm .config/sheaf/cluster")
+	s.run(desk, "agent cluster remove server-3")
+	s.noteTokens(s.run(desk, "agent cluster token server"))
+	s.want("server-3", joinServer, "server-3 is a server")
 }
 
 func checkRemovals(s *site) {
