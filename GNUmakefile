@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-all test-suites current-test check lint generate time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
+.PHONY: network-test safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
 
@@ -73,7 +73,7 @@ demo: build ## run a real job on real files and check its result; needs no root
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
 BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/plot ./e2e/port ./e2e/report ./e2e/strictshell
 SYSTEM_SUITES := ./e2e/upgrade ./e2e/operations ./drivers/containerd ./e2e/python ./e2e/containers ./e2e/resume ./e2e/cluster \
-                 ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/safety ./server/simtest ./server/simtest/regions
+                 ./e2e/network ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/safety ./server/simtest ./server/simtest/regions
 # `make test-all` adds every other package, the upgrades from all releases, and the tests in e2e/slow-tests.
 skip_slow      = -skip $(shell awk '$$1 == "$(1)" { gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' e2e/slow-tests | paste -sd '|' -)
 OTHER_SUITES   = $(filter-out $(BASIC_SUITES) $(SYSTEM_SUITES),$(filter ./e2e/%,$(PACKAGES)))
@@ -176,9 +176,10 @@ CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cach
               ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \
               ./internal/membership ./internal/stall ./internal/tunnel ./server ./server/consensus ./server/dispatch \
               ./server/gateway ./server/leader/... ./server/multiregion/... ./server/rpc
-race-test: system-packages ## run the concurrent packages, and a cluster under faults, with the race detector; takes minutes
+race-test: system-packages $(TOOLS)/versitygw ## run the concurrent packages, and a cluster under faults, with the race detector; takes minutes
 	$(AS_ROOT) CGO_ENABLED=1 tools/private-tmp $(GO) test $(TEST_FLAGS) -race $(CONCURRENT)
 	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/cluster -run TestLedger -agent-race
+	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/network -agent-race
 
 e2e-single: system-packages ## compare the drivers, with one partition per file, and fetch 70,000 files; takes minutes
 	$(AS_ROOT) SHEAF_BATCH_SIZES=1 $(LONG_TEST) -timeout 60m -run 'TestDriversAgree|TestLargeLogs|TestArbitraryFileNames' ./e2e -long
@@ -200,8 +201,11 @@ windows-test: build system-packages ## run the Windows command line under Wine, 
 cluster-test: system-packages ## test three servers and five clients under every fault; takes 45 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 4h ./e2e/cluster -long -logs $(CURDIR)/bin/logs
 
-region-test: system-packages ## test three regions 80 ms apart under partitions, delays and kills; takes 15 minutes
+region-test: system-packages $(TOOLS)/versitygw ## test three regions 80 ms apart under partitions, delays and kills; takes 15 minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/regions -long -logs $(CURDIR)/bin/logs
+
+network-test: system-packages $(TOOLS)/versitygw ## share and publish files in 30 random histories of faults; takes about half an hour
+	$(AS_ROOT) $(LONG_TEST) -timeout 2h ./e2e/network -long -logs $(CURDIR)/bin/logs
 
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long

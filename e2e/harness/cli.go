@@ -41,6 +41,7 @@ type Command struct {
 	Binary string   // default: the agent of this tree
 	Env    []string // added to the test's environment
 	Stdin  string
+	Dir    string // default: that of the test
 }
 
 // Run runs the command with these arguments.
@@ -53,6 +54,7 @@ func (c Command) run(timeout time.Duration, args []string) Result {
 		c.Binary = Binary
 	}
 	cmd := exec.CommandContext(ctx, c.Binary, args...)
+	cmd.Dir = c.Dir
 	var stdout, stderr strings.Builder
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), c.Env...), &stdout, &stderr
 	if c.Stdin != "" {

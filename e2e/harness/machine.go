@@ -15,6 +15,7 @@ type Machine struct {
 	cgroup
 	Address netip.Addr
 	network *Network
+	port    string // its link's device on the bridge
 }
 
 // NewMachine attaches a machine to the network, with the next free address. Its name has at most 15 characters.
@@ -22,7 +23,9 @@ func (n *Network) NewMachine(name string) *Machine {
 	n.t.Helper()
 	n.machines++
 	full := n.Name + "-" + name
-	m := &Machine{Namespace: newNamespace(n.t, full), cgroup: newCgroup(n.t, full), Address: n.Address(1 + n.machines), network: n}
+	m := &Machine{
+		Namespace: newNamespace(n.t, full), cgroup: newCgroup(n.t, full), Address: n.Address(1 + n.machines), network: n, port: name,
+	}
 	n.IP("link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", full)
 	n.IP("link", "set", name, "master", Bridge, "up")
 	m.IP("addr", "add", n.CIDR(m.Address), "dev", "eth0")

@@ -2,6 +2,8 @@ package harness
 
 import (
 	"fmt"
+	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -75,6 +77,19 @@ func (n *Network) Address(number int) netip.Addr {
 // CIDR returns the address with the length of the network's prefix, as ip(8) takes it.
 func (n *Network) CIDR(address netip.Addr) string {
 	return netip.PrefixFrom(address, n.Subnet.Bits()).String()
+}
+
+// Serve serves HTTP to the network's machines until the test ends, and returns the URL.
+func (n *Network) Serve(handler http.Handler) string {
+	n.t.Helper()
+	listener, err := net.Listen("tcp", netip.AddrPortFrom(n.Host, 0).String())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	server := &http.Server{Handler: handler}
+	go func() { _ = server.Serve(listener) }() // it ends with Close
+	n.t.Cleanup(func() { server.Close() })
+	return "http://" + listener.Addr().String()
 }
 
 // NextSubnet returns a subnet of 256 addresses from the range reserved for benchmarks (RFC 2544), each in turn.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,14 +21,15 @@ type federation struct {
 	t          *harness.SharedT
 	dir        string
 	wan        *wan
-	us, eu, ap *region // us is authoritative
-	rootToken  string  // a global management token
+	s3         *s3test.Service // all clients may write its bucket "lake"
+	us, eu, ap *region         // us is authoritative
+	rootToken  string          // a global management token
 }
 
 // startFederation starts the regions, and waits until each reaches the others.
 func startFederation(t *testing.T) *federation {
 	t.Helper()
-	f := &federation{t: &harness.SharedT{T: t}, dir: harness.TempDir(t)}
+	f := &federation{t: &harness.SharedT{T: t}, dir: harness.TempDir(t), s3: s3test.Start(t, "lake")}
 	// Four subnets of 32 addresses: the wide area network, and one for each region.
 	const bits = 27
 	all := harness.NextSubnet()

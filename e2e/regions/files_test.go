@@ -87,3 +87,32 @@ job "files" {
 		}
 	}
 }
+
+// largeOutputsElsewhere: nodes of another region neither publish nor share, so their files must take the way through the servers.
+func largeOutputsElsewhere(f *federation, t *testing.T) {
+	files := harness.RandomFiles(t, 2, 1<<20)
+	f.us.Submit("large", fmt.Sprintf(`job "large" {
+  multiregion {
+    region "us" { count = 1 }
+    region "eu" { count = 1 }
+  }
+  shell = "cp %s/${partition.index} o"
+  output "o" {}
+  publish { to = "s3://lake" }
+}`, files))
+	f.us.WaitSuccess("large")
+	harness.CheckPublished(t, filepath.Join(f.s3.Dir, "lake", "large"), files)
+	if got, want := f.us.Leader().MustRun("job", "explain", "large"), "it is another region"; !strings.Contains(got, want) {
+		t.Errorf("got %q, want it to contain %q", got, want)
+	}
+	f.us.Submit("compare", fmt.Sprintf(`job "compare" {
+  count = 4
+  input "i" {
+    source    = "job://large/o"
+    broadcast = true
+  }
+  shell = "diff -r i/ %s"
+  retry { attempts = 1 }
+}`, files))
+	f.us.WaitSuccess("compare")
+}

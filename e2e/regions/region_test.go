@@ -5,6 +5,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
 )
 
 // region is a cluster with its own network, CA, gossip key and tokens. All call themselves "global", as clusters do by
@@ -32,8 +33,9 @@ func (f *federation) newRegion(name string, subnet netip.Prefix, servers int) *r
 	f.t.Helper()
 	network := harness.NewNetwork(f.t, subnet)
 	r := &region{name: name, link: f.wan.connect(network)}
+	bucket := s3test.ClientBlock(f.t, network.Serve(f.s3.Forwarder()))
 	r.Cluster = harness.NewCluster(f.t, harness.ClusterConfig{
-		Servers: servers, Clients: 2, ClientSettings: clientSettings, NamePrefix: name + "-", LogLevel: "debug",
+		Servers: servers, Clients: 2, ClientSettings: clientSettings + bucket, NamePrefix: name + "-", LogLevel: "debug",
 		TLS: true, ACL: true, Network: network,
 	})
 	for _, a := range r.All() {

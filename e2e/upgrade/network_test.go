@@ -1,0 +1,65 @@
+package upgrade
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
+	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/internal/level"
+)
+
+// TestDataBetweenVersions: agents before 0.7.0 do not share files, publish for a merge, or cut logs. Clients of both versions hold, read
+// and merge large files, first under the old server and then under the new one.
+func TestDataBetweenVersions(t *testing.T) {
+	eachReleaseSince(t, level.Hidden, func(t *testing.T, from *release) {
+		s3 := s3test.Start(t, "old", "new")
+		c := &cluster{harness.NewCluster(t, harness.ClusterConfig{Servers: 1, TLS: true, Binary: from.agent}), from}
+		for i, bucket := range []string{"old", "new", "new"} { // each version has its own bucket, so that a job chooses where it is merged
+			access := strings.Replace(s3test.ClientBlock(t, s3.URL.String()), "*", bucket, 1)
+			c.Config.ClientSettings = "drivers = [\"exec\"]\nslots = 1" + access
+			c.Clients = append(c.Clients, c.NewClient(fmt.Sprint(bucket, "-", i)))
+			c.Config.Binary = harness.Binary
+		}
+		c.Start()
+		c.moveData(s3, "before")
+		c.restart(c.Servers[0], harness.Binary)
+		c.moveData(s3, "after")
+	})
+}
+
+// moveData has each client produce a file, and then read those of all. Both runs publish. A third has long logs.
+func (c *cluster) moveData(s3 *s3test.Service, run string) {
+	const logBytes = 100_000
+	t, files := c.T, harness.RandomFiles(c.T, 3, 1<<20)
+	c.Submit(run, fmt.Sprintf(`job "make" {
+  count = 3
+  shell = "cp %s/${partition.index} o"
+  output "o" {}
+  publish { to = "s3://old" }
+}`, files))
+	c.WaitSuccess(run)
+	harness.CheckPublished(t, filepath.Join(s3.Dir, "old", run), files)
+	c.Submit(run+"-copy", fmt.Sprintf(`job "copy" {
+  input "i" { source = "job://make/o" }
+  input "all" {
+    source    = "job://make/o"
+    broadcast = true
+  }
+  split { glob = "*" }
+  shell = "diff -r all/ %s && cp i/* o"
+  retry { attempts = 1 }
+  output "o" {}
+  publish { to = "s3://new" }
+}`, files))
+	c.WaitSuccess(run + "-copy")
+	harness.CheckPublished(t, filepath.Join(s3.Dir, "new", run+"-copy"), files)
+
+	command := harness.Command{Env: c.Servers[0].Env(), Dir: harness.TempDir(t)}
+	got := command.MustRun(t, "run", "-on", "cluster", "-sweep", "i=1..6", "--", fmt.Sprintf(": {i}; cd %s; head -c %d 0", files, logBytes))
+	if want := strings.Repeat(harness.ReadFile(t, files, "0")[:logBytes], 6); got != want {
+		t.Errorf("stdout differs: got %d bytes, want %d", len(got), len(want))
+	}
+}
