@@ -86,20 +86,25 @@ func (s shellBench) publishLargeObject(ctx context.Context, endpoint string) (ti
 		0o644)); err != nil {
 		return 0, err
 	}
-	a, err := s.startCombined(ctx, `drivers = ["exec"]`, fmt.Sprintf(`s3 "*" {
-		endpoint        = %q
-		region          = "us-east-1"
-		path_style      = true
-		access_key      = %q
-		secret_key_file = %q
-		writable        = true
-	}`, endpoint, s3test.Key, secret))
+	a, err := s.startCombined(ctx, `drivers = ["exec"]`, s3Block(endpoint, secret))
 	if err != nil {
 		return 0, err
 	}
 	defer a.stop()
 	used, err := s.runCommand(ctx, a, "job", "run", job)
 	return used.elapsed, err
+}
+
+// s3Block lets a client read and write the buckets of a service.
+func s3Block(endpoint, secretFile string) string {
+	return fmt.Sprintf(`s3 "*" {
+		endpoint        = %q
+		region          = "us-east-1"
+		path_style      = true
+		access_key      = %q
+		secret_key_file = %q
+		writable        = true
+	}`, endpoint, s3test.Key, secretFile)
 }
 
 // uploadLargeObjects measures the memory of many uploads. Their files are sparse.

@@ -131,3 +131,13 @@ func Decades(values []float64) Scale {
 	s.From, s.To = s.Ticks[0], s.Ticks[len(s.Ticks)-1]
 	return s
 }
+
+// Steps returns a linear axis from 0 that contains a positive value, with a tick at each step.
+func Steps(step, value float64) Scale {
+	s := Scale{Ticks: []float64{0}}
+	for s.To < value {
+		s.To += step
+		s.Ticks = append(s.Ticks, s.To)
+	}
+	return s
+}
