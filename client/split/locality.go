@@ -2,8 +2,6 @@ package split
 
 import (
 	"context"
-	"hash/crc32"
-	"path"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/cache"
@@ -21,28 +19,19 @@ const (
 	maxLocalPartitions = 2 << 20
 	// maxSamples is how many atoms of a shard are looked up.
 	maxSamples = 16
-	// hashClasses is the number of hashes that objects can have: many more than a cluster has nodes.
-	hashClasses = 4096
 )
-
-// preference is a [wire.Preference] that can be a key.
-type preference struct {
-	node sheaf.NodeID
-	hash uint32
-}
 
 // locator finds the node on which each partition would best run. That is only a hint, so after an error it names none.
 type locator struct {
 	inputs   map[string]*locatedInput // by name; without broadcasts
-	isUseful bool                     // an input is stored on nodes, or hashed
+	isUseful bool                     // an input is stored on nodes
 	column   wire.Locality
-	indexes  map[preference]uint32 // values of the column
+	indexes  map[sheaf.NodeID]uint32 // values of the column
 }
 
 type locatedInput struct {
 	sheaf.Input
-	isHashed bool
-	stored   *merged.Source // nil unless nodes store it
+	stored *merged.Source // nil unless nodes store it
 
 	// The latest lookup. Consecutive pieces and tuples have the same file.
 	lastPath    string
@@ -50,23 +39,20 @@ type locatedInput struct {
 }
 
 func newLocator(job *sheaf.Job, sources source.Config) *locator {
-	l := &locator{inputs: map[string]*locatedInput{}, indexes: map[preference]uint32{}}
+	l := &locator{inputs: map[string]*locatedInput{}, indexes: map[sheaf.NodeID]uint32{}}
 	if job.Split == nil || job.Split.Columns() != nil && job.Split.Listed == nil { // all partitions read the same
 		return l
 	}
 	for _, in := range job.WithoutBroadcasts().Inputs {
 		located := &locatedInput{Input: in}
-		switch scheme, _, _ := strings.Cut(in.Source, "://"); scheme {
-		case "s3":
-			located.isHashed = job.Split.Records == "" // pieces are not cached
-		case "job", "upload":
+		if scheme, _, _ := strings.Cut(in.Source, "://"); scheme == "job" || scheme == "upload" {
 			s, _ := source.Open(in.Source, sources) // the listing reports the error
 			if cached, ok := s.(*cache.Source); ok {
 				located.stored, _ = cached.Source.(*merged.Source)
 			}
 		}
 		l.inputs[in.Name] = located
-		l.isUseful = l.isUseful || located.isHashed || located.stored != nil
+		l.isUseful = l.isUseful || located.stored != nil
 	}
 	return l
 }
@@ -84,22 +70,22 @@ func (l *locator) add(ctx context.Context, v *shard.View) {
 	if !l.isUseful || v.Index >= maxLocalPartitions {
 		return
 	}
-	p, ok := l.prefer(ctx, v.Atoms)
-	if !ok {
+	node := l.prefer(ctx, v.Atoms)
+	if node == "" {
 		return
 	}
-	if l.indexes[p] == 0 {
-		l.column.Preferences = append(l.column.Preferences, &wire.Preference{Node: string(p.node), Hash: p.hash})
-		l.indexes[p] = uint32(len(l.column.Preferences))
+	if l.indexes[node] == 0 {
+		l.column.Nodes = append(l.column.Nodes, string(node))
+		l.indexes[node] = uint32(len(l.column.Nodes))
 	}
 	for len(l.column.Partitions) < v.Index {
 		l.column.Partitions = append(l.column.Partitions, 0)
 	}
-	l.column.Partitions = append(l.column.Partitions, l.indexes[p])
+	l.column.Partitions = append(l.column.Partitions, l.indexes[node])
 }
 
-// prefer returns the preference of at least half of a shard's bytes. It looks at evenly spaced bytes, and so misses no large file.
-func (l *locator) prefer(ctx context.Context, atoms []shard.Atom) (best preference, ok bool) {
+// prefer returns the node with at least half of a shard's bytes, or "". It looks at evenly spaced bytes, and so misses no large file.
+func (l *locator) prefer(ctx context.Context, atoms []shard.Atom) (best sheaf.NodeID) {
 	var total int64
 	for i := range atoms {
 		if l.inputs[atoms[i].Input] != nil {
@@ -107,10 +93,9 @@ func (l *locator) prefer(ctx context.Context, atoms []shard.Atom) (best preferen
 		}
 	}
 	if total < minLocalBytes {
-		return best, false
+		return ""
 	}
-	votes := map[preference]float64{}
-	var hashed *preference // all objects of the shard go where the first one does
+	votes := map[sheaf.NodeID]float64{}
 	var offset, sampled int64
 	for i := range atoms {
 		a, in := &atoms[i], l.inputs[atoms[i].Input]
@@ -120,26 +105,20 @@ func (l *locator) prefer(ctx context.Context, atoms []shard.Atom) (best preferen
 		offset += a.Size
 		samples := (offset*maxSamples+total/2)/total - sampled
 		sampled += samples
-		switch {
-		case samples == 0:
-		case in.isHashed:
-			if hashed == nil {
-				hashed = &preference{hash: crc32.ChecksumIEEE([]byte(path.Join(in.Source, in.rel(a)))) % hashClasses}
-			}
-			votes[*hashed] += float64(samples)
-		case in.stored != nil:
-			if err := in.vote(ctx, a, float64(samples), votes); err != nil {
-				l.isUseful = false
-				return best, false
-			}
+		if samples == 0 || in.stored == nil {
+			continue
+		}
+		if err := in.vote(ctx, a, float64(samples), votes); err != nil {
+			l.isUseful = false
+			return ""
 		}
 	}
-	for p, n := range votes {
-		if n >= maxSamples/2 && (!ok || p.node > best.node) {
-			best, ok = p, true
+	for node, n := range votes {
+		if n >= maxSamples/2 {
+			best = max(best, node)
 		}
 	}
-	return best, ok
+	return best
 }
 
 func (in *locatedInput) rel(a *shard.Atom) string {
@@ -147,7 +126,7 @@ func (in *locatedInput) rel(a *shard.Atom) string {
 }
 
 // vote divides the samples of an atom among the nodes that store it.
-func (in *locatedInput) vote(ctx context.Context, a *shard.Atom, samples float64, votes map[preference]float64) (err error) {
+func (in *locatedInput) vote(ctx context.Context, a *shard.Atom, samples float64, votes map[sheaf.NodeID]float64) (err error) {
 	if a.Path != in.lastPath {
 		if in.lastHolders, err = in.stored.Holders(ctx, in.rel(a), a.Dir); err != nil {
 			return err
@@ -160,7 +139,7 @@ func (in *locatedInput) vote(ctx context.Context, a *shard.Atom, samples float64
 	}
 	for node, bytes := range in.lastHolders {
 		if node != "" && bytes > 0 {
-			votes[preference{node: node}] += samples * float64(bytes) / float64(total)
+			votes[node] += samples * float64(bytes) / float64(total)
 		}
 	}
 	return nil

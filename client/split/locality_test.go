@@ -2,7 +2,6 @@ package split
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,23 +37,22 @@ func TestLocator(t *testing.T) {
 		return shard.Atom{Input: input, Path: "/" + input + "/" + rel, Size: size, Dir: rel == "c"}
 	}
 	for i, c := range []struct {
-		want  string // node and hash
+		want  string
 		atoms []shard.Atom
 	}{
 		{"none", []shard.Atom{atom("in", "a", size-1)}},
-		{"a0", []shard.Atom{atom("in", "a", size)}},
-		{"c0", []shard.Atom{atom("in", "c", size)}},
+		{"a", []shard.Atom{atom("in", "a", size)}},
+		{"c", []shard.Atom{atom("in", "c", size)}},
 		{"none", []shard.Atom{atom("in", "a", size), atom("in", "b", size), atom("in", "c", size)}},
-		{"b0", []shard.Atom{atom("in", "a", size), atom("in", "b", 2*size), atom("in", "c", size)}},
-		{"b0", append(slices.Repeat([]shard.Atom{atom("in", "a", 1)}, 100), atom("in", "b", size))},
-		{"a0", []shard.Atom{atom("in", "a", size), atom("model", "b", 9*size)}},
-		{"425", []shard.Atom{atom("bucket", "x", size), atom("bucket", "y", size), atom("bucket", "z", size)}},
+		{"b", []shard.Atom{atom("in", "a", size), atom("in", "b", 2*size), atom("in", "c", size)}},
+		{"b", append(slices.Repeat([]shard.Atom{atom("in", "a", 1)}, 100), atom("in", "b", size))},
+		{"a", []shard.Atom{atom("in", "a", size), atom("model", "b", 9*size)}},
+		{"none", []shard.Atom{atom("bucket", "x", size), atom("bucket", "y", size), atom("bucket", "z", size)}},
 	} {
 		l.add(t.Context(), &shard.View{Index: i, Atoms: c.atoms})
 		got := "none"
 		if column := l.result().GetPartitions(); i < len(column) {
-			p := l.result().Preferences[column[i]-1]
-			got = fmt.Sprint(p.Node, p.Hash)
+			got = l.result().Nodes[column[i]-1]
 		}
 		if got != c.want {
 			t.Errorf("partition %d: got %s, want %s", i, got, c.want)

@@ -45,8 +45,6 @@ func (d dataset) read() lanWork {
 	return lanWork{prepare: fmt.Sprintf(fill, d.bytes(), d.size), run: d.consume("-first", "s3://lake/in/")}
 }
 
-func (d dataset) readAgain() lanWork { return lanWork{run: d.consume("-again", "s3://lake/in/")} }
-
 func (d dataset) pipeline() lanWork {
 	return lanWork{prepare: d.produce(""), run: d.consume("-next", "job://"+d.name+"/out")}
 }

@@ -29,9 +29,9 @@ var daskNetworkProgram string
 
 // clusterTraffic is the measurements on one size of cluster.
 type clusterTraffic struct {
-	nodes                                                                  int
-	dataBytes, modelBytes, stdoutBytes                                     float64
-	read, again, stdout, publish, model, pipeline, daskModel, daskPipeline traffic
+	nodes                                                           int
+	dataBytes, modelBytes, stdoutBytes                              float64
+	read, stdout, publish, model, pipeline, daskModel, daskPipeline traffic
 }
 
 // shareSeconds is how long a link needs for an even share of the data.
@@ -79,7 +79,7 @@ func (s shellBench) measureCluster(ctx context.Context, nodes int) (clusterTraff
 		}
 		return t
 	}
-	c.read, c.again = measure(data.read()), measure(data.readAgain())
+	c.read = measure(data.read())
 	c.stdout, c.publish = measure(logs.stdout()), measure(files("published").publish())
 	c.model, c.pipeline = measure(model.model(nodes)), measure(data.pipeline())
 	if err != nil {
@@ -122,8 +122,6 @@ func (b *bench) addTraffic(c clusterTraffic) {
 	for _, f := range []Figure{
 		{Key: "network.read", Name: "read 32 MB from a bucket", Value: c.read.seconds, Unit: "s", Target: 1.25 * c.shareSeconds(),
 			Limit: c.shareSeconds(), LimitName: "an even share"},
-		{Key: "network.again", Name: "read again by a second job", Value: 100 * c.again.sent[bucketHost] / c.dataBytes, Unit: "%",
-			Target: 25},
 		{Key: "network.stdout", Name: "times that the server receives stdout", Value: c.stdout.received[serverHost] / c.stdoutBytes,
 			Unit: "x", Target: 1.2, Detail: formatAmount(c.stdout.seconds, "s")},
 		{Name: "publish 32 MB", Value: c.publish.seconds, Unit: "s", Limit: c.shareSeconds(), LimitName: "an even share"},

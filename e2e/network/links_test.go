@@ -31,7 +31,6 @@ func TestLinks(t *testing.T) {
 		{"publish", publish},
 		{"reused outputs", reusedOutputs},
 		{"second step", secondStep},
-		{"same objects", sameObjects},
 		{"sweep", sweep},
 		{"shared upload", sharedUpload},
 		{"shared result", sharedResult},
@@ -94,14 +93,6 @@ func secondStep(c *cluster, t *testing.T) {
 	dir := harness.RandomFiles(t, files, fileBytes)
 	c.run("first", produce(dir, ""))
 	c.checkCopies("received by clients", c.run("second", readEach("job://first/o", "*", dir)).received, files*fileBytes, 0, 0.35)
-}
-
-// sameObjects: a second job read objects on other nodes than those that had cached them. Here, its partitions have other numbers.
-func sameObjects(c *cluster, t *testing.T) {
-	dir := harness.RandomFiles(t, 20, fileBytes)
-	source := c.put("lake/objects/", dir, 20)
-	c.checkCopies("received for the first job", c.run("all", readEach(source, "*", dir)).received, 20*fileBytes, 1, 1.5)
-	c.checkCopies("received for the second", c.run("some", readEach(source, "1?", dir)).received, 10*fileBytes, 0, 0.25)
 }
 
 // sweep: an input that exceeded the cache was downloaded again for each task.

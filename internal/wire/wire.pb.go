@@ -190,7 +190,7 @@ func (x DrainSelfRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DrainSelfRequest_Step.Descriptor instead.
 func (DrainSelfRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55, 0}
+	return file_wire_proto_rawDescGZIP(), []int{54, 0}
 }
 
 // Executions lists executions of one run as ranges: element i of the columns stands for the partitions first[i] ..
@@ -3392,8 +3392,8 @@ func (*PutManifestRequest_Seal) isPutManifestRequest_Body() {}
 // Locality names the node on which each partition would best run.
 type Locality struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Preferences   []*Preference          `protobuf:"bytes,1,rep,name=preferences,proto3" json:"preferences,omitempty"`
-	Partitions    []uint32               `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // index in preferences, plus 1; 0 for none. It may end before the last partition
+	Nodes         []string               `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Partitions    []uint32               `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // index in nodes, plus 1; 0 for none. It may end before the last partition
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3428,9 +3428,9 @@ func (*Locality) Descriptor() ([]byte, []int) {
 	return file_wire_proto_rawDescGZIP(), []int{36}
 }
 
-func (x *Locality) GetPreferences() []*Preference {
+func (x *Locality) GetNodes() []string {
 	if x != nil {
-		return x.Preferences
+		return x.Nodes
 	}
 	return nil
 }
@@ -3440,59 +3440,6 @@ func (x *Locality) GetPartitions() []uint32 {
 		return x.Partitions
 	}
 	return nil
-}
-
-// Preference is the node that stores an input or, without a node, a hash from which the leader derives one.
-type Preference struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Hash          uint32                 `protobuf:"varint,2,opt,name=hash,proto3" json:"hash,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Preference) Reset() {
-	*x = Preference{}
-	mi := &file_wire_proto_msgTypes[37]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Preference) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Preference) ProtoMessage() {}
-
-func (x *Preference) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[37]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Preference.ProtoReflect.Descriptor instead.
-func (*Preference) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{37}
-}
-
-func (x *Preference) GetNode() string {
-	if x != nil {
-		return x.Node
-	}
-	return ""
-}
-
-func (x *Preference) GetHash() uint32 {
-	if x != nil {
-		return x.Hash
-	}
-	return 0
 }
 
 // PutManifestResponse acknowledges chunks that are stored durably.
@@ -3506,7 +3453,7 @@ type PutManifestResponse struct {
 
 func (x *PutManifestResponse) Reset() {
 	*x = PutManifestResponse{}
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3518,7 +3465,7 @@ func (x *PutManifestResponse) String() string {
 func (*PutManifestResponse) ProtoMessage() {}
 
 func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3531,7 +3478,7 @@ func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestResponse.ProtoReflect.Descriptor instead.
 func (*PutManifestResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{38}
+	return file_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PutManifestResponse) GetContiguous() uint32 {
@@ -3560,7 +3507,7 @@ type ReadManifestRequest struct {
 
 func (x *ReadManifestRequest) Reset() {
 	*x = ReadManifestRequest{}
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3572,7 +3519,7 @@ func (x *ReadManifestRequest) String() string {
 func (*ReadManifestRequest) ProtoMessage() {}
 
 func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3585,7 +3532,7 @@ func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadManifestRequest.ProtoReflect.Descriptor instead.
 func (*ReadManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{39}
+	return file_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ReadManifestRequest) GetRun() string {
@@ -3637,7 +3584,7 @@ type DataClaims struct {
 
 func (x *DataClaims) Reset() {
 	*x = DataClaims{}
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3649,7 +3596,7 @@ func (x *DataClaims) String() string {
 func (*DataClaims) ProtoMessage() {}
 
 func (x *DataClaims) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3662,7 +3609,7 @@ func (x *DataClaims) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataClaims.ProtoReflect.Descriptor instead.
 func (*DataClaims) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{40}
+	return file_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DataClaims) GetRun() string {
@@ -3751,7 +3698,7 @@ type ReadOutputsRequest struct {
 
 func (x *ReadOutputsRequest) Reset() {
 	*x = ReadOutputsRequest{}
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3763,7 +3710,7 @@ func (x *ReadOutputsRequest) String() string {
 func (*ReadOutputsRequest) ProtoMessage() {}
 
 func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3776,7 +3723,7 @@ func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputsRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{41}
+	return file_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadOutputsRequest) GetRun() string {
@@ -3872,7 +3819,7 @@ type Outputs struct {
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3884,7 +3831,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3897,7 +3844,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{42}
+	return file_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Outputs) GetPartition() []uint32 {
@@ -4059,7 +4006,7 @@ type MergeReport struct {
 
 func (x *MergeReport) Reset() {
 	*x = MergeReport{}
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4018,7 @@ func (x *MergeReport) String() string {
 func (*MergeReport) ProtoMessage() {}
 
 func (x *MergeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4031,7 @@ func (x *MergeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReport.ProtoReflect.Descriptor instead.
 func (*MergeReport) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{43}
+	return file_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MergeReport) GetAttempt() *ReadOutputsRequest {
@@ -4118,7 +4065,7 @@ type NodeError struct {
 
 func (x *NodeError) Reset() {
 	*x = NodeError{}
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4130,7 +4077,7 @@ func (x *NodeError) String() string {
 func (*NodeError) ProtoMessage() {}
 
 func (x *NodeError) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4143,7 +4090,7 @@ func (x *NodeError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeError.ProtoReflect.Descriptor instead.
 func (*NodeError) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{44}
+	return file_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeError) GetNode() string {
@@ -4168,7 +4115,7 @@ type MergeReportReply struct {
 
 func (x *MergeReportReply) Reset() {
 	*x = MergeReportReply{}
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4180,7 +4127,7 @@ func (x *MergeReportReply) String() string {
 func (*MergeReportReply) ProtoMessage() {}
 
 func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4193,7 +4140,7 @@ func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReportReply.ProtoReflect.Descriptor instead.
 func (*MergeReportReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{45}
+	return file_wire_proto_rawDescGZIP(), []int{44}
 }
 
 type SealResultRequest struct {
@@ -4214,7 +4161,7 @@ type SealResultRequest struct {
 
 func (x *SealResultRequest) Reset() {
 	*x = SealResultRequest{}
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4173,7 @@ func (x *SealResultRequest) String() string {
 func (*SealResultRequest) ProtoMessage() {}
 
 func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4186,7 @@ func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultRequest.ProtoReflect.Descriptor instead.
 func (*SealResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{46}
+	return file_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SealResultRequest) GetRun() string {
@@ -4321,7 +4268,7 @@ type SealResultResponse struct {
 
 func (x *SealResultResponse) Reset() {
 	*x = SealResultResponse{}
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4333,7 +4280,7 @@ func (x *SealResultResponse) String() string {
 func (*SealResultResponse) ProtoMessage() {}
 
 func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4346,7 +4293,7 @@ func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultResponse.ProtoReflect.Descriptor instead.
 func (*SealResultResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{47}
+	return file_wire_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SealResultResponse) GetVerdict() Verdict {
@@ -4368,7 +4315,7 @@ type ReadSecretsRequest struct {
 
 func (x *ReadSecretsRequest) Reset() {
 	*x = ReadSecretsRequest{}
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4380,7 +4327,7 @@ func (x *ReadSecretsRequest) String() string {
 func (*ReadSecretsRequest) ProtoMessage() {}
 
 func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4393,7 +4340,7 @@ func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{48}
+	return file_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReadSecretsRequest) GetRun() string {
@@ -4426,7 +4373,7 @@ type ReadSecretsResponse struct {
 
 func (x *ReadSecretsResponse) Reset() {
 	*x = ReadSecretsResponse{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4438,7 +4385,7 @@ func (x *ReadSecretsResponse) String() string {
 func (*ReadSecretsResponse) ProtoMessage() {}
 
 func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4451,7 +4398,7 @@ func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReadSecretsResponse) GetSecrets() []*SecretValue {
@@ -4473,7 +4420,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4485,7 +4432,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4498,7 +4445,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SecretValue) GetName() string {
@@ -4535,7 +4482,7 @@ type FindHolderRequest struct {
 
 func (x *FindHolderRequest) Reset() {
 	*x = FindHolderRequest{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4494,7 @@ func (x *FindHolderRequest) String() string {
 func (*FindHolderRequest) ProtoMessage() {}
 
 func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4507,7 @@ func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderRequest.ProtoReflect.Descriptor instead.
 func (*FindHolderRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FindHolderRequest) GetNode() string {
@@ -4602,7 +4549,7 @@ type FindHolderResponse struct {
 
 func (x *FindHolderResponse) Reset() {
 	*x = FindHolderResponse{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4561,7 @@ func (x *FindHolderResponse) String() string {
 func (*FindHolderResponse) ProtoMessage() {}
 
 func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4574,7 @@ func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderResponse.ProtoReflect.Descriptor instead.
 func (*FindHolderResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FindHolderResponse) GetValid() *Executions {
@@ -4664,7 +4611,7 @@ type FindCheckpointRequest struct {
 
 func (x *FindCheckpointRequest) Reset() {
 	*x = FindCheckpointRequest{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4623,7 @@ func (x *FindCheckpointRequest) String() string {
 func (*FindCheckpointRequest) ProtoMessage() {}
 
 func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4636,7 @@ func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*FindCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FindCheckpointRequest) GetRun() string {
@@ -4732,7 +4679,7 @@ type FindCheckpointResponse struct {
 
 func (x *FindCheckpointResponse) Reset() {
 	*x = FindCheckpointResponse{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4744,7 +4691,7 @@ func (x *FindCheckpointResponse) String() string {
 func (*FindCheckpointResponse) ProtoMessage() {}
 
 func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4757,7 +4704,7 @@ func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*FindCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FindCheckpointResponse) GetAttempt() uint32 {
@@ -4800,7 +4747,7 @@ type DrainSelfRequest struct {
 
 func (x *DrainSelfRequest) Reset() {
 	*x = DrainSelfRequest{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +4759,7 @@ func (x *DrainSelfRequest) String() string {
 func (*DrainSelfRequest) ProtoMessage() {}
 
 func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +4772,7 @@ func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfRequest.ProtoReflect.Descriptor instead.
 func (*DrainSelfRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DrainSelfRequest) GetNode() string {
@@ -4862,7 +4809,7 @@ type DrainSelfResponse struct {
 
 func (x *DrainSelfResponse) Reset() {
 	*x = DrainSelfResponse{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +4821,7 @@ func (x *DrainSelfResponse) String() string {
 func (*DrainSelfResponse) ProtoMessage() {}
 
 func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +4834,7 @@ func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfResponse.ProtoReflect.Descriptor instead.
 func (*DrainSelfResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DrainSelfResponse) GetDraining() bool {
@@ -4933,7 +4880,7 @@ type LeaderTermRequest struct {
 
 func (x *LeaderTermRequest) Reset() {
 	*x = LeaderTermRequest{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +4892,7 @@ func (x *LeaderTermRequest) String() string {
 func (*LeaderTermRequest) ProtoMessage() {}
 
 func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +4905,7 @@ func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermRequest.ProtoReflect.Descriptor instead.
 func (*LeaderTermRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 // LeaderTermResponse has the term of the leader that a server knows, or 0 if it knows none.
@@ -4971,7 +4918,7 @@ type LeaderTermResponse struct {
 
 func (x *LeaderTermResponse) Reset() {
 	*x = LeaderTermResponse{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +4930,7 @@ func (x *LeaderTermResponse) String() string {
 func (*LeaderTermResponse) ProtoMessage() {}
 
 func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +4943,7 @@ func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermResponse.ProtoReflect.Descriptor instead.
 func (*LeaderTermResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LeaderTermResponse) GetTerm() uint64 {
@@ -5022,7 +4969,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5034,7 +4981,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5047,7 +4994,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *PreviewRequest) GetJobJson() []byte {
@@ -5122,7 +5069,7 @@ type PreviewReply struct {
 
 func (x *PreviewReply) Reset() {
 	*x = PreviewReply{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5134,7 +5081,7 @@ func (x *PreviewReply) String() string {
 func (*PreviewReply) ProtoMessage() {}
 
 func (x *PreviewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +5094,7 @@ func (x *PreviewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReply.ProtoReflect.Descriptor instead.
 func (*PreviewReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *PreviewReply) GetBody() isPreviewReply_Body {
@@ -5236,7 +5183,7 @@ type PreviewTotal struct {
 
 func (x *PreviewTotal) Reset() {
 	*x = PreviewTotal{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5248,7 +5195,7 @@ func (x *PreviewTotal) String() string {
 func (*PreviewTotal) ProtoMessage() {}
 
 func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5261,7 +5208,7 @@ func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewTotal.ProtoReflect.Descriptor instead.
 func (*PreviewTotal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PreviewTotal) GetPartitions() uint32 {
@@ -5326,7 +5273,7 @@ type CheckoutRequest struct {
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5338,7 +5285,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5351,7 +5298,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CheckoutRequest) GetPartitionJson() []byte {
@@ -5395,7 +5342,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5354,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5367,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -5463,7 +5410,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5475,7 +5422,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5488,7 +5435,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -5527,7 +5474,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5539,7 +5486,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5552,7 +5499,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -5617,7 +5564,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5629,7 +5576,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5642,7 +5589,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -5689,7 +5636,7 @@ type ReadRecordsRequest struct {
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5701,7 +5648,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5714,7 +5661,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -5798,7 +5745,7 @@ type ReadRecordsReply struct {
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5810,7 +5757,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5823,7 +5770,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -5984,7 +5931,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5996,7 +5943,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6009,7 +5956,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -6035,7 +5982,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6047,7 +5994,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6060,7 +6007,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -6090,7 +6037,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6102,7 +6049,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6115,7 +6062,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -6207,7 +6154,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6219,7 +6166,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6232,7 +6179,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -6268,7 +6215,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6280,7 +6227,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6293,7 +6240,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -6327,7 +6274,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6339,7 +6286,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6352,7 +6299,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -6376,7 +6323,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6388,7 +6335,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6401,7 +6348,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -6452,7 +6399,7 @@ type CheckTracesRequest struct {
 
 func (x *CheckTracesRequest) Reset() {
 	*x = CheckTracesRequest{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6464,7 +6411,7 @@ func (x *CheckTracesRequest) String() string {
 func (*CheckTracesRequest) ProtoMessage() {}
 
 func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6477,7 +6424,7 @@ func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesRequest.ProtoReflect.Descriptor instead.
 func (*CheckTracesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *CheckTracesRequest) GetRuns() []string {
@@ -6519,7 +6466,7 @@ type HostTrace struct {
 
 func (x *HostTrace) Reset() {
 	*x = HostTrace{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6531,7 +6478,7 @@ func (x *HostTrace) String() string {
 func (*HostTrace) ProtoMessage() {}
 
 func (x *HostTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6544,7 +6491,7 @@ func (x *HostTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTrace.ProtoReflect.Descriptor instead.
 func (*HostTrace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HostTrace) GetHost() string {
@@ -6572,7 +6519,7 @@ type CheckTracesReply struct {
 
 func (x *CheckTracesReply) Reset() {
 	*x = CheckTracesReply{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6584,7 +6531,7 @@ func (x *CheckTracesReply) String() string {
 func (*CheckTracesReply) ProtoMessage() {}
 
 func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6597,7 +6544,7 @@ func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesReply.ProtoReflect.Descriptor instead.
 func (*CheckTracesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *CheckTracesReply) GetDifference() string {
@@ -6638,7 +6585,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6650,7 +6597,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6663,7 +6610,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -6741,7 +6688,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6753,7 +6700,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6766,7 +6713,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -6801,7 +6748,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6813,7 +6760,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6826,7 +6773,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -6862,7 +6809,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6874,7 +6821,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6887,7 +6834,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -6921,7 +6868,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6933,7 +6880,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6946,7 +6893,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -6970,7 +6917,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6982,7 +6929,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6995,7 +6942,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{84}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -7036,7 +6983,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7048,7 +6995,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7061,7 +7008,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{85}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -7079,7 +7026,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7091,7 +7038,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7104,7 +7051,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{86}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 type SpaceReply struct {
@@ -7116,7 +7063,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7128,7 +7075,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7141,7 +7088,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{87}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -7167,7 +7114,7 @@ type PushRequest struct {
 
 func (x *PushRequest) Reset() {
 	*x = PushRequest{}
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7179,7 +7126,7 @@ func (x *PushRequest) String() string {
 func (*PushRequest) ProtoMessage() {}
 
 func (x *PushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7192,7 +7139,7 @@ func (x *PushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
 func (*PushRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{88}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *PushRequest) GetRun() string {
@@ -7242,7 +7189,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7254,7 +7201,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7267,7 +7214,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{89}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PushReply) GetAnswers() *Answers {
@@ -7308,7 +7255,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7320,7 +7267,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7333,7 +7280,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{90}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PublishRequest) GetProbe() string {
@@ -7395,7 +7342,7 @@ type PublishReply struct {
 
 func (x *PublishReply) Reset() {
 	*x = PublishReply{}
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7407,7 +7354,7 @@ func (x *PublishReply) String() string {
 func (*PublishReply) ProtoMessage() {}
 
 func (x *PublishReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7420,7 +7367,7 @@ func (x *PublishReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishReply.ProtoReflect.Descriptor instead.
 func (*PublishReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{91}
+	return file_wire_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PublishReply) GetId() uint32 {
@@ -7445,7 +7392,7 @@ type SwarmRequest struct {
 
 func (x *SwarmRequest) Reset() {
 	*x = SwarmRequest{}
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7457,7 +7404,7 @@ func (x *SwarmRequest) String() string {
 func (*SwarmRequest) ProtoMessage() {}
 
 func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7470,7 +7417,7 @@ func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmRequest.ProtoReflect.Descriptor instead.
 func (*SwarmRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{92}
+	return file_wire_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SwarmRequest) GetBody() isSwarmRequest_Body {
@@ -7540,7 +7487,7 @@ type SwarmFile struct {
 
 func (x *SwarmFile) Reset() {
 	*x = SwarmFile{}
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7552,7 +7499,7 @@ func (x *SwarmFile) String() string {
 func (*SwarmFile) ProtoMessage() {}
 
 func (x *SwarmFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7565,7 +7512,7 @@ func (x *SwarmFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmFile.ProtoReflect.Descriptor instead.
 func (*SwarmFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{93}
+	return file_wire_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SwarmFile) GetRun() string {
@@ -7599,7 +7546,7 @@ type SwarmJoin struct {
 
 func (x *SwarmJoin) Reset() {
 	*x = SwarmJoin{}
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7611,7 +7558,7 @@ func (x *SwarmJoin) String() string {
 func (*SwarmJoin) ProtoMessage() {}
 
 func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7624,7 +7571,7 @@ func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmJoin.ProtoReflect.Descriptor instead.
 func (*SwarmJoin) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{94}
+	return file_wire_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SwarmJoin) GetStored() []uint32 {
@@ -7652,7 +7599,7 @@ type SwarmDone struct {
 
 func (x *SwarmDone) Reset() {
 	*x = SwarmDone{}
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7664,7 +7611,7 @@ func (x *SwarmDone) String() string {
 func (*SwarmDone) ProtoMessage() {}
 
 func (x *SwarmDone) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7677,7 +7624,7 @@ func (x *SwarmDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmDone.ProtoReflect.Descriptor instead.
 func (*SwarmDone) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{95}
+	return file_wire_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SwarmDone) GetFirst() uint32 {
@@ -7707,7 +7654,7 @@ type SwarmOrder struct {
 
 func (x *SwarmOrder) Reset() {
 	*x = SwarmOrder{}
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7719,7 +7666,7 @@ func (x *SwarmOrder) String() string {
 func (*SwarmOrder) ProtoMessage() {}
 
 func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7732,7 +7679,7 @@ func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmOrder.ProtoReflect.Descriptor instead.
 func (*SwarmOrder) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{96}
+	return file_wire_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SwarmOrder) GetFirst() uint32 {
@@ -7776,7 +7723,7 @@ type ReadSharedRequest struct {
 
 func (x *ReadSharedRequest) Reset() {
 	*x = ReadSharedRequest{}
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7788,7 +7735,7 @@ func (x *ReadSharedRequest) String() string {
 func (*ReadSharedRequest) ProtoMessage() {}
 
 func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7801,7 +7748,7 @@ func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSharedRequest.ProtoReflect.Descriptor instead.
 func (*ReadSharedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{97}
+	return file_wire_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ReadSharedRequest) GetKey() []byte {
@@ -7845,7 +7792,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7857,7 +7804,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7870,7 +7817,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{98}
+	return file_wire_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -7905,7 +7852,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7917,7 +7864,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7930,7 +7877,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{99}
+	return file_wire_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -7956,7 +7903,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7968,7 +7915,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7981,7 +7928,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{100}
+	return file_wire_proto_rawDescGZIP(), []int{99}
 }
 
 // StatsResponse is the state of a server's log.
@@ -7999,7 +7946,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8011,7 +7958,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8024,7 +7971,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{101}
+	return file_wire_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -8079,7 +8026,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8091,7 +8038,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8104,7 +8051,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{102}
+	return file_wire_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -8122,7 +8069,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8134,7 +8081,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8147,7 +8094,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{103}
+	return file_wire_proto_rawDescGZIP(), []int{102}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -8162,7 +8109,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8174,7 +8121,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8187,7 +8134,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{104}
+	return file_wire_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -8221,7 +8168,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8233,7 +8180,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8246,7 +8193,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{105}
+	return file_wire_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -8278,7 +8225,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8290,7 +8237,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8303,7 +8250,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{106}
+	return file_wire_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -8371,7 +8318,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8383,7 +8330,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8396,7 +8343,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{107}
+	return file_wire_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -8457,7 +8404,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8469,7 +8416,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8482,7 +8429,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{108}
+	return file_wire_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -8527,7 +8474,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8539,7 +8486,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8552,7 +8499,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{109}
+	return file_wire_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -8601,7 +8548,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8613,7 +8560,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8626,7 +8573,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{110}
+	return file_wire_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -8665,7 +8612,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8677,7 +8624,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8690,7 +8637,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{111}
+	return file_wire_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -8753,7 +8700,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8765,7 +8712,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8778,7 +8725,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{112}
+	return file_wire_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -8805,7 +8752,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8817,7 +8764,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8830,7 +8777,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{113}
+	return file_wire_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -8859,7 +8806,7 @@ type Guarantees_Run struct {
 
 func (x *Guarantees_Run) Reset() {
 	*x = Guarantees_Run{}
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8871,7 +8818,7 @@ func (x *Guarantees_Run) String() string {
 func (*Guarantees_Run) ProtoMessage() {}
 
 func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9201,16 +9148,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x05chunk\x18\x01 \x01(\v2\x1c.sheaf.wire.v1.ManifestChunkH\x00R\x05chunk\x121\n" +
 	"\x04seal\x18\x02 \x01(\v2\x1b.sheaf.wire.v1.ManifestSealH\x00R\x04seal\x123\n" +
 	"\blocality\x18\x03 \x01(\v2\x17.sheaf.wire.v1.LocalityR\blocalityB\x06\n" +
-	"\x04body\"g\n" +
-	"\bLocality\x12;\n" +
-	"\vpreferences\x18\x01 \x03(\v2\x19.sheaf.wire.v1.PreferenceR\vpreferences\x12\x1e\n" +
+	"\x04body\"@\n" +
+	"\bLocality\x12\x14\n" +
+	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\rR\n" +
-	"partitions\"4\n" +
-	"\n" +
-	"Preference\x12\x12\n" +
-	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04hash\x18\x02 \x01(\rR\x04hash\"M\n" +
+	"partitions\"M\n" +
 	"\x13PutManifestResponse\x12\x1e\n" +
 	"\n" +
 	"contiguous\x18\x01 \x01(\rR\n" +
@@ -9728,7 +9671,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 115)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
@@ -9770,84 +9713,83 @@ var file_wire_proto_goTypes = []any{
 	(*ManifestSeal)(nil),           // 37: sheaf.wire.v1.ManifestSeal
 	(*PutManifestRequest)(nil),     // 38: sheaf.wire.v1.PutManifestRequest
 	(*Locality)(nil),               // 39: sheaf.wire.v1.Locality
-	(*Preference)(nil),             // 40: sheaf.wire.v1.Preference
-	(*PutManifestResponse)(nil),    // 41: sheaf.wire.v1.PutManifestResponse
-	(*ReadManifestRequest)(nil),    // 42: sheaf.wire.v1.ReadManifestRequest
-	(*DataClaims)(nil),             // 43: sheaf.wire.v1.DataClaims
-	(*ReadOutputsRequest)(nil),     // 44: sheaf.wire.v1.ReadOutputsRequest
-	(*Outputs)(nil),                // 45: sheaf.wire.v1.Outputs
-	(*MergeReport)(nil),            // 46: sheaf.wire.v1.MergeReport
-	(*NodeError)(nil),              // 47: sheaf.wire.v1.NodeError
-	(*MergeReportReply)(nil),       // 48: sheaf.wire.v1.MergeReportReply
-	(*SealResultRequest)(nil),      // 49: sheaf.wire.v1.SealResultRequest
-	(*SealResultResponse)(nil),     // 50: sheaf.wire.v1.SealResultResponse
-	(*ReadSecretsRequest)(nil),     // 51: sheaf.wire.v1.ReadSecretsRequest
-	(*ReadSecretsResponse)(nil),    // 52: sheaf.wire.v1.ReadSecretsResponse
-	(*SecretValue)(nil),            // 53: sheaf.wire.v1.SecretValue
-	(*FindHolderRequest)(nil),      // 54: sheaf.wire.v1.FindHolderRequest
-	(*FindHolderResponse)(nil),     // 55: sheaf.wire.v1.FindHolderResponse
-	(*FindCheckpointRequest)(nil),  // 56: sheaf.wire.v1.FindCheckpointRequest
-	(*FindCheckpointResponse)(nil), // 57: sheaf.wire.v1.FindCheckpointResponse
-	(*DrainSelfRequest)(nil),       // 58: sheaf.wire.v1.DrainSelfRequest
-	(*DrainSelfResponse)(nil),      // 59: sheaf.wire.v1.DrainSelfResponse
-	(*LeaderTermRequest)(nil),      // 60: sheaf.wire.v1.LeaderTermRequest
-	(*LeaderTermResponse)(nil),     // 61: sheaf.wire.v1.LeaderTermResponse
-	(*PreviewRequest)(nil),         // 62: sheaf.wire.v1.PreviewRequest
-	(*PreviewReply)(nil),           // 63: sheaf.wire.v1.PreviewReply
-	(*PreviewTotal)(nil),           // 64: sheaf.wire.v1.PreviewTotal
-	(*CheckoutRequest)(nil),        // 65: sheaf.wire.v1.CheckoutRequest
-	(*SurveyRequest)(nil),          // 66: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),            // 67: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),         // 68: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),               // 69: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),     // 70: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),       // 71: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),       // 72: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),         // 73: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                    // 74: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),      // 75: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),           // 76: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),        // 77: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                   // 78: sheaf.wire.v1.Gaps
-	(*CheckTracesRequest)(nil),     // 79: sheaf.wire.v1.CheckTracesRequest
-	(*HostTrace)(nil),              // 80: sheaf.wire.v1.HostTrace
-	(*CheckTracesReply)(nil),       // 81: sheaf.wire.v1.CheckTracesReply
-	(*ReadFileRequest)(nil),        // 82: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),              // 83: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),      // 84: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),            // 85: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),            // 86: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),              // 87: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),           // 88: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),           // 89: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),             // 90: sheaf.wire.v1.SpaceReply
-	(*PushRequest)(nil),            // 91: sheaf.wire.v1.PushRequest
-	(*PushReply)(nil),              // 92: sheaf.wire.v1.PushReply
-	(*PublishRequest)(nil),         // 93: sheaf.wire.v1.PublishRequest
-	(*PublishReply)(nil),           // 94: sheaf.wire.v1.PublishReply
-	(*SwarmRequest)(nil),           // 95: sheaf.wire.v1.SwarmRequest
-	(*SwarmFile)(nil),              // 96: sheaf.wire.v1.SwarmFile
-	(*SwarmJoin)(nil),              // 97: sheaf.wire.v1.SwarmJoin
-	(*SwarmDone)(nil),              // 98: sheaf.wire.v1.SwarmDone
-	(*SwarmOrder)(nil),             // 99: sheaf.wire.v1.SwarmOrder
-	(*ReadSharedRequest)(nil),      // 100: sheaf.wire.v1.ReadSharedRequest
-	(*KeyringRequest)(nil),         // 101: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),        // 102: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),           // 103: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),          // 104: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),           // 105: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),          // 106: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),           // 107: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),        // 108: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),            // 109: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),          // 110: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),         // 111: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),           // 112: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil),    // 113: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),      // 114: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),         // 115: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),            // 116: sheaf.wire.v1.RelayedFile
-	(*Guarantees_Run)(nil),         // 117: sheaf.wire.v1.Guarantees.Run
+	(*PutManifestResponse)(nil),    // 40: sheaf.wire.v1.PutManifestResponse
+	(*ReadManifestRequest)(nil),    // 41: sheaf.wire.v1.ReadManifestRequest
+	(*DataClaims)(nil),             // 42: sheaf.wire.v1.DataClaims
+	(*ReadOutputsRequest)(nil),     // 43: sheaf.wire.v1.ReadOutputsRequest
+	(*Outputs)(nil),                // 44: sheaf.wire.v1.Outputs
+	(*MergeReport)(nil),            // 45: sheaf.wire.v1.MergeReport
+	(*NodeError)(nil),              // 46: sheaf.wire.v1.NodeError
+	(*MergeReportReply)(nil),       // 47: sheaf.wire.v1.MergeReportReply
+	(*SealResultRequest)(nil),      // 48: sheaf.wire.v1.SealResultRequest
+	(*SealResultResponse)(nil),     // 49: sheaf.wire.v1.SealResultResponse
+	(*ReadSecretsRequest)(nil),     // 50: sheaf.wire.v1.ReadSecretsRequest
+	(*ReadSecretsResponse)(nil),    // 51: sheaf.wire.v1.ReadSecretsResponse
+	(*SecretValue)(nil),            // 52: sheaf.wire.v1.SecretValue
+	(*FindHolderRequest)(nil),      // 53: sheaf.wire.v1.FindHolderRequest
+	(*FindHolderResponse)(nil),     // 54: sheaf.wire.v1.FindHolderResponse
+	(*FindCheckpointRequest)(nil),  // 55: sheaf.wire.v1.FindCheckpointRequest
+	(*FindCheckpointResponse)(nil), // 56: sheaf.wire.v1.FindCheckpointResponse
+	(*DrainSelfRequest)(nil),       // 57: sheaf.wire.v1.DrainSelfRequest
+	(*DrainSelfResponse)(nil),      // 58: sheaf.wire.v1.DrainSelfResponse
+	(*LeaderTermRequest)(nil),      // 59: sheaf.wire.v1.LeaderTermRequest
+	(*LeaderTermResponse)(nil),     // 60: sheaf.wire.v1.LeaderTermResponse
+	(*PreviewRequest)(nil),         // 61: sheaf.wire.v1.PreviewRequest
+	(*PreviewReply)(nil),           // 62: sheaf.wire.v1.PreviewReply
+	(*PreviewTotal)(nil),           // 63: sheaf.wire.v1.PreviewTotal
+	(*CheckoutRequest)(nil),        // 64: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),          // 65: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),            // 66: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),         // 67: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),               // 68: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),     // 69: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),       // 70: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),       // 71: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),         // 72: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                    // 73: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),      // 74: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),           // 75: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),        // 76: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                   // 77: sheaf.wire.v1.Gaps
+	(*CheckTracesRequest)(nil),     // 78: sheaf.wire.v1.CheckTracesRequest
+	(*HostTrace)(nil),              // 79: sheaf.wire.v1.HostTrace
+	(*CheckTracesReply)(nil),       // 80: sheaf.wire.v1.CheckTracesReply
+	(*ReadFileRequest)(nil),        // 81: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 82: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 83: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 84: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 85: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 86: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 87: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 88: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 89: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 90: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 91: sheaf.wire.v1.PushReply
+	(*PublishRequest)(nil),         // 92: sheaf.wire.v1.PublishRequest
+	(*PublishReply)(nil),           // 93: sheaf.wire.v1.PublishReply
+	(*SwarmRequest)(nil),           // 94: sheaf.wire.v1.SwarmRequest
+	(*SwarmFile)(nil),              // 95: sheaf.wire.v1.SwarmFile
+	(*SwarmJoin)(nil),              // 96: sheaf.wire.v1.SwarmJoin
+	(*SwarmDone)(nil),              // 97: sheaf.wire.v1.SwarmDone
+	(*SwarmOrder)(nil),             // 98: sheaf.wire.v1.SwarmOrder
+	(*ReadSharedRequest)(nil),      // 99: sheaf.wire.v1.ReadSharedRequest
+	(*KeyringRequest)(nil),         // 100: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 101: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 102: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 103: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 104: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 105: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 106: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 107: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 108: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 109: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 110: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 111: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 112: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 113: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 114: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 115: sheaf.wire.v1.RelayedFile
+	(*Guarantees_Run)(nil),         // 116: sheaf.wire.v1.Guarantees.Run
 }
 var file_wire_proto_depIdxs = []int32{
 	0,   // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -9893,7 +9835,7 @@ var file_wire_proto_depIdxs = []int32{
 	3,   // 40: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
 	28,  // 41: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
 	27,  // 42: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
-	117, // 43: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
+	116, // 43: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
 	3,   // 44: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 45: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
 	3,   // 46: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
@@ -9902,118 +9844,117 @@ var file_wire_proto_depIdxs = []int32{
 	36,  // 49: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
 	37,  // 50: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
 	39,  // 51: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
-	40,  // 52: sheaf.wire.v1.Locality.preferences:type_name -> sheaf.wire.v1.Preference
-	3,   // 53: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
-	44,  // 54: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
-	47,  // 55: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
-	47,  // 56: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
-	1,   // 57: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
-	53,  // 58: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
-	3,   // 59: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
-	3,   // 60: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
-	2,   // 61: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
-	64,  // 62: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	74,  // 63: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	80,  // 64: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
-	85,  // 65: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 66: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 67: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	82,  // 68: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
-	96,  // 69: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
-	97,  // 70: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
-	98,  // 71: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
-	107, // 72: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	108, // 73: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	109, // 74: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	110, // 75: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	70,  // 76: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	82,  // 77: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 78: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 79: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 80: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	38,  // 81: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	42,  // 82: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	44,  // 83: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	49,  // 84: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	51,  // 85: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	54,  // 86: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	56,  // 87: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	58,  // 88: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	60,  // 89: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
-	46,  // 90: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
-	62,  // 91: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	68,  // 92: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	70,  // 93: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	72,  // 94: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	77,  // 95: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	75,  // 96: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	82,  // 97: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	84,  // 98: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	66,  // 99: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	65,  // 100: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	91,  // 101: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	87,  // 102: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	89,  // 103: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	79,  // 104: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	93,  // 105: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
-	95,  // 106: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
-	100, // 107: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
-	101, // 108: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	103, // 109: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	105, // 110: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	111, // 111: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 112: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 113: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	113, // 114: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	114, // 115: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	66,  // 116: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	115, // 117: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	116, // 118: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 119: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	26,  // 120: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	41,  // 121: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	36,  // 122: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	45,  // 123: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	50,  // 124: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	52,  // 125: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	55,  // 126: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	57,  // 127: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	59,  // 128: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	61,  // 129: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
-	48,  // 130: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
-	63,  // 131: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	69,  // 132: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	71,  // 133: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	73,  // 134: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	78,  // 135: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	76,  // 136: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	83,  // 137: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	86,  // 138: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	67,  // 139: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	86,  // 140: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	92,  // 141: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	88,  // 142: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	90,  // 143: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	81,  // 144: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	94,  // 145: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
-	99,  // 146: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
-	83,  // 147: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
-	102, // 148: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	104, // 149: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	106, // 150: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	112, // 151: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 152: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	26,  // 153: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	38,  // 154: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	38,  // 155: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	67,  // 156: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	71,  // 157: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	83,  // 158: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	119, // [119:159] is the sub-list for method output_type
-	79,  // [79:119] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	3,   // 52: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
+	43,  // 53: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
+	46,  // 54: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
+	46,  // 55: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
+	1,   // 56: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
+	52,  // 57: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
+	3,   // 58: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
+	3,   // 59: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
+	2,   // 60: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
+	63,  // 61: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
+	73,  // 62: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	79,  // 63: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	84,  // 64: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 65: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 66: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	81,  // 67: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	95,  // 68: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
+	96,  // 69: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
+	97,  // 70: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
+	106, // 71: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	107, // 72: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	108, // 73: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	109, // 74: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	69,  // 75: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	81,  // 76: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 77: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 78: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 79: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	38,  // 80: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	41,  // 81: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	43,  // 82: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	48,  // 83: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	50,  // 84: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	53,  // 85: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	55,  // 86: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	57,  // 87: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	59,  // 88: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
+	45,  // 89: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
+	61,  // 90: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	67,  // 91: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	69,  // 92: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	71,  // 93: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	76,  // 94: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	74,  // 95: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	81,  // 96: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	83,  // 97: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	65,  // 98: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	64,  // 99: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	90,  // 100: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	86,  // 101: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	88,  // 102: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	78,  // 103: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	92,  // 104: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
+	94,  // 105: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
+	99,  // 106: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
+	100, // 107: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	102, // 108: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	104, // 109: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	110, // 110: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 111: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 112: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	112, // 113: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	113, // 114: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	65,  // 115: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	114, // 116: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	115, // 117: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 118: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	26,  // 119: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	40,  // 120: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	36,  // 121: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	44,  // 122: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	49,  // 123: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	51,  // 124: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	54,  // 125: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	56,  // 126: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	58,  // 127: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	60,  // 128: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
+	47,  // 129: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
+	62,  // 130: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	68,  // 131: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	70,  // 132: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	72,  // 133: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	77,  // 134: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	75,  // 135: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	82,  // 136: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	85,  // 137: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	66,  // 138: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	85,  // 139: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	91,  // 140: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	87,  // 141: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	89,  // 142: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	80,  // 143: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	93,  // 144: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
+	98,  // 145: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
+	82,  // 146: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
+	101, // 147: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	103, // 148: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	105, // 149: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	111, // 150: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 151: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	26,  // 152: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	38,  // 153: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	38,  // 154: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	66,  // 155: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	70,  // 156: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	82,  // 157: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	118, // [118:158] is the sub-list for method output_type
+	78,  // [78:118] is the sub-list for method input_type
+	78,  // [78:78] is the sub-list for extension type_name
+	78,  // [78:78] is the sub-list for extension extendee
+	0,   // [0:78] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -10052,13 +9993,13 @@ func file_wire_proto_init() {
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
-	file_wire_proto_msgTypes[60].OneofWrappers = []any{
+	file_wire_proto_msgTypes[59].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),
 		(*PreviewReply_Chunk)(nil),
 		(*PreviewReply_Piece)(nil),
 	}
-	file_wire_proto_msgTypes[92].OneofWrappers = []any{
+	file_wire_proto_msgTypes[91].OneofWrappers = []any{
 		(*SwarmRequest_File)(nil),
 		(*SwarmRequest_Join)(nil),
 		(*SwarmRequest_Done)(nil),
@@ -10069,7 +10010,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   115,
+			NumMessages:   114,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

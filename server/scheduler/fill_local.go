@@ -6,10 +6,6 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// hashedLead is how far a partition with a hash may pass the first pending one, in multiples of what all nodes hold. Its node may not
-// have its input at all, so ordered output must not wait long for that.
-const hashedLead = 4
-
 // LocalRequest is the part of a request whose partitions have preferences.
 type LocalRequest struct {
 	*Locality
@@ -26,7 +22,6 @@ type localFill struct {
 	*Request
 	candidates []candidate
 	own        map[*candidate][]uint32 // the partitions that prefer each candidate, and that this plan has not looked at
-	horizon    int                     // the last partition that may pass earlier ones
 	left       int                     // how many more partitions may be placed
 	taken      sheaf.Ranges            // placed by this plan, or not to be; in any order
 }
@@ -34,7 +29,7 @@ type localFill struct {
 // fillLocal is fill and assignRanges for a run with preferences. It places retries and partitions without a preference, then each
 // node's own partitions, and then others from the front, so that no slot waits. It returns how many fewer it placed than Ready lists.
 func fillLocal(r *Request, candidates []candidate) (unplaced int) {
-	f := &localFill{Request: r, candidates: candidates, own: map[*candidate][]uint32{}, horizon: math.MaxInt, left: r.Ready.Len()}
+	f := &localFill{Request: r, candidates: candidates, own: map[*candidate][]uint32{}, left: r.Ready.Len()}
 	r.Local.bind(candidates)
 	budgets, spare, best := 0, 0, math.Inf(-1)
 	for i := range candidates {
@@ -44,10 +39,6 @@ func fillLocal(r *Request, candidates []candidate) (unplaced int) {
 	if spare == 0 || f.left == 0 {
 		return f.left
 	}
-	if r.Local.isHashed && !r.Local.OnlyListed {
-		f.horizon = r.Ready[0].First + hashedLead*budgets
-	}
-
 	f.taken = f.classify()
 	if n := f.taken.Len(); n > 0 {
 		fill(candidates, n)
@@ -87,7 +78,7 @@ func (f *localFill) classify() (indifferent sheaf.Ranges) {
 	for _, x := range f.Ready {
 		for p := x.First; p <= x.Last; p++ {
 			switch c := l.preferred(p); {
-			case c == nil && p <= f.horizon || !l.IsFresh(p):
+			case c == nil || !l.IsFresh(p):
 				indifferent = indifferent.Add(p)
 			case c != nil && l.OnlyListed:
 				f.own[c] = append(f.own[c], uint32(p))
@@ -97,7 +88,8 @@ func (f *localFill) classify() (indifferent sheaf.Ranges) {
 	if l.OnlyListed {
 		return indifferent
 	}
-	for _, q := range l.queues {
+	for i := range l.queues {
+		q := &l.queues[i]
 		if q.candidate == nil || q.candidate.spare() == 0 {
 			continue
 		}
@@ -115,7 +107,7 @@ func (f *localFill) assignOwn(c *candidate) {
 		return
 	}
 	own := f.own[c]
-	for ; len(own) > 0 && c.placed < c.quota && int(own[0]) <= f.horizon; own = own[1:] {
+	for ; len(own) > 0 && c.placed < c.quota; own = own[1:] {
 		if p := int(own[0]); f.Local.IsFresh(p) {
 			c.assign(p, p)
 			f.taken = append(f.taken, sheaf.Range{First: p, Last: p})

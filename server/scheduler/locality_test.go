@@ -18,7 +18,7 @@ func localRequest(nodes int, column ...uint32) scheduler.Request {
 	}}
 	for i := range nodes {
 		r.Nodes = append(r.Nodes, node(fmt.Sprint(i+1)))
-		r.Local.Preferences = append(r.Local.Preferences, scheduler.Preference{Node: r.Nodes[i].ID})
+		r.Local.Nodes = append(r.Local.Nodes, r.Nodes[i].ID)
 	}
 	return r
 }
@@ -28,7 +28,7 @@ func TestLocalityProperties(t *testing.T) {
 	const slots, budget = 10, 20
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		nodes, column, isHashed := 2+random.IntN(5), make([]uint32, 1+random.IntN(1000)), seed%3 == 0
+		nodes, column := 2+random.IntN(5), make([]uint32, 1+random.IntN(1000))
 		pending := map[int]bool{} // true if fresh
 		for p := range column {
 			column[p], pending[p] = uint32(random.IntN(nodes+2)), random.IntN(20) > 0
@@ -38,9 +38,6 @@ func TestLocalityProperties(t *testing.T) {
 		}
 		r := localRequest(nodes+1, column...)
 		r.Nodes, r.Local.OnlyListed, r.Local.IsFresh = r.Nodes[:nodes], seed%5 == 0, func(p int) bool { return pending[p] }
-		for i := 0; isHashed && i <= nodes; i++ {
-			r.Local.Preferences[i] = scheduler.Preference{Hash: random.Uint32()}
-		}
 		for limit := 5 + random.IntN(200); len(pending) > 0; {
 			r.Ready, r.Local.Pending = nil, len(pending)
 			listed := slices.Sorted(maps.Keys(pending))[:min(limit, len(pending))]
@@ -52,8 +49,7 @@ func TestLocalityProperties(t *testing.T) {
 				for _, span := range x.Partitions {
 					for p := span.First; p <= span.Last; p++ {
 						_, isPending := pending[p]
-						mayPass := !r.Local.OnlyListed && (!isHashed || p <= listed[0]+4*nodes*budget)
-						if !isPending || !r.Ready.Contains(p) && !mayPass {
+						if !isPending || !r.Ready.Contains(p) && r.Local.OnlyListed {
 							t.Fatalf("seed %d: got partition %d (pending: %t), want one of %v", seed, p, isPending, r.Ready)
 						}
 						delete(pending, p)

@@ -255,7 +255,7 @@ func parallelism(snap *state.Snapshot, r *state.Run) int {
 
 // largestUnplaced returns up to limit partitions of r that were never placed and have far more bytes than the others, or nil.
 func largestUnplaced(r *state.Run, limit int) sheaf.Ranges {
-	return scheduler.Largest(r.Manifest.Largest, limit, isFresh(r))
+	return scheduler.Largest(r.Manifest.Largest, limit, r.Partitions.IsFresh)
 }
 
 // nodeID returns the ID of the node with a number. For a purged node it returns an ID that no node has, so that work pinned to it is

@@ -20,13 +20,13 @@ func (e *Evaluator) SetLocality(seal *wire.ManifestSeal, l *wire.Locality) {
 		return
 	}
 	column := l.GetPartitions()
-	if r.Spread != nil || r.Share != nil || len(column) == 0 || int(slices.Max(column)) > len(l.GetPreferences()) {
+	if r.Spread != nil || r.Share != nil || len(column) == 0 || int(slices.Max(column)) > len(l.GetNodes()) {
 		e.Forget(r.ID)
 		return
 	}
 	locality := &scheduler.Locality{Column: column}
-	for _, p := range l.GetPreferences() {
-		locality.Preferences = append(locality.Preferences, scheduler.Preference{Node: sheaf.NodeID(p.GetNode()), Hash: p.GetHash()})
+	for _, node := range l.GetNodes() {
+		locality.Nodes = append(locality.Nodes, sheaf.NodeID(node))
 	}
 	e.localities.Store(r.ID, locality)
 }
@@ -48,7 +48,7 @@ func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *sc
 	req.Ready = largestUnplaced(r, limit)
 	if l != nil {
 		req.Local = &scheduler.LocalRequest{
-			Locality: l, Pending: pending, IsFresh: isFresh(r),
+			Locality: l, Pending: pending, IsFresh: r.Partitions.IsFresh,
 			OnlyListed: req.Ready != nil || limit < pending || parallelism(snap, r) > 0, // a run with a limit keeps its order
 		}
 	}
@@ -62,14 +62,6 @@ func listReady(snap *state.Snapshot, r *state.Run, req *scheduler.Request, l *sc
 		req.Ready = r.Ready(nowMs, 0, maxLocalReady).Union(readyAfterFailure(r, nowMs))
 	}
 	req.Retries = retries(snap, r, req.Ready)
-}
-
-// isFresh returns a function that reports whether a partition is pending and was never placed.
-func isFresh(r *state.Run) func(partition int) bool {
-	return func(partition int) bool {
-		row := r.Partitions.Row(partition)
-		return row.State == sheaf.PartitionPending && row.Fence == 0
-	}
 }
 
 // readyAfterFailure returns the partitions of a run's failure groups that may be placed again.

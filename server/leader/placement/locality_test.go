@@ -16,7 +16,7 @@ import (
 // ns/partition covers only listing and scheduling.
 func BenchmarkLocality(b *testing.B) {
 	for _, idle := range []int{100, 10} {
-		for _, kind := range []string{"none", "stored", "hashed"} {
+		for _, kind := range []string{"none", "stored"} {
 			b.Run(fmt.Sprintf("idle=%d/%s", idle, kind), func(b *testing.B) {
 				var elapsed time.Duration
 				for b.Loop() {
@@ -36,16 +36,10 @@ func planRun(pending, idle int, kind string) (elapsed time.Duration) {
 		id := sheaf.NodeID(fmt.Sprintf("%03d", i))
 		nodes[i] = scheduler.Node{Joined: true, Node: &sheaf.Node{ID: id, Status: sheaf.NodeReady, Eligible: true,
 			Resources: sheaf.Resources{CPU: 1600}, Drivers: []sheaf.NodeDriver{{Name: "wasm", Healthy: true}}}}
-		byID[id], l.Preferences = &nodes[i], append(l.Preferences, scheduler.Preference{Node: id})
-	}
-	if kind == "hashed" {
-		l.Preferences = make([]scheduler.Preference, 4096)
-		for i := range l.Preferences {
-			l.Preferences[i].Hash = uint32(i)
-		}
+		byID[id], l.Nodes = &nodes[i], append(l.Nodes, id)
 	}
 	for range pending {
-		l.Column = append(l.Column, uint32(1+random.IntN(len(l.Preferences))))
+		l.Column = append(l.Column, uint32(1+random.IntN(len(l.Nodes))))
 	}
 	if kind == "none" {
 		l = nil

@@ -121,6 +121,12 @@ func (t *Table) OnNode(node uint32) NodeCount {
 	return NodeCount{Node: node}
 }
 
+// IsFresh reports whether partition i is pending and was never placed. It is much faster than Row.
+func (t *Table) IsFresh(i int) bool {
+	p, k := t.page(i/pageSize), i%pageSize
+	return p == nil || p.state(k) == sheaf.PartitionPending && (p.data == nil || p.u32(colFence, k) == 0)
+}
+
 // Row returns partition i.
 func (t *Table) Row(i int) Row {
 	if p := t.page(i / pageSize); p != nil {
