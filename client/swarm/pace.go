@@ -3,9 +3,9 @@ package swarm
 import "time"
 
 const (
-	// timeoutFactor is how many usual times a transfer may take, and minTimeout is the least time that it gets.
-	timeoutFactor = 4
-	minTimeout    = 2 * time.Second
+	// After timeoutFactor usual times, a transfer from a peer is given up. After lateFactor, nobody else waits for a transfer.
+	timeoutFactor, minTimeout = 4, 2 * time.Second
+	lateFactor, minLateTime   = 3, 500 * time.Millisecond
 	// firstTimeout applies before any transfer has ended.
 	firstTimeout = 10 * time.Second
 	// A transfer should last minTransferTime and transferRoundTrips, so that its messages cost little time and CPU. On fast or long
@@ -41,7 +41,7 @@ func (p *pace) addRoundTrip(d time.Duration) {
 // addTransfer records a transfer that has succeeded.
 func (p *pace) addTransfer(blocks int, elapsed time.Duration, isFromHolder bool) {
 	if p.usual() > 0 { // one slow reader must not set the pace
-		elapsed = min(elapsed, p.timeout(blocks))
+		elapsed = min(elapsed, p.lateTime(blocks))
 	}
 	if !isFromHolder {
 		p.fromPeers.add(elapsed / time.Duration(blocks))
@@ -59,12 +59,13 @@ func (p *pace) addTransfer(blocks int, elapsed time.Duration, isFromHolder bool)
 // usual returns the usual time of a block, or 0.
 func (p *pace) usual() time.Duration { return time.Duration(max(p.fromHolder, p.fromPeers)) }
 
-func (p *pace) timeout(blocks int) time.Duration {
+func (p *pace) timeout(blocks int) time.Duration { return p.limit(timeoutFactor*blocks, minTimeout) }
+
+func (p *pace) lateTime(blocks int) time.Duration { return p.limit(lateFactor*blocks, minLateTime) }
+
+func (p *pace) limit(usualTimes int, least time.Duration) time.Duration {
 	if p.usual() == 0 {
 		return firstTimeout
 	}
-	return max(minTimeout, timeoutFactor*time.Duration(blocks)*p.usual())
+	return max(least, time.Duration(usualTimes)*p.usual())
 }
-
-// isHolderFaster reports whether the holder sends much faster than its readers, so that sparing it would cost time.
-func (p *pace) isHolderFaster() bool { return p.fromHolder > 0 && p.fromPeers > 3*p.fromHolder }

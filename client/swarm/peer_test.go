@@ -72,6 +72,9 @@ func (s *testSwarm) file(node sheaf.NodeID) *File {
 	}
 	f.Open = func(ctx context.Context, peer sheaf.NodeID, part int, offset, length int64) (_ io.ReadCloser, err error) {
 		time.Sleep(100 * time.Millisecond)
+		if s.fault == "slow" && (node == "first" || peer == "first") {
+			time.Sleep(500 * time.Millisecond)
+		}
 		data := make([]byte, length)
 		switch {
 		case peer == "":
@@ -117,12 +120,13 @@ func (s *testSwarm) fetch(t *testing.T, node sheaf.NodeID) error {
 func TestPeers(t *testing.T) {
 	for fault, want := range map[string]struct {
 		err                  string
-		minCopies, maxCopies int64 // from the holder, with that for the first reader
+		minCopies, maxCopies float64 // from the holder, with that for the first reader
 	}{
-		"none":           {"<nil>", 1, 1},
-		"evicted":        {"<nil>", 1, 1},
-		"silent":         {"<nil>", 2, 2},
-		"truncated":      {"<nil>", 2, 2},
+		"none":           {"<nil>", 1, 1.1},
+		"slow":           {"<nil>", 1.5, 3},
+		"evicted":        {"<nil>", 1, 1.1},
+		"silent":         {"<nil>", 2, 2.2},
+		"truncated":      {"<nil>", 2, 2.2},
 		"rejected token": {"<nil>", 4, 4},
 		"corrupt":        {"corrupt", 1, 4},
 		"dead holder":    {"the holder has ended the swarm: EOF", 1, 2},
@@ -149,8 +153,8 @@ func TestPeers(t *testing.T) {
 				})
 			}
 			readers.Wait()
-			if got := s.holderSent.Load(); got < want.minCopies*1e6 || got > want.maxCopies*1e6 {
-				t.Errorf("%s: got %d bytes from the holder, want %d to %d MB", fault, got, want.minCopies, want.maxCopies)
+			if got := float64(s.holderSent.Load()); got < want.minCopies*1e6 || got > want.maxCopies*1e6 {
+				t.Errorf("%s: got %.0f bytes from the holder, want %v to %v MB", fault, got, want.minCopies, want.maxCopies)
 			}
 			time.Sleep(2 * linger)
 			synctest.Wait()

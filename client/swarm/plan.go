@@ -20,9 +20,22 @@ type member struct {
 	uploads   int      // that are on time
 	downloads []*transfer
 	avoided   []*member // peers that have failed it
-	// isSlow is set while its downloads succeed late. They are late from the start then, so that it delays nobody else.
+	// isSlow is set while its downloads succeed late. It sends nothing then, and its downloads are late from the start, so that it
+	// delays nobody else.
 	isSlow bool
+	// The time of a block in its downloads; 0 before the first. Links differ, so each reader compares them for itself.
+	lastFromHolder, slowestFromPeer time.Duration
 }
+
+// prefersHolder reports whether sparing an idle holder may cost the reader much time. One that has come late tries the holder once.
+func (p *plan) prefersHolder(m *member) bool {
+	if m.lastFromHolder > 0 {
+		return m.slowestFromPeer > lateFactor*m.lastFromHolder
+	}
+	return m.wants.len() > m.has.len() && !slices.ContainsFunc(m.downloads, p.isFromHolder)
+}
+
+func (p *plan) isFromHolder(t *transfer) bool { return t.from == &p.holder }
 
 // transfer is a range of blocks under way.
 type transfer struct {
@@ -97,21 +110,33 @@ func (p *plan) finish(m *member, first int, failed bool, now time.Time) {
 	m.has = m.has.union(t.blocks())
 	p.count(t.blocks(), 1)
 	elapsed := now.Sub(t.started)
-	p.pace.addTransfer(t.count, elapsed, t.from == &p.holder)
-	m.isSlow = elapsed > p.pace.timeout(t.count)
+	p.pace.addTransfer(t.count, elapsed, p.isFromHolder(t))
+	if p.isFromHolder(t) {
+		m.lastFromHolder = elapsed / time.Duration(t.count)
+	} else {
+		m.slowestFromPeer = max(m.slowestFromPeer, elapsed/time.Duration(t.count))
+	}
+	limit := p.pace.lateTime(t.count)
+	if m.isSlow { // it has had its link for this download alone
+		limit /= 2
+	}
+	m.isSlow = elapsed > limit && !t.from.isSlow
 }
 
 // schedule returns the transfers to start now. The holder sends what a reader can get from no peer, and the peers send the rest.
 func (p *plan) schedule(now time.Time) (started []*transfer) {
-	var readers []*member
+	var readers, slow []*member
 	for _, m := range p.members {
 		for _, t := range m.downloads {
-			if now.Sub(t.started) > max(t.timeout, p.pace.timeout(t.count)) {
+			if now.Sub(t.started) > p.pace.lateTime(t.count) {
 				p.markLate(t)
 			}
 		}
 		if !m.wants.isEmpty() {
 			readers = append(readers, m)
+		}
+		if m.isSlow {
+			slow = append(slow, m)
 		}
 	}
 	fill := func(from *member, offer func(to *member) blockSet) {
@@ -123,20 +148,28 @@ func (p *plan) schedule(now time.Time) (started []*transfer) {
 			started = append(started, p.start(from, to, offer(to), now))
 		}
 	}
-	fill(&p.holder, p.missingFromPeers)
+	fill(&p.holder, func(to *member) blockSet { return p.missingFromPeers(to, slow) })
+	fill(&p.holder, func(to *member) blockSet {
+		if !p.prefersHolder(to) {
+			return blockSet{}
+		}
+		return to.wants
+	})
 	for _, from := range p.members {
-		fill(from, func(to *member) blockSet { return to.wants.intersect(from.has) })
-	}
-	if p.pace.isHolderFaster() {
-		fill(&p.holder, func(to *member) blockSet { return to.wants })
+		if !from.isSlow {
+			fill(from, func(to *member) blockSet { return to.wants.intersect(from.has) })
+		}
 	}
 	return started
 }
 
 // missingFromPeers returns the blocks that a reader wants, and that no peer it would use has or is about to have.
-func (p *plan) missingFromPeers(m *member) (missing blockSet) {
+func (p *plan) missingFromPeers(m *member, slow []*member) (missing blockSet) {
 	copies := p.copies
-	for _, peer := range m.avoided {
+	for i, peer := range slices.Concat(slow, m.avoided) {
+		if i >= len(slow) && peer.isSlow {
+			continue
+		}
 		blocks := peer.has
 		for _, t := range peer.downloads {
 			if !t.isLate {

@@ -35,7 +35,7 @@ func simulate(t *testing.T, seed uint64, readers int, fault string) (elapsed, se
 			case "frozen":
 				speed[faulty] = 0
 			case "slow":
-				speed[faulty] = 0.1
+				speed[faulty] = []float64{0.05, 0.1, 0.15, 0.25, 0.5}[seed%5]
 			case "leaving":
 				speed[faulty] = 0
 				p.leave(faulty)
@@ -70,8 +70,7 @@ func simulate(t *testing.T, seed uint64, readers int, fault string) (elapsed, se
 }
 
 func TestPlanTakesAboutOneCopy(t *testing.T) {
-	// A slow reader delays the others while its transfers stay within their timeouts.
-	for fault, limit := range map[string]float64{"none": 1.5, "frozen": 1.5, "slow": 2.5, "leaving": 1.5, "late": 1.5} {
+	for fault, limit := range map[string]float64{"none": 1.5, "frozen": 1.5, "slow": 1.6, "leaving": 1.5, "late": 1.5} {
 		t.Run(fault, func(t *testing.T) {
 			for seed, readers := range []int{3, 3, 4, 7, 8, 15, 99} {
 				elapsed, sent := simulate(t, uint64(seed), readers, fault)
