@@ -237,8 +237,9 @@ func (c *Cache) forget(f *file) {
 	}
 }
 
-// copyOr returns a Fetch that copies a file of the cache once that is complete, and otherwise calls fetch. It releases the file.
-func (c *Cache) copyOr(f *file, fetch Fetch) Fetch {
+// copyOr returns a Fetch that copies a file of the cache once that is complete and intact, and otherwise calls fetch. It releases the
+// file.
+func (c *Cache) copyOr(f *file, identity string, fetch Fetch) Fetch {
 	return func(ctx context.Context, w io.Writer) error {
 		defer c.release(f)
 		select {
@@ -254,14 +255,27 @@ func (c *Cache) copyOr(f *file, fetch Fetch) Fetch {
 			return fetch(ctx, w)
 		}
 		defer content.Close()
+		if !isIntact(ctx, content, f.size, identity) {
+			return fetch(ctx, w)
+		}
 		return download(ctx, w, content, f.size)
 	}
+}
+
+// isIntact checks the size of a file and, if its identity is one, its digest. It leaves the file's offset alone.
+func isIntact(ctx context.Context, f *os.File, size int64, identity string) bool {
+	if info, err := f.Stat(); err != nil || info.Size() != size {
+		return false
+	}
+	want, hasDigest := strings.CutPrefix(identity, "sha256:")
+	h := sha256.New()
+	return !hasDigest || download(ctx, h, io.NewSectionReader(f, 0, size), size) == nil && hex.EncodeToString(h.Sum(nil)) == want
 }
 
 // fetch fetches a file and wakes its waiters. twin has the same content with other attributes, or is nil.
 func (c *Cache) fetch(ctx context.Context, f, twin *file, key Key, fetch Fetch) {
 	if twin != nil {
-		fetch = c.copyOr(twin, fetch)
+		fetch = c.copyOr(twin, key.Identity, fetch)
 	}
 	c.makeSpace(max(key.Size, 0))
 	size, err := c.write(ctx, f, key, fetch)

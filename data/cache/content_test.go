@@ -3,7 +3,9 @@ package cache
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"strings"
@@ -125,5 +127,21 @@ func TestRetainKeepsTheLatestVersion(t *testing.T) {
 	s.mustRead(t, "v3")
 	if got := s.Cache.Stats().Files; got != 0 {
 		t.Errorf("after Close: got %d files, want 0", got)
+	}
+}
+
+// TestDamageDoesNotSpread: a corrupt file was copied for each other modification time.
+func TestDamageDoesNotSpread(t *testing.T) {
+	c, k := mustOpen(t, t.TempDir(), 100), NewKey("", fmt.Sprintf("sha256:%x", sha256.Sum256([]byte("xxx"))), 3)
+	for _, damage := range []string{"bad", "x", ""} {
+		k.Modified++
+		path, release, err := c.Get(t.Context(), k, fetchBytes(3))
+		if got, _ := os.ReadFile(path); err != nil || string(got) != "xxx" {
+			t.Fatalf("got %q, %v, want xxx", got, err)
+		}
+		if err := errors.Join(os.Chmod(path, 0o600), os.WriteFile(path, []byte(damage), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		release()
 	}
 }
