@@ -160,8 +160,11 @@ func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error 
 	group.Go(func() error {
 		for first := range queue {
 			batch := []api.Ended{first}
-			for range len(queue) {
+			for waiting, long := len(queue), 0; waiting > 0 && long < maxSpools; waiting-- { // long logs would delay the whole batch
 				batch = append(batch, <-queue)
+				if batch[len(batch)-1].More {
+					long++
+				}
 			}
 			if err := f.spoolLongLogs(ctx, batch); err != nil {
 				return err
