@@ -3,6 +3,7 @@ package jobspec
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -79,8 +80,12 @@ func checkComplexity(name string, src []byte) Diagnostics {
 	if ds := checkHeredocs(name, src, tokens); len(ds) > 0 {
 		return ds
 	}
-	return checkTokens(name, src, tokens)
+	return checkTokens(name, src, tokens, math.MaxInt) // the evaluation has limits of its own
 }
+
+// maxLoopBytes limits the text of all for-expressions in a file that is no jobspec. Its square bounds their work, if the text of an
+// inner one counts nestedLoopWeight times.
+const maxLoopBytes, nestedLoopWeight = 4096, 16
 
 // CheckLimits returns an error if any file in HCL exceeds a jobspec's limits of size and nesting. The parser of HCL has none.
 func CheckLimits(name string, src []byte) error {
@@ -89,13 +94,13 @@ func CheckLimits(name string, src []byte) error {
 			WithLimit(humanize.Comma(MaxSource) + " bytes").WithHint("divide it into several files")
 	}
 	tokens, _ := hclsyntax.LexConfig(src, name, hcl.InitialPos)
-	if ds := checkTokens(name, src, tokens); len(ds) > 0 {
+	if ds := checkTokens(name, src, tokens, maxLoopBytes); len(ds) > 0 {
 		return sheaf.Invalid.New(ds[0].Error()) // without the remedy, which is for jobspecs
 	}
 	return nil
 }
 
-func checkTokens(name string, src []byte, tokens hclsyntax.Tokens) Diagnostics {
+func checkTokens(name string, src []byte, tokens hclsyntax.Tokens, loopBytes int) Diagnostics {
 	reject := func(t hclsyntax.Token, msg, limit, hint string) Diagnostics {
 		return Diagnostics{diagnosticAt(name, src, t.Range.Start.Byte, t.Range.End.Byte,
 			sheaf.Invalid.New(msg).WithLimit(limit).WithHint(hint))}
@@ -105,6 +110,11 @@ func checkTokens(name string, src []byte, tokens hclsyntax.Tokens) Diagnostics {
 		return reject(t, "the expression has too many operators", strconv.Itoa(maxOperators), "split it over several locals")
 	}
 	for i, t := range tokens {
+		if _, loops := nestingDepth(stack); loops > 0 {
+			if loopBytes -= len(t.Bytes) * max(1, (loops-1)*nestedLoopWeight); loopBytes < 0 {
+				return reject(t, "the for-expressions are too long", humanize.Comma(maxLoopBytes)+" bytes", "write out the values")
+			}
+		}
 		top := &stack[len(stack)-1]
 		switch t.Type {
 		case hclsyntax.TokenOBrace, hclsyntax.TokenOBrack, hclsyntax.TokenOParen, hclsyntax.TokenOQuote, hclsyntax.TokenOHeredoc,
