@@ -41,6 +41,9 @@ func hostileMessages(victim string) map[string]proto.Message {
 		wire.Servers_ReadManifest_FullMethodName: &wire.ReadManifestRequest{
 			Run: "r", SplitAttempt: 1, Count: 1,
 		},
+		wire.Servers_ReportMerge_FullMethodName: &wire.MergeReport{
+			Attempt: &wire.ReadOutputsRequest{Run: "r", MergeAttempt: 1, Node: victim},
+		},
 		wire.Servers_ReadOutputs_FullMethodName: &wire.ReadOutputsRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: victim},
 		wire.Servers_SealResult_FullMethodName: &wire.SealResultRequest{Run: "r", Generation: 1, MergeAttempt: 1, Node: victim, Session: 1,
 			Digest: make([]byte, 32)},

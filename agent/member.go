@@ -67,6 +67,9 @@ func Renew(ctx context.Context, conf Config, log *slog.Logger) error {
 // stayMember renews the certificate, and keeps the files that name servers, keys and regions up to date, until ctx is done.
 func (a *Agent) stayMember(ctx context.Context) {
 	m := a.conf.Member()
+	if err := errors.Join(m.Dir.ClaimHost(), m.Dir.Remove(membership.RestartFile)); err != nil { // it has bound its address
+		a.log.Warn("cannot record the start of this member", "error", err)
+	}
 	interval := min(checkInterval, m.Certificate.Validity/12)
 	var known []string // the servers in gossip at the last check-in
 	disconnected := make(chan struct{}, 1)

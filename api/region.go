@@ -31,8 +31,8 @@ type Region struct {
 
 // RegionRequest names a region.
 type RegionRequest struct {
-	Region string `json:"region"`          // its name in the federation
-	Force  bool   `json:"force,omitempty"` // for forgetting: as in a removal
+	Region  string `json:"region"`            // its name in the federation
+	Removed bool   `json:"removed,omitempty"` // for forgetting: also end the trust in it, even if it is running
 }
 
 // RegionRemoval removes a region.

@@ -105,12 +105,26 @@ func repeatInit(ctx context.Context, m *machine, region, keys string, federation
 			return err
 		}
 	}
+	if err := checkStillMember(ctx, m); err != nil {
+		return err
+	}
 	if federation == nil {
-		m.needsRestart = before.Authority != nil && before.Authority.IsRemoved
 		return m.Dir.TakeAuthority()
 	}
-	m.needsRestart = before.Authority == nil || before.Authority.IsRemoved || before.Authority.CA != federation.Token.CA
 	return duringElection(ctx, func() error { return m.FederateLater(ctx, region, federation) })
+}
+
+// checkStillMember returns an error if the other servers say that this one was removed.
+func checkStillMember(ctx context.Context, m *machine) error {
+	if m.Dir.Has(membership.BootstrapFile) { // it has yet to write the first members
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, quietWait)
+	defer cancel()
+	if _, err := m.Query(ctx); sheaf.ClassOf(err) == sheaf.Denied {
+		return err
+	}
+	return nil
 }
 
 // checkNoSurvivor returns an error if a restore would found a second cluster with the keys of a live one. saved may be nil.
@@ -122,8 +136,8 @@ func checkNoSurvivor(ctx context.Context, m *machine, saved *connection.SavedClu
 	_, port, _ := net.SplitHostPort(m.Endpoints.RPC) // it was checked
 	if server := cluster.FindSurvivor(ctx, known, net.JoinHostPort(m.conf.Bind, port)); server != "" {
 		return exit.Usagef("-keys: the server at %s is still running, and this would found a second cluster\n"+
-			"run `agent cluster remove %s`, and join with `agent cluster token server`; to restore a snapshot, stop all servers first",
-			server, m.Name)
+			"run `agent cluster remove` for the lost server, and join with `agent cluster token server`; "+
+			"to restore a snapshot, stop all servers first", server)
 	}
 	return nil
 }
@@ -223,7 +237,11 @@ func (e *env) printNextSteps(ctx context.Context, m *machine, isNew bool) {
 		"back up that file and %s, apart from snapshots", connection.SavedClusterFile(), m.Dir.Path("keys"))
 	e.ui.Hintf("the web page is at https://%s/ui/", m.Endpoints.HTTP)
 	if !runsTasks(m.conf) {
+		settings := "`client = true`"
+		if users := cluster.FreeUsers(); users != "" {
+			settings += fmt.Sprintf(" and `users = %q`", users)
+		}
 		e.ui.Hintf("this server runs no tasks, because init had no -client; "+
-			"to change that, add `client = true` to the cluster block in %s, and repeat init", filepath.Join(m.configDir, cluster.ConfigFile))
+			"to change that, add %s to the cluster block in %s, and repeat init", settings, filepath.Join(m.configDir, cluster.ConfigFile))
 	}
 }

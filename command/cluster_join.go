@@ -40,7 +40,7 @@ func (e *env) clusterJoin() *cobra.Command {
 			}
 			slow := time.AfterFunc(quietWait, func() { e.ui.Hintf("waiting for the server at %s", address) })
 			err = m.enroll(func() error {
-				if again || !m.Dir.IsComplete() {
+				if !m.Dir.IsComplete() || again && !isAdmitted(c.Context(), m, address, token) {
 					return e.joinMachine(c.Context(), m, address, token, again)
 				}
 				return repeatJoin(c.Context(), m, address, token)
@@ -54,6 +54,17 @@ func (e *env) clusterJoin() *cobra.Command {
 	flags.bind(c)
 	c.Flags().BoolVar(&again, "again", false, "replace this machine's identity, as after a restore; a client keeps its outputs")
 	return c
+}
+
+// isAdmitted reports whether the token's cluster accepts the machine's present identity, as it does after a first `join -again`.
+func isAdmitted(ctx context.Context, m *machine, address string, token membership.Token) bool {
+	if ca, err := m.Dir.Certificate(membership.CAFile); err != nil || pki.KeyDigest(ca) != token.CA {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, quietWait)
+	defer cancel()
+	_, err := m.Query(ctx, address)
+	return err == nil
 }
 
 // repeatJoin checks that a machine is still a member of the token's cluster. It learns the present addresses of the servers.

@@ -106,8 +106,7 @@ type machine struct {
 	conf      agentConfig
 	settings  *cluster.Settings // nil if the configuration has a cluster block already
 
-	isNewRegion  bool // it joins a federation
-	needsRestart bool // its federation has changed
+	isNewRegion bool // it joins a federation
 }
 
 // plan checks that this machine can get a role, and writes nothing. findAddress returns its address unless a flag does.
@@ -163,14 +162,19 @@ func runsTasks(c agentConfig) bool {
 
 func (m *machine) service() cluster.Service {
 	return cluster.Service{
-		RunsTasks: runsTasks(m.conf), IsNew: m.settings != nil, Dirs: []string{m.configDir, m.conf.DataDir}, Restart: m.needsRestart,
+		RunsTasks: runsTasks(m.conf), IsNew: m.settings != nil, Dirs: []string{m.configDir, m.conf.DataDir},
+		Restart: m.Dir.Has(membership.RestartFile),
 	}
 }
 
 // enroll binds the member to this machine, has write create its files, and writes the configuration. If write fails and no server can
 // have admitted the machine, the new files are removed again.
 func (m *machine) enroll(write func() error) error {
-	undo := cluster.NewUndo(append(m.Dir.Files(), connection.SavedClusterFile())...)
+	undo, err := cluster.NewUndo(string(m.Dir), append(m.Dir.Files(), connection.SavedClusterFile()))
+	if err != nil {
+		return err
+	}
+	defer undo.Close()
 	if !m.Dir.IsComplete() {
 		if err := m.Dir.ClaimHost(); err != nil {
 			return err

@@ -40,7 +40,7 @@ func (m *machine) start(ctx context.Context, e *env, foreground bool) error {
 		return err
 	case foreground:
 		return e.startAgent(ctx, conf)
-	case !cluster.HasSystemd() && m.needsRestart:
+	case !cluster.HasSystemd() && m.service().Restart:
 		e.ui.Hintf("stop the agent, and start it again with: agent start -config %s", output.ShellQuote(m.configDir))
 		return nil
 	case !cluster.HasSystemd():

@@ -242,7 +242,7 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 		heartbeat := time.NewTicker(2 * time.Second)
 		defer heartbeat.Stop()
 		for open := true; open; {
-			m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Pauses: f.throttles}}}
+			m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Pauses: f.throttles, Reached: true}}}
 			select {
 			case m, open = <-out:
 			case <-heartbeat.C:
@@ -252,7 +252,7 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 			}
 		}
 	})
-	out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Sequence: 1, Pauses: f.throttles}}}
+	out <- &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Sequence: 1, Pauses: f.throttles, Reached: true}}}
 	f.out = out
 	go func() {
 		defer close(f.closed)

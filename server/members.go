@@ -159,7 +159,7 @@ func (s *Server) prepareRemoval(ctx context.Context, id string) error {
 			if p.Alive {
 				alive++
 			}
-			if p.Health != nil && p.Health.Healthy {
+			if p.Health != nil && p.Health.Healthy && s.node.Responds(ctx, p.ID) {
 				healthy++
 			}
 		}

@@ -3,9 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"slices"
 
-	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/multiregion/link"
 	"github.com/sheaf-run/agent/server/state"
@@ -112,14 +110,14 @@ func (s *Server) CheckDistrust(region string) error {
 	return err.WithHintf("first run `agent region remove -force -region %s %s`, and wait a minute", view.Authority.Region, region)
 }
 
-// RemoveRegion ends all claims of a region permanently, and makes this server forget it. A region that can be reached needs force.
-func (s *Server) RemoveRegion(ctx context.Context, region string, force bool) error {
+// RemoveRegion ends all claims of a region permanently, and makes this server forget it.
+func (s *Server) RemoveRegion(ctx context.Context, region string) error {
 	if s.store.Snapshot().Member(sheaf.MemberRegion, region) != nil {
 		if err := s.deleteMember(ctx, sheaf.MemberRegion, region); err != nil {
 			return err
 		}
 	}
-	if err := s.ForgetRegion(region, force); err != nil { // first, or it could register again
+	if err := s.ForgetRegion(region, true); err != nil { // first, or it could register again
 		return err
 	}
 	if _, known := s.RegionClaims(region); !known {
@@ -133,14 +131,13 @@ func (s *Server) RemoveRegion(ctx context.Context, region string, force bool) er
 }
 
 // ForgetRegion makes this server forget a region that cannot be reached, so that another cluster may use its name. It
-// does nothing if the server does not know the region. Where the servers manage the trust, it ends; with force also in a running region.
-func (s *Server) ForgetRegion(region string, force bool) error {
+// does nothing if the server does not know the region. Where the servers manage the trust, that in a removed region ends, even if it runs.
+func (s *Server) ForgetRegion(region string, isRemoved bool) error {
 	f := s.regions.federation
 	if f == nil {
 		return nil
 	}
-	isReachable := slices.ContainsFunc(f.List(), func(r federation.Region) bool { return r.Name == region && r.Reachable })
-	if s.CheckDistrust(region) == nil && (force || !isReachable) {
+	if isRemoved && s.CheckDistrust(region) == nil {
 		return f.Distrust(region, func(caID string) error { return s.config.Signing.Dir.Distrust(region, caID) })
 	}
 	if err := f.Forget(region); sheaf.ClassOf(err) != sheaf.NotFound {

@@ -77,10 +77,10 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 	if in.Body.DryRun {
 		return &Body[api.RegionClaims]{Body: out}, nil
 	}
-	if err := a.Server.RemoveRegion(ctx, x.Name, in.Body.Force); err != nil {
+	if err := a.Server.RemoveRegion(ctx, x.Name); err != nil {
 		return nil, err
 	}
-	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Force: in.Body.Force})
+	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Removed: a.Server.CheckDistrust(x.Name) == nil})
 	if a.Server.HasRemovedAuthority() {
 		out.Hint = takeAuthorityHint
 	}
@@ -141,7 +141,7 @@ func (a *API) forgetRegion(_ context.Context, in *struct{ Body api.RegionRequest
 	if err := a.requireServer(); err != nil {
 		return nil, err
 	}
-	return &struct{}{}, a.Server.ForgetRegion(in.Body.Region, in.Body.Force)
+	return &struct{}{}, a.Server.ForgetRegion(in.Body.Region, in.Body.Removed)
 }
 
 // regionRejections returns why this region rejects the work of others, by region. Only the leader knows it, so other servers query it.

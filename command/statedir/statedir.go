@@ -18,6 +18,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -215,7 +216,7 @@ func acquireWith(path string, timeout time.Duration, open func() (*os.File, erro
 		if err != nil {
 			return nil, err
 		}
-		if tryLock(f) && isAt(f, path) { // its holder may have removed it
+		if filelock.TryLock(f) && isAt(f, path) { // its holder may have removed it
 			return f, nil
 		}
 		_ = f.Close() // nothing was written

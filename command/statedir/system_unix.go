@@ -3,17 +3,11 @@
 package statedir
 
 import (
-	"errors"
 	"fmt"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
-
-// tryLock locks a file until it is closed. It fails only if another process has the lock: some file systems have no locks.
-func tryLock(f *os.File) bool {
-	return !errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
-}
 
 // checkOwner rejects a directory, or a link to one, that another user may have prepared.
 func checkOwner(dir string) error {

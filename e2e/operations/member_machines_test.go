@@ -149,6 +149,7 @@ func checkRemovedClient(s *site) {
 	s.want("server-1", "agent cluster remove client-1", "results only on client-1: kept\n")
 	s.await("client-1", "systemctl is-active sheaf || echo stopped", "stopped")
 	s.want("client-1", joinClient+" -again")
+	s.want("client-1", joinClient+" -again", "client-1 is a client")
 	s.want("server-1", "agent job results -o back kept; cat back/stdout", "\nresult\n")
 
 	s.run("client-1", "systemctl stop sheaf")

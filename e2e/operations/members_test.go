@@ -208,7 +208,7 @@ func checkColleague(s *site) {
 func checkNoTwin(s *site) {
 	const restore = "agent cluster init -region eu -keys keys"
 	s.run("server-3", "cp -r /var/lib/sheaf/keys .; "+resetMachine)
-	s.wantRejection("server-3", restore, "is still running", "agent cluster remove server-3") // the leader dials it
+	s.wantRejection("server-3", restore, "is still running", "agent cluster remove") // the leader dials it
 	s.run("other", "ssh server-3 tar c keys | tar x; ssh server-1 tar c .config/sheaf/cluster | tar x")
 	s.wantRejection("other", restore, "the server at https://10.20.0.1", "is still running")
 	s.run("other", "rm .config/sheaf/cluster")

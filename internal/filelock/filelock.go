@@ -1,8 +1,10 @@
-// Package filelock recognizes file systems without locks, such as Lustre without its option flock, or NFS without its lock service.
+// Package filelock locks files. It recognizes file systems without locks, such as Lustre without its option flock, or NFS without its
+// lock service.
 package filelock
 
 import (
 	"errors"
+	"os"
 	"syscall"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -22,4 +24,11 @@ func Check(dir, setting string) error {
 	}
 	return sheaf.Invalid.Errorf("cannot use %q: its file system has no locks", dir).WithCause(err).
 		WithHintf("set %s to a directory on another file system, such as a local disk", setting)
+}
+
+// IsLinked reports whether an open file still has its name. The previous owner of its lock may have removed it.
+func IsLinked(f *os.File) bool {
+	opened, openedErr := f.Stat()
+	named, namedErr := os.Stat(f.Name())
+	return openedErr == nil && namedErr == nil && os.SameFile(opened, named)
 }

@@ -27,6 +27,7 @@ const (
 	CertFile    = "member/cert.pem" // written last: the machine has joined
 	KeyFile     = "member/key.pem"
 	NextKeyFile = "member/next-key.pem" // exists while the machine joins
+	RestartFile = "member/restart"      // exists from a change of the federation until the agent has started with it
 	RegionsFile = "member/regions.pem"  // the CAs of all regions; only on servers
 	ViewFile    = "member/view.json"
 	HostFile    = "member/host.json" // identifies the machine; 0.6.0 has not written it
@@ -113,8 +114,8 @@ func (d Dir) View() (view View, err error) {
 
 // Files returns the paths of all that joining or bootstrapping may write, each directory before its files.
 func (d Dir) Files() (paths []string) {
-	for _, name := range []string{"", "keys", CAFile, CAKeyFile, SecretsKeyFile, FederationKeyFile, GossipKeyFile,
-		"member", HostFile, NextKeyFile, KeyFile, RegionsFile, ViewFile, saltFile, BootstrapFile, CertFile} {
+	for _, name := range []string{"keys", CAFile, CAKeyFile, SecretsKeyFile, FederationKeyFile, GossipKeyFile,
+		"member", HostFile, NextKeyFile, KeyFile, RegionsFile, ViewFile, saltFile, BootstrapFile, RestartFile, CertFile} {
 		paths = append(paths, d.Path(name))
 	}
 	return paths

@@ -63,6 +63,11 @@ func (m *Member) FederateLater(ctx context.Context, region string, f *Federation
 	if err != nil {
 		return err
 	}
+	if !view.follows() || view.Authority.CA != authority.CA {
+		if err := m.Dir.Write(RestartFile, nil); err != nil {
+			return err
+		}
+	}
 	view.Region, view.Authority = region, authority
 	return errors.Join(m.Dir.WriteJSON(ViewFile, view), m.Dir.WriteCertificates(RegionsFile, cas...))
 }
@@ -73,12 +78,12 @@ func (m *Member) FollowAuthority(ctx context.Context) error {
 	if err != nil || !view.follows() {
 		return err
 	}
-	asked := view.Authority
-	reply, err := m.callAsRegion(ctx, rpcAddresses(asked.Servers), view.Region, Token{CA: asked.CA})
+	authority := view.Authority
+	reply, err := m.callAsRegion(ctx, rpcAddresses(authority.Servers), view.Region, Token{CA: authority.CA})
 	if err != nil {
-		return fmt.Errorf("ask region %s for the CAs of the regions: %w", asked.Region, err)
+		return fmt.Errorf("ask region %s for the CAs of the regions: %w", authority.Region, err)
 	}
-	if view, err = m.Dir.View(); err != nil || !view.follows() || view.Authority.CA != asked.CA { // an operator may have changed it
+	if view, err = m.Dir.View(); err != nil || !view.follows() || view.Authority.CA != authority.CA { // an operator may have changed it
 		return err
 	}
 	view.Authority.Servers = reply.Servers
@@ -126,5 +131,5 @@ func (d Dir) TakeAuthority() error {
 		return err
 	}
 	view.Authority = nil
-	return errors.Join(d.WriteCertificates(RegionsFile, own.Raw), d.WriteJSON(ViewFile, view))
+	return errors.Join(d.Write(RestartFile, nil), d.WriteCertificates(RegionsFile, own.Raw), d.WriteJSON(ViewFile, view))
 }

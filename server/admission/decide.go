@@ -52,7 +52,26 @@ func (d *Desk) decide(ctx context.Context, hello *membership.Hello) (*membership
 	if hello.Role != sheaf.MemberRegion {
 		reply.Node = d.Log.MemberNode(hello.Name)
 	}
+	if hello.Role == sheaf.MemberServer {
+		if err := d.dropFormerName(ctx, reply); err != nil {
+			return nil, err
+		}
+	}
 	return reply, d.addMembers(reply, hello.Role)
+}
+
+// dropFormerName deletes the member that stands for this region under the name that it had before it joined a federation.
+func (d *Desk) dropFormerName(ctx context.Context, reply *membership.Reply) error {
+	for m := range d.Log.Snapshot().Members() {
+		if m.Role == sheaf.MemberRegion && m.Name != reply.Region && bytes.Equal(m.CA, reply.CA) {
+			row, err := json.Marshal(m)
+			if err != nil {
+				return err
+			}
+			return d.Log.WriteMember(ctx, &fsm.WriteMember{MemberJson: row, Remove: true})
+		}
+	}
+	return nil
 }
 
 // checkHello checks the fields that the log would store.

@@ -69,6 +69,17 @@ func (n *Node) RaftStats() map[string]string {
 	return r.Stats()
 }
 
+// Responds reports whether a server answers now. Its health is seconds old.
+func (n *Node) Responds(ctx context.Context, id string) bool {
+	if id == n.config.Identity.Server {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, healthInterval)
+	defer cancel()
+	_, err := n.config.Stats(ctx, peerAddress(n.Peers(), id))
+	return err == nil
+}
+
 // Remove removes a server from the configuration. It cannot remove this server, the leader. An unknown server is
 // NotFound.
 func (n *Node) Remove(ctx context.Context, id string) error {
