@@ -42,7 +42,7 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options, limit int) (_ *sh
 	d.warnUnused(body, opts)
 	if first == nil && len(d.syntaxErrorLines) == 0 {
 		d.diags = append(d.diags, Diagnostic{File: d.file, Problem: sheaf.Invalid.New("there is no job block").WithField("job").
-			WithHint(`write job "NAME" { … }; "agent job init" writes an example`)})
+			WithHint("write job \"NAME\" { … }; `agent job init` writes an example")})
 	}
 	if first == nil {
 		d.failedPaths["name"], d.failedPaths["task"] = true, true

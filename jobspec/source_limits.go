@@ -37,7 +37,7 @@ func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 			WithLimit(humanize.Comma(int64(limit)) + " bytes").WithHint("name many files by a glob instead of listing them"))
 	}
 	if len(bytes.TrimSpace(data)) == 0 {
-		return reject(sheaf.Invalid.New(kind + " is empty").WithHint(`begin with job "NAME" { … }; "agent job init" writes an example`))
+		return reject(sheaf.Invalid.New(kind + " is empty").WithHint("begin with job \"NAME\" { … }; `agent job init` writes an example"))
 	}
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return nil, Diagnostics{diagnosticAt(name, data, i, i+1, sheaf.Invalid.New("a jobspec cannot contain a NUL byte").

@@ -17,6 +17,8 @@ func Retype(args []string) string {
 	for i, arg := range args {
 		if plain := barePlaceholder.ReplaceAllString(arg, "x"); PosixQuote(plain) != plain {
 			arg = PosixQuote(arg)
+		} else if i > 0 && arg == "agent" { // an item, which Adapt must not take for the program
+			arg = "'agent'"
 		}
 		words[i] = arg
 	}

@@ -78,7 +78,7 @@ func (ui *UI) Color(w io.Writer, s string, style lipgloss.Style) string {
 // Rewrite applies the Rewriter and the Renamer to a message.
 func (ui *UI) Rewrite(message string) string {
 	if ui.Rewriter != nil {
-		message = ui.Rewriter(message)
+		message = Adapt(message, ui.Rewriter)
 	}
 	return ui.Rename(message)
 }
@@ -88,7 +88,7 @@ func (ui *UI) Rename(message string) string {
 	if ui.Renamer == nil {
 		return message
 	}
-	return ui.Renamer(message)
+	return Adapt(message, ui.Renamer)
 }
 
 // Hintf is like Notef, but -q hides it. It is for progress, counts and suggested commands.

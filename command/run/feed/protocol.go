@@ -117,7 +117,7 @@ func (s *sender) send(e event) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if wantsCodes() {
-		e.Error, e.Note = remedy.Encode(e.Error), remedy.Encode(e.Note)
+		e.Error, e.Note = output.Adapt(e.Error, remedy.Encode), output.Adapt(e.Note, remedy.Encode)
 	}
 	if err := s.encoder.Encode(e); err != nil {
 		return fmt.Errorf("write to standard output: %w", err)

@@ -13,7 +13,8 @@ import (
 func PrintCommands(ui *output.UI, w *workload.Work, progress *uptodate.Progress) error {
 	if w.Request.Resume.Mode == uptodate.Resume && !w.Once() {
 		for partition := range w.Plan.Len() {
-			ui.Notef("%s: %s", output.Escape(w.Label(partition)), output.Escape(progress.Reason(w.Plan.Items(partition))))
+			line := output.Escape(w.Label(partition) + ": " + progress.Reason(w.Plan.Items(partition)))
+			fmt.Fprintln(ui.Stderr, ui.Color(ui.Stderr, line, output.Dim)) // Notef would adapt the label
 		}
 	}
 	partitions := 1 // for URLs, the command with its placeholders
