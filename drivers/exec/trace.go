@@ -99,7 +99,7 @@ func (t *tracing) begin(start *driverpb.Start, dir string, attr *syscall.ProcAtt
 func (t *tracing) settingsFor(start *driverpb.Start, dir string, env []string) trace.Settings {
 	request := start.GetTracing()
 	s := trace.Settings{Run: start.GetHandle(), Dir: dir, Home: getenv(env, "HOME"), Temp: getenv(env, "TMPDIR"),
-		Path: getenv(env, "PATH"), User: start.GetUser(), Masked: t.place.masked, Mounted: t.place.mounted,
+		Path: getenv(env, "PATH"), OldDir: getenv(env, "OLDPWD"), User: start.GetUser(), Masked: t.place.masked, Mounted: t.place.mounted,
 		Roots: toStrings(request.GetRoots()), Own: append(toStrings(request.GetOwn()), t.place.own...)}
 	if copies := string(request.GetCopy()); copies != "" {
 		s.Kind, s.Private, s.HostPrivate = trace.OnCopies, copies, copies

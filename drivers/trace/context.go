@@ -12,6 +12,7 @@ type context struct {
 	run          *run
 	scope        *deps.Scope
 	kind         Kind
+	oldDir       string
 	searchDirs   []string // of Settings.Path
 	aroundCopies []string // on copies, the directories of Settings.Own, which have those
 	openFiles    func() map[string]bool
@@ -19,7 +20,7 @@ type context struct {
 
 func newContext(r *run, s Settings) (context, error) {
 	d, err := openDisk(s)
-	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind}
+	c := context{disk: d, run: r, scope: newScope(s), kind: s.Kind, oldDir: s.OldDir}
 	for _, dir := range filepath.SplitList(s.Path) {
 		c.searchDirs = append(c.searchDirs, filepath.Clean(dir))
 	}

@@ -31,13 +31,14 @@ const (
 
 // Settings describe the next task of a thread.
 type Settings struct {
-	Run  string // tasks with the same value share sets, and do not see each other's new files in listings
-	Dir  string // the working directory
-	Home string
-	Temp string // $TMPDIR
-	User uint32 // the task's user and group; 0 is the driver's
-	Path string // for a Job, the PATH that a later comparison searches; otherwise the task's
-	Kind Kind
+	Run    string // tasks with the same value share sets, and do not see each other's new files in listings
+	Dir    string // the working directory
+	Home   string
+	Temp   string // $TMPDIR
+	OldDir string // $OLDPWD, which every bash probes when it starts
+	User   uint32 // the task's user and group; 0 is the driver's
+	Path   string // for a Job, the PATH that a later comparison searches; otherwise the task's
+	Kind   Kind
 	// Private is the directory that Sheaf has made for the task, or "". HostPrivate is its path outside the task's mounts.
 	Private, HostPrivate string
 	Roots, Own           []string // see deps.Scope

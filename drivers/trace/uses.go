@@ -12,6 +12,9 @@ import (
 const discards = deps.Truncated | deps.Replaced | deps.Removed
 
 func (r *recorder) probe(n name, follow bool) {
+	if n.path == r.oldDir && !n.relative {
+		return
+	}
 	r.noteProgramProbe(n.path)
 	if !r.handleMark(n.path) {
 		r.find(r.resolve(n, follow, 0), 0)

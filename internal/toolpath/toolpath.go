@@ -67,7 +67,9 @@ var table = []struct {
 	{Machine, []string{"/proc", "/sys", "/dev", "/run"}},
 	{System, []string{"/usr", "/bin", "/sbin", "/etc", "/lib", "/lib32", "/lib64", "/libx32", "/var/cache"}},
 	{Exception, []string{"/usr/local", "/run/media", "/dev/shm"}},
-	{Credential, []string{".ssh", ".aws", ".netrc", ".config/gcloud", ".kube"}},
+	{Credential, []string{
+		".ssh", ".aws", ".netrc", ".config/gcloud", ".kube", ".pgpass", ".my.cnf", ".git-credentials", ".docker/config.json",
+	}},
 	{Anywhere, []string{"__pycache__*", "krb5cc_*", workdir.ReservedPrefix + "*"}},
 	{CacheDir, []string{".*cache"}},
 	{Temporary, []string{"hsperfdata_*", "pytest-of-*", "node-compile-cache"}},
