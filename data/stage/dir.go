@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -135,6 +136,7 @@ func (input *inputDir) walk(fd int, dir string, depth int, fn func(dirFD int, di
 	}
 	for {
 		entries, err := f.ReadDir(nameBatch)
+		entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.IsDir() && workdir.IsSkipped(e.Name()) }) // as splits do
 		for _, e := range entries {
 			if err := fn(rd, dir, e); err != nil {
 				return err
