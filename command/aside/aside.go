@@ -26,7 +26,7 @@ const (
 	OnlyCopies Reason = ""           // outputs of tasks that have consumed originals
 	Edited     Reason = "edited-"    // outputs that have changed since their tasks
 	Originals  Reason = "originals-" // files that tasks are about to edit again
-	Pruned     Reason = "pruned-"    // leftovers that have only the content of what their tasks wrote
+	Pruned     Reason = "pruned-"    // leftovers that may be items which the user has moved
 	Removed    Reason = "removed-"   // results that are gone from the host of -via
 )
 
@@ -100,7 +100,7 @@ func (d *Dir) prepare(name string) (string, error) {
 	if d.path == "" {
 		path := join(d.parent, workdir.ReplacedPrefix+string(d.reason)+strconv.Itoa(int(rand.Int32())))
 		mode := fs.FileMode(0o700) // the files may come from private directories
-		if d.reason == OnlyCopies || d.reason == Edited || d.reason == Pruned {
+		if d.reason == OnlyCopies || d.reason == Edited {
 			mode = 0o777 // whoever shares -o may need them
 		}
 		if err := Create(path, mode); err != nil {

@@ -21,11 +21,31 @@ func (d *Dir) Join(key ...string) iter.Seq[string] {
 	if _, err := os.Lstat(filepath.Join(d.Path, marker)); err != nil {
 		_ = os.WriteFile(filepath.Join(d.Path, marker), nil, 0o600) // without it, the others do not find this one
 	}
+	return d.others(func(path string) bool {
+		_, err := os.Lstat(filepath.Join(path, marker))
+		return err == nil
+	})
+}
+
+// Writers is like Join for all commands whose -o is a directory, however they spell it and wherever they run.
+func (d *Dir) Writers(out string) iter.Seq[string] {
+	return d.others(func(path string) bool {
+		other := readDescription(path)
+		if other.Out != "" && !filepath.IsAbs(other.Out) {
+			other.Out = string(other.Dir) + "/" + other.Out
+		}
+		a, _ := os.Stat(out) // SameFile accepts nil
+		b, _ := os.Stat(other.Out)
+		return os.SameFile(a, b)
+	})
+}
+
+func (d *Dir) others(isWanted func(path string) bool) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		runs := filepath.Dir(d.Path)
 		for _, used := range listLocks(runs) {
 			path := filepath.Join(runs, strings.TrimSuffix(used.Name(), lockSuffix))
-			if _, err := os.Lstat(filepath.Join(path, marker)); err != nil || path == d.Path {
+			if path == d.Path || !isWanted(path) {
 				continue
 			}
 			lock, err := acquire(path+lockSuffix, 0)

@@ -14,7 +14,7 @@ func (s *site) testTraces(t *testing.T) {
 ran , results 1 1 1 0,
 ran a c, results 2 1 2 0, "conf/x.ini" changed
 ran , results 2 1 2 0,
-ran d, results 2 1 2 4, "conf/z.ini" is new, which tasks have only listed or probed; if it does not matter, add -ignore conf/z.ini
+ran d, results 2 1 2 4, "conf/z.ini" is new
 ran b, results 2 0 2 4, "conf/y.ini" is gone
 ran , results 2 0 2 4,
 `

@@ -28,8 +28,6 @@ const (
 type Difference struct {
 	Path  string
 	Cause Cause
-	// Unread says that the task has only listed or probed the path.
-	Unread bool
 }
 
 func (d Difference) String() string {
@@ -259,7 +257,7 @@ func (c *checker) findRole(task Task, a Access, w writer) Role {
 }
 
 func (c *checker) compareAccess(a Access) Difference {
-	d := Difference{Path: a.Path, Unread: a.Use&^InEnvironment == 0 && (a.Stamp.Kind == Absent || a.Stamp.Kind.IsFile())}
+	d := Difference{Path: a.Path}
 	switch now := c.stamp(a); {
 	case now.Equal(a.Stamp), c.Scope.SkipsSystemPrograms && !c.Scope.Counts(a.Path, a.Use&^Executed):
 		if a.Use&InPath == 0 || c.lookPath(path.Base(a.Path)) == a.Path {

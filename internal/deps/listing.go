@@ -95,14 +95,14 @@ func (c *checker) listingChanges(l Listing) *listingChanges {
 	for before := c.Sets[l.Names]; len(before)+len(now) > 0; {
 		switch {
 		case len(now) == 0 || len(before) > 0 && before[0].Path < now[0].Path:
-			c.addChange(changes, Difference{path.Join(l.Dir, before[0].Path), Gone, true})
+			c.addChange(changes, Difference{path.Join(l.Dir, before[0].Path), Gone})
 			before = before[1:]
 		case len(before) == 0 || now[0].Path < before[0].Path:
-			c.addChange(changes, Difference{path.Join(l.Dir, now[0].Path), Appeared, true})
+			c.addChange(changes, Difference{path.Join(l.Dir, now[0].Path), Appeared})
 			now = now[1:]
 		default:
 			if !before[0].Stamp.Equal(now[0].Stamp) {
-				c.addChange(changes, Difference{path.Join(l.Dir, now[0].Path), Modified, true})
+				c.addChange(changes, Difference{path.Join(l.Dir, now[0].Path), Modified})
 			}
 			before, now = before[1:], now[1:]
 		}

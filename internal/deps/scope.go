@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/internal/toolpath"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 const sharedMemory = "/dev/shm"
@@ -57,7 +58,7 @@ func (s *Scope) Counts(name string, use Use) bool {
 		parent, isDir := name[:max(start-1, 0)], start+len(element) < len(name)
 		start += len(element) + 1
 		switch {
-		case element == "":
+		case element == "", isDir && workdir.IsAside(element): // those files are the user's
 		case matchesAny(element, toolpath.Anywhere.Names()), isDir && !isProgram && matchesAny(element, toolpath.CacheDir.Names()):
 			return false
 		case (parent == s.Temp || slices.Contains(temporaryDirs, parent)) && matchesAny(element, toolpath.Temporary.Names()):

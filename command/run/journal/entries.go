@@ -112,7 +112,7 @@ type extent struct {
 // Member is an item of a task, in its state after the task.
 type Member struct {
 	Name       string
-	Repeat     int64  // how many earlier items of the list have the same name
+	Repeat     int64  // how many earlier items of the list have the same name and Combination, plus that Combination
 	Modified   bool   // the task changed or deleted it
 	Emptied    bool   // it is a file that the task has written and left empty
 	Pinned     bool   // its trace shows that the task has changed its originals, and has no source left

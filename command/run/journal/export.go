@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-
-	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // File is a file of a state, on its way to another machine.
@@ -92,13 +90,12 @@ func IsStdoutName(name string) bool {
 // Check returns an error if no run can have written a success. Those of a loaded record are input.
 func (s *TaskRecord) Check() error {
 	for _, name := range s.Outputs {
-		isOwn := strings.Contains("/"+name+"/", "/"+workdir.StateDir+"/")
-		if !filepath.IsLocal(name) || slices.Contains(strings.Split(name, "/"), "..") || name == "." || isOwn {
+		if !filepath.IsLocal(name) || slices.Contains(strings.Split(name, "/"), "..") || name == "." {
 			return fmt.Errorf("its output %.200q is not below -o", name)
 		}
 	}
 	hasVersions := len(s.Versions) == len(s.Outputs) || len(s.Versions) == 0 && !s.Void
-	isInvalid := func(m *Member) bool { return m.Repeat < 0 || m.Repeat > 1<<31 }
+	isInvalid := func(m *Member) bool { return m.Repeat < 0 }
 	hasStdout := s.Stdout.Offset >= 0 && s.Stdout.Offset <= MaxStdoutFileBytes && s.Stdout.Size <= MaxStdoutFileBytes
 	if !hasVersions || !hasStdout || s.AnyMember(isInvalid) || len(s.Outputs) == 0 && s.Written.Content != 0 {
 		return errCorrupt

@@ -1,6 +1,10 @@
 package journal
 
 import (
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -61,6 +65,20 @@ func (s *TaskRecord) Digest(i int) uint64 {
 	}
 	return s.Digests[i]
 }
+
+// Combination identifies the values of a sweep by which an item was multiplied, or is 0. It is the upper bits of Member.Repeat.
+type Combination int64
+
+// repeatBits hold any number of items.
+const repeatBits = 24
+
+// NewCombination returns that of some values. Two that collide count as equal items, which their signatures tell apart.
+func NewCombination(values []string) Combination {
+	return Combination(max(1, xxh3.HashString(strings.Join(values, "\x00"))>>(repeatBits+1)) << repeatBits)
+}
+
+// CombinationOf returns the one in a value of Member.Repeat.
+func CombinationOf(repeat int64) Combination { return Combination(repeat >> repeatBits << repeatBits) }
 
 // IsDeleted reports whether the task has moved or deleted its item.
 func (m *Member) IsDeleted() bool { return m.Modified && m.Stamp.Visible == 0 }

@@ -60,7 +60,7 @@ func (m *Marks) find(dir string) []*ledger.Ledger {
 			list = append(list, ledger.New(filepath.Join(m.dir, name)))
 		}
 	}
-	if info, err := os.Stat(dir + "/" + workdir.StateDir); err == nil && info.IsDir() {
+	if info, err := os.Lstat(dir + "/" + workdir.StateDir); err == nil && info.IsDir() {
 		shared := ledger.New(dir + "/" + workdir.StateDir + "/" + statedir.MarksDir)
 		shared.Mode, list = 0o666, append(list, shared)
 	}

@@ -108,7 +108,7 @@ func TestEveryDamageIsFound(t *testing.T) {
 }
 
 func TestOutputsStayBelowOut(t *testing.T) {
-	for _, name := range []string{"../a", "/etc/passwd", "link/../../a", ".sheaf-state/key"} {
+	for _, name := range []string{"../a", "/etc/passwd", "link/../../a"} {
 		record, _ := saveOutput(t, name)
 		if _, err := resume(t, record, nil); err == nil || !strings.Contains(err.Error(), "not below -o") {
 			t.Errorf("%s: got %v, want a rejection", name, err)

@@ -86,6 +86,9 @@ func Open(opts Options) (*Record, error) {
 	if opts.Dir != "" {
 		dir.dir = strings.TrimSuffix(opts.Dir, "/") + "/" + dir.dir // link/.. is not the directory that contains the link
 	}
+	if _, err := os.Readlink(dir.dir); err == nil { // a clone could have it lead anywhere
+		return nil, sheaf.Conflict.Errorf("%q is a link", dir.dir).WithHint("replace it by a directory, or remove it")
+	}
 	if r.store = dir; opts.ReadOnly {
 		return r, nil
 	}
@@ -204,7 +207,7 @@ func Journals(out, state string, isKnown func(name string) bool) iter.Seq[string
 		records := strings.TrimSuffix(out, "/") + "/" + workdir.StateDir
 		entries, _ := os.ReadDir(records) // most have none
 		for _, e := range entries {
-			if strings.HasPrefix(e.Name(), workdir.ReservedPrefix) {
+			if strings.HasPrefix(e.Name(), ".") {
 				continue
 			}
 			dir := filepath.Join(state, otherRecordsDir, e.Name())

@@ -41,7 +41,7 @@ func (s *dirStore) open() (err error) {
 			s.created = append(s.created, dir)
 		}
 	}
-	if err = os.MkdirAll(s.dir, 0o777); err == nil {
+	if err = s.createDir(); err == nil {
 		s.lock, err = statedir.Lock(s.path(workdir.ReservedPrefix + "lock-"))
 	}
 	if errors.Is(err, statedir.ErrLocked) {
@@ -49,6 +49,25 @@ func (s *dirStore) open() (err error) {
 			WithHint("wait for it to end, or stop it")
 	}
 	return err
+}
+
+// createDir gives a new directory the mode of its parent: whoever may write the outputs must be able to record them.
+func (s *dirStore) createDir() error {
+	if err := os.MkdirAll(s.dir, 0o777); err != nil || len(s.created) == 0 {
+		return err
+	}
+	if parent, err := os.Stat(s.dir + "/.."); err == nil {
+		_ = os.Chmod(s.dir, parent.Mode()) // some file systems have no modes
+	}
+	return nil
+}
+
+// markBinary keeps Git from merging records, and from converting their line ends.
+func (s *dirStore) markBinary() {
+	_ = writeNew(s.dir+"/.gitattributes", 0o666, func(w io.Writer) error { // mostly it exists
+		_, err := io.WriteString(w, "* binary\n")
+		return err
+	})
 }
 
 func (s *dirStore) path(prefix string) string { return s.dir + "/" + prefix + s.name }
@@ -70,6 +89,7 @@ func (s *dirStore) read(_ context.Context, f func(io.Reader) error) error {
 }
 
 func (s *dirStore) replace(_ context.Context, write func(io.Writer) error) error {
+	s.markBinary()
 	part := s.path(workdir.ReservedPrefix + "new-")
 	_ = os.Remove(part) // a killed run may have left it
 	err := writeNew(part, 0o666, write)

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
@@ -25,7 +26,7 @@ type conditions struct {
 
 // noteChangedVariables names the variables that have changed since finished items ran, and that are not compared.
 func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
-	c := s.readConditions()
+	c := readConditions(s.Dir.Path)
 	hasFinished := s.Progress.FinishedTasks() > 0 && !req.Resume.Accept
 	if hasFinished && req.InheritsVariables() {
 		if names := c.Inherited.Changed(os.Environ(), req.Tasks.Env); len(names) > 0 {
@@ -43,7 +44,20 @@ func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
 // IsOwnTable reports whether the last run of this command has written this results.csv.
 func (s State) IsOwnTable(content []byte) bool {
 	sum := sha256.Sum256(content)
-	return s.CanResume() && bytes.Equal(s.readConditions().Table, sum[:])
+	return s.CanResume() && bytes.Equal(readConditions(s.Dir.Path).Table, sum[:])
+}
+
+// IsUneditedTable reports whether another command with this -o has written this results.csv, as before an edit of the command line.
+func (s State) IsUneditedTable(content []byte) bool {
+	sum := sha256.Sum256(content)
+	for _, dirs := range s.others {
+		for dir := range dirs {
+			if bytes.Equal(readConditions(dir).Table, sum[:]) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // NoteTable records the results.csv of this run, if it can be resumed.
@@ -51,13 +65,13 @@ func (s State) NoteTable(content []byte) {
 	if !s.CanResume() {
 		return
 	}
-	c, sum := s.readConditions(), sha256.Sum256(content)
+	c, sum := readConditions(s.Dir.Path), sha256.Sum256(content)
 	c.Table = sum[:]
 	s.writeConditions(c)
 }
 
-func (s State) readConditions() (c conditions) {
-	if data, err := os.ReadFile(s.Path(conditionsFile)); err == nil {
+func readConditions(dir string) (c conditions) {
+	if data, err := os.ReadFile(filepath.Join(dir, conditionsFile)); err == nil {
 		_ = json.Unmarshal(data, &c) // it is replaced as a whole
 	}
 	return c

@@ -67,7 +67,7 @@ func (s State) export(add func(journal.File) error) error {
 	if err := s.Recorder.Export(add); err != nil {
 		return err
 	}
-	c := s.readConditions()
+	c := readConditions(s.Dir.Path)
 	c.Inherited = c.Inherited.Shared()
 	data, _ := json.Marshal(c) // strings and bytes
 	return add(journal.File{Name: conditionsFile, Size: int64(len(data)), Content: bytes.NewReader(data)})

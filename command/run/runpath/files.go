@@ -49,6 +49,15 @@ func IsGone(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
+// IsDeleted is IsGone, except behind a link that leads nowhere, as to a disk that is not mounted.
+func IsDeleted(path string) bool {
+	existing := path
+	for IsGone(existing) && existing != filepath.Dir(existing) {
+		existing = filepath.Dir(existing)
+	}
+	return existing != path && IsDir(existing)
+}
+
 // IsJournal reports whether a path is that of a journal of a database that exists. Even readers create and remove those, and their content
 // moves into the database.
 func IsJournal(path string) bool {

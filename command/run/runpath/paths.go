@@ -152,3 +152,9 @@ func (p *Paths) IsListable(path string) bool {
 	abs, err := hostpath.Abs(path)
 	return err == nil && !IsWithin(p.Cwd, abs) && !IsCommon(abs)
 }
+
+// LeavesOut reports whether an output is behind a link that leaves -o.
+func (p *Paths) LeavesOut(name string) bool {
+	dir := filepath.Dir(name)
+	return dir != "." && !IsWithin(p.Absolute(p.OutputPath(dir)), p.Absolute(p.OutputPath(".")))
+}

@@ -13,6 +13,9 @@ import (
 // accept makes a success up to date with the present files.
 func (r *revision) accept(c *candidate) {
 	c.Outdated, c.Reason, c.Accepted = false, "", r.run.started
+	if c.isHeldByPin && r.hasEdited(c) {
+		r.forgetMissingOutputs(c)
+	}
 	if c.decoded != nil {
 		r.restamper.Restamp(c.decoded)
 		c.Trace = c.decoded.Encode()

@@ -220,5 +220,5 @@ func (r *Recorder) Export(add func(journal.File) error) error {
 			return err
 		}
 	}
-	return addBytes(contentsFile, stamp.Contents().Export(r.keepsMissing || r.run.plan.SharesOut))
+	return addBytes(contentsFile, r.contents.Export(r.keepsMissing || r.run.plan.SharesOut))
 }

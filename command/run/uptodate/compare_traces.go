@@ -2,7 +2,6 @@ package uptodate
 
 import (
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 
@@ -81,7 +80,7 @@ func (c *comparer) describeTask(number int, s *journal.TaskRecord) deps.Task {
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return listed }}
 	}
 	if !listed {
-		isEditedRow := c.run.plan.hasRows() && !c.run.plan.Sweep && !s.Unlisted
+		isEditedRow := c.run.plan.hasRows() && !c.run.plan.Sweep && !s.Unlisted && !s.AnyMember(c.run.plan.lacksCombination)
 		return deps.Task{Number: number, Pinned: true, Repeats: func() bool { return isEditedRow }}
 	}
 	task := deps.Task{
@@ -117,18 +116,4 @@ func (c *comparer) wouldRepeat(s *journal.TaskRecord) bool {
 		}
 		return !plan.Batches && plan.hasOtherLine(item, s)
 	})
-}
-
-// wasRead reports whether any task has opened a path for reading.
-func (c *comparer) wasRead(path string) (found bool) {
-	isRead := func(a deps.Access) bool { return a.Path == path && a.Use&deps.Opened != 0 }
-	for _, set := range c.earlier.history.Sets {
-		found = found || slices.ContainsFunc(set, isRead)
-	}
-	c.earlier.visitTasks(nil, func(_ int, s *journal.TaskRecord) {
-		if t := s.DecodeTrace(); t != nil && !s.Void {
-			found = found || slices.ContainsFunc(t.Accesses, isRead)
-		}
-	})
-	return found
 }

@@ -48,8 +48,12 @@ type Options struct {
 	// same items, with the same directory of outputs. It may be nil.
 	Prune   bool
 	Related iter.Seq[string]
-	// Records is like Related for the records in the directory of outputs, which other machines may have saved. They only show edits.
+	// Records is like Related for the records in the directory of outputs, which other machines may have saved.
 	Records iter.Seq[string]
+	// Writers is like Related for all commands with that directory. They only show edits.
+	Writers iter.Seq[string]
+	// Globs are those of the items, unless the command names paths.
+	Globs []string
 	// OnlyCopies has the marks of the outputs, and Removals gets those that are pruned. Both may be nil.
 	OnlyCopies *onlycopy.Marks
 	Removals   *removals.Log

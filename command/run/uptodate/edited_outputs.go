@@ -21,7 +21,7 @@ type recordedOutputs struct {
 
 func newRecordedOutputs(r *run) *recordedOutputs {
 	return &recordedOutputs{run: r, names: map[uint64]bool{}, states: map[uint64]bool{}, related: map[string]bool{},
-		unread: []iter.Seq[string]{r.opts.Related, r.opts.Records}}
+		unread: []iter.Seq[string]{r.opts.Related, r.opts.Writers, r.opts.Records}}
 }
 
 func (o *recordedOutputs) add(s *journal.TaskRecord) {

@@ -16,7 +16,7 @@ type itemList struct {
 	plan    *Plan
 	mode    Mode
 	earlier *Earlier
-	index   []indexEntry // by hash, then item
+	index   []indexEntry // by hash, combination and item
 }
 
 type indexEntry struct {
@@ -29,36 +29,49 @@ func newItemList(r *run, e *Earlier) *itemList {
 	for i := range index {
 		index[i] = indexEntry{xxh3.HashString(r.plan.Name(i)), int32(i)}
 	}
-	slices.SortFunc(index, func(a, b indexEntry) int { return cmp.Or(cmp.Compare(a.hash, b.hash), int(a.item-b.item)) })
+	slices.SortFunc(index, func(a, b indexEntry) int {
+		if a.hash != b.hash {
+			return cmp.Compare(a.hash, b.hash)
+		}
+		return cmp.Or(cmp.Compare(r.plan.combination(a.item), r.plan.combination(b.item)), int(a.item-b.item))
+	})
 	return &itemList{plan: r.plan, mode: r.opts.Mode, earlier: e, index: index}
 }
 
-// repeats returns how many earlier items have the name of each item, if any have.
+// repeats returns the Member.Repeat of each item, unless that is 0.
 func (l *itemList) repeats() map[int32]int64 {
 	repeats := map[int32]int64{}
-	for i := 1; i < len(l.index); i++ {
-		if previous := l.index[i-1]; previous.hash == l.index[i].hash {
-			repeats[l.index[i].item] = repeats[previous.item] + 1
+	for i, e := range l.index {
+		c := l.plan.combination(e.item)
+		if i > 0 && l.index[i-1].hash == e.hash && l.plan.combination(l.index[i-1].item) == c {
+			repeats[e.item] = repeats[l.index[i-1].item] + 1
+		} else if c != 0 {
+			repeats[e.item] = int64(c)
 		}
 	}
 	return repeats
 }
 
-// find returns the position of an item in the list, or -1.
+// find returns the position of an item in the list, or -1. A repeat without a combination counts all items of that name.
 func (l *itemList) find(name string, repeat int64) int {
-	hash := xxh3.HashString(name)
-	i := int64(sort.Search(len(l.index), func(i int) bool { return l.index[i].hash >= hash })) + repeat
-	if repeat < 0 || i >= int64(len(l.index)) {
+	hash, c := xxh3.HashString(name), journal.CombinationOf(repeat)
+	i := int(repeat-int64(c)) + sort.Search(len(l.index), func(i int) bool {
+		return l.index[i].hash > hash || l.index[i].hash == hash && l.plan.combination(l.index[i].item) >= c
+	})
+	if repeat < 0 || i >= len(l.index) {
 		return -1
 	}
-	item := int(l.index[i].item)
-	if l.plan.Name(item) != name {
+	item := l.index[i].item
+	if l.plan.Name(int(item)) != name || c != 0 && l.plan.combination(item) != c {
 		return -1
 	}
-	return item
+	return int(item)
 }
 
-func (l *itemList) has(name string) bool { return l.find(name, 0) >= 0 }
+// has reports whether the list has the name and the combination of a member.
+func (l *itemList) has(m *journal.Member) bool {
+	return l.find(m.Name, 0) >= 0 && !l.plan.lacksCombination(m)
+}
 
 // check returns an error if the earlier run cannot be continued with this list. It marks the items that OnlyFailed skips.
 func (l *itemList) check(states []State, found *findings) error {

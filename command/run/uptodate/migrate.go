@@ -66,6 +66,9 @@ func (r *revision) migrateEdits(c *candidate) {
 		o.noteEdits(item, c.decoded, changed)
 		if m := &c.Members[i]; m.IsEdited() {
 			o.noteChangedDuring(item, r.earlier.history.Runs)
+			if files := stamp.StatFile(m.Name); len(files.Files) > 0 && files.Read(m.Stamp, true).Content == m.Stamp.Content {
+				o.noteEditedFile(item) // it may have been touched or copied since
+			}
 		}
 	}
 }

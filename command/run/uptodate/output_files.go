@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
@@ -20,7 +19,6 @@ import (
 type outputFiles struct {
 	paths    *runpath.Paths
 	removals *removals.Log
-	warn     func(string)
 }
 
 func (p outputFiles) label(name string) string { return p.paths.OutputPath(name) }
@@ -56,7 +54,7 @@ func (p outputFiles) version(name string) uint64 {
 // may have moved the only copy of an item to that name.
 func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
 	info, err := stamp.Lstat(p.paths.OutputPath(name))
-	if err != nil {
+	if err != nil || deps.IsCopy(info) && p.paths.LeavesOut(name) { // outside -o, its content is no proof
 		return false
 	}
 	changed, precision := stamp.ChangeTime(info), int64(0)
@@ -66,27 +64,17 @@ func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
 	return slices.ContainsFunc(runs, func(p journal.Period) bool { return p.Start-precision < changed && changed <= p.End })
 }
 
-// remove also removes the directories below -o that are empty then. It moves a file aside if only its content shows that it is the task's.
+// remove also removes the directories below -o that are empty then.
 func (p outputFiles) remove(names []string) (kept []string, _ error) {
-	copies := aside.New(p.paths.OutputPath("."), aside.Pruned)
-	defer func() {
-		for _, warning := range copies.Report() {
-			p.warn(warning)
-		}
-	}()
 	for _, name := range names {
 		path := p.paths.OutputPath(name)
-		if info, err := stamp.Lstat(path); err == nil && deps.IsCopy(info) && copies.Move(path, name) != nil {
-			kept = append(kept, name)
-			continue
-		}
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			kept = append(kept, name)
 			continue
 		}
 		p.removals.Add(removals.Pruned, p.paths.OutputPath(name))
 		for dir := filepath.Dir(name); dir != "."; dir = filepath.Dir(dir) {
-			if os.Remove(p.paths.OutputPath(dir)) != nil {
+			if isLink(p.paths.OutputPath(dir)) || os.Remove(p.paths.OutputPath(dir)) != nil {
 				break
 			}
 			p.removals.Add(removals.Pruned, p.paths.OutputPath(dir))

@@ -38,11 +38,14 @@ type Plan struct {
 	Changed func(item int) []string
 	// Columns has the names of the values of an item, if the items are rows.
 	Columns []string
+	// Combination returns that of an item, and Combinations has all of them. Both are nil unless a sweep multiplies the items.
+	Combination  func(item int) journal.Combination
+	Combinations map[journal.Combination]bool
 	// WorkDir has the words, such as * and ., by which the command reads the working directory.
 	WorkDir []string
 	// Range returns the items of a unit.
 	Range func(unit int) (first, end int)
-	// Key returns what else the command line of a unit depends on, such as its number or {out}. Mostly that is "".
+	// Key returns what else the command line of a unit depends on, which is its {out}, and the rest after a NUL. Mostly that is "".
 	Key func(unit int) string
 
 	// OnCopies says that tasks work on copies, and that NoteReturn is called for all that they change.
@@ -169,13 +172,29 @@ func (p *Plan) statItem(item int) stamp.Set {
 // isOmitted reports whether an item that the list lacks is only left out of this run, so that its outputs are still good. Those of a row
 // are not, because they have its number.
 func (p *Plan) isOmitted(name string) bool {
-	return p.Sweep || p.SharesOut || (p.Files && !runpath.IsGone(name)) || (p.IsOmitted != nil && p.IsOmitted(name))
+	return p.Sweep || p.SharesOut || (p.Files && !runpath.IsDeleted(name)) || (p.IsOmitted != nil && p.IsOmitted(name))
+}
+
+// lacksCombination reports whether a member belongs to a part of a sweep that this run leaves out.
+func (p *Plan) lacksCombination(m *journal.Member) bool {
+	c := journal.CombinationOf(m.Repeat)
+	return c != 0 && !p.Combinations[c]
+}
+
+// leavesOut is isOmitted for a member.
+func (p *Plan) leavesOut(m *journal.Member) bool { return p.lacksCombination(m) || p.isOmitted(m.Name) }
+
+func (p *Plan) combination(item int32) journal.Combination {
+	if p.Combination == nil {
+		return 0
+	}
+	return p.Combination(int(item))
 }
 
 // newExistenceCheck returns a function that reports whether a file or an object may exist, whether the list has it or not.
 func (p *Plan) newExistenceCheck() func(name string) bool {
 	if p.Files {
-		return func(name string) bool { return !runpath.IsGone(name) }
+		return func(name string) bool { return !runpath.IsDeleted(name) }
 	}
 	listed := make(map[uint64]bool, p.Items)
 	for item := range p.Items {

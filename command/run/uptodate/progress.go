@@ -35,6 +35,7 @@ type Progress struct {
 	stdout  *journal.StdoutStore
 	replays []replay // by item
 
+	outdated    examples // see Err
 	isUnchanged bool
 	startsOver  bool
 	since       int64 // see journal.Header

@@ -9,11 +9,14 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/zeebo/xxh3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
 )
 
 // maxExistenceChecks is how many objects are checked concurrently.
@@ -25,11 +28,15 @@ type pruner struct {
 	names    []string            // of the outputs to remove
 	unlisted map[string][]string // those names by their items, if these are objects that the listing lacks
 	mayExist func(item string) bool
+
+	vanished *deps.Vanished  // of the contents in use; nil until it is needed
+	doubtful map[string]bool // the names that move aside instead
 }
 
 func newPruner(r *run) *pruner {
 	check := sync.OnceValue(r.plan.newExistenceCheck) // most runs prune nothing
-	return &pruner{run: r, unlisted: map[string][]string{}, mayExist: func(item string) bool { return check()(item) }}
+	return &pruner{run: r, unlisted: map[string][]string{}, doubtful: map[string]bool{},
+		mayExist: func(item string) bool { return check()(item) }}
 }
 
 // add selects the output of a success with an index, if -prune asks for that and it is as its task left it, in one of some runs. It
@@ -43,12 +50,41 @@ func (p *pruner) add(s *journal.TaskRecord, i int, version uint64, runs []journa
 		return false
 	}
 	p.names = append(p.names, name)
+	if p.mayBeMovedItem(s, out.label(name)) {
+		p.doubtful[name] = true
+	}
 	for _, m := range s.Members {
 		if p.run.plan.Objects && !p.mayExist(m.Name) {
 			p.unlisted[m.Name] = append(p.unlisted[m.Name], name)
 		}
 	}
 	return true
+}
+
+// mayBeMovedItem reports whether only its content shows that a file is a task's output, although a vanished item may have had the same.
+func (p *pruner) mayBeMovedItem(s *journal.TaskRecord, path string) bool {
+	if info, err := stamp.Lstat(path); err != nil || !deps.IsCopy(info) {
+		return false
+	}
+	if p.vanished == nil {
+		p.vanished = stamp.Contents().FindVanished()
+	}
+	isUnknown := func(m *journal.Member) bool { return runpath.IsGone(m.Name) && !p.vanished.Knows(m.Name) }
+	return p.vanished.HadBytesOf(path) || p.run.plan.Files && (len(s.Members) == 0 || s.AnyMember(isUnknown))
+}
+
+// setDoubtfulAside moves them to the working directory, since later steps read -o. It deselects and returns those that it cannot move.
+func (p *pruner) setDoubtfulAside() (kept []string) {
+	dir := aside.New(".", aside.Pruned)
+	p.names = slices.DeleteFunc(p.names, func(name string) bool {
+		stays := p.doubtful[name] && dir.Move(p.run.out.label(name), name) != nil
+		if stays {
+			kept = append(kept, name)
+		}
+		return stays
+	})
+	p.run.opts.warnAll(dir.Report())
+	return kept
 }
 
 func isLink(path string) bool {
@@ -96,6 +132,7 @@ func (p *pruner) remove() (kept []string) {
 		}
 		return nil
 	}
+	unmoved := p.setDoubtfulAside()
 	kept, err := p.run.out.remove(p.names)
 	if err != nil {
 		p.run.pruneErr = fmt.Errorf("-prune: %s", output.WithHint(err))
@@ -103,44 +140,7 @@ func (p *pruner) remove() (kept []string) {
 	if removed := len(p.names) - len(kept); removed > 0 && !p.run.opts.Quiet {
 		p.run.opts.Notify("-prune removed " + output.Count(removed, "file"))
 	}
-	return kept
-}
-
-// pruneRelated removes what related commands have made of items that the user has deleted since. own is the journal of this command.
-func (o *outputSet) pruneRelated(own *journal.History, p *pruner) {
-	if !o.run.opts.Prune || o.run.plan.hasRows() || o.run.opts.Related == nil || o.run.opts.Bucket != nil {
-		return
-	}
-	consumed := map[uint64]bool{} // hashes of the items that tasks have moved or deleted
-	noteConsumed := func(_ int, s *journal.TaskRecord) {
-		for _, m := range s.Members {
-			if m.IsConsumed() {
-				consumed[xxh3.HashString(m.Name)] = true
-			}
-		}
-	}
-	visitRelated := func(visit func(*journal.History)) {
-		for dir := range o.run.opts.Related {
-			var h journal.History
-			_ = h.Load(dir) // that command reports what is corrupt
-			if h.Files == o.run.plan.Files {
-				visit(&h)
-			}
-			h.Close()
-		}
-	}
-	own.VisitAll(nil, noteConsumed)
-	visitRelated(func(h *journal.History) { h.VisitAll(nil, noteConsumed) })
-
-	stays := func(m *journal.Member) bool { return consumed[xxh3.HashString(m.Name)] || p.mayExist(m.Name) }
-	visitRelated(func(h *journal.History) {
-		h.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
-			o.run.migrateOnlyCopies(h, s)
-			if len(s.Outputs) > 0 && !s.OnlyCopies && !s.AnyMember(stays) {
-				o.pruneOutputs(s, h.Runs, p)
-			}
-		})
-	})
+	return append(kept, unmoved...)
 }
 
 // previewPrune names what -prune would remove, as far as that is known before any task has run.
@@ -153,7 +153,7 @@ func (o *outputSet) previewPrune() {
 	defer h.Close()
 	p := newPruner(o.run)
 	for _, s := range o.unlisted {
-		if !s.AnyMember(func(m *journal.Member) bool { return o.run.plan.isOmitted(m.Name) }) {
+		if !s.AnyMember(o.run.plan.leavesOut) {
 			o.pruneOutputs(s, h.Runs, p)
 		}
 	}
@@ -165,6 +165,9 @@ func (o *outputSet) previewPrune() {
 }
 
 func (o *outputSet) pruneOutputs(s *journal.TaskRecord, runs []journal.Period, p *pruner) {
+	if !slices.ContainsFunc(s.Outputs, o.isLeftover) { // their versions may cost reading them
+		return
+	}
 	for i, version := range outputVersions(o.run.out, s) {
 		if name := s.Outputs[i]; o.isLeftover(name) && !o.isStillNeeded(s, name) && p.add(s, i, version, runs) {
 			o.add(name) // so that it is handled once

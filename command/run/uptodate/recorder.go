@@ -31,6 +31,7 @@ type Recorder struct {
 	products  *untraced.ProductSearch
 	named     *untraced.NamedFinder
 	watched   []*journal.Part // see commandState
+	contents  *deps.Contents  // the command's own, even while -prune uses those of a record
 
 	keepsMissing bool  // see deps.Contents.Export
 	hasUntraced  bool  // a result that counts is compared without a trace
@@ -52,6 +53,7 @@ func newRecorder(r *run, o *originals, watched []*journal.Part, stdoutLimit int6
 		products:  &untraced.ProductSearch{Paths: r.paths, Started: r.started},
 		named:     untraced.NewNamedFinder(r.paths),
 		watched:   watched,
+		contents:  stamp.Contents(),
 	}
 }
 
@@ -253,7 +255,7 @@ func (r *Recorder) RecordIncomplete(units []int32, outputs []string) {
 		if name := r.run.plan.Name(item); r.run.plan.Files && runpath.IsGone(name) { // they may be the only copies
 			return
 		}
-		s.Members = append(s.Members, journal.Member{Name: r.run.plan.Name(item)})
+		s.Members = append(s.Members, journal.Member{Name: r.run.plan.Name(item), Repeat: r.run.repeats[int32(item)]})
 	}
 	r.log.Append(&s)
 }

@@ -167,12 +167,7 @@ func (r *relocation) restampOutputs(s *journal.TaskRecord) {
 
 // protectLinkedOutputs keeps a record from having files pruned that are behind a link which leaves -o.
 func (r *relocation) protectLinkedOutputs(s *journal.TaskRecord) {
-	paths := r.earlier.paths
-	leaves := func(name string) bool {
-		dir := filepath.Dir(name)
-		return dir != "." && !subpath.Within(paths.Absolute(paths.OutputPath(dir)), paths.Absolute(paths.OutputPath(".")))
-	}
-	if r.earlier.opts.Bucket != nil || !slices.ContainsFunc(s.Outputs, leaves) {
+	if r.earlier.opts.Bucket != nil || !slices.ContainsFunc(s.Outputs, r.earlier.paths.LeavesOut) {
 		return
 	}
 	if s.OnlyCopies = true; s.Void {

@@ -11,7 +11,6 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
@@ -22,13 +21,12 @@ type findings struct {
 	notes    []string // follow the line that counts the items
 	warnings []string
 
-	firstReason     string           // why an item runs again
-	firstKept       string           // why one would run again, if the mode were not OnlyFailed
-	reasons         map[int32]string // see Progress
-	hadSuccess      []bool           // by item
-	reusesUntraced  bool
-	firstDifference deps.Difference // of the trace that may have given firstReason
-	untracedSince   int64           // the start of the oldest result without a trace that counts, or 0
+	firstReason    string           // why an item runs again
+	firstKept      string           // why one would run again, if the mode were not OnlyFailed
+	reasons        map[int32]string // see Progress
+	hadSuccess     []bool           // by item
+	reusesUntraced bool
+	untracedSince  int64 // the start of the oldest result without a trace that counts, or 0
 
 	held, twice    examples // items that their tasks have changed, and that do not and do run again
 	cannotRunAgain examples
@@ -47,13 +45,6 @@ func (f *findings) noteReason(item int, reason string) {
 	f.reasons[int32(item)] = cmp.Or(f.reasons[int32(item)], reason)
 }
 
-// noteDifference must get the difference of a trace before the reasons of its items.
-func (f *findings) noteDifference(d deps.Difference) {
-	if f.firstReason == "" {
-		f.firstDifference = d
-	}
-}
-
 func (f *findings) noteUntraced(since int64) {
 	f.untracedSince = min(cmp.Or(f.untracedSince, since), since)
 }
@@ -68,13 +59,13 @@ func (f *findings) noteRepeated(m *journal.Member) {
 }
 
 // notePinned notes an item that would run again if its task had not changed it. It names a file, because touching a directory does nothing.
-func (f *findings) notePinned(m *journal.Member, item int) {
+func (f *findings) notePinned(to *examples, m *journal.Member, item int) {
 	files := f.run.plan.statItem(item).Files
 	if len(m.Dirs) > 0 {
 		files = statPinnedDir(m.Dirs[0].Path).Files
 	}
 	if len(files) > 0 {
-		f.held.add(files[0].Path)
+		to.add(files[0].Path)
 	} else {
 		f.cannotRunAgain.add(m.Name)
 	}
@@ -136,22 +127,13 @@ func (f *findings) countLine(states []State, c *comparer) string {
 	case f.firstKept != "":
 		return line + "; " + f.firstKept + ", but finished items run again only with -resume"
 	case f.firstReason != "":
-		return line + ": " + f.firstReason + f.hintIgnore(c)
+		return line + ": " + f.firstReason
 	case f.untracedSince != 0 && f.run.opts.Mode == Resume:
 		if other := c.fallback.LastOtherChange(); other.IsAfter(f.untracedSince) {
 			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, "+remedy.Rerun, line, other.Path)
 		}
 	}
 	return line
-}
-
-// hintIgnore returns what follows the first reason if no task has read its file. No rule can tell whether such a file matters.
-func (f *findings) hintIgnore(c *comparer) string {
-	d := f.firstDifference
-	if !d.Unread || d.String() != f.firstReason || c.wasRead(d.Path) {
-		return ""
-	}
-	return ", which tasks have only listed or probed; if it does not matter, add -ignore " + output.ShellQuote(runpath.EscapeGlob(d.Path))
 }
 
 // findSuspects returns the items without a success that were modified during the earlier run. Nobody knows whether their tasks were

@@ -71,6 +71,8 @@ type candidate struct {
 	decoded *deps.Trace // its trace, or nil
 	items   []int       // the positions of its members in the list, or -1
 	stale   string      // why it no longer counts for any member, or ""
+
+	isHeldByPin bool // its files or its command have changed, but it is pinned
 }
 
 // revise handles a success that counted in the earlier run, or was held. difference is that of its trace.
@@ -109,7 +111,6 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	}
 
 	c.stale = cmp.Or(r.compare.compareCommand(s, t), difference.String())
-	r.found.noteDifference(difference)
 	done := r.doneMembers(c)
 	repeats := !slices.Contains(done, true)
 	if !repeats || !s.Held { // otherwise its items are as unfinished as the earlier run has left them
@@ -205,9 +206,12 @@ func (r *revision) keep(c *candidate, done []bool) {
 		kept = append(kept, m)
 		p.states[c.items[i]] = Done
 		first = min(first, c.items[i])
-		wouldRepeat := c.stale != "" || m.OtherModes
-		if wouldRepeat && (m.IsEdited() || m.Pinned) && mode == Resume {
-			r.found.notePinned(&m, c.items[i])
+		switch wouldRepeat := c.stale != "" || m.OtherModes; {
+		case !m.IsEdited() && !m.Pinned:
+		case r.leavesOutdated(c, c.items[i]):
+			r.found.notePinned(&p.outdated, &m, c.items[i])
+		case wouldRepeat && mode == Resume:
+			r.found.notePinned(&r.found.held, &m, c.items[i])
 		}
 	}
 	if len(dropped) > 0 {
@@ -232,6 +236,13 @@ func (r *revision) keep(c *candidate, done []bool) {
 	}
 	if r.mustYieldOutputs(c, done) {
 		r.yieldOutputs(c)
+	}
+	switch plan := r.run.plan; {
+	case !r.hasOtherOut(c, first) || !r.hasEdited(c):
+	case r.run.opts.Accept:
+		c.Signature = plan.signature(plan.unit(first))
+	default:
+		c.Reason = otherOutReason
 	}
 	r.next.outputs.add(c.Outputs...)
 	for _, name := range c.Outputs {
@@ -309,7 +320,7 @@ func (r *revision) compareMembers(c *candidate) (unchanged, consumed []bool) {
 	common := r.commonReason(c)
 	held := common != "" && c.IsPinned() // nothing is a reason to edit a file twice, because its original is gone
 	if held {
-		c.stale, common = common, ""
+		c.stale, c.isHeldByPin, common = common, true, ""
 	}
 	if onlyFailed && common != "" { // it only reports changes
 		r.found.noteKept(common)
@@ -356,7 +367,7 @@ func (r *revision) commonReason(c *candidate) string {
 	}
 	usesPosition := plan.Key(plan.unit(slices.Max(c.items))) != ""
 	if usesPosition && (slices.Contains(c.items, -1) || !plan.isSameUnit(c.TaskRecord, c.items)) {
-		return "its number or its {out} changed" // with another {#}, the command names the files of another item
+		return otherOutReason // with another {#}, the command names the files of another item
 	}
 	return ""
 }

@@ -39,7 +39,7 @@ func (e *Earlier) newRun(plan Plan) *run {
 		}
 		e.words = findWords(e.opts.Command, plan.WorkDir, e.paths, e.isOwnOutput)
 	}
-	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals, e.opts.Warn}, words: e.words,
+	r := &run{opts: e.opts, dir: e.dir, paths: e.paths, out: outputFiles{e.paths, e.opts.Removals}, words: e.words,
 		plan: &plan, place: e.place()}
 	if e.opts.Bucket != nil {
 		r.out = outputObjects{e.opts.Bucket}
@@ -60,6 +60,11 @@ func (e *Earlier) isOwnOutput(path string) bool {
 		return true
 	}
 	return !p.Scope.Counts(p.Resolve(path), 0)
+}
+
+// keepsUnlistedRows reports whether the successes of lines and rows that the list lacks stay on record, with their outputs.
+func (r *run) keepsUnlistedRows() bool {
+	return r.plan.hasRows() && !r.plan.hasPieces() && r.opts.Mode != All && !r.opts.Prune
 }
 
 // isIgnoredOutput reports whether -ignore matches an output.

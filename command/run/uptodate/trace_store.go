@@ -188,7 +188,8 @@ func (s *traceStore) cutItem(t *deps.Trace, item string) (written, isKnown bool)
 			return false
 		}
 		isScratchFile := a.IsTemporary() && !slices.Contains(roots, a.Path) // within an item that is a directory
-		if a.IsWritten() && !isScratchFile {
+		hasSameBytes := a.Use&deps.Intact != 0 && a.Stamp.Kind == deps.File && slices.Contains(roots, a.Path)
+		if a.IsWritten() && !isScratchFile && !hasSameBytes {
 			written = true
 		}
 		return true

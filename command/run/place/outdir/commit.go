@@ -14,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // commit is the plan for moving a partition's files.
@@ -80,6 +81,10 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 	for _, e := range entries {
 		name := path.Join(dir, e.Name())
 		c.leavesDirs = c.leavesDirs || e.IsDir()
+		if name == workdir.StateDir { // a copy from another directory must not replace the records and marks of this one
+			c.leavesDirs = true
+			continue
+		}
 		var target fs.FileInfo
 		if exists && e.IsDir() && c.isOutputLink(name) {
 			c.oldLinks = append(c.oldLinks, name)
