@@ -16,7 +16,8 @@ const runHelp = `Runs a command once for each item, in parallel, in your directo
 With -on ssh:HOST,HOST or -on cluster it runs there instead: your project and items travel to the nodes, and new files come back.
 With -on slurm it runs in your directory, on nodes that it allocates.
 With -via HOST the whole command runs on that host, in a mirror of your directory, and needs no connection.
-Items are files (quote a glob), lines on stdin, -rows or -sweep. Without items the command runs once, and agent exits with its code.
+Items are files (quote a glob), lines on stdin, -rows or -sweep; -sweep also multiplies files and rows.
+Without items the command runs once, and agent exits with its code.
 Output is printed in the order of the items. Ctrl-C stops the tasks and keeps what has finished.
 
 In the command:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -27,6 +28,8 @@ type follower struct {
 	printed host.Position
 	// isUnread means that the reader of stdout has exited, so that the run is being stopped.
 	isUnread bool
+	// isDraining means that a first Ctrl-C lets the tasks of -done finish.
+	isDraining atomic.Bool
 }
 
 func newFollower(c *command, s *syncer, run host.Run, ownsRun bool) *follower {
@@ -65,7 +68,7 @@ func (f *follower) outcome() error {
 	switch end := f.run.End; {
 	case end.IsLost:
 		return exit.Errorf(exit.Failure, "the command on %s has vanished, as in a restart of the host\n"+
-			"to continue a run, repeat it with -resume", f.command.hostName())
+			"to continue a run, repeat it with -resume, or with its -done", f.command.hostName())
 	case f.isUnread && !end.IsComplete:
 		return exit.Errorf(exit.Cancelled, "standard output was closed: the run was stopped")
 	case end.ExitCode != exit.OK:
@@ -79,7 +82,7 @@ func (f *follower) follow(untilSubmitted bool) error {
 	return f.command.do(f.context(), func() error {
 		client, id := f.command.client, f.run.ID
 		if f.ownsRun {
-			defer context.AfterFunc(f.command.interrupted, func() { _ = client.Stop(id) })() // a break ends the events too
+			defer f.forwardInterrupts(client, id)()
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		var fetching sync.WaitGroup
@@ -90,6 +93,29 @@ func (f *follower) follow(untilSubmitted bool) error {
 		}
 		return f.print(ctx, host.FollowRequest{ID: id, From: f.printed, UntilSubmitted: untilSubmitted})
 	})
+}
+
+// forwardInterrupts passes Ctrl-C to the host, and with -done the second one too. After a break, the events end with an error.
+func (f *follower) forwardInterrupts(client *host.Client, id string) (stop func()) {
+	ctx, drains := f.command.interrupted, f.command.line.last("done") != ""
+	restore := func() {}
+	if f.isDraining.Load() { // the request may have been lost with a connection
+		_ = client.Stop(id)
+	} else if drains {
+		restore = exit.DivertInterrupt(ctx, func() {
+			f.isDraining.Store(true)
+			_ = client.Stop(id)
+		})
+	}
+	unregister := context.AfterFunc(ctx, func() {
+		if client.Stop(id) == nil && f.isDraining.Load() {
+			_ = client.StopTasks(id)
+		}
+	})
+	return func() {
+		restore()
+		unregister()
+	}
 }
 
 func (f *follower) print(ctx context.Context, request host.FollowRequest) error {

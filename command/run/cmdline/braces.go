@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -82,9 +81,8 @@ func (s *scanner) warnLiteral(before, content string) {
 // looksLikeColumn reports whether the content of braces is probably meant as the name of a column.
 func (s *scanner) looksLikeColumn(before, content string) bool {
 	name, _ := modifier.Cut(content)
-	isTable := s.kind == items.Rows || s.kind == items.Sweep
 	isCode := s.hasCode || slices.Contains(awkStatements, name)
-	return isTable && !isCode && identifier.MatchString(name) && !otherSyntax.MatchString(before)
+	return s.isTable() && !isCode && identifier.MatchString(name) && !otherSyntax.MatchString(before)
 }
 
 // checkPositions returns an error if a batch or group is too small for a placeholder such as {2}.

@@ -13,6 +13,8 @@ func (c *Command) ColumnTitles() map[string]string {
 		case p.modifier != modifier.None || c.list.Kind == items.Pieces:
 		case p.source == fromColumn && c.hasTable():
 			titles[columnName(i)] = c.list.Columns[p.column]
+		case p.source == fromParameter:
+			titles[columnName(i)] = c.list.Parameters()[p.column]
 		case p.source == fromColumn || p.source == fromRow:
 			titles[columnName(i)] = "item"
 		}

@@ -1,15 +1,13 @@
 package cmdline
 
 import (
-	"slices"
-
 	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
 // warnOptions warns about the first argument whose values look like several options, or like none.
 func (c *Command) warnOptions() {
-	if !slices.Contains([]items.Kind{items.Lines, items.Rows, items.Sweep}, c.list.Kind) {
+	if c.list.Kind != items.Lines && !c.list.IsTable() {
 		return
 	}
 	first, end := shellscript.OptionArguments(c.Typed())

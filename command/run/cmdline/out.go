@@ -165,14 +165,14 @@ func (c *Command) checkOut() error {
 		c.madeOuts = append(c.madeOuts, ending)
 	}
 	switch {
-	case l.OutDir() != "" && slices.Contains(l.Columns, "out"):
+	case l.OutDir() != "" && slices.Contains(l.Titles(), "out"):
 		return sheaf.Invalid.New(`a column named "out" cannot be combined with -o, which defines {out}`).WithHint("rename the column")
 	case l.OutDir() == "" && c.usesOut:
 		return sheaf.Invalid.New("{out} needs -o").WithHint("add -o DIR, or write {{out}} for a literal {out}")
 	case l.Kind == items.Staged && l.Grouped() && c.usesOut:
 		return sheaf.Invalid.New("{out} cannot be used with groups of URLs").
 			WithHint("leave out -o, and write to a path such as results/{key}")
-	case l.OutDir() != "" && !c.usesOut && l.Kind != items.Rows && l.Kind != items.Sweep:
+	case l.OutDir() != "" && !c.usesOut && !l.IsTable():
 		return sheaf.Invalid.New("-o needs {out} in the command").
 			WithHint("write {out} where the command names its output, or 'COMMAND {} > {out}' to save its stdout")
 	}

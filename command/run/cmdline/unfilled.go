@@ -53,7 +53,7 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		return nil
 	}
 	name, _ := modifier.Cut(content)
-	whole, isTable := before == "" && after == "", s.kind == items.Rows || s.kind == items.Sweep
+	whole, isTable := before == "" && after == "", s.isTable()
 	literal := fmt.Sprintf(`for literal braces, write \{%s\} in a script`, content)
 	isPlain := whole || (!s.hasCode && valueLead.MatchString(before))
 	switch {

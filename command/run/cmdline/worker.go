@@ -51,6 +51,9 @@ func (c *Command) setRequest(s *scanner) error {
 			r.addColumn(name, part{text: "{" + name + "}", source: fromColumn, column: i})
 		}
 	}
+	for i, p := range c.parameters() {
+		r.addColumn(c.list.Parameters()[i], p)
+	}
 	if c.list.Grouped() && !slices.Contains(r.names, "key") {
 		r.addColumn("key", part{text: "{key}", source: fromKey})
 	}

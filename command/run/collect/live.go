@@ -21,7 +21,7 @@ const (
 // announce makes the run visible to `agent job`.
 func (c *Collector) announce(id sheaf.RunID) {
 	continuation := ""
-	if c.in.State.CanResume() {
+	if c.in.State.CanContinue() {
 		continuation = report.Continuation(c.ui, c.in.Work)
 	}
 	c.status.Submitted(id, c.tally.Counts, continuation)

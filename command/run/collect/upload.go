@@ -103,6 +103,9 @@ func (c *Collector) hold(ctx context.Context, s target.Submission) {
 		if err != nil || c.isBehind(now.Partitions) && time.Since(lastBusy) < maxIdleHold {
 			continue
 		}
+		if c.draining.Err() != nil {
+			return
+		}
 		if _, err := s.Client.Release(ctx, s.ID); err == nil || now.Status.Terminal() || !now.Held {
 			return
 		}

@@ -42,7 +42,7 @@ func (s *dirStore) open() (err error) {
 		}
 	}
 	if err = s.createDir(); err == nil {
-		s.lock, err = statedir.Lock(s.path(workdir.ReservedPrefix + "lock-"))
+		s.lock, err = statedir.Lock(s.path(workdir.LockPrefix))
 	}
 	if errors.Is(err, statedir.ErrLocked) {
 		return sheaf.Conflict.Errorf("this command is already running with the record %q", s.label()).

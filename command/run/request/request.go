@@ -15,6 +15,7 @@ type Request struct {
 	Failure  Failure
 	Output   Output
 	Resume   Resume
+	Done     Done
 	Software Software
 	Image    Image
 	Remote   Remote

@@ -196,6 +196,12 @@ func (c *Client) Follow(request FollowRequest, handle func(Event) error) (Run, e
 	}
 }
 
+// StopTasks stops the tasks that a command with -done lets finish after Stop.
+func (c *Client) StopTasks(id string) error {
+	_, err := ask[bool](c, opStopTasks, id)
+	return err
+}
+
 // Stop asks a command to stop, as Ctrl-C does.
 func (c *Client) Stop(id string) error {
 	_, err := ask[bool](c, opStop, id)

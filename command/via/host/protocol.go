@@ -30,16 +30,17 @@ func sessionConfig() *yamux.Config {
 
 // The operations.
 const (
-	opRuns   = "runs"
-	opList   = "list"
-	opGet    = "get"
-	opDigest = "digest"
-	opAbsent = "absent"
-	opApply  = "apply"
-	opStart  = "start"
-	opFollow = "follow"
-	opStop   = "stop"
-	opSettle = "settle"
+	opRuns      = "runs"
+	opList      = "list"
+	opGet       = "get"
+	opDigest    = "digest"
+	opAbsent    = "absent"
+	opApply     = "apply"
+	opStart     = "start"
+	opFollow    = "follow"
+	opStop      = "stop"
+	opStopTasks = "stop-tasks"
+	opSettle    = "settle"
 
 	opHeartbeat = "heartbeat"
 )

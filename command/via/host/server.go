@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/yamux"
 
 	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/localrun"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
@@ -89,6 +90,8 @@ func (s server) dispatch(ctx context.Context, stream *mirror.Stream) error {
 		return handle(stream, func(request FollowRequest) error { return s.find(request.ID).follow(ctx, stream, request) })
 	case opStop:
 		return answer(stream, func(id string) (bool, error) { return true, s.find(id).stop() })
+	case opStopTasks:
+		return answer(stream, func(id string) (bool, error) { return true, localrun.RequestStop(s.find(id).path(statusLink)) })
 	case opSettle:
 		return answer(stream, func(ids []string) (bool, error) { return true, s.settle(ids) })
 	case opHeartbeat:

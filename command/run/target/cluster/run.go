@@ -147,7 +147,7 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 	t, state, out := r.target, r.in.State, r.in.Out.Dir
 	tracker := orphan.Open(state.Dir)
 	tracker.StopEarlier(ctx, t.env, t.namespace())
-	if err := tracker.Add(req.ID); err != nil {
+	if err := errors.Join(tracker.Add(req.ID), state.Done.NoteRun(string(req.ID))); err != nil {
 		return err
 	}
 	if r.req.Remote.SharedFS {
@@ -164,6 +164,7 @@ func (r *run) executeStanding(ctx context.Context, req api.SubmitRequest, follow
 	switch {
 	case err == nil, wasUnsent, wasRejected:
 		tracker.ClearInPlace()
+		_ = state.Done.NoteRun("") // it is forgotten at the end too
 	case r.req.Remote.SharedFS && state.CanResume() && out != nil:
 		r.leavesOut = true
 	}

@@ -1,0 +1,46 @@
+package collect
+
+import (
+	"context"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/internal/wait"
+)
+
+// catchInterrupt makes the first Ctrl-C of a run with -done drain it.
+func (c *Collector) catchInterrupt(ctx context.Context) (restore func()) {
+	if c.in.State.Done == nil {
+		return func() {}
+	}
+	return exit.DivertInterrupt(ctx, func() {
+		c.wasInterrupted.Store(true)
+		c.requestDrain()
+		c.ui.Notef("letting the running tasks finish; to stop them, press Ctrl-C again")
+	})
+}
+
+// drain keeps a run from starting tasks, and returns when the others have ended. A task that is stopped may leave half of its effect.
+func (c *Collector) drain(ctx context.Context, s target.Submission) {
+	for {
+		now, _, err := s.Client.Summary(ctx, s.ID, api.Read{})
+		switch {
+		case err != nil: // the follower ends the command if that lasts
+		case !now.Held && !now.Status.Terminal():
+			_, _ = s.Client.Change(ctx, s.ID, api.ChangeRequest{Held: new(true)}) // the next round repeats it
+		case now.Partitions.Assigned+now.Partitions.Running == 0 && !c.isBehind(now.Partitions):
+			return
+		}
+		if wait.Sleep(ctx, holdPoll) != nil {
+			return
+		}
+	}
+}
+
+// addDone lists the items of a success in the file of -done. The caller holds mu.
+func (c *Collector) addDone(partition int) {
+	if !c.in.State.Done.Add(partition, c.table.Excerpt(partition)) {
+		c.requestDrain()
+	}
+}
