@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
@@ -22,6 +23,7 @@ const (
 type Coordinator struct {
 	mu     sync.Mutex
 	groups map[fileID][]*group
+	active atomic.Int32 // the groups with transfers
 }
 
 // fileID identifies a file. Its run keeps the namespaces apart.
@@ -32,12 +34,14 @@ type fileID struct {
 
 // group is a swarm and the streams to its members.
 type group struct {
-	size int // guarded by Coordinator.mu
+	size   int           // guarded by Coordinator.mu
+	active *atomic.Int32 // that of the Coordinator
 
 	mu       sync.Mutex
 	plan     *plan
 	outboxes map[*member]outbox
 	planned  time.Time
+	isActive bool
 }
 
 // outbox has the orders that a member is yet to be sent.
@@ -76,7 +80,7 @@ func (c *Coordinator) enter(id fileID) *group {
 	if c.groups == nil {
 		c.groups = map[fileID][]*group{}
 	}
-	g := &group{size: 1, plan: newPlan(int(id.blocks)), outboxes: map[*member]outbox{}}
+	g := &group{size: 1, active: &c.active, plan: newPlan(int(id.blocks)), outboxes: map[*member]outbox{}}
 	c.groups[id] = append(c.groups[id], g)
 	return g
 }
@@ -156,6 +160,8 @@ func (g *group) check() {
 
 func (g *group) dispatch() {
 	g.planned = time.Now()
+	g.plan.swarms = int(g.active.Load())
+	defer g.countActivity()
 	for _, t := range g.plan.schedule(g.planned) {
 		order := &wire.SwarmOrder{
 			First: uint32(t.first), Count: uint32(t.count), Peer: string(t.from.node), TimeoutMs: t.timeout.Milliseconds(),
@@ -165,5 +171,15 @@ func (g *group) dispatch() {
 		default: // it has reported the end of orders that it was never sent
 			g.outboxes[t.to].disconnect()
 		}
+	}
+}
+
+func (g *group) countActivity() {
+	wasActive := g.isActive
+	g.isActive = slices.ContainsFunc(g.plan.members, func(m *member) bool { return len(m.downloads) > 0 })
+	if g.isActive && !wasActive {
+		g.active.Add(1)
+	} else if wasActive && !g.isActive {
+		g.active.Add(-1)
 	}
 }

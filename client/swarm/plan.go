@@ -54,6 +54,8 @@ type plan struct {
 	members []*member
 	copies  [maxBlocks]int // of each block among the members, with those under way that are on time
 	pace    pace
+	// swarms is how many the holder leads now. Their files fill the links together, so each needs fewer and longer transfers.
+	swarms int
 }
 
 func newPlan(blocks int) *plan {
@@ -212,7 +214,8 @@ func (p *plan) start(from, to *member, blocks blockSet, now time.Time) *transfer
 			t.first = b
 		}
 	}
-	for t.count < p.pace.span && blocks.has(t.first+t.count) && p.copies[t.first+t.count] == p.copies[t.first] {
+	span := max(p.pace.span, min(p.swarms, maxSpan))
+	for t.count < span && blocks.has(t.first+t.count) && p.copies[t.first+t.count] == p.copies[t.first] {
 		t.count++
 	}
 	t.timeout = p.pace.timeout(t.count)
