@@ -22,7 +22,10 @@ type realJob struct {
 	swap    [2]string                                // text of the recipe and of the other tool, and its replacement
 }
 
-var fewSeeds = [2]string{"2000", "20"}
+var (
+	fewSeeds = [2]string{"2000", "20"}
+	twoSlots = [2]string{" -done ", " -j 2 -done "}
+)
 
 // realJobs has the jobs by their section of the page.
 var realJobs = map[string]realJob{
@@ -38,6 +41,9 @@ var realJobs = map[string]realJob{
 	"Keep the login node free":        {archive: "requeue", machine: withSlurm, swap: fewSeeds},
 	"Call variants on Slurm":          {archive: "variants", machine: withSlurm, swap: [2]string{"/data/", "$SHARED/"}},
 	"Call a rate-limited API":         {archive: "api"},
+
+	"Commit a change in many Git repositories": {archive: "commits", swap: twoSlots},
+	"Load CSV files into PostgreSQL":           {archive: "postgres", swap: twoSlots},
 }
 
 // TestRealJobs checks that no recipe is longer than the same job with the other tool. With the real programs it also runs both, compares

@@ -23,6 +23,47 @@ await() {
   return 1
 }
 
+# exits CODE COMMAND... compares an exit code.
+exits() {
+  local got=0
+  "${@:2}" || got=$?
+  [ $got = "$1" ] || { echo "${*:2}: got exit code $got, want $1" >&2; return 1; }
+}
+
+# A task of each_once runs $hold after its effect, so that Ctrl-C arrives where stopping the task would repeat that effect.
+hold='[ ! -e "$SHARED/hold" ] || echo >> "$SHARED/held"; while [ -e "$SHARED/hold" ]; do sleep 0.1; done'
+sorted_effects() { effects | sort -n | paste -sd ' '; }
+
+# each_once LIST EDIT EXAMPLE... checks that a recipe with `-done LIST` has each effect once. EDIT is a sed script for its command.
+# The caller has created the items 1 to 6. It defines `item NAME NUMBER`, `spoil NAME`, `repair NAME`, and `effects`, which prints an
+# item's number for each of its effects.
+each_once() {
+  local list=$1 edit=$2
+  shift 2
+  finished() { is "$*" sorted_effects; is $# grep -c '' "$list"; }
+
+  echo Ctrl-C # which a terminal sends to the whole process group
+  touch "$SHARED"/{hold,held}
+  set -m; "$@" & set +m
+  await '[ $(wc -l < "$SHARED/held") = 2 ]'
+  kill -INT -$!; await 'reported Ctrl-C || ! kill -0 $!'; rm "$SHARED/hold"
+  exits 130 wait $!; is "$(effects | wc -l)" grep -c '' "$list"
+  "$@"; finished {1..6}
+
+  echo a bad item, and a new one
+  item bad 8; spoil bad; item added 7
+  exits 3 "$@"; reported /bad; finished {1..7}
+  repair bad; "$@"; finished {1..8}
+
+  echo an edited command
+  eval "$(declare -f example1 | sed "$edit")"
+  item edited 9; "$@"; finished {1..9}
+
+  echo a copied project, without the state in the home directory
+  cp -r . ../copy; cd ../copy; HOME=$(mktemp -d)
+  item copied 10; "$@"; finished {1..10}
+}
+
 picture() { convert -size 64x48 -seed "$2" plasma: jpg:- > "$1"; }
 
 # minimap2 copies its arguments into a line of the header, so it cannot take a name with a newline.
