@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
@@ -78,11 +79,15 @@ func (s *Source) run(id sheaf.RunID) (*store.Run, error) {
 	return s.Store.Run(id)
 }
 
+// pieceBuffers saves an allocation for each block of a swarm.
+var pieceBuffers = sync.Pool{New: func() any { return new([pieceLen]byte) }}
+
 // copyPieces sends all of r in pieces.
 func copyPieces(r io.Reader, send func([]byte) error) error {
-	buf := make([]byte, pieceLen)
+	buf := pieceBuffers.Get().(*[pieceLen]byte)
+	defer pieceBuffers.Put(buf)
 	for {
-		k, err := io.ReadFull(r, buf)
+		k, err := io.ReadFull(r, buf[:])
 		if k > 0 {
 			if err := send(buf[:k]); err != nil {
 				return err
