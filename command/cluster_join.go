@@ -61,10 +61,10 @@ func isAdmitted(ctx context.Context, m *machine, address string, token membershi
 	if ca, err := m.Dir.Certificate(membership.CAFile); err != nil || pki.KeyDigest(ca) != token.CA {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, quietWait)
-	defer cancel()
-	_, err := m.Query(ctx, address)
-	return err == nil
+	return duringElection(ctx, func() error {
+		_, err := m.Query(ctx, address)
+		return err
+	}) == nil
 }
 
 // repeatJoin checks that a machine is still a member of the token's cluster. It learns the present addresses of the servers.

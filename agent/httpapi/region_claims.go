@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -80,7 +81,8 @@ func (a *API) removeRegion(ctx context.Context, in *struct{ Body api.RegionRemov
 	if err := a.Server.RemoveRegion(ctx, x.Name); err != nil {
 		return nil, err
 	}
-	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Removed: a.Server.CheckDistrust(x.Name) == nil})
+	isKnownField := in.Body.Force || a.Server.Snapshot().Level() >= level.Chains // servers of 0.6.0 reject it
+	out.Remember = a.forgetEverywhere(ctx, api.RegionRequest{Region: x.Name, Removed: isKnownField})
 	if a.Server.HasRemovedAuthority() {
 		out.Hint = takeAuthorityHint
 	}
