@@ -26,7 +26,7 @@ const (
 	OnlyCopies Reason = ""           // outputs of tasks that have consumed originals
 	Edited     Reason = "edited-"    // outputs that have changed since their tasks
 	Originals  Reason = "originals-" // files that tasks are about to edit again
-	Pruned     Reason = "pruned-"    // leftovers that may be items which the user has moved
+	Pruned     Reason = "pruned-"    // leftovers that may be all that is left of their items
 	Removed    Reason = "removed-"   // results that are gone from the host of -via
 )
 

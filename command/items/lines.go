@@ -70,7 +70,7 @@ func (l *List) addLine(value string, line int) error {
 			WithHint("add -0 if NUL bytes end the items, as with find -print0")
 	case len(value) > sheaf.MaxRowKey:
 		return l.longLineError(line)
-	case isSetAside(value):
+	case isSetAside(value), l.isDoneFile(value):
 		return nil
 	case len(l.values) == sheaf.MaxPartitions:
 		return tooManyError()

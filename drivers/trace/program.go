@@ -52,6 +52,9 @@ func (r *recorder) execute(n name, dir string, inPath bool) {
 			use &^= deps.InPath
 		}
 		r.find(resolved, use)
+		if filepath.Base(resolved.path) == "bash" {
+			r.startingShells++
+		}
 		switch p := r.run.program(r.hostPath(resolved.path), &stat); {
 		case p.interpreter != "":
 			n, use = name{path: absolute(dir, p.interpreter)}, use&^deps.InPath

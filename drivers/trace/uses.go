@@ -12,7 +12,8 @@ import (
 const discards = deps.Truncated | deps.Replaced | deps.Removed
 
 func (r *recorder) probe(n name, follow bool) {
-	if n.path == r.oldDir && !n.relative {
+	if n.path == r.oldDir && !n.relative && r.startingShells > 0 {
+		r.startingShells--
 		return
 	}
 	r.noteProgramProbe(n.path)

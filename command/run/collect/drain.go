@@ -2,6 +2,7 @@ package collect
 
 import (
 	"context"
+	"time"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
@@ -17,6 +18,7 @@ func (c *Collector) catchInterrupt(ctx context.Context) (restore func()) {
 	return exit.DivertInterrupt(ctx, func() {
 		c.wasInterrupted.Store(true)
 		c.requestDrain()
+		time.Sleep(exit.EchoTime)
 		c.ui.Notef("letting the running tasks finish; to stop them, press Ctrl-C again")
 	})
 }

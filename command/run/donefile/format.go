@@ -104,7 +104,8 @@ func unquote(s string) string {
 // one that is gone and may have told rows apart.
 func (f *format) parse(line string) (values []string, columns []int, ok bool) {
 	if f.isPlain {
-		return []string{unquote(line)}, f.written, true
+		isOfProduct := strings.HasPrefix(line, f.names[0]+"=") && strings.Contains(line, "\t")
+		return []string{unquote(line)}, f.written, !isOfProduct
 	}
 	values = make([]string, len(f.names))
 	for field := range strings.SplitSeq(line, "\t") {

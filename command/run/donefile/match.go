@@ -2,6 +2,7 @@ package donefile
 
 import (
 	"fmt"
+	"path"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -97,4 +98,18 @@ func (m *matcher) checkEdits(l *list, states []status) error {
 		return nil
 	})
 	return err
+}
+
+// matchVanished finds the lines that were written while their items were paths, and so are clean: "dir" for "dir/".
+func (m *matcher) matchVanished(states []status) {
+	for member, s := range states {
+		value := m.items.Values(member)[0]
+		clean := path.Clean(value)
+		if s != pending || clean == value {
+			continue
+		}
+		if key := m.key([]string{clean}, m.written); m.owners[key] == unclaimed {
+			m.owners[key], states[member] = int32(member), listed
+		}
+	}
 }

@@ -31,7 +31,7 @@ func (t *Table) Save(ui *output.UI, out *place.Out, state resume.State) error {
 }
 
 func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal bool) error {
-	req, list, path := t.work.Request, t.work.List, out.Dir.Path(place.TableName)
+	req, list := t.work.Request, t.work.List
 	hasSweep, columns := len(req.Items.Sweeps) > 0, len(list.Titles())
 	current := t.encodeAll(isFinal)
 	var earlier []byte
@@ -58,9 +58,12 @@ func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal 
 				strings.TrimSuffix(req.Output.Name(), "/")+"/"+place.TableName, output.Count(others, "row"))
 		}
 	}
-	isUpdate = isUpdate || bytes.Equal(earlier, current) || resulttable.Covers(current, earlier, columns) && state.IsUneditedTable(earlier)
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && !isUpdate {
-		if err := moveAside(ui, out.Dir, path); err != nil {
+	if err := t.protect(ui, out.Dir, state, earlier, isUpdate || bytes.Equal(earlier, current)); err != nil {
+		return err
+	}
+	if isFinal && t.former != nil && !resulttable.Covers(current, t.former, columns) {
+		write := func(kept string) error { return os.WriteFile(kept, t.former, 0o666) }
+		if err := keep(ui, out.Dir, "had results of another command that this run has not replaced", write); err != nil {
 			return err
 		}
 	}
@@ -69,8 +72,21 @@ func (t *Table) save(ui *output.UI, out *place.Out, state resume.State, isFinal 
 	return out.WriteTable(current)
 }
 
-// moveAside moves a table to a new directory kept-N, as `agent job run` does.
-func moveAside(ui *output.UI, out *outdir.Dir, path string) error {
+// protect moves the existing file aside. If another command has written it, only the end of the run shows whether that is needed.
+func (t *Table) protect(ui *output.UI, out *outdir.Dir, state resume.State, content []byte, isUpdate bool) error {
+	path := out.Path(place.TableName)
+	if info, _ := os.Stat(path); info == nil || !info.Mode().IsRegular() || isUpdate {
+		return nil
+	}
+	if t.former == nil && state.IsUneditedTable(content) { // that command's journal has its rows too
+		t.former = content
+		return nil
+	}
+	return keep(ui, out, "was edited, or is not from this command and these items", func(kept string) error { return os.Rename(path, kept) })
+}
+
+// keep has a table saved in a new directory kept-N, as `agent job run` does.
+func keep(ui *output.UI, out *outdir.Dir, reason string, save func(kept string) error) error {
 	for n := 1; ; n++ {
 		dir := out.Path("kept-" + strconv.Itoa(n))
 		if err := os.Mkdir(dir, 0o777); errors.Is(err, fs.ErrExist) {
@@ -79,10 +95,10 @@ func moveAside(ui *output.UI, out *outdir.Dir, path string) error {
 			return err
 		}
 		kept := dir + "/" + place.TableName
-		if err := os.Rename(path, kept); err != nil {
+		if err := save(kept); err != nil {
 			return err
 		}
-		ui.Warnf("%q was edited, or is not from this command and these items: moved it to %q", path, kept)
+		ui.Warnf("%q %s: moved it to %q", out.Path(place.TableName), reason, kept)
 		return nil
 	}
 }

@@ -22,6 +22,7 @@ const conditionsFile = "conditions"
 type conditions struct {
 	Inherited *envvar.Snapshot // the variables of the oldest finished item
 	Table     []byte           // the digest of the last results.csv
+	Globs     string           `json:",omitempty"` // their hash; only in records, and not in those of 0.6.0
 }
 
 // noteChangedVariables names the variables that have changed since finished items ran, and that are not compared.

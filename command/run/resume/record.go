@@ -68,7 +68,7 @@ func (s State) export(add func(journal.File) error) error {
 		return err
 	}
 	c := readConditions(s.Dir.Path)
-	c.Inherited = c.Inherited.Shared()
+	c.Inherited, c.Globs = c.Inherited.Shared(), s.globs
 	data, _ := json.Marshal(c) // strings and bytes
 	return add(journal.File{Name: conditionsFile, Size: int64(len(data)), Content: bytes.NewReader(data)})
 }

@@ -27,6 +27,7 @@ type comparer struct {
 	former    *formerParts
 	fallback  *untraced.Fallback
 	originals *originals
+	edited    map[uint64]stamp.Stamp // see isEditedBySibling
 }
 
 func newComparer(r *run, e *Earlier, list *itemList, command *commandState) *comparer {
@@ -94,6 +95,9 @@ func (c *comparer) revalidateOutputs(s *journal.TaskRecord) (reason string) {
 			return c.compareOutputModes(s)
 		}
 	}
+	if plan := c.run.plan; s.Unlisted && plan.hasRows() && !plan.Sweep && !slices.ContainsFunc(s.Outputs, isGone) {
+		return fmt.Sprintf("%q changed", out.label(s.Outputs[0])) // another row may have had its number, so no flag excuses that
+	}
 	versions, anyIgnored := outputVersions(out, s), false
 	if c.run.opts.Accept && !slices.ContainsFunc(s.Outputs, isGone) {
 		s.Written, s.Versions = now, versions // so -prune still knows that they were edited
@@ -139,6 +143,7 @@ func (c *comparer) revalidateMember(s *journal.TaskRecord, t *deps.Trace, m *jou
 	if m.Pinned {
 		changed = c.originals.hasPinnedChanged(s, m, &files, changed)
 	}
+	changed = changed && !c.isEditedBySibling(s, m, &files)
 	if changed && !m.Modified && !m.Pinned && files.Stamp.Visible != m.Stamp.Visible && files.HasContent(m.Stamp) {
 		return fmt.Sprintf("the time of %q changed", plan.label(m.Name))
 	}
@@ -150,6 +155,25 @@ func (c *comparer) revalidateMember(s *journal.TaskRecord, t *deps.Trace, m *jou
 		return ""
 	}
 	return cmp.Or(c.compareReported(t, item), c.fallback.RevalidateNamed(s, m, plan.namedGlobs(item)), c.fallback.CompareProducts(m))
+}
+
+// isEditedBySibling reports whether an item that a task has changed is as the task of another combination has left it.
+func (c *comparer) isEditedBySibling(s *journal.TaskRecord, m *journal.Member, files *stamp.Set) bool {
+	if c.run.plan.Combination == nil || !m.Modified && !m.Pinned || s.Held || s.Unlisted {
+		return false
+	}
+	if c.edited == nil {
+		c.edited = map[uint64]stamp.Stamp{}
+		c.earlier.history.Visit(nil, func(s *journal.TaskRecord) {
+			for _, m := range s.Members {
+				if m.IsEdited() {
+					c.edited[m.Stamp.Visible] = m.Stamp // it covers the paths
+				}
+			}
+		})
+	}
+	left, found := c.edited[files.Stamp.Visible]
+	return found && files.Read(left, true).Content == left.Content
 }
 
 // compareReported returns a change that the caller has found in the files of an item without a trace.

@@ -54,6 +54,8 @@ type Options struct {
 	Writers iter.Seq[string]
 	// Globs are those of the items, unless the command names paths.
 	Globs []string
+	// HasOtherGlobs reports whether one of the Records is known to be that of a command with others.
+	HasOtherGlobs func(dir string) bool
 	// OnlyCopies has the marks of the outputs, and Removals gets those that are pruned. Both may be nil.
 	OnlyCopies *onlycopy.Marks
 	Removals   *removals.Log

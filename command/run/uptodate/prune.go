@@ -29,8 +29,9 @@ type pruner struct {
 	unlisted map[string][]string // those names by their items, if these are objects that the listing lacks
 	mayExist func(item string) bool
 
-	vanished *deps.Vanished  // of the contents in use; nil until it is needed
-	doubtful map[string]bool // the names that move aside instead
+	vanished  *deps.Vanished  // nil until it is needed
+	doubtful  map[string]bool // the names that move aside instead
+	doubtsAll bool            // that are added from now on
 }
 
 func newPruner(r *run) *pruner {
@@ -50,7 +51,7 @@ func (p *pruner) add(s *journal.TaskRecord, i int, version uint64, runs []journa
 		return false
 	}
 	p.names = append(p.names, name)
-	if p.mayBeMovedItem(s, out.label(name)) {
+	if p.doubtsAll || p.mayBeMovedItem(s, out.label(name)) {
 		p.doubtful[name] = true
 	}
 	for _, m := range s.Members {
@@ -128,7 +129,11 @@ func (p *pruner) remove() (kept []string) {
 	p.keepUnconfirmed()
 	if p.run.opts.DryRun {
 		for _, name := range p.names {
-			p.run.opts.Notify("-prune would remove " + p.run.out.label(name))
+			if p.doubtful[name] {
+				p.run.opts.Notify("-prune would move aside " + p.run.out.label(name))
+			} else {
+				p.run.opts.Notify("-prune would remove " + p.run.out.label(name))
+			}
 		}
 		return nil
 	}
@@ -137,7 +142,7 @@ func (p *pruner) remove() (kept []string) {
 	if err != nil {
 		p.run.pruneErr = fmt.Errorf("-prune: %s", output.WithHint(err))
 	}
-	if removed := len(p.names) - len(kept); removed > 0 && !p.run.opts.Quiet {
+	if removed := len(p.names) + len(unmoved) - len(p.doubtful) - len(kept); removed > 0 && !p.run.opts.Quiet {
 		p.run.opts.Notify("-prune removed " + output.Count(removed, "file"))
 	}
 	return append(kept, unmoved...)

@@ -80,15 +80,15 @@ func (r *relatedPruning) pruneJournal(_ string, h *journal.History) {
 	})
 }
 
-// keepOutputsInUse protects the outputs in a record, except those of deleted items that this command would have listed. A record does
-// not show its globs, and two may have one output.
-func (r *relatedPruning) keepOutputsInUse(_ string, h *journal.History) {
+// keepOutputsInUse protects the outputs in a record, except those of deleted items that this command would have listed. Those of 0.6.0
+// do not show their globs, and two records may have one output.
+func (r *relatedPruning) keepOutputsInUse(dir string, h *journal.History) {
 	isForeign := func(m *journal.Member) bool {
 		return !slices.ContainsFunc(r.run.opts.Globs, func(glob string) bool {
 			return doublestar.MatchUnvalidated(path.Clean(glob), path.Clean(m.Name))
 		})
 	}
-	isComparable := h.Files && h.Place.RealOut == r.run.place.RealOut
+	isComparable := h.Files && h.Place.RealOut == r.run.place.RealOut && !r.run.opts.HasOtherGlobs(dir)
 	h.VisitAll(nil, func(_ int, s *journal.TaskRecord) {
 		if !isComparable || len(s.Members) == 0 || s.OnlyCopies || s.AnyMember(isForeign) || s.AnyMember(r.needsOutputs) {
 			r.add(s.Outputs...)
@@ -96,7 +96,8 @@ func (r *relatedPruning) keepOutputsInUse(_ string, h *journal.History) {
 	})
 }
 
-// pruneRecord is pruneJournal, with the files as the record's own command would see them.
+// pruneRecord is pruneJournal, with the files as the record's own command would see them. It only moves them aside: a command
+// that this machine does not know may have consumed their items.
 func (r *relatedPruning) pruneRecord(dir string, h *journal.History) {
 	data, readErr := os.ReadFile(filepath.Join(dir, contentsFile))
 	contents, err := deps.ImportContents(data, nil)
@@ -105,6 +106,6 @@ func (r *relatedPruning) pruneRecord(dir string, h *journal.History) {
 	}
 	defer stamp.UseContents(stamp.Contents())
 	stamp.UseContents(contents)
-	r.pruner.vanished = nil
+	r.pruner.doubtsAll = true
 	r.pruneJournal(dir, h)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // maxRuns bounds the periods in the header. Beyond it, the oldest two are joined.
@@ -17,6 +18,9 @@ const maxRuns = 256
 func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	defer e.Close()
 	h, r := &e.history, e.newRun(plan)
+	if e.opts.Prune && plan.Items == 0 && h.Exists() { // the program that lists them may have failed
+		return nil, nil, sheaf.Invalid.New("-prune: there are no items").WithHint("correct the list, or remove the outputs yourself")
+	}
 	list := newItemList(r, e)
 	r.repeats = list.repeats()
 	p := &Progress{run: r, states: make([]State, plan.Items), earlierRuns: h.Runs, since: h.Since}
