@@ -53,7 +53,6 @@ func (c change) run(p *project, flags string) {
 
 	got := p.mustRun(prelude + "r -resume")
 	count, warnings, _ := strings.Cut(got.Stderr, "\n")
-	count, _, _ = strings.Cut(count, ", which tasks have only listed")
 	if !slices.Equal(got.calls, strings.Fields(c.ran)) || !strings.HasSuffix(count, c.reason) {
 		p.t.Errorf("got calls %q and %q, want %q and %q", got.calls, count, c.ran, c.reason)
 	}

@@ -51,7 +51,7 @@ func TestSiteInFreshClone(t *testing.T) {
 		git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm a`, "a.md", "b.md")
 	const runner = `export HOME=$(mktemp -d) CI=true; git clone -q . ~/repo; cache=$PWD/../cache.tar; cd ~/repo; tar -xmf $cache; `
 	p.wantCalls(runner + "sum=$(cat site/.sheaf-state/* | md5sum); . build.sh; [[ $(cat site/.sheaf-state/* | md5sum) = $sum ]]")
-	p.wantCalls(runner + `rm pages/b.md; . build.sh; [ "$(ls site)" = a.html -a -e site/.sheaf-replaced-pruned-*/b.html ]`)
+	p.wantCalls(runner + `rm pages/b.md; . build.sh; [ "$(find . -name '*.html')" = ./site/a.html ]`)
 	p.wantCalls(runner+"echo edit > site/a.html; . build.sh", "a.md")
 }
 
@@ -82,6 +82,8 @@ func TestRenames(t *testing.T) {
 			stdout: none + both + none + none},
 		"by hand":          {line: plain + "cp -a . ../copy; cd ../copy; agent state move ../work; r", stdout: none},
 		"by hand, unknown": {line: "exits 2 agent state move ../nowhere", want: "no state belongs"},
+		"by hand, with other times": {line: resumeAs("", "sed -i s/^/x/ {}") + "cp -r . ../copy; cd ../copy; agent state move ../work; " +
+			"r; cat c/a .sheaf-replaced-*/c/a", stdout: both + "xx1\nx1\n"},
 		"by hand, too late": {line: plain + "cp -a . ../copy; cd ../copy; r; exits 2 agent state move ../work", stdout: both,
 			want: "agent state remove"},
 		"dry run": {line: plain + rename + "r -dry-run; r", stdout: none + none},
@@ -183,6 +185,15 @@ func TestPortable(t *testing.T) {
 			"exits 2 agent run 'c/?' -resume -portable -o o -- cp {} {out}", want: "cannot save the record"},
 		"skipped in lists": {line: resumeAs("-portable", "cat {}") + "find . -type f | sort | agent run -- echo {}",
 			stdout: "./c/a\n./c/b\n"},
+		"an output has a copy of a record": {line: copying +
+			"s() { agent run -resume -portable -o s -- 'echo ran:s >&2; cp -r o {out}/'; }; s; " + copyAway + "s", calls: "s"},
+		"a job reads -o": {line: copying + `echo 9 >o/a; run; printf 'job "j" {\n input "in" { source = "o" }\n` +
+			`shell = "cat in/*"\n}\n' >p.hcl; agent run p.hcl`, stdout: "1\n2\n"},
+		"previous directory": {line: "mkdir ~/old; export OLDPWD=~/old; " + resumeAs("-portable", "printenv OLDPWD") + "rmdir ~/old; r",
+			stdout: none},
+		"mode and attributes": {line: "mkdir -m 2770 o; " + copying + "cd o/.sheaf-state; stat -c %a .; cat .gitattributes",
+			stdout: "2770\n* binary\n"},
+		"link":    {line: copying + "mv o/.sheaf-state ~/s; ln -s ~/s o/.sheaf-state; exits 2 run", want: "is a link"},
 		"cut off": {line: rejected("truncate -s -9 $f"), want: "corrupt"},
 		"flipped": {line: rejected("printf xx | dd of=$f bs=1 seek=200 conv=notrunc status=none"), want: "corrupt"},
 		"empty":   {line: rejected(": >$f"), want: "corrupt"},

@@ -22,10 +22,13 @@ func TestOriginals(t *testing.T) {
 			stdout: "x1\n", want: "permission denied"},
 		"too large to copy": {line: large + "r -rerun; r; touch c/big; r; ls -A",
 			stdout: "ran\nran\nc\n", want: "the limit is 1 GiB"},
+		"touched, and too large to copy": {line: `truncate -s 1025M c/a; r() { agent run c/a -resume -- 'echo x >>{}'; }; ` +
+			"r; touch c/a; r; tail -c 4 c/a; ls -A", stdout: "x\nx\nc\n", want: "cannot be copied aside"},
+		"replaced needs no copy": {line: editDir + "echo 33 | tee c/a >c/b; r; ls -A", stdout: "c\n"},
 		"lost stdout": {line: `r() { agent run c/a -resume -- 'sed -i s/^/x/ {}; echo did'; }; r; ` +
 			"rm ~/.local/state/sheaf/runs/*/stdout-*; r; cat c/a", stdout: "did\nx1\n", want: "not repeating"},
 		"row returns": {line: editRow + "sed -i /b/d t.csv; r -prune; echo c/b >>t.csv; r; cat c/b", stdout: "x2\n"},
-		"row gets another number": {line: editRow + "echo 0 >c/0; sed -i '1a c/0' t.csv; r; cat c/? o/1 o/.sheaf-replaced-*/1",
+		"row gets another number": {line: editRow + "echo 0 >c/0; sed -i '1a c/0' t.csv; exits 3 r; cat c/? o/1 o/.sheaf-replaced-*/1",
 			stdout: "x0\nx1\nx2\nc/0\nc/a\n"},
 		"member of a batch returns": {line: `r() { agent run 'c/*' -n 2 -resume -o o -- mv {} {out}; }; r; echo 3 >c/a; r; ` +
 			"cat o/a o/.sheaf-replaced-*/a", stdout: "3\n1\n"},
@@ -42,6 +45,29 @@ func TestOriginals(t *testing.T) {
 		"lists skip what is set aside": {line: copying + "echo 9 >o/a; r; find o -name a | agent run -- cat {}", stdout: "1\n"},
 		"pipelines skip it": {line: copying + `echo 9 >o/a; r; printf 'job "j" {\n input "in" { source = "o" }\n` +
 			`split { glob = "**/a" }\n shell = "cat ${item.path}"\n}\n' >p.hcl; agent run p.hcl`, stdout: "1\n"},
+	})
+}
+
+// TestOutputsOfPinnedTasks: a command succeeded although a pin had left a file of {out} missing or out of date.
+func TestOutputsOfPinnedTasks(t *testing.T) {
+	start := func(flags, command string) string { return "echo old >k; " + resumeAs(flags, command) }
+	const (
+		edit = "sed -i s/1/x1/ {}; cat k >{out}" // c/b keeps its bytes
+		rows = `printf 'f\nc/a\nc/b\n' >t.csv; r() { agent run -rows t.csv -resume -o o "$@" -- 'sed -i s/^/x/ {f}; echo >{out}'; }; r; `
+	)
+	runScripts(t, map[string]script{
+		"out of date": {line: start("-o o", edit) + "echo new >k; exits 3 r; exits 3 run; cat o/?; touch c/a; r; cat o/a",
+			stdout: onlyB + "old\nnew\n" + onlyA + "new\n", want: "add -accept; to run the tasks again, touch"},
+		"restored": {line: start("-o o -portable", edit) + "rm o/a; touch c/a; exits 3 run; echo 1 >c/a; r; cat o/a",
+			stdout: onlyA + "old\n", want: "restore the originals"},
+		"-accept, out of date": {line: start("-o o", edit) + "echo new >k; exits 3 r; r -accept; r", stdout: onlyB + none + none},
+		"-accept, missing": {line: start("-o o", edit) + "rm -r o; exits 3 r; r -accept; r; ls o",
+			stdout: onlyB + none + none + "b\n"},
+		"-accept, another number": {line: rows + "sed -i /a/d t.csv; exits 3 r; exits 3 r; r -accept; r; cat c/b", stdout: "x2\n"},
+		"-accept, number taken": {line: rows + "echo 0 >c/0; sed -i '1a c/0' t.csv; exits 3 r; r -accept; r; cat c/?",
+			stdout: "x0\nx1\nx2\n"},
+		"stdout":   {line: start("", "sed -i s/^/x/ {}; cat k") + "echo new >k; run", stdout: "old\nold\n", want: "not repeating"},
+		"consumed": {line: start("-o o", "cat k {} >{out}; rm {}") + "echo new >k; rm o/a; echo 3 >c/c; r", stdout: onlyC},
 	})
 }
 

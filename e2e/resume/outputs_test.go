@@ -14,6 +14,10 @@ func TestEarlierFilesInOut(t *testing.T) {
 	runScripts(t, map[string]script{
 		"edited output": {line: copying + "echo mine >o/b; " + copying + "cat o/*", stdout: "1\n2\n", want: "kept in"},
 		"other command": {line: copying + `agent run 'c/*' -o o -- tar rf {out} {}; tar tf o/a`, stdout: "c/a\n", quiet: true},
+		"edited, and other items": {line: copying + "echo mine >o/a; cd c; agent run a -o ../o -- cp {} {out}; cd ..; " + kept,
+			stdout: "mine\n"},
+		"table of another command": {line: `for v in 1 2; do agent run -sweep n=1 -resume -o o -- "echo $v | tee {out}"; done; ls o`,
+			stdout: "1\n2\nn=1\nresults.csv\n", absent: "was edited"},
 		"other files": {line: `mkdir -p o/d; touch o/{a.ckpt,b_001,z,d/z}; ` + copying + "echo o/* o/d/*",
 			stdout: "o/a o/a.ckpt o/b o/b_001 o/d o/z o/d/z\n", quiet: true},
 		"in a directory": {line: `mkdir -p o/b; touch o/b/{p,q}; agent run c/b -o o -- 'rm -rf {out}; mkdir {out}; cp {} {out}/p'; ` +
@@ -49,6 +53,10 @@ func TestChangedLists(t *testing.T) {
 	runScripts(t, map[string]script{
 		"parts": {line: copying + `r c/a; r c/b -resume; r c/* -resume`, stdout: "1\n2\n1\n2\n", calls: "a b",
 			want: "2 of 2 items done"},
+		"fewer lines": {line: "for n in 3 1 0 3; do seq $n | agent run -resume -o o -- '" + announce + "echo >{out//}/{}.x'; done",
+			calls: "1 2 3"},
+		"fewer rows": {line: "for n in 3 1 3; do { echo n; seq $n; } >t.csv; " +
+			"agent run -rows t.csv -resume -o o -- 'echo ran:{n} >&2; echo >{out}'; done", calls: "1 2 3"},
 		"part without -resume": {line: copying + `r c/a; r c/b; r c/* -resume`, stdout: "1\n2\n1\n2\n", calls: "a a b",
 			want: "1 of 2 items done"},
 		"new item": {line: copying + `r 'c/*'; echo 3 >c/c; r 'c/*' -only-failed`, stdout: "1\n2\n1\n2\n",

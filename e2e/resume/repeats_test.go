@@ -32,9 +32,7 @@ func TestNeedlessRepeatsAreCheap(t *testing.T) {
 		"an edit that is not undone": {line: named + `echo 2 >conf; stop c/a; go; go`, stdout: both + stoppedAtA + both + none},
 		"a variable is set back":     {line: counted + `command='echo $X'; X=1 go; X=2 stop c/a; X=1 go`, stdout: both + stoppedAtA + none},
 		"a listed name is ignored": {line: counted + `command='ls >/dev/null'; go; touch 'my [1]'; stop c/a
-			eval "go $(grep -o -e '-ignore .*' ../err)"`, stdout: both + stoppedAtA + none},
-		"a file that other tasks read gets no hint": {line: counted + `command='f=co; [ {} = c/a ] && test -e ${f}nf || cat ${f}nf'
-			touch conf; go; echo 2 >conf; go; exits 1 grep -c -e -ignore ../err`, stdout: both + both + "0\n"},
+			exits 1 grep -e -ignore ../err; go -ignore 'my \[1]'`, stdout: both + stoppedAtA + none},
 		"a task with a shared file is not held": {line: counted + `command='cat conf >>log'; echo 1 >conf; go; echo 2 >conf; stop c/a
 			echo 1 >conf; go`, stdout: both + stoppedAtA + both},
 		"-rerun holds nothing": {line: reads + `stop c/a -rerun; exits 1 grep -c 'continue.*-rerun' ../err; go`,
@@ -73,6 +71,10 @@ func TestRolesOfFiles(t *testing.T) {
 			else touch ../met; fi' >task
 			for i in 1 2; do agent run 'c/?' -j2 -resume -ignore ../met -- sh task {} 2>&1 | ` + tally + "; done",
 			stdout: both + none},
+		"credentials": {line: counted + `mkdir ~/.docker; files=$(echo ~/.{pgpass,my.cnf,git-credentials,docker/config.json})
+			echo "cat $files" >s; command='sh s'; for i in 1 2; do echo $i | tee $files >/dev/null; go; done`, stdout: both + none},
+		"a file that was set aside": {line: counted + `d=d/.sheaf-replaced-edited-1; mkdir -p $d; echo >$d/x
+			command='find d -type f | xargs cat'; go; go; rm -r $d; go`, stdout: both + none + both},
 		"a directory before ..": {line: counted + `command='cat $(echo d)/../conf || true'; touch conf; go; mkdir d; go; go; rmdir d; go`,
 			stdout: both + both + none + both},
 		"a shared file of -with": {line: counted + `command='echo x >>db'; touch db; go -with db; go -with db; echo y >db; go -with db
@@ -100,5 +102,19 @@ func TestRolesOfFiles(t *testing.T) {
 			{ t=$(grep TracerPid /proc/$$/status | cut -f2); kill -9 $t; while :; do :; done; }'
 			exits 3 go; grep -c '1 of 2 failed' ../err; exits 1 grep -c 'without a trace' ../err; exits 3 go`,
 			stdout: both + "1\n0\n" + onlyA},
+	})
+}
+
+// TestSuggestedCommands: a pasted suggestion repeated finished tasks, was rejected, or named a folder that did not exist.
+func TestSuggestedCommands(t *testing.T) {
+	const paste = `eval "$(grep -o 'agent run .*' ~/err)"`
+	runScripts(t, map[string]script{
+		"after Ctrl-C": {line: `exits 130 agent run 'c/?' -j 1 -- '` + announce +
+			`[ {/} = a -o -e ~/ok ] || { kill -INT $PPID; sleep 600; }' 2>~/err; touch ~/ok; echo 3 >c/a; ` + paste, calls: "b"},
+		"with -portable": {line: "exits 3 agent run 'c/?' -resume -portable -- '" + announce + "grep -q 1 {} || ! mkdir ~/.cache' " +
+			"2>~/err; " + paste, calls: "b"},
+		"second name": {line: `ln -s "$0" ~/sheaf; mv c 'call agent events'; exits 3 ~/sheaf run 'call agent events/*' -- false`,
+			want: "sheaf run", absent: "sheaf events"},
+		"unknown flag": {line: "exits 2 agent run c/a gzip --best", want: "write -- before"},
 	})
 }

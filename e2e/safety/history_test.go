@@ -120,6 +120,22 @@ func (h *history) play() {
 	}
 	h.execute(last)
 	h.checkNothingStaged(last)
+	if h.task.pinsOutputs() {
+		h.outdatePinnedOutput()
+	}
+}
+
+// outdatePinnedOutput reaches what few random changes do. New data first makes all results current, even those that were accepted.
+func (h *history) outdatePinnedOutput() {
+	for _, item := range h.items {
+		h.writeData(item, 1)
+	}
+	h.accepted[mainLabel] = false
+	h.execute(&run{label: mainLabel, flags: "-resume -prune"})
+	pick(h, h.editCode, h.editCode, h.deleteOutput)()
+	for _, flags := range []string{"-resume", "-resume -accept"} {
+		h.execute(&run{label: mainLabel, flags: flags})
+	}
 }
 
 // round makes changes, and runs a command.

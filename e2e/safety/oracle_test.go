@@ -3,6 +3,7 @@ package safety
 import (
 	"maps"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -63,7 +64,7 @@ func (h *history) judge(r *run) {
 	h.checkProgress(r)
 	if r.has("-accept") {
 		h.accepted[r.label] = true
-	} else if r.fault == noFault && (r.has("-rerun") || !r.has("-resume")) {
+	} else if r.fault == noFault && (r.has("-rerun") && !h.task.pinsOutputs() || !r.has("-resume")) {
 		h.accepted[r.label] = false
 	}
 	if h.task.effect == ordinary && r.fault == noFault && !h.accepted[r.label] {
@@ -93,7 +94,7 @@ func (h *history) checkNothingStaged(r *run) {
 	permanent := r.after.filter(func(path string) bool { return isVisible(path) || isAside(path) })
 	for path, content := range r.after {
 		for _, token := range tokenPattern.FindAllString(content, -1) {
-			if r.code == 0 && permanent.count(token) == 0 {
+			if r.code != exitInvalid && permanent.count(token) == 0 {
 				h.t.Errorf("staged copy: got %s only in %s, want it in place or set aside", token, path)
 			}
 		}
@@ -170,11 +171,30 @@ func (h *history) checkProgress(r *run) {
 	case r.fault != noFault && r.fault != failure:
 	case r.fault == failure && r.code == exitTasksFailed:
 	case r.code == exitInvalid && h.task.effect == consumes && !h.shape.indirect && len(h.pending) == 0: // the glob matches nothing
-	case r.code != 0:
-		h.t.Errorf("exit code: got %d, want 0", r.code)
+	case !slices.Contains(h.wantedCodes(r), r.code):
+		h.t.Errorf("exit code: got %d, want one of %d", r.code, h.wantedCodes(r))
 	case len(h.pending) > 0:
 		h.t.Errorf("new data: got no task for %v, want one for each", h.pending)
 	}
+}
+
+// wantedCodes: a run without a failed task fails if pins have left it with other results than those of a shell loop.
+func (h *history) wantedCodes(r *run) []int {
+	if !h.task.pinsOutputs() || !r.has("-resume") || r.has("-accept") {
+		return []int{0}
+	}
+	if h.accepted[r.label] {
+		return []int{0, exitTasksFailed}
+	}
+	for path, content := range h.loopResults(r.label) {
+		if r.after[path] != content {
+			return []int{exitTasksFailed}
+		}
+	}
+	if r.has("-rerun") { // it declares all results out of date
+		return []int{0, exitTasksFailed}
+	}
+	return []int{0}
 }
 
 // checkEqualsLoop: ordinary tasks leave the results of a shell loop, and the user's files as they were.

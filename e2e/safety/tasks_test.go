@@ -118,6 +118,9 @@ fault after
 log done
 `
 
+// pinsOutputs reports whether a pin can leave a file of {out} missing or out of date.
+func (t task) pinsOutputs() bool { return t.effect == edits && t.hasOut }
+
 func (t task) script(version int) string {
 	onMissingFile := "exit 1"
 	if t.effect == consumes {

@@ -29,3 +29,17 @@ func TestPruneKeepsMovedOriginals(t *testing.T) {
 		})
 	})
 }
+
+// TestTouchedEditsAreSaved: a task edited its item again, with no copy, after only the item's time had changed. Neither 0.5.0 nor 0.6.0
+// has noted the content of an edit as this version does.
+func TestTouchedEditsAreSaved(t *testing.T) {
+	const command = resumeCommand + `'in/*' -- 'echo {/} >>$CONTROL/calls; sed -i s/^/x/ {}'`
+	eachReleaseSince(t, level.Listings, func(t *testing.T, from *release) {
+		p := newProject(t, from, map[string]string{"in/a": "a\n", "in/b": "b\n"})
+		p.checkSteps(command, step{line: "run", calls: "a b"})
+		p.upgrade()
+		p.checkSteps(command,
+			step{line: "touch in/a; run; cat in/* .sheaf-replaced-*/in/a", calls: "a", stdout: "xxa xb xa"},
+			step{line: "touch in/b; run; cat in/* .sheaf-replaced-*/in/b", calls: "b", stdout: "xxa xxb xb"})
+	})
+}
