@@ -66,6 +66,9 @@ func TestOutputsOfPinnedTasks(t *testing.T) {
 		"-accept, another number": {line: rows + "sed -i /a/d t.csv; exits 3 r; exits 3 r; r -accept; r; cat c/b", stdout: "x2\n"},
 		"-accept, number taken": {line: rows + "echo 0 >c/0; sed -i '1a c/0' t.csv; exits 3 r; r -accept; r; cat c/?",
 			stdout: "x0\nx1\nx2\n"},
+		"undone": {line: start("-o o", edit) + "echo new >k; exits 3 r; exits 3 r; echo old >k; r", stdout: onlyB + none + onlyB},
+		"combinations": {line: "for i in 1 2; do agent run c/a -sweep w=x,y -j 1 -resume -- sed -i s/^/{w}/ {}; done; cat c/a",
+			stdout: "yx1\n"},
 		"stdout":   {line: start("", "sed -i s/^/x/ {}; cat k") + "echo new >k; run", stdout: "old\nold\n", want: "not repeating"},
 		"consumed": {line: start("-o o", "cat k {} >{out}; rm {}") + "echo new >k; rm o/a; echo 3 >c/c; r", stdout: onlyC},
 	})

@@ -11,13 +11,14 @@ func TestPrune(t *testing.T) {
 		backup = "p 'cp {} {out}'; "
 		edited = "p 'tac {} {} >{out}'; "
 		found  = "find . -name b -printf '%h\n' | cut -d- -f-3"
+		aside  = "./.sheaf-replaced-pruned\n"
 		deep   = `r() { agent run 'c/*/?' -resume -prune -o o -- cp {} {out}; }; mkdir c/x ~/disk; mv c/a c/x; `
 	)
 	runScripts(t, map[string]script{
 		"in a copy":              {line: define + twice + copyAway + "rm c/b; " + twice + found},
-		"an item moved by hand":  {line: define + backup + copyAway + "mv c/b o; " + backup + found, stdout: "./.sheaf-replaced-pruned\n"},
-		"another record":         {line: define + twice + copyAway + "rm c/b; " + edited + found},
-		"another record, 17 MiB": {line: define + "p 'truncate -s 17M {out}'; " + copyAway + "rm c/b; " + edited + found},
+		"an item moved by hand":  {line: define + backup + copyAway + "mv c/b o; " + backup + found, stdout: aside},
+		"another record":         {line: define + twice + copyAway + "rm c/b; " + edited + found, stdout: aside},
+		"another record, 17 MiB": {line: define + "p 'truncate -s 17M {out}'; " + copyAway + "rm c/b; " + edited + found, stdout: aside},
 		"another record, edited": {line: define + twice + copyAway + "rm c/b; echo mine >o/b; " + edited + "cat o/b", stdout: "mine\n"},
 		"a backup of a consumed item": {line: define + twice + "p 'wc -l <{} >{out}.n; rm {}'; " + copyAway + "echo 3 >c/c; " + edited +
 			"cat o/b o/b.n", stdout: "2\n2\n1\n"},
@@ -25,6 +26,9 @@ func TestPrune(t *testing.T) {
 			"ls -A; cat o/[ab] o/.sheaf-replaced-*/a", stdout: "c\no\n3\n2\n1\n"},
 		"another glob": {line: define + "echo 3 >c/zz; agent run 'c/z*' -resume -portable -o o -- cp {} {out}; rm c/zz; " + twice +
 			copyAway + twice + "cat o/zz", stdout: "3\n"},
+		"a narrower glob": {line: define + "agent run 'c/[b]' -resume -portable -o o -- cp {} {out}; rm c/b; " + twice + found,
+			stdout: "./o\n"},
+		"an empty list": {line: "r() { agent run -resume -prune -o o -- cp {} {out}; }; ls c/* | r; : | exits 2 r; ls o", stdout: "a\nb\n"},
 		"an unplugged disk": {line: deep + "mv c/b ~/disk; ln -s ~/disk c/y; r; mv ~/disk ~/away; r; cat o/y/b; rm c/y; r; ls o",
 			stdout: "2\nx\n"},
 		"the user's link": {line: deep + "mkdir c/y o; mv c/b c/y; ln -s ~/disk o/y; r; rm c/y/b; r; test -L o/y; ls ~/disk"},

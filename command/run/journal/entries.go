@@ -84,7 +84,8 @@ type TaskRecord struct {
 	Trace []byte
 	// Accepted is the start of the last run that took it for up to date with -accept, or 0.
 	Accepted int64
-	// FormerParts is the set of the command's parts that have changed since a held success, by their keys and former content, or 0.
+	// FormerParts is the set of the command's parts that have changed since a held or pinned success, by their keys and former
+	// content, or 0.
 	FormerParts deps.SetID
 	// OnlyCopies says that its outputs may be the only copies of originals that the task has consumed.
 	OnlyCopies bool

@@ -225,9 +225,9 @@ func (f *Part) fields(c *codec) {
 func (s *TaskRecord) fields(c *codec) {
 	c.hash(&s.Signature)
 	c.bool(&s.Void)
-	hasReason := s.Reason != ""
+	hasReason, isPinnedToParts := s.Reason != "", !s.Held && s.FormerParts != 0
 	c.bools(&s.Outdated, &s.Continued, &s.Unlisted, &s.Partial, &s.Resized, &s.Shrunk, &s.Held, &s.Failed, &s.Due, &s.OnlyCopies,
-		&hasReason, &s.MentionsDir, &s.MentionsHome)
+		&hasReason, &s.MentionsDir, &s.MentionsHome, &isPinnedToParts)
 	c.int(&s.Stdout.Offset)
 	c.int(&s.Stdout.Size)
 	c.hash(&s.Stdout.Sum)
@@ -270,6 +270,9 @@ func (s *TaskRecord) fields(c *codec) {
 	}
 	if hasReason {
 		c.string(&s.Reason)
+	}
+	if isPinnedToParts {
+		c.hash((*uint64)(&s.FormerParts))
 	}
 }
 

@@ -25,6 +25,9 @@ func (s *TaskRecord) DecodeTrace() *deps.Trace {
 // NeedsFallback reports whether a success is compared as a result without a trace. t is its trace.
 func (s *TaskRecord) NeedsFallback(t *deps.Trace) bool { return t == nil || t.Gap != "" || s.Continued }
 
+// KeepsFormerParts reports whether a success counts again if the command is changed back.
+func (s *TaskRecord) KeepsFormerParts() bool { return s.Held || s.FormerParts != 0 }
+
 // HasResults reports whether a task has printed something or has written to {out}.
 func (s *TaskRecord) HasResults() bool { return s.Stdout.Size != 0 || len(s.Outputs) > 0 }
 

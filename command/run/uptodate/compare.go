@@ -48,7 +48,7 @@ func (c *comparer) hasStaleCheckpoints() bool {
 // compareParts compares the parts of the command that all results depend on.
 func (c *comparer) compareParts(s *journal.TaskRecord) (reason string) {
 	switch {
-	case !s.Held:
+	case !s.KeepsFormerParts():
 		return c.change.all
 	case c.former.update(s.FormerParts) == 0:
 		return ""

@@ -84,7 +84,7 @@ func (e *Earlier) explain(number int, s *journal.TaskRecord) *Provenance {
 	r := e.newRun(plan)
 	c := &comparer{run: r, earlier: e, list: newItemList(r, e), fallback: e.fallback, originals: newOriginals(r)}
 	changes := []string{s.Reason}
-	if s.Outdated || s.Held && s.FormerParts != 0 {
+	if s.Outdated || s.FormerParts != 0 {
 		changes = append(changes, cmp.Or(h.Changed, "the command changed"))
 	}
 	for i := range s.Members {

@@ -36,7 +36,8 @@ func (r *revision) leavesOutdated(c *candidate, item int) bool {
 	if r.run.opts.Mode != Resume || r.run.opts.Accept {
 		return false
 	}
-	return (c.isHeldByPin && len(c.Outputs) > 0 || c.Reason == otherOutReason || r.hasOtherOut(c, item)) && r.hasEdited(c)
+	hasOutputs := len(c.Outputs) > 0 || r.run.plan.Batches && r.run.opts.Command.OutDir != "" // a batch may have yielded them
+	return (c.isHeldByPin && hasOutputs || c.Reason == otherOutReason || r.hasOtherOut(c, item)) && r.hasEdited(c)
 }
 
 // hasOtherOut reports whether the {out} of a pinned task would have another name or number now.
@@ -56,6 +57,14 @@ func (r *revision) hasEdited(c *candidate) bool {
 	return !c.ConsumedItems() && (c.AnyMember(isEditedFile) || slices.ContainsFunc(c.items, func(item int) bool {
 		return item >= 0 && slices.ContainsFunc(o.editRoots(item), func(root string) bool { return o.edits.Get(root) != 0 })
 	}))
+}
+
+// formerPartsOfPin returns the FormerParts of a success that stays. With them, undoing an edit of the command ends the failure.
+func (r *revision) formerPartsOfPin(c *candidate) deps.SetID {
+	if !c.isHeldByPin || r.run.opts.Command.OutDir == "" || c.decoded == nil || r.run.opts.Accept {
+		return 0
+	}
+	return r.compare.former.update(c.FormerParts)
 }
 
 // forgetMissingOutputs lets a pinned success count without them.

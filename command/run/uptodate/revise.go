@@ -91,7 +91,7 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 	}
 	switch {
 	case len(c.items) == 0 || slices.Max(c.items) < 0:
-		if s.Held {
+		if s.KeepsFormerParts() {
 			s.FormerParts = r.compare.former.update(s.FormerParts)
 		} else {
 			s.Outdated = s.Outdated || hasOtherParts
@@ -121,7 +121,8 @@ func (r *revision) revise(s *journal.TaskRecord, difference deps.Difference) {
 		r.next.void(s)
 		return
 	}
-	s.Outdated, s.Held = s.Outdated || hasOtherParts, false
+	s.FormerParts = r.formerPartsOfPin(c)
+	s.Outdated, s.Held = s.Outdated || hasOtherParts && s.FormerParts == 0, false
 	if r.run.opts.Accept {
 		r.accept(c)
 	}
