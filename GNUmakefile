@@ -210,7 +210,7 @@ network-test: system-packages $(TOOLS)/versitygw ## share and publish files in 3
 remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
-safety-test: system-packages ## check in 1,900 random histories that agent run destroys no only copy; takes 20 minutes
+safety-test: system-packages ## check in 2,200 random histories that agent run destroys no only copy; takes 20 minutes
 	@tools/install-missing pdflatex=texlive-latex-base make python:h5py=python3-h5py
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/safety -long
 

@@ -51,6 +51,14 @@ var scenarios = []struct {
 	{name: "variables", script: `A=1 B=2 TZ=UTC remote -env A -- 'echo $A ${B-no} $TZ $LC_ALL ${SHEAF_TOKEN-no}'`, want: "1 no UTC C no\n"},
 	{name: "exit code", script: `remote -- sh -c 'exit 7'; echo $?; remote -- ./none; echo $?; remote -- none; echo $?`,
 		want: "7\n127\n3\n"},
+	{name: "done", script: "S=$SIGNALS on='-on cluster'; " + harness.DoneScenario, want: harness.DoneScenarioOutput},
+	{name: "done in place", shared: true, script: "S=$SIGNALS on='-on cluster -shared-fs'; " + harness.DoneScenario,
+		want: harness.DoneScenarioOutput},
+	{name: "done after a kill", script: `touch a b; agent run -on cluster -done L a -env SIGNALS -- '` + gate + `; : {}' &
+		await '[ -e $SIGNALS/started ]'; kill -KILL $!; wait $!; touch $SIGNALS/go
+		for i in 1 2; do remote -done L a b -- echo 2> ../err; echo $?; done; id=$(sed -n 's/.*what run \([^ ]*\) has.*/\1/p' ../err)
+		agent job wait $id >&2; agent partition list $id | grep -w succeeded | grep -ow a >> L
+		rm .sheaf-lock-L; remote -done L a b -- echo`, want: "2\n2\nb\n"},
 	{name: "what stays behind",
 		script: `mkdir -p .git v/bin node_modules/m sub; touch .git/HEAD v/pyvenv.cfg node_modules/m/i a.in b.in {,sub/}{x,y}
 		echo x > .gitignore; echo y > sub/.sheafignore; echo A=1 > .env; echo '-----BEGIN EC PRIVATE KEY-----' > id; ln -s /etc/passwd link
