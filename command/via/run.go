@@ -22,7 +22,7 @@ func (c *command) run() error {
 		return err
 	}
 	s := newSyncer(c, r.with)
-	s.above = r.above
+	s.above, s.done = r.above, r.done
 	run, err := c.begin(s, r)
 	if err != nil {
 		return err

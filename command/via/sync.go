@@ -35,6 +35,7 @@ type syncer struct {
 	ui      *output.UI
 	with    []string
 	above   []string // as in request
+	done    string   // as in request
 
 	own      *mirror.Scan                 // the last whole listing of this side
 	next     func() (*mirror.Scan, error) // the one that has begun, or nil
@@ -107,6 +108,10 @@ func (s *syncer) listOwn() (err error) {
 	}
 	s.own, err = s.next()
 	s.next = nil
+	if err == nil && s.done != "" && !s.own.Rules.Returns(s.command.dir, s.done) {
+		return exit.Usagef("-done %q is ignored, so it would not come back from the host\n"+
+			"take it out of %s, or name another file", s.done, project.OwnIgnoreFile)
+	}
 	return err
 }
 

@@ -36,9 +36,12 @@ func TestDoneItems(t *testing.T) {
 
 		"other flags": {line: once + `for f in resume only-failed prune portable accept rerun checkpoint pipe records=lines; do ` +
 			`exits 2 once -$f c/a -- cat 2>err; grep -qe -done err; done`},
-		"no items":       {line: once + `exits 2 once -- echo x`, want: "needs items"},
-		"numbers":        {line: once + `exits 2 once c/a -- echo {#}; exits 2 once -o o -- 'echo {} >{out}' <<<x`, want: "numbered"},
-		"forgotten list": {line: `exits 2 agent run -done c/* -- echo; cat c/a`, stdout: "1\n", want: "looks like one of the items"},
+		"vanished directory": {line: once + `mkdir p; for i in 1 2; do once -- rmdir -v <<<p/ | wc -l; done`, stdout: "1\n0\n"},
+		"dropped sweep":      {line: once + `once c/a -sweep n=1 -- true; exits 2 once c/a -- echo`, want: "other columns"},
+		"the table":          {line: `exits 2 agent run -done o/results.csv -o o -sweep n=1 -- echo`, want: "table of results"},
+		"no items":           {line: once + `exits 2 once -- echo x`, want: "needs items"},
+		"numbers":            {line: once + `exits 2 once c/a -- echo {#}; exits 2 once -o o -- 'echo {} >{out}' <<<x`, want: "numbered"},
+		"forgotten list":     {line: `exits 2 agent run -done c/* -- echo; cat c/a`, stdout: "1\n", want: "looks like one of the items"},
 	})
 }
 

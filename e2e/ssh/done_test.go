@@ -10,6 +10,7 @@ func TestDone(t *testing.T) {
 	runScenarios(t, "", withPrelude([]scenario{
 		{"on ssh", []string{""}, "on='-on ssh:h1'; " + harness.DoneScenario, harness.DoneScenarioOutput},
 		{"via", []string{""}, "on='-via h1'; " + harness.DoneScenario, harness.DoneScenarioOutput},
+		{"via, ignored", []string{""}, "echo L > .sheafignore; via -done L -sweep n=1 -- echo 2> ~/err; echo $?", "2\n"},
 		{"via, second ctrl-c", []string{""}, `echo L > .gitignore
 			agent run -via h1 -done L "${third[@]}" > first 2> ~/err & await_third
 			kill -INT -$!; await 'grep -q "Ctrl-C again" ~/err'; kill -INT -$!; wait $!; echo $?; said '"3.in" was stopped'; xargs < L

@@ -42,9 +42,9 @@ func TestExtend(t *testing.T) {
 	}{
 		plainHeader + "a,1,ok, b,1,ok,old d,1,failed,1, e,1,pending,,": {plainHeader + "a,1,ok, " + rows, true},
 
-		"k,item,status,exit_code 7,a,ok": {keyHeader + "a,,ok,7, b,1,ok,, c,1,failed,1,,", true},
-		"status,status 1,2":              {plainHeader + rows, false},
-		"item,note a,mine":               {plainHeader + rows, false},
+		"k,item,status,exit_code,last_line 7,a,ok,": {keyHeader + "a,,ok,7, b,1,ok,, c,1,failed,1,,", true},
+		"status,status 1,2":                         {plainHeader + rows, false},
+		"item,status a,pending":                     {plainHeader + rows, false},
 	} {
 		if got, isKept := Extend(csvOf(earlier), tables, 2); string(got) != string(csvOf(want.table)) || isKept != want.isKept {
 			t.Errorf("%q: got %q, %t, want %+v", earlier, got, isKept, want)

@@ -18,6 +18,7 @@ func (c *Collector) catchInterrupt(ctx context.Context) (restore func()) {
 	return exit.DivertInterrupt(ctx, func() {
 		c.wasInterrupted.Store(true)
 		c.requestDrain()
+		_ = wait.Sleep(c.held, time.Second) // from then on, the note is true
 		time.Sleep(exit.EchoTime)
 		c.ui.Notef("letting the running tasks finish; to stop them, press Ctrl-C again")
 	})
@@ -31,6 +32,7 @@ func (c *Collector) drain(ctx context.Context, s target.Submission) {
 		case err != nil: // the follower ends the command if that lasts
 		case !now.Held && !now.Status.Terminal():
 			_, _ = s.Client.Change(ctx, s.ID, api.ChangeRequest{Held: new(true)}) // the next round repeats it
+			c.noteHeld()
 		case now.Partitions.Assigned+now.Partitions.Running == 0 && !c.isBehind(now.Partitions):
 			return
 		}

@@ -30,6 +30,9 @@ type Rules struct {
 	With    []string
 }
 
+// Returns reports whether a file travels in both directions.
+func (r Rules) Returns(root, p string) bool { return newClassifier(root, r).class(p, false) == Travels }
+
 // classifier applies rules to the paths of one side.
 type classifier struct {
 	root    string
