@@ -18,6 +18,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Layer says how a file reaches the tasks.
@@ -67,6 +68,7 @@ func New(history *History) (*Tree, error) {
 	if err != nil {
 		return nil, err
 	}
+	netfs.Measure(".")
 	t := &Tree{Dir: dir, Umask: usualUmask, History: history, started: time.Now(), entries: map[string]Entry{},
 		omitted: map[string]bool{}, dirs: map[string]bool{}, outside: map[string]bool{}, realDirs: map[string]string{}}
 	for _, stream := range []*os.File{os.Stdout, os.Stderr} {
@@ -160,7 +162,7 @@ func (t *Tree) Changed(name string) bool {
 	if !sent || !e.Mode.IsRegular() {
 		return false
 	}
-	info, err := os.Stat(t.Local(p))
+	info, err := netfs.Stat(t.Local(p))
 	if err != nil || info.Size() != e.Size || info.ModTime().UnixNano() != e.modified {
 		return true
 	}
@@ -185,12 +187,12 @@ func (t *Tree) SendsToAll(p string) bool {
 // ChangedSinceStart reports whether a file exists, and was written on this machine since the tree was created.
 func (t *Tree) ChangedSinceStart(name string) bool {
 	p := t.PathOf(name)
-	info, err := os.Stat(t.Local(p))
+	info, err := netfs.Stat(t.Local(p))
 	if err != nil || info.IsDir() {
 		return false
 	}
 	if e, sent := t.entries[p]; sent && e.Mode.IsRegular() {
 		return t.Changed(p)
 	}
-	return changeTime(info).After(t.started)
+	return netfs.FromFile(info, changeTime(info).UnixNano()) > netfs.FromLocal(t.started)
 }

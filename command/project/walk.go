@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/move"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -38,7 +39,7 @@ type walker struct {
 var errTooMany = errors.New("too many files")
 
 func (w *walker) walk() error {
-	info, err := os.Stat(w.tree.Local(w.root))
+	info, err := netfs.Stat(w.tree.Local(w.root))
 	if errors.Is(err, fs.ErrNotExist) { // the task reports it
 		return nil
 	}
@@ -48,7 +49,7 @@ func (w *walker) walk() error {
 	if !info.IsDir() && !info.Mode().IsRegular() && w.layer == Own {
 		return sheaf.Invalid.Errorf("cannot send %q: it is neither a file nor a directory", w.root).WithHint("write its data to a file")
 	}
-	link, err := os.Lstat(w.tree.Local(w.root))
+	link, err := netfs.Lstat(w.tree.Local(w.root))
 	return w.add(w.root, info, err != nil || link.Mode()&fs.ModeSymlink != 0)
 }
 
@@ -117,7 +118,7 @@ func (w *walker) addChild(p string, e fs.DirEntry) error {
 	if w.isProject() && (isItem || w.isExcluded(p)) {
 		return nil
 	}
-	info, err := e.Info()
+	info, err := netfs.Lstat(w.tree.Local(p))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -198,7 +199,7 @@ func (w *walker) resolve(p string, link fs.FileInfo) fs.FileInfo {
 	dir, _ := filepath.EvalSymlinks(filepath.Dir(name))     // it was just read
 	target, _ := filepath.EvalSymlinks(name)                // "" if the link is broken
 	inside, _ := filepath.Rel(w.tree.Local(w.root), target) // likewise
-	info, err := os.Stat(name)
+	info, err := netfs.Stat(name)
 	switch {
 	case err != nil, isSecret(target, info):
 	case filepath.IsLocal(inside) && dir == filepath.Dir(name):

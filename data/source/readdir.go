@@ -147,7 +147,7 @@ func statAt(fd int, name *byte) (fileStat, error) {
 	var st unix.Statx_t
 	for {
 		_, _, errno := unix.Syscall6(unix.SYS_STATX, uintptr(fd), uintptr(unsafe.Pointer(name)),
-			unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT,
+			unix.AT_SYMLINK_NOFOLLOW|unix.AT_NO_AUTOMOUNT|unix.AT_STATX_FORCE_SYNC, // another machine may have changed it
 			statxFields, uintptr(unsafe.Pointer(&st)), 0)
 		switch errno {
 		case 0:

@@ -2,13 +2,13 @@ package trace
 
 import (
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // maxSnapshots bounds the different snapshots of a directory in a run. Tasks on other nodes may add a name to it all the time, and each
@@ -70,8 +70,8 @@ func (r *recorder) dropTemporaryListings() {
 // snapshot returns the names in a directory, without those that tasks of the run have created.
 func (r *run) snapshot(dir, hostDir string) snapshot {
 	var version uint64
-	if info, err := os.Lstat(hostDir); err == nil {
-		if inode, changed := deps.InodeState(info); !deps.IsRecent(changed) {
+	if info, err := netfs.Lstat(hostDir); err == nil {
+		if inode, changed := deps.InodeState(info); !deps.IsRecent(info) {
 			version = deps.Mix(inode, uint64(changed))
 		}
 	}

@@ -2,11 +2,13 @@ package trace
 
 import (
 	"sync"
+	"time"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 const (
@@ -71,7 +73,7 @@ func (r *run) program(path string, stat *unix.Stat_t) program {
 		return p
 	}
 	p = inspectProgram(path, stat)
-	if !deps.IsRecent(stat.Ctim.Nano()) {
+	if changed := stat.Ctim.Nano(); time.Since(time.Unix(0, changed)) >= netfs.TickOf(changed) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		store(r.programs, key, p)

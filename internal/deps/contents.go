@@ -2,11 +2,12 @@ package deps
 
 import (
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Contents makes all stamps of a command depend on whole contents, and on no time or inode. For each path it has a digest of the file, and
@@ -127,7 +128,7 @@ func (c *Contents) observe(path string, info fs.FileInfo, adds bool, inspect Ins
 		return info
 	}
 	if e == nil || e.actual != now.version() {
-		e = c.reconcile(path, now, inspect)
+		e = c.reconcile(path, info, inspect)
 	}
 	if e.isSeen = true; e.digest == 0 && !e.isQueued {
 		e.isQueued = true
@@ -147,8 +148,9 @@ func (c *Contents) observe(path string, info fs.FileInfo, adds bool, inspect Ins
 }
 
 // reconcile returns the content of a path whose version is not known. c.mu is held, except while it reads the file.
-func (c *Contents) reconcile(path string, now attributes, inspect Inspector) *content {
-	old, isByTask := c.files[path], c.started != 0 && now.changed > c.started
+func (c *Contents) reconcile(path string, info fs.FileInfo, inspect Inspector) *content {
+	now := newAttributes(info)
+	old, isByTask := c.files[path], c.started != 0 && !info.IsDir() && ChangeTime(info) > c.started
 	looksSame := old != nil && old.recorded.sizeAndTime() == now.sizeAndTime()
 	isUnwritten := looksSame || old != nil && old.actualTime == now.sizeAndTime() // as after chmod
 	var digest uint64
@@ -175,7 +177,7 @@ func (c *Contents) reconcile(path string, now attributes, inspect Inspector) *co
 	}
 	e := &content{recorded: now, digest: digest, actual: now.version(), actualTime: now.sizeAndTime()}
 	if !now.mode.IsDir() {
-		e.recorded.changed = max(now.changed, c.arrived) // for the results that have arrived, it has changed only then
+		e.recorded.changed = now.changed + max(0, c.arrived-ChangeTime(info)) // for the results that have arrived, it has changed only then
 	}
 	if old != nil {
 		if e.previous = old.previous; e.previous == nil {
@@ -214,7 +216,7 @@ func (c *Contents) Translate(a Access) Access {
 	if c == nil || !a.Stamp.Kind.IsFile() {
 		return a
 	}
-	info, err := os.Lstat(a.Path)
+	info, err := netfs.Lstat(a.Path)
 	if err != nil {
 		return a
 	}
@@ -248,7 +250,7 @@ func (c *Contents) SizeAndTimeBefore(a Access) uint64 {
 
 // HasOnlyGrown reports whether a file begins with the content that it had when this run began.
 func (c *Contents) HasOnlyGrown(path string) bool {
-	info, err := os.Stat(path)
+	info, err := netfs.Stat(path)
 	if err != nil {
 		return false
 	}

@@ -7,9 +7,9 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Stored contents are the time of their arrival, and then records: the length of a path, the path, and the numbers of a content. All are
@@ -87,7 +87,7 @@ func ImportContents(data []byte, own *Contents) (*Contents, error) {
 	if valid < len(data) {
 		return nil, errInvalidContents
 	}
-	c.arrived, c.hasher.isClosed, c.log.records = time.Now().UnixNano(), true, -1
+	c.arrived, c.hasher.isClosed, c.log.records = netfs.Now(), true, -1
 	for path, e := range c.files {
 		e.actual, e.actualTime = 0, 0
 		if own != nil && own.files[path] != nil && e.digest != 0 && own.files[path].digest == e.digest {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Inspector returns a writer that gets the content of a file while it is hashed.
@@ -40,8 +42,8 @@ func readDigest(path string, want attributes, settles bool, inspect Inspector) u
 
 // untilSettled returns how long a change time stays recent. That of a server whose clock is ahead cannot be awaited.
 func untilSettled(changed int64) time.Duration {
-	tick := tickOf(changed)
-	if wait := tick - time.Since(time.Unix(0, changed)); wait <= 2*tick {
+	tick := netfs.TickOf(changed)
+	if wait := tick - time.Duration(netfs.Now()-changed); wait <= 2*tick {
 		return wait
 	}
 	return 0
@@ -98,7 +100,7 @@ func (c *Contents) complete(path string, settles bool) {
 	if !isNeeded {
 		return
 	}
-	info, err := os.Stat(path)
+	info, err := netfs.Stat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return
 	}
@@ -150,7 +152,7 @@ func (c *Contents) ObserveAll(ctx context.Context, inspect Inspector, progress f
 	for reader := range runtime.GOMAXPROCS(0) {
 		readers.Go(func() {
 			for i := int(next.Add(1)) - 1; i < len(paths) && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if info, err := os.Stat(paths[i]); err == nil {
+				if info, err := netfs.Stat(paths[i]); err == nil {
 					c.observe(paths[i], info, false, inspect)
 				}
 				if reader == 0 {

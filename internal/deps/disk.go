@@ -8,21 +8,14 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
-)
 
-// FineTick and CoarseTick are the resolutions of change times with and without fractions of a second. Within one tick, another write
-// may leave the change time as it is.
-const (
-	FineTick   = 20 * time.Millisecond
-	CoarseTick = 2 * time.Second
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Disk has the files of this machine.
 type Disk struct {
 	Dir  string // the working directory, without links; "" keeps all paths absolute
 	Path string // the value of PATH
-	// Uncached bypasses the attribute cache of a network file system, for files that other machines have just written.
-	Uncached bool
 	// Settled says that the last writer of the files has just exited, so that no second write follows within a fine tick.
 	Settled bool
 	// Contents may be nil.
@@ -88,10 +81,7 @@ func (d Disk) Take(path string, method Method, known Stamp) Stamp {
 }
 
 func (d Disk) stamp(path string, method Method, known Stamp) Stamp {
-	if d.Uncached {
-		Refresh(path)
-	}
-	info, err := os.Lstat(path)
+	info, err := netfs.Lstat(path)
 	if err != nil {
 		return Stamp{}
 	}
@@ -135,7 +125,7 @@ func (d Disk) stampFile(path string, info fs.FileInfo, kind Kind, known Stamp) S
 		s.Content = s.Version
 	}
 	isCoarse := changed%int64(time.Second) == 0
-	if IsRecent(changed) && (isCoarse || !d.Settled) {
+	if IsRecent(info) && (isCoarse || !d.Settled) {
 		s.Version = 0
 	}
 	return s
@@ -162,14 +152,16 @@ func findMode(path string, mode fs.FileMode) Mode {
 	return m
 }
 
-// IsRecent reports whether a file with this change time, in nanoseconds since 1970, could be written again and keep that time.
-func IsRecent(changed int64) bool { return time.Since(time.Unix(0, changed)) < tickOf(changed) }
+// ChangeTime returns when the inode of a file last changed, by the reference clock of package netfs.
+func ChangeTime(info fs.FileInfo) int64 {
+	_, changed := InodeState(info)
+	return netfs.FromFile(info, changed)
+}
 
-func tickOf(changed int64) time.Duration {
-	if changed%int64(time.Second) == 0 {
-		return CoarseTick
-	}
-	return FineTick
+// IsRecent reports whether a file could be written again and keep its change time.
+func IsRecent(info fs.FileInfo) bool {
+	_, changed := InodeState(info)
+	return time.Duration(netfs.Now()-ChangeTime(info)) < netfs.TickOf(changed)
 }
 
 // KindOf returns the kind of a file mode. It does not tell large files from others.
@@ -220,6 +212,6 @@ func (d Disk) LookPath(name string) string {
 
 // IsProgram reports whether a search of PATH would end at a path.
 func IsProgram(path string) bool {
-	info, err := os.Stat(path)
+	info, err := netfs.Stat(path)
 	return err == nil && info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }

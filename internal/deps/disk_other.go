@@ -12,9 +12,3 @@ func inodeState(info fs.FileInfo) (number uint64, changed int64) { return 0, inf
 
 // mayAccess reports true: tasks use copies of these files, and the upload reports those that it cannot read.
 func mayAccess(string, uint32) bool { return true }
-
-// Refresh does nothing: only Linux can bypass the attribute cache.
-func Refresh(string) {}
-
-// IsOnNetwork reports false, so that only the working directory counts as shared.
-func IsOnNetwork(string) bool { return false }

@@ -5,8 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/sheaf-run/agent/command/run/stamp"
-	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // heartbeatInterval is how often a run updates the journal's modification time, which shows when a killed run ended.
@@ -16,7 +15,6 @@ const heartbeatInterval = 250 * time.Millisecond
 type Appender struct {
 	Warn func(string)
 	file *os.File // nil if nothing can be recorded
-	path string
 	buf  []byte
 
 	stopHeartbeat func()
@@ -24,7 +22,7 @@ type Appender struct {
 
 // start takes over the file of a running command.
 func (a *Appender) start(file *os.File, path string) {
-	a.file, a.path = file, path
+	a.file = file
 	quit, stopped := make(chan struct{}), make(chan struct{})
 	a.stopHeartbeat = func() {
 		close(quit)
@@ -36,8 +34,8 @@ func (a *Appender) start(file *os.File, path string) {
 		defer ticker.Stop()
 		for {
 			select {
-			case now := <-ticker.C:
-				_ = os.Chtimes(path, now, now) // appending reports a disk that fails
+			case <-ticker.C:
+				_ = netfs.Touch(path) // appending reports a disk that fails
 			case <-quit:
 				return
 			}
@@ -65,29 +63,15 @@ func (a *Appender) Append(entries ...Entry) {
 }
 
 // End records when the run ended, and closes the file.
-func (a *Appender) End(at time.Time) {
+func (a *Appender) End(at int64) {
 	if a.stopHeartbeat != nil {
 		a.stopHeartbeat()
 	}
-	a.Append(new(endTime(at.UnixNano())))
+	a.Append(new(endTime(at)))
 	if a.file == nil {
 		return
 	}
 	if err := a.file.Close(); err != nil {
 		a.Warn(fmt.Sprintf("cannot record finished items, so -resume may run them again: %v", err))
-	}
-	awaitFileClock(at, a.path) // what the user writes next is not of this run
-}
-
-// awaitFileClock returns when files get later times than t. Their clock lags by up to a tick. It sets the times of the file probe.
-func awaitFileClock(t time.Time, probe string) {
-	for now := time.Now(); now.Sub(t) < deps.FineTick; now = time.Now() {
-		if os.Chtimes(probe, now, now) != nil {
-			return
-		}
-		if info, err := os.Stat(probe); err != nil || stamp.ChangeTime(info) > t.UnixNano() {
-			return
-		}
-		time.Sleep(time.Millisecond) // nothing signals a tick of that clock
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 const (
@@ -52,7 +53,7 @@ func (h *History) Load(dir string) error {
 	held := heldIndex{replaced: map[int]bool{}, members: map[uint64]heldSuccess{}}
 	info, err := f.Stat()
 	if err == nil {
-		end, h.Parts, h.Sets = info.ModTime().Add(KillSlack).UnixNano(), map[string]*Part{}, deps.Sets{}
+		end, h.Parts, h.Sets = netfs.ModTime(info)+int64(KillSlack), map[string]*Part{}, deps.Sets{}
 		h.size, err = readEntries(f, info.Size(), func(e Entry) {
 			switch e := e.(type) {
 			case *Header:
@@ -84,7 +85,7 @@ func (h *History) Load(dir string) error {
 		return err
 	}
 	h.replaced, h.HasHeld, h.StdoutBytes = held.replaced, held.count > len(held.replaced), h.StdoutBytes-held.replacedStdout
-	h.file, h.Runs[len(h.Runs)-1].End = f, min(end, time.Now().UnixNano())
+	h.file, h.Runs[len(h.Runs)-1].End = f, min(end, netfs.Now())
 	return err
 }
 
@@ -184,14 +185,14 @@ func (h *History) LastRun() Period { return h.Runs[len(h.Runs)-1] }
 // ChangedDuringRun reports whether a file was last written while tasks of this command ran in place. Some programs set the modification
 // time of their output, and chmod sets the change time.
 func (h *History) ChangedDuringRun(path string) bool {
-	info, err := os.Stat(path)
+	info, err := netfs.Stat(path)
 	if err != nil {
 		return false
 	}
 	info = stamp.Contents().Peek(path, info)
-	changed := stamp.ChangeTime(info)
+	changed := deps.ChangeTime(info)
 	return slices.ContainsFunc(h.Runs, func(p Period) bool {
-		return p.MayHaveWritten(changed) || p.MayHaveWritten(info.ModTime().UnixNano())
+		return p.MayHaveWritten(changed) || p.MayHaveWritten(netfs.ModTime(info))
 	})
 }
 

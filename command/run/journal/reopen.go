@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // reopen opens the journal for appending, as a kill would have left it.
@@ -31,6 +33,9 @@ func (h *History) Extend(dir string, end time.Time) error {
 		f, err := h.reopen(dir)
 		if err != nil {
 			return err
+		}
+		if info, err := f.Stat(); err == nil { // Load converts it back
+			end = end.Add(-time.Duration(netfs.FromFile(info, 0)))
 		}
 		if err := errors.Join(f.Close(), os.Chtimes(f.Name(), end, end)); err != nil {
 			return err

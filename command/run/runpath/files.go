@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
@@ -45,7 +46,7 @@ func IsDir(path string) bool {
 
 // IsGone reports whether nothing is at a path.
 func IsGone(path string) bool {
-	_, err := os.Lstat(path)
+	_, err := netfs.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }
 

@@ -2,10 +2,10 @@ package stamp
 
 import (
 	"io/fs"
-	"os"
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // contents decide how this process sees files, as its working directory does. A process runs one command.
@@ -22,7 +22,7 @@ func Disk() deps.Disk { return deps.Disk{Contents: Contents()} }
 
 // Lstat is os.Lstat with the recorded attributes.
 func Lstat(path string) (fs.FileInfo, error) {
-	info, err := os.Lstat(path)
+	info, err := netfs.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() {
 		return info, err
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"io/fs"
 	"math"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 const (
@@ -37,7 +37,8 @@ type Set struct {
 	Modes   uint64 // a hash of the permissions
 	names   uint64 // a hash of the subdirectories, and of where links lead
 
-	options Options
+	options   Options
+	hasRecent bool // see deps.IsRecent
 }
 
 // Options select the files of a set.
@@ -83,12 +84,6 @@ func Versioned(version uint64) Set { return Set{Stamp: Stamp{Visible: version}, 
 // StatFile is Stat for one path that does not count if it is a directory.
 func StatFile(path string) Set { return Stat([]string{path}, false) }
 
-// ChangeTime returns when the inode of a file last changed.
-func ChangeTime(info fs.FileInfo) int64 {
-	_, changed := deps.InodeState(info)
-	return changed
-}
-
 // Stat finds the regular files among paths and, with trees, in the directories among them.
 func Stat(paths []string, trees bool) Set { return Options{Trees: trees}.Stat(paths...) }
 
@@ -107,7 +102,7 @@ func (o Options) Stat(paths ...string) Set {
 			s.addTree(path)
 		}
 	}
-	if deps.IsRecent(s.Changed) {
+	if s.hasRecent {
 		s.Stamp.Inode = 0
 	}
 	return s
@@ -121,6 +116,7 @@ func (s *Set) add(path string, info fs.FileInfo) {
 	}
 	number, changed := deps.InodeState(info)
 	inode := deps.Mix(number, uint64(changed))
+	changed, s.hasRecent = deps.ChangeTime(info), s.hasRecent || deps.IsRecent(info)
 	s.Files, s.Changed = append(s.Files, File{path, info.Size(), info.ModTime().UnixNano(), inode, changed, 0}), max(s.Changed, changed)
 	s.Stamp.Visible = deps.Mix(s.Stamp.Visible, xxh3.HashString(s.name(path)), uint64(info.Size()), uint64(info.ModTime().UnixNano()))
 	s.Stamp.Inode, s.Modes = deps.Mix(s.Stamp.Inode, inode), deps.Mix(s.Modes, uint64(info.Mode()))
@@ -135,8 +131,8 @@ func (s *Set) AddFile(path, target string, info fs.FileInfo) {
 		return
 	}
 	path = cmp.Or(target, path)
-	if info, err := os.Stat(path + "-wal"); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
-		changed := max(s.Changed, info.ModTime().UnixNano()) // a reader that is root sets the owner, and so the change time
+	if info, err := netfs.Stat(path + "-wal"); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+		changed := max(s.Changed, netfs.ModTime(info)) // a reader that is root sets the owner, and so the change time
 		s.add(path+"-wal", info)
 		s.Changed = changed
 	}

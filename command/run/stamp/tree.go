@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/toolpath"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
@@ -19,13 +20,13 @@ import (
 // StatTarget is like os.Stat. If the last element of the path is a link, it also returns the path without links.
 func StatTarget(path string) (info fs.FileInfo, target string, err error) {
 	name := strings.TrimRight(path, "/") // Lstat would follow the link
-	info, err = os.Lstat(name)
+	info, err = netfs.Lstat(name)
 	if err == nil && info.Mode().Type() == fs.ModeSymlink {
 		target, _ = filepath.EvalSymlinks(name) // Stat reports a link that leads nowhere
 	} else if name == path {
 		return info, "", err
 	}
-	info, err = os.Stat(path)
+	info, err = netfs.Stat(path)
 	return info, target, err
 }
 
@@ -107,7 +108,7 @@ func (s *Set) addLinked(path string) {
 		s.addLink(path, target)
 	} else if err != nil {
 		s.AddTarget(path)
-	} else if link, err := os.Lstat(path); err == nil && link.IsDir() {
+	} else if link, err := netfs.Lstat(path); err == nil && link.IsDir() {
 		s.addName(s.name(path))
 	} else if err == nil && info.IsDir() {
 		s.add(path, link)

@@ -3,7 +3,6 @@ package untraced
 import (
 	"io/fs"
 	"iter"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,8 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -38,8 +39,8 @@ func LastChange(path string, trees bool) int64 {
 // dirChange returns the change time of a directory, or of the nearest one above it that exists.
 func dirChange(dir string) int64 {
 	for ; ; dir = filepath.Dir(dir) {
-		if info, err := os.Stat(dir); err == nil {
-			return stamp.ChangeTime(info)
+		if info, err := netfs.Stat(dir); err == nil {
+			return deps.ChangeTime(info)
 		}
 		if dir == filepath.Dir(dir) {
 			return 0

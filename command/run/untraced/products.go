@@ -2,7 +2,6 @@ package untraced
 
 import (
 	"iter"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -10,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // A product is an output of a task without a trace that the command need not name, such as that of gzip -k: it was written during a run,
@@ -135,11 +135,11 @@ func (x stemIndex) find(dir, name string, forAnyItem bool) []string {
 
 // list returns the names in a directory that may be those of products.
 func (s *ProductSearch) list(dir string) []string {
-	info, err := os.Stat(dir)
+	info, err := netfs.Stat(dir)
 	if err != nil {
 		return nil
 	}
-	hasNoNewNames := stamp.ChangeTime(info) <= s.Started && s.killed == journal.Period{}
+	hasNoNewNames := deps.ChangeTime(info) <= s.Started && s.killed == journal.Period{}
 	if hasNoNewNames && info.Size() > largeDirBytes {
 		return s.former[dir] // tasks may have overwritten them
 	}
@@ -152,11 +152,11 @@ func (s *ProductSearch) newProduct(path string) (p Product, ok bool) {
 	if paths.IsItem(path) || paths.IsOut(path) {
 		return p, false
 	}
-	info, err := os.Lstat(path)
+	info, err := netfs.Lstat(path)
 	if err != nil {
 		return p, false
 	}
-	isNew := stamp.ChangeTime(info) > s.Started || s.killed.Has(stamp.ChangeTime(info))
+	isNew := deps.ChangeTime(info) > s.Started || s.killed.Has(deps.ChangeTime(info))
 	if !isNew || paths.IsIgnored(path) {
 		return p, false
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/toolpath"
 )
 
@@ -37,7 +39,7 @@ func (c *Fallback) findChanges() changes {
 	var outputs []string // scripts that tasks seem to have written
 	var lastOutput Change
 	for path, info := range WalkProject(c.paths, c.modules) {
-		changed := stamp.ChangeTime(observeScript(path, info))
+		changed := deps.ChangeTime(observeScript(path, info))
 		mayBeOther := changed > last.other.time && !journal.AnyHas(c.history.Runs, changed) && !c.history.ByContent // all are new in a copy
 		if changed <= last.script.time && !mayBeOther {
 			continue
@@ -94,7 +96,7 @@ func WalkProject(p *runpath.Paths, others []string) iter.Seq2[string, fs.FileInf
 				if p.IsExcluded(path) {
 					continue
 				}
-				switch info, err := os.Stat(path); {
+				switch info, err := netfs.Stat(path); {
 				case err != nil:
 				case e.IsDir():
 					dirs = append(dirs, path)

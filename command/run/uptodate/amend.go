@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // unknownFormat is the note about the items that OnlyFailed skips.
@@ -134,6 +135,9 @@ func (a *amender) findSkipped() map[int]bool {
 	var appeared []string // during a run
 	var suspects []int    // those of them whose writer is not known
 	for i, name := range a.found {
+		if e.history.Files && !a.isKnown(name) {
+			netfs.Measure(filepath.Dir(name))
+		}
 		switch {
 		case a.isKnown(name):
 		case e.history.Files && e.writers.Has(e.paths.Resolve(name)) && !e.fallback.Origins.Has(name):

@@ -33,7 +33,6 @@ func (c *comparer) describeRun() (deps.Run, deps.Files) {
 		})
 	}
 	disk := c.run.disk()
-	disk.Uncached = disk.Uncached && deps.IsOnNetwork(scope.Dir)
 	return deps.Run{
 		Tasks: tasks, Sets: e.history.Sets, Writers: e.writers, Scope: scope, Accept: e.opts.Accept, Contents: disk.Contents,
 		IsItem:   func(name string) bool { return items()[xxh3.HashString(name)] },

@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Tasks that work on copies see the files as they were at the submission, and change only those that they return. Their traces only
@@ -103,8 +104,8 @@ func (c *copies) submittedStamp(name string, use deps.Use, onNode deps.Stamp) de
 }
 
 func (c *copies) changedSinceStart(name string) bool {
-	info, err := os.Lstat(name)
-	return err == nil && stamp.ChangeTime(info) > c.run.started
+	info, err := netfs.Lstat(name)
+	return err == nil && deps.ChangeTime(info) > c.run.started
 }
 
 // submittedNames returns the names in the user's directory at the submission. seen has those that a task has found in its copy.

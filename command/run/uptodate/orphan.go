@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Orphan is the journal of the earlier run, opened again. The tasks of an orphan continue in place after their command has ended, and the
@@ -112,7 +113,7 @@ func (o *Orphan) FindOutput(name string) (isRecorded, isEdited bool) {
 // that they count as changed. If other files of a task without a trace are in doubt, it is left to run again, unless it may have edited
 // its items.
 func (o *Orphan) Record(r Result, commit func() ([]string, error)) (err error) {
-	plan, ended := o.recorder.run.plan, r.Started.Add(r.Duration+journal.KillSlack).UnixNano()
+	plan, ended := o.recorder.run.plan, netfs.FromLocal(r.Started.Add(r.Duration+journal.KillSlack))
 	var changedLater []*savedItem
 	doubtful, edited := false, false
 	for i := range plan.items(r.Units) { // before the commit, which may rename a link to an item
@@ -152,7 +153,7 @@ func (e *Earlier) Extend(end time.Time) error {
 	if !e.history.Exists() {
 		return nil
 	}
-	err := e.history.Extend(e.dir, end)
+	err := e.history.Extend(e.dir, time.Unix(0, netfs.FromLocal(end)))
 	e.indexWriters()
 	return err
 }

@@ -6,13 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/sheaf-run/agent/command/removals"
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // outputFiles is the outputStore of a directory.
@@ -57,9 +57,9 @@ func (p outputFiles) isFromRuns(name string, runs []journal.Period) bool {
 	if err != nil || deps.IsCopy(info) && p.paths.LeavesOut(name) { // outside -o, its content is no proof
 		return false
 	}
-	changed, precision := stamp.ChangeTime(info), int64(0)
-	if changed%int64(time.Second) == 0 {
-		precision = int64(2 * time.Second) // that of FAT
+	changed, precision := deps.ChangeTime(info), int64(0)
+	if _, raw := deps.InodeState(info); netfs.TickOf(raw) == netfs.CoarseTick {
+		precision = int64(netfs.CoarseTick)
 	}
 	return slices.ContainsFunc(runs, func(p journal.Period) bool { return p.Start-precision < changed && changed <= p.End })
 }

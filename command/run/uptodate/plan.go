@@ -161,11 +161,6 @@ func (p *Plan) statItem(item int) stamp.Set {
 	if p.Objects {
 		return stamp.Versioned(p.Version(item))
 	}
-	if p.Remote {
-		for _, path := range p.Paths(item) {
-			deps.Refresh(path)
-		}
-	}
 	return stamp.Stat(p.Paths(item), p.Files)
 }
 

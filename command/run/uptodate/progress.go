@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -79,7 +78,7 @@ func (p *Progress) StartsOver() bool { return p.startsOver }
 
 // WrittenEarlier reports whether a file last changed during an earlier run of this command. It may be called concurrently.
 func (p *Progress) WrittenEarlier(info fs.FileInfo) bool {
-	return journal.AnyHas(p.earlierRuns, stamp.ChangeTime(info))
+	return journal.AnyHas(p.earlierRuns, deps.ChangeTime(info))
 }
 
 // TraceRequest returns what the nodes need to trace the tasks.

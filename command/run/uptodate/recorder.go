@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/command/run/untraced"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -59,7 +60,7 @@ func newRecorder(r *run, o *originals, watched []*journal.Part, stdoutLimit int6
 
 // Close ends the run. No task may be running any more.
 func (r *Recorder) Close() {
-	now := time.Now()
+	now := netfs.Boundary() // what the user writes next is not of this run
 	if plan := r.run.plan; r.log.IsOpen() && plan.Files {
 		r.log.Append(r.products.Find(plan.Items, plan.Name, maps.Keys(r.run.words.seen))...)
 	}
@@ -186,7 +187,7 @@ func (r *Recorder) Prepare(result Result) (record func()) {
 	}
 	if trace != nil {
 		s.Trace, s.Reason = trace.Encode(), r.checkAppends(trace)
-		r.traces.truncations.Add(trace, result.Started, result.Duration)
+		r.traces.truncations.Add(trace, time.Unix(0, netfs.FromLocal(result.Started)), result.Duration)
 	} else {
 		r.products.Needed = true
 	}
@@ -305,7 +306,7 @@ func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace, isPinn
 	}
 	if plan.isFile(item) {
 		isDeleted := files.Stamp.Visible == 0 && runpath.IsGone(m.Name)
-		m.Modified = m.Modified || isDeleted || r.hasChanged(&files, result.Outputs)
+		m.Modified = m.Modified || isDeleted || r.hasChanged(item, &files, result.Outputs)
 		if trace != nil {
 			written, isKnown := r.traces.cutItem(trace, m.Name)
 			if isKnown && !plan.OnCopies {
@@ -330,7 +331,10 @@ func (r *Recorder) newMember(item int, result *Result, trace *deps.Trace, isPinn
 }
 
 // hasChanged reports whether files have changed during this run. It does not count that one has become an output by a hard link.
-func (r *Recorder) hasChanged(files *stamp.Set, outputs []string) bool {
+func (r *Recorder) hasChanged(item int, files *stamp.Set, outputs []string) bool {
+	if before, lacksClock := r.run.unclocked[item]; lacksClock {
+		return hashInodes(files) != before
+	}
 	started, paths := r.run.started, r.run.paths
 	if files.Changed <= started {
 		return false
@@ -339,7 +343,7 @@ func (r *Recorder) hasChanged(files *stamp.Set, outputs []string) bool {
 	for _, name := range outputs {
 		path := paths.OutputPath(name)
 		info, err := os.Lstat(path)
-		if err == nil && info.ModTime().UnixNano() <= started {
+		if err == nil && netfs.ModTime(info) <= started {
 			number, changed := deps.InodeState(info)
 			linked[deps.Mix(number, uint64(changed))] = !paths.IsItem(path)
 		}
@@ -354,7 +358,7 @@ func (r *Recorder) wasEmptied(path string, traced bool) bool {
 	if err != nil || !info.Mode().IsRegular() || info.Size() > 0 {
 		return false
 	}
-	return traced || info.ModTime().UnixNano() > r.run.started
+	return traced || netfs.ModTime(info) > r.run.started
 }
 
 // stampNamed returns the state of the files that the command derives from an item. overtaken is as for newMember.

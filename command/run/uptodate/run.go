@@ -16,16 +16,17 @@ import (
 
 // run describes the present run. Nothing changes it once the run has started.
 type run struct {
-	opts     *Options
-	dir      string
-	paths    *runpath.Paths
-	out      outputStore
-	place    journal.Place
-	words    *words
-	pruneErr error
-	plan     *Plan
-	repeats  map[int32]int64 // member.Repeat by item, where it is not 0
-	started  int64
+	opts      *Options
+	dir       string
+	paths     *runpath.Paths
+	out       outputStore
+	place     journal.Place
+	words     *words
+	pruneErr  error
+	plan      *Plan
+	repeats   map[int32]int64 // member.Repeat by item, where it is not 0
+	started   int64           // like all times in the journal, by the reference clock of package netfs
+	unclocked map[int]uint64  // see measureClocks
 }
 
 // newRun describes a run with a plan. The first call also looks up the words of the command.
@@ -71,7 +72,7 @@ func (r *run) keepsUnlistedRows() bool {
 func (r *run) isIgnoredOutput(name string) bool { return r.paths.IsIgnored(r.paths.OutputPath(name)) }
 
 func (r *run) disk() deps.Disk {
-	return deps.Disk{Dir: r.paths.Scope.Dir, Path: r.words.getenv("PATH"), Uncached: r.plan.Remote, Contents: stamp.Contents()}
+	return deps.Disk{Dir: r.paths.Scope.Dir, Path: r.words.getenv("PATH"), Contents: stamp.Contents()}
 }
 
 // commandTexts returns the arguments of the command, the functions that it calls, and its items if they are commands.

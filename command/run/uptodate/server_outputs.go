@@ -1,13 +1,12 @@
 package uptodate
 
 import (
-	"os"
 	"slices"
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -16,8 +15,8 @@ import (
 func (s *traceStore) addServerOutputs(t *deps.Trace, item int, result *Result) {
 	paths := s.run.paths
 	// The clock of files lags by up to a tick, and a node reports whole milliseconds.
-	start := max(s.run.started, result.Started.Add(-deps.FineTick).UnixNano())
-	end := result.Started.Add(result.Duration + deps.FineTick).UnixNano()
+	start := max(s.run.started, netfs.FromLocal(result.Started.Add(-netfs.FineTick)))
+	end := netfs.FromLocal(result.Started.Add(result.Duration + netfs.FineTick))
 	for _, glob := range s.run.plan.namedGlobs(item) {
 		path := shellscript.Unescape(glob)
 		name := paths.Resolve(path)
@@ -25,13 +24,13 @@ func (s *traceStore) addServerOutputs(t *deps.Trace, item int, result *Result) {
 		if isKnown && isOpened(t.Accesses[i]) || s.opened[xxh3.HashString(name)] {
 			continue
 		}
-		info, err := os.Lstat(path)
+		info, err := netfs.Lstat(path)
 		if err != nil || !info.Mode().IsRegular() || !s.isVisible(name) {
 			continue
 		}
-		changed := stamp.ChangeTime(info)
+		changed := deps.ChangeTime(info)
 		if paths.IsItem(paths.Clean(path)) { // chmod does not consume it
-			changed = info.ModTime().UnixNano()
+			changed = netfs.ModTime(info)
 		}
 		if changed <= start || changed > end {
 			continue

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/sheaf-run/agent/command/run/journal"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,6 +21,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	if e.opts.Prune && plan.Items == 0 && h.Exists() { // the program that lists them may have failed
 		return nil, nil, sheaf.Invalid.New("-prune: there are no items").WithHint("correct the list, or remove the outputs yourself")
 	}
+	r.measureClocks()
 	list := newItemList(r, e)
 	r.repeats = list.repeats()
 	p := &Progress{run: r, states: make([]State, plan.Items), earlierRuns: h.Runs, since: h.Since}
@@ -34,7 +35,7 @@ func (e *Earlier) Start(plan Plan) (*Progress, *Recorder, error) {
 	p.startsOver = e.opts.Mode == All || e.opts.Rerun || !h.Exists() || command.change.all != "" || c.hasStaleCheckpoints()
 	verdict := c.checkTraces()
 
-	r.started = time.Now().UnixNano()
+	r.started = netfs.Boundary()
 	if p.startsOver {
 		p.since = r.started
 	}

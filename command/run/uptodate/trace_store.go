@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/subpath"
 )
 
@@ -25,14 +26,12 @@ type traceStore struct {
 	inputs      deps.Sets         // the shared inputs of this run, by their stored IDs
 	opened      map[uint64]bool   // hashes of the paths that the stored sets have opened
 	programs    map[string]string // the results of LookPath
-	onNetwork   map[string]bool   // by directory
 	truncations deps.Truncations
 	aborted     bool // the tracer has killed a task
 }
 
 func newTraceStore(r *run, log *journal.Appender, c *copies) *traceStore {
-	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{},
-		onNetwork: map[string]bool{}, opened: map[uint64]bool{}, inputs: deps.Sets{}}
+	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{}, opened: map[uint64]bool{}, inputs: deps.Sets{}}
 }
 
 // add stores the sets that have come with a trace.
@@ -153,16 +152,7 @@ func (s *traceStore) lookPath(name string) string {
 
 // isVisible reports whether a path of a trace means the same file here as on the task's machine.
 func (s *traceStore) isVisible(name string) bool {
-	if !s.run.plan.Remote || !filepath.IsAbs(name) {
-		return true
-	}
-	dir := filepath.Dir(name)
-	shared, known := s.onNetwork[dir]
-	if !known {
-		shared = deps.IsOnNetwork(dir)
-		s.onNetwork[dir] = shared
-	}
-	return shared
+	return !s.run.plan.Remote || !filepath.IsAbs(name) || netfs.Has(filepath.Dir(name))
 }
 
 // cutItem removes an item's own files from a trace, because its stamp covers them. Those stay that have changed since the task used them.

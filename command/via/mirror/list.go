@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -81,7 +82,7 @@ func (s *Scan) addDir(dir string) error {
 		}
 	}
 	infos, errs := make([]fs.FileInfo, len(files)), make([]error, len(files))
-	inParallel(len(files), func(i int) { infos[i], errs[i] = files[i].Info() })
+	inParallel(len(files), func(i int) { infos[i], errs[i] = netfs.Lstat(filepath.Join(name, files[i].Name())) })
 	for i, e := range files {
 		if err := s.addFile(path.Join(dir, e.Name()), e, infos[i], errs[i]); err != nil {
 			return err
@@ -165,7 +166,7 @@ func statOf(name string, info fs.FileInfo) (Stat, error) {
 
 // lstat describes a path, which may be absent.
 func lstat(name string) (Stat, error) {
-	info, err := os.Lstat(name)
+	info, err := netfs.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Stat{}, nil
 	}

@@ -1,11 +1,11 @@
 package outdir
 
 import (
-	"os"
 	"slices"
 
 	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Consumption is what the trace of a task shows.
@@ -52,7 +52,7 @@ func (r *rescuer) hasCut(partition int) bool {
 	}
 	files, err := r.readFiles(partition, true)
 	return err != nil || slices.ContainsFunc(slices.Concat(files.Items, files.Others), func(f FoundFile) bool {
-		info, err := os.Lstat(f.path)
+		info, err := netfs.Lstat(f.path)
 		return err == nil && info.Mode().IsRegular() && info.Size() < f.id.size
 	})
 }
@@ -105,11 +105,11 @@ func (r *rescuer) mayHaveLostContent(partition int) bool {
 	}
 	files, err := r.readFiles(partition, true)
 	isRewritten := func(f FoundFile) bool {
-		info, err := os.Lstat(f.path)
+		info, err := netfs.Lstat(f.path)
 		return err == nil && info.Mode().IsRegular() && identify(info) != f.id
 	}
 	hasLost := func(f FoundFile) bool { // a log or an output beside the item changes too
-		info, err := os.Lstat(f.path)
+		info, err := netfs.Lstat(f.path)
 		if err != nil || identify(info) == f.id {
 			return false
 		}
@@ -121,7 +121,7 @@ func (r *rescuer) mayHaveLostContent(partition int) bool {
 
 // isConsumed reports whether a path no longer exists, or was written and is empty.
 func isConsumed(path string, before identity) bool {
-	info, err := os.Lstat(path)
+	info, err := netfs.Lstat(path)
 	if err != nil {
 		return true
 	}

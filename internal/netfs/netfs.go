@@ -1,0 +1,68 @@
+// Package netfs makes up for what network file systems do differently: they cache attributes, have clocks of their own, and report a
+// failed write late. On a local disk its functions cost no more than those of package os. Only Linux recognizes such file systems.
+package netfs
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+)
+
+// memo keeps values for a while.
+type memo[K comparable, V any] struct {
+	lifetime time.Duration
+
+	mu     sync.Mutex
+	since  time.Time
+	values map[K]V
+}
+
+// maxMemoized bounds the memory of a memo.
+const maxMemoized = 1 << 16
+
+// get returns the value of a key. It holds no lock during compute, which may wait for a server.
+func (m *memo[K, V]) get(key K, compute func() V) V {
+	m.mu.Lock()
+	if time.Since(m.since) > m.lifetime || len(m.values) >= maxMemoized {
+		m.since, m.values = time.Now(), map[K]V{}
+	}
+	value, found := m.values[key]
+	m.mu.Unlock()
+	if !found {
+		value = compute()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.values[key] = value
+	}
+	return value
+}
+
+// mountLifetime is how long the kind of a device or a directory is taken for the same. An agent outlives mounts.
+const mountLifetime = 30 * time.Second
+
+var (
+	networkDevices = memo[uint64, bool]{lifetime: mountLifetime}
+	networkDirs    = memo[string, bool]{lifetime: mountLifetime}
+)
+
+// Has reports whether a directory, or the nearest one above it that exists, is on a network file system.
+func Has(dir string) bool {
+	return networkDirs.get(dir, func() bool {
+		if info, err := os.Stat(dir); err == nil {
+			return hasFile(dir, info)
+		}
+		return dir != filepath.Dir(dir) && Has(filepath.Dir(dir))
+	})
+}
+
+// hasFile is Has for a path with its attributes.
+func hasFile(path string, info fs.FileInfo) bool {
+	return networkDevices.get(device(info), func() bool {
+		if info.Mode().Type() == fs.ModeSymlink {
+			path = filepath.Dir(path)
+		}
+		return hasNetworkType(path)
+	})
+}

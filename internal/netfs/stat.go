@@ -1,0 +1,59 @@
+package netfs
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+)
+
+// freshDirs has the directories whose attributes were just fetched, with those above them.
+var freshDirs = memo[string, bool]{lifetime: time.Second}
+
+// Lstat is like os.Lstat, but asks the server of a network file system. Otherwise a change on another machine stays hidden for a minute.
+func Lstat(path string) (fs.FileInfo, error) {
+	cached, err := os.Lstat(path)
+	if err == nil && !hasFile(path, cached) {
+		return cached, nil
+	}
+	dir := filepath.Dir(filepath.Clean(path))
+	if err != nil && !Has(dir) {
+		return nil, err
+	}
+	refreshChain(dir)
+	if err == nil {
+		refresh(path, false)
+		if info, err := os.Lstat(path); err == nil && changeTime(info) == changeTime(cached) { // so it has not lost its name either
+			return info, nil
+		}
+	}
+	for !refresh(dir, true) && dir != filepath.Dir(dir) { // a directory that has changed drops its cached names and absences
+		dir = filepath.Dir(dir)
+	}
+	return os.Lstat(path)
+}
+
+// refreshChain has the names on the way to a directory's files looked up again, if another machine has changed them.
+func refreshChain(dir string) {
+	freshDirs.get(dir, func() bool {
+		if parent := filepath.Dir(dir); parent != dir && Has(parent) {
+			refreshChain(parent)
+		}
+		return refresh(dir, true)
+	})
+}
+
+// Stat is Lstat for os.Stat.
+func Stat(path string) (fs.FileInfo, error) {
+	info, err := Lstat(path)
+	if err != nil || info.Mode().Type() != fs.ModeSymlink {
+		return info, err
+	}
+	if info, err = os.Stat(path); err == nil && !hasFile(path, info) {
+		return info, nil
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		_, _ = Lstat(target) // os.Stat reports an error
+	}
+	return os.Stat(path)
+}

@@ -1,0 +1,44 @@
+package netfs
+
+import (
+	"io/fs"
+	"os"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+const lustreMagic, gpfsMagic, beegfsMagic, panfsMagic, wekaMagic = 0x0bd00bd0, 0x47504653, 0x19830326, 0xaad7aaea, 0x18031977
+
+var networkTypes = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC,
+	unix.AFS_SUPER_MAGIC, unix.V9FS_MAGIC, unix.FUSE_SUPER_MAGIC, lustreMagic, gpfsMagic, beegfsMagic, panfsMagic, wekaMagic}
+
+func hasNetworkType(path string) bool {
+	var stat unix.Statfs_t
+	return unix.Statfs(path, &stat) == nil && slices.Contains(networkTypes, uint32(stat.Type))
+}
+
+func device(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Dev }
+
+func changeTime(info fs.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Ctim.Nano() }
+
+// refresh fetches the attributes of a path, and reports whether it exists.
+func refresh(path string, follow bool) bool {
+	flags := unix.AT_STATX_FORCE_SYNC
+	if !follow {
+		flags |= unix.AT_SYMLINK_NOFOLLOW
+	}
+	return unix.Statx(unix.AT_FDCWD, path, flags, unix.STATX_BASIC_STATS, new(unix.Statx_t)) == nil
+}
+
+func openLocalProbe() (*os.File, error) {
+	fd, err := unix.MemfdCreate("clock", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), "clock"), nil
+}
+
+// Touch sets the modification time of a file by the clock of its file system.
+func Touch(path string) error { return unix.UtimesNano(path, nil) }

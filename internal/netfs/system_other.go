@@ -1,0 +1,23 @@
+//go:build !linux
+
+package netfs
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"time"
+)
+
+func hasNetworkType(string) bool { return false }
+
+func device(fs.FileInfo) uint64 { return 0 }
+
+func changeTime(info fs.FileInfo) int64 { return info.ModTime().UnixNano() }
+
+func refresh(string, bool) bool { return true }
+
+func openLocalProbe() (*os.File, error) { return nil, errors.ErrUnsupported }
+
+// Touch sets the modification time of a file.
+func Touch(path string) error { return os.Chtimes(path, time.Time{}, time.Now()) }
