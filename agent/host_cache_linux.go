@@ -1,12 +1,10 @@
 package agent
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -32,7 +30,7 @@ func lockHostCache(root string) (dir string, unlock func(), err error) {
 		return "", nil, sheaf.Invalid.Errorf("cannot use -host-cache %q", root).WithCause(err)
 	}
 	unlock = func() { _ = lock.Close() } // nothing was written
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+	if !filelock.Try(lock, filelock.Exclusive) {
 		return "", unlock, nil
 	}
 	return dir, unlock, nil

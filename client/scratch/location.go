@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // measure reads the type and the free space of a location's file system. The location may be missing.
@@ -38,23 +40,10 @@ func lockDir(path string) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	f := os.NewFile(uintptr(fd), path)
-	var opened, current unix.Stat_t
-	err = unix.Flock(fd, unix.LOCK_EX|unix.LOCK_NB)
-	if err == nil {
-		err = errors.Join(unix.Fstat(fd, &opened), unix.Lstat(path, &current))
-	}
-	inUse := errors.Is(err, unix.EWOULDBLOCK) || errors.Is(err, unix.ENOENT)
-	if err == nil {
-		inUse = opened.Ino != current.Ino || int(opened.Uid) != os.Geteuid()
-	}
-	if err != nil || inUse {
+	var stat unix.Stat_t
+	if unix.Fstat(fd, &stat) != nil || int(stat.Uid) != os.Geteuid() || !filelock.Try(f, filelock.Exclusive) || !filelock.IsLinked(f) {
 		f.Close()
-	}
-	if inUse {
 		return nil, errInUse
-	}
-	if err != nil {
-		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 	return f, nil
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	// prefix begins the names of the directories. Earlier versions used sheaf-client- without a lock.
-	prefix = "sheaf-data-"
+	prefix = "sheaf-data"
 	// minFree is the free space at which the default location is used, even if another has more.
 	minFree = 2 << 30
 	// maxAttempts limits how often to create a directory: another program may delete a new one before it is locked.
@@ -32,6 +32,7 @@ type Dir struct {
 	Path  string // absolute
 	InRAM bool   // no location on a disk was usable
 	lock  *os.File
+	stop  func() // ends its signs of life; may be nil
 }
 
 // location is a parent for temporary directories.
@@ -110,7 +111,7 @@ func (p location) create() (*Dir, error) {
 		return nil, err
 	}
 	for range maxAttempts {
-		path, err := os.MkdirTemp(dir, prefix+"*")
+		path, err := filelock.MkdirTemp(dir, prefix)
 		if err != nil {
 			return nil, err
 		}
@@ -121,7 +122,7 @@ func (p location) create() (*Dir, error) {
 		if err != nil {
 			return nil, errors.Join(err, os.Remove(path))
 		}
-		d := &Dir{Path: path, InRAM: p.inRAM, lock: lock}
+		d := &Dir{Path: path, InRAM: p.inRAM, lock: lock, stop: filelock.KeepAlive(path)}
 		// TMPDIR may be within a project, whose files travel.
 		if err := os.WriteFile(filepath.Join(path, ".sheafignore"), []byte("*\n"), 0o600); err != nil {
 			return nil, errors.Join(err, d.Remove())
@@ -136,6 +137,9 @@ var errInUse = errors.New("the directory is in use")
 
 // Remove deletes the directory.
 func (d *Dir) Remove() error {
+	if d.stop != nil {
+		d.stop()
+	}
 	err := rmtree.Tree(d.Path)
 	if d.lock != nil {
 		err = errors.Join(err, d.lock.Close())
@@ -161,6 +165,9 @@ func Clear() error {
 }
 
 func clearOne(path string) error {
+	if !filelock.MaySweep(path, prefix) {
+		return nil
+	}
 	lock, err := lockDir(path)
 	if err != nil {
 		return err

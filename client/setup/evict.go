@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // Shrink removes unused environments until it has freed that many bytes, and returns how many it has freed.
@@ -71,8 +71,8 @@ func (s *Store) removeUnused(e entry) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
-	if locked, err := s.tryLock(lock, unix.LOCK_EX); !locked {
-		return false, err
+	if !tryLock(lock, filelock.Exclusive) {
+		return false, nil
 	}
 	if _, built := readMarker(e.home); built && !e.built { // finished since the listing
 		return false, nil

@@ -93,14 +93,14 @@ func (s *Store) tryAcquire(ctx context.Context, home string, build BuildFunc) (e
 			_ = lock.Close() // nothing was written
 		}
 	}()
-	if locked, err := s.tryLock(lock, unix.LOCK_SH); !locked {
-		return nil, err
+	if !tryLock(lock, filelock.Shared) {
+		return nil, nil
 	}
 	if m, ok := readBuilt(home); ok {
 		return newEnvironment(filepath.Join(home, m.Name), lock)
 	}
-	if locked, err := s.tryLock(lock, unix.LOCK_EX); !locked {
-		return nil, err
+	if !tryLock(lock, filelock.Exclusive) {
+		return nil, nil
 	}
 	m, ok := readBuilt(home) // changing a lock is not atomic
 	if !ok {
@@ -108,8 +108,8 @@ func (s *Store) tryAcquire(ctx context.Context, home string, build BuildFunc) (e
 			return nil, err
 		}
 	}
-	if locked, err := s.tryLock(lock, unix.LOCK_SH); !locked {
-		return nil, err
+	if !tryLock(lock, filelock.Shared) {
+		return nil, nil
 	}
 	if _, err := s.evict(func(total, _ int64) bool { return total > s.MaxBytes }); err != nil {
 		s.Logger.Warn("cannot remove unused environments", "error", err)
@@ -118,22 +118,8 @@ func (s *Store) tryAcquire(ctx context.Context, home string, build BuildFunc) (e
 }
 
 // tryLock locks a file, unless someone else has locked or removed it.
-func (s *Store) tryLock(f *os.File, how int) (bool, error) {
-	err := unix.Flock(int(f.Fd()), how|unix.LOCK_NB)
-	switch {
-	case errors.Is(err, unix.EWOULDBLOCK):
-		return false, nil
-	case s.Shared && filelock.IsUnsupported(err):
-		// A shared store works without locks; see the comment of the package.
-	case err != nil:
-		return false, fmt.Errorf("lock %s: %w", f.Name(), err)
-	}
-	opened, err := f.Stat()
-	if err != nil {
-		return false, err
-	}
-	named, err := os.Stat(f.Name())
-	return err == nil && os.SameFile(opened, named), nil
+func tryLock(f *os.File, mode filelock.Mode) bool {
+	return filelock.Try(f, mode) && filelock.IsLinked(f)
 }
 
 func readMarker(home string) (m marker, ok bool) {

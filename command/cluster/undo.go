@@ -26,7 +26,7 @@ func NewUndo(dataDir string, paths []string) (*Undo, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !filelock.TryLock(lock) || !filelock.IsLinked(lock) {
+	if !filelock.Try(lock, filelock.Exclusive) || !filelock.IsLinked(lock) {
 		_ = lock.Close() // only read
 		return nil, sheaf.Conflict.Errorf("another init or join is writing to %s", dataDir).WithHint("interrupt it, or wait for its end")
 	}

@@ -41,7 +41,7 @@ var ErrLocked = errors.New("its state is locked")
 // Dir is the locked state directory of one command.
 type Dir struct {
 	Path     string
-	lock     *os.File
+	lock     *filelock.Claim
 	ui       *output.UI     // nil unless it was described to a user
 	removals sync.WaitGroup // of a temporary directory that had the last run before this one
 }
@@ -176,10 +176,7 @@ func open(path string, timeout time.Duration) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = lock.Truncate(0)
-	if err == nil {
-		_, err = lock.WriteString(strconv.Itoa(os.Getpid()))
-	}
+	err = lock.Sign()
 	if err == nil {
 		err = os.MkdirAll(path, 0o700)
 	}
@@ -190,8 +187,8 @@ func open(path string, timeout time.Duration) (*Dir, error) {
 }
 
 // Lock locks a file that other users may lock too, until it is closed. Its holder may remove it.
-func Lock(path string) (*os.File, error) {
-	return acquireWith(path, lockTimeout, func() (*os.File, error) {
+func Lock(path string) (*filelock.Claim, error) {
+	claim, err := acquireWith(path, lockTimeout, func() (*os.File, error) {
 		if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
 			return nil, fmt.Errorf("%s is no regular file", path)
 		}
@@ -203,38 +200,36 @@ func Lock(path string) (*os.File, error) {
 		}
 		return f, err
 	})
+	if err == nil {
+		_ = claim.Sign() // it may be another user's file
+	}
+	return claim, err
 }
 
 // acquire opens and locks a file.
-func acquire(path string, timeout time.Duration) (*os.File, error) {
+func acquire(path string, timeout time.Duration) (*filelock.Claim, error) {
 	return acquireWith(path, timeout, func() (*os.File, error) { return os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600) })
 }
 
-func acquireWith(path string, timeout time.Duration, open func() (*os.File, error)) (*os.File, error) {
+func acquireWith(path string, timeout time.Duration, open func() (*os.File, error)) (*filelock.Claim, error) {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(lockPoll) {
 		f, err := open()
 		if err != nil {
 			return nil, err
 		}
-		if filelock.TryLock(f) && isAt(f, path) { // its holder may have removed it
-			return f, nil
+		claim, err := filelock.Take(f)
+		if err == nil {
+			return claim, nil
 		}
-		_ = f.Close() // nothing was written
 		if !time.Now().Before(deadline) {
-			pid, _ := os.ReadFile(path) // only for the message
-			return nil, sheaf.Conflict.Errorf("this command is already running in this directory (PID %s)", strings.TrimSpace(string(pid))).
-				WithCause(ErrLocked).WithHint("wait for it to end, or stop it")
+			hint := "wait for it to end, or stop it"
+			if held, ok := errors.AsType[*filelock.HeldError](err); ok && held.IsUnsure {
+				hint += fmt.Sprintf("; if it was killed, remove %q", path)
+			}
+			return nil, sheaf.Conflict.Errorf("this command is already running in this directory (%v)", err).
+				WithCause(ErrLocked).WithHint(hint)
 		}
 	}
-}
-
-func isAt(f *os.File, path string) bool {
-	opened, err := f.Stat()
-	if err != nil {
-		return false
-	}
-	named, err := os.Stat(path)
-	return err == nil && os.SameFile(opened, named)
 }
 
 // Close unlocks the directory, and now and then removes the directories of other commands that exceed the limits.
@@ -244,7 +239,7 @@ func (d *Dir) Close() {
 	d.removals.Wait()
 	d.prune(now, defaultLimits)
 	d.remindOfSize(now)
-	_ = d.lock.Close() // its content is only for messages
+	_ = d.lock.Close() // otherwise it ends as after a kill
 	if isObsolete(d.Path) {
 		_ = remove(d.Path) // otherwise it is pruned
 	}

@@ -178,14 +178,6 @@ func (c cache) openOrAdd(ctx context.Context, store content.Provider, found *con
 	return c.open(found.Digest)
 }
 
-// flock locks a file, if its file system has locks.
-func flock(f *os.File, how int) error {
-	if err := unix.Flock(int(f.Fd()), how); !filelock.IsUnsupported(err) {
-		return err
-	}
-	return nil
-}
-
 // lock waits until no other process gets the image with a key. unlock removes the lock's file, so a third process may not wait for a
 // second one. That only repeats work.
 func (c cache) lock(ctx context.Context, key string) (unlock func(), err error) {
@@ -197,12 +189,10 @@ func (c cache) lock(ctx context.Context, key string) (unlock func(), err error) 
 		return nil, err
 	}
 	for {
-		if err = flock(f, unix.LOCK_EX|unix.LOCK_NB); err == nil {
+		if filelock.Try(f, filelock.Exclusive) {
 			return func() { _, _ = os.Remove(f.Name()), f.Close() }, nil
 		}
-		if errors.Is(err, unix.EWOULDBLOCK) {
-			err = wait.Sleep(ctx, lockPoll)
-		}
+		err = wait.Sleep(ctx, lockPoll)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("wait for another download of it: %w", err), f.Close())
 		}
@@ -220,7 +210,8 @@ func (c cache) open(id string) (*image, error) {
 		return nil, err
 	}
 	var spec v1.Image
-	err = errors.Join(flock(f, unix.LOCK_SH), json.NewDecoder(f).Decode(&spec))
+	filelock.Wait(f, filelock.Shared)
+	err = json.NewDecoder(f).Decode(&spec)
 	if err == nil {
 		_ = os.Chtimes(f.Name(), time.Time{}, time.Now()) // otherwise it is removed earlier
 		_, err = os.Stat(f.Name())                        // it may have been removed before the lock
@@ -301,7 +292,7 @@ func (c cache) removeIfExpired(dir string) error {
 		return err
 	}
 	info, err := f.Stat()
-	isExpired := err == nil && time.Since(info.ModTime()) > c.fetcher.TTL && flock(f, unix.LOCK_EX|unix.LOCK_NB) == nil
+	isExpired := err == nil && time.Since(info.ModTime()) > c.fetcher.TTL && filelock.Try(f, filelock.Exclusive)
 	trash := filepath.Join(c.dir, downloadPrefix+"-"+rand.Text())
 	if isExpired {
 		err = os.Rename(dir, trash)

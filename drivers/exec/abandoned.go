@@ -6,13 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/drivers/cgroup"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // removeAbandoned deletes the temporary directories of this user's killed drivers and kills the processes that their tasks
@@ -27,9 +26,8 @@ func removeAbandoned(tempDir string) error {
 	names, _ := dir.Readdirnames(0) // a shared directory may be unlistable
 	var errs []error
 	for _, name := range names {
-		suffix, ok := strings.CutPrefix(name, tmpPrefix)
-		if _, err := strconv.ParseUint(suffix, 10, 64); ok && err == nil {
-			errs = append(errs, removeIfAbandoned(filepath.Join(tempDir, name)))
+		if path := filepath.Join(tempDir, name); filelock.MaySweep(path, tmpPrefix) {
+			errs = append(errs, removeIfAbandoned(path))
 		}
 	}
 	return errors.Join(errs...)
@@ -41,11 +39,14 @@ func removeIfAbandoned(tmp string) error {
 	if unix.Lstat(tmp, &stat) != nil || int(stat.Uid) != os.Geteuid() || stat.Mode&0o777 != rootMode {
 		return nil
 	}
-	lock, err := lockDir(tmp, unix.LOCK_EX|unix.LOCK_NB)
+	lock, err := os.OpenFile(tmp, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0)
 	if err != nil {
-		return nil // in use, or just removed
+		return nil // just removed
 	}
-	defer closeFD(lock)
+	defer lock.Close()
+	if !filelock.Try(lock, filelock.Exclusive) || filelock.Check(filepath.Dir(tmp), "") != nil { // without locks, it may be in use
+		return nil
+	}
 	work, _ := os.Readlink(filepath.Join(tmp, workLink)) // 0.2.0 has no link
 	(&scratchRoots{work: work, tmp: tmp}).killProcesses()
 	return errors.Join(removeCgroups(work), rmtree.Tree(tmp))

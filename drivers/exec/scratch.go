@@ -25,13 +25,14 @@ import (
 type scratchRoots struct {
 	work string
 	tmp  string
-	lock int // an open directory
+	lock *os.File // of tmp; may be nil
+	stop func()   // ends its signs of life
 }
 
 // Names of the directories and links.
 const (
 	workPrefix = "work-"
-	tmpPrefix  = "sheaf-exec-"
+	tmpPrefix  = "sheaf-exec"
 	linkSuffix = ".tmp"
 	workLink   = "work" // in the root of temporary files; points to the root of working directories
 )
@@ -50,7 +51,7 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the working directories: %w", err)
 	}
-	r := &scratchRoots{work: work, lock: -1}
+	r := &scratchRoots{work: work}
 	defer func() {
 		if err != nil { // the next execution retries
 			err = errors.Join(err, r.remove())
@@ -59,17 +60,14 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 	if temp, err = filepath.Abs(cmp.Or(temp, os.TempDir())); err != nil { // tasks have other working directories
 		return nil, err
 	}
-	if r.tmp, err = os.MkdirTemp(temp, tmpPrefix); err == nil {
+	if r.tmp, err = filelock.MkdirTemp(temp, tmpPrefix); err == nil {
 		err = os.Symlink(r.tmp, r.work+linkSuffix)
 	} else {
 		r.tmp, err = os.MkdirTemp(state, workPrefix)
 	}
 	if err == nil {
 		// The lock marks the directory as in use, for removeAbandoned and for systemd-tmpfiles.
-		r.lock, err = lockDir(r.tmp, unix.LOCK_SH)
-		if filelock.IsUnsupported(err) { // then removeAbandoned cannot lock it either
-			err = nil
-		}
+		err = r.lockTemp()
 	}
 	if err == nil { // programs may change their user
 		err = errors.Join(os.Symlink(r.work, filepath.Join(r.tmp, workLink)), os.Chmod(r.work, rootMode), os.Chmod(r.tmp, rootMode))
@@ -83,23 +81,19 @@ func createRoots(state, temp string) (_ *scratchRoots, err error) {
 // rootMode is the mode of a root once it is locked.
 const rootMode = 0o711
 
-// lockDir opens and flocks a directory. The descriptor is -1 on error.
-func lockDir(path string, operation int) (int, error) {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return -1, err
+func (r *scratchRoots) lockTemp() (err error) {
+	if r.lock, err = os.OpenFile(r.tmp, os.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW, 0); err == nil {
+		filelock.Wait(r.lock, filelock.Shared)
+		r.stop = filelock.KeepAlive(r.tmp)
 	}
-	if err := unix.Flock(fd, operation); err != nil {
-		closeFD(fd)
-		return -1, err
-	}
-	return fd, nil
+	return err
 }
 
 // remove deletes the roots.
 func (r *scratchRoots) remove() error {
-	if r.lock >= 0 {
-		defer closeFD(r.lock)
+	if r.lock != nil {
+		r.stop()
+		defer r.lock.Close()
 	}
 	var err error
 	if r.tmp != "" {
@@ -124,8 +118,8 @@ func removeStaleRoots(state string) error {
 	}
 	for _, path := range paths {
 		if tmp, err := os.Readlink(path); err == nil && strings.HasPrefix(filepath.Base(tmp), tmpPrefix) {
-			r := &scratchRoots{work: strings.TrimSuffix(path, linkSuffix), tmp: tmp, lock: -1}
-			r.lock, _ = lockDir(tmp, unix.LOCK_SH) // waits for removeAbandoned in another driver; tmp may be gone
+			r := &scratchRoots{work: strings.TrimSuffix(path, linkSuffix), tmp: tmp}
+			_ = r.lockTemp() // waits for removeAbandoned in another driver; tmp may be gone
 			r.killProcesses()
 			errs = append(errs, r.remove())
 		}

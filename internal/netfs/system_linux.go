@@ -6,6 +6,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 )
 
@@ -42,3 +43,15 @@ func openLocalProbe() (*os.File, error) {
 
 // Touch sets the modification time of a file by the clock of its file system.
 func Touch(path string) error { return unix.UtimesNano(path, nil) }
+
+// describeMount returns the type and the options of a device's file system, or "".
+func describeMount(device uint64) (kind, options string) {
+	mounts, _ := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) { // without /proc there are none
+		isMatch := unix.Mkdev(uint32(m.Major), uint32(m.Minor)) == device
+		return !isMatch, isMatch
+	})
+	if len(mounts) == 0 {
+		return "", ""
+	}
+	return mounts[0].FSType, mounts[0].VFSOptions
+}

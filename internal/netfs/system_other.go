@@ -21,3 +21,5 @@ func openLocalProbe() (*os.File, error) { return nil, errors.ErrUnsupported }
 
 // Touch sets the modification time of a file.
 func Touch(path string) error { return os.Chtimes(path, time.Time{}, time.Now()) }
+
+func describeMount(uint64) (kind, options string) { return "", "" }

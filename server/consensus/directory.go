@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -130,16 +131,12 @@ func lockDirectory(dir string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock the raft directory: %w", err)
 	}
-	for deadline := time.Now().Add(lockTimeout); ; time.Sleep(lockPollInterval) {
-		err = tryLock(f)
-		if !errors.Is(err, errLocked) || time.Now().After(deadline) {
-			break
+	for deadline := time.Now().Add(lockTimeout); !filelock.Try(f, filelock.Exclusive); time.Sleep(lockPollInterval) {
+		if time.Now().After(deadline) {
+			f.Close()
+			return nil, sheaf.Conflict.Errorf("raft directory %s is in use by another agent", dir).WithField("data_dir").
+				WithHint("stop that agent, or use another data directory")
 		}
-	}
-	if err != nil {
-		f.Close()
-		return nil, sheaf.Conflict.Errorf("raft directory %s is in use by another agent", dir).WithCause(err).WithField("data_dir").
-			WithHint("stop that agent, or use another data directory")
 	}
 	return f, nil
 }

@@ -11,7 +11,9 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/internal/filelock"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -27,7 +29,8 @@ const (
 // eventLog is the lock beside the list. It has what the next command must know if this one is killed, and is removed otherwise.
 type eventLog struct {
 	path    string
-	file    *os.File // nil in a dry run
+	file    *os.File        // nil in a dry run
+	claim   *filelock.Claim // nil on a local disk, where the lock of file is enough
 	earlier remains
 
 	mu         sync.Mutex
@@ -60,10 +63,13 @@ func openLog(list string, readOnly bool) (_ *eventLog, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if filelock.TryLock(f) && filelock.IsLinked(f) {
+	if filelock.Try(f, filelock.Exclusive) && filelock.IsLinked(f) {
 		l.earlier, err = readRemains(f)
 	} else if !readOnly {
 		err = errors.New("another command is using it\nwait for that one, or name another file")
+	}
+	if err == nil && !readOnly && netfs.Has(filepath.Dir(list)) {
+		l.claim, err = statedir.Lock(l.path + ".host")
 	}
 	if err != nil || readOnly {
 		return l, errors.Join(err, f.Close())
@@ -132,4 +138,7 @@ func (l *eventLog) close() {
 		_ = os.Truncate(l.path, 0)
 	}
 	_ = l.file.Close() // what matters was synced
+	if l.claim != nil {
+		_ = errors.Join(os.Remove(l.claim.Name()), l.claim.Close()) // a blank one does no harm
+	}
 }

@@ -13,10 +13,13 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/filelock"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 const (
@@ -36,15 +39,25 @@ type Ledger struct {
 	size    int64 // of what was read
 	pending []byte
 	readErr error
+
+	isShared    bool
+	askedServer time.Time
 }
 
 // New returns the ledger in a file, which need not exist.
 func New(path string) *Ledger { return &Ledger{path: path} }
 
-// Refresh reads what has been appended since the last call.
+// NewShared is New for a file to which other processes append too.
+func NewShared(path string) *Ledger { return &Ledger{path: path, isShared: true} }
+
+// Refresh reads what has been appended since the last call. What another machine has appended may take a second to show.
 func (l *Ledger) Refresh() error {
 	if l.values == nil {
 		l.values = map[uint64]uint64{}
+	}
+	if time.Since(l.askedServer) > time.Second {
+		_, _ = netfs.Lstat(l.path) // readFrom reports an error
+		l.askedServer = time.Now()
 	}
 	var data []byte
 	for data, l.readErr = readFrom(l.path, l.size); len(data) >= recordBytes; data = data[recordBytes:] {
@@ -144,10 +157,13 @@ func appendRecord(b []byte, key, value uint64) []byte {
 	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(b, key), value)
 }
 
-// Flush appends the changes to the file. Other processes may append to it too.
+// Flush appends the changes to the file.
 func (l *Ledger) Flush() error {
 	if len(l.pending) == 0 || l.readErr != nil {
 		return l.readErr
+	}
+	if l.isShared {
+		defer filelock.AwaitTurn(l.path)()
 	}
 	f, err := os.OpenFile(l.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, cmp.Or(l.Mode, 0o600))
 	if err != nil {

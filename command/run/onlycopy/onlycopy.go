@@ -49,7 +49,7 @@ func (m *Marks) find(dir string) []*ledger.Ledger {
 		return list
 	}
 	if name := statedir.MarksName(dir); m.private[name] {
-		list = append(list, ledger.New(filepath.Join(m.dir, name)))
+		list = append(list, ledger.NewShared(filepath.Join(m.dir, name)))
 	}
 	info, err := os.Stat(dir)
 	if err != nil && filepath.IsAbs(dir) { // a commit may create it
@@ -57,11 +57,11 @@ func (m *Marks) find(dir string) []*ledger.Ledger {
 	}
 	if birth, _ := userfile.Birth(dir); err == nil && birth != 0 {
 		if name := fmt.Sprintf("inode-%d-%d", userfile.Inode(info), birth); m.private[name] || dir == m.out {
-			list = append(list, ledger.New(filepath.Join(m.dir, name)))
+			list = append(list, ledger.NewShared(filepath.Join(m.dir, name)))
 		}
 	}
 	if info, err := os.Lstat(dir + "/" + workdir.StateDir); err == nil && info.IsDir() {
-		shared := ledger.New(dir + "/" + workdir.StateDir + "/" + statedir.MarksDir)
+		shared := ledger.NewShared(dir + "/" + workdir.StateDir + "/" + statedir.MarksDir)
 		shared.Mode, list = 0o666, append(list, shared)
 	}
 	if len(m.ledgers) == maxCachedDirs {

@@ -33,8 +33,15 @@ func startWatchdog(req *request.Request, dir *outdir.Dir, script string) {
 
 // Recover gets back the items that the tasks of a killed run had moved to {out}. It precedes the listing of items.
 func Recover(ui *output.UI, req *request.Request) {
-	if req.Output.Dir != "" && !req.Output.DryRun {
-		NoteRestored(ui, outdir.Recover(req.Output.Dir))
+	if req.Output.Dir == "" || req.Output.DryRun {
+		return
+	}
+	restored, foreign := outdir.Recover(req.Output.Dir)
+	NoteRestored(ui, restored)
+	for _, f := range foreign {
+		ui.Warnf("%q has the unfinished outputs of %s, and the locks of this file system do not show whether that run is alive\n"+
+			"if it was killed, remove only %q and repeat this command: it moves back the items that tasks have moved there",
+			f.Path, f.Owner, f.Lock())
 	}
 }
 

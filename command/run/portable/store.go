@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -30,8 +31,8 @@ type store interface {
 // dirStore is a file in a directory. The names of its other files begin with the reserved prefix, so they do not travel with -via.
 type dirStore struct {
 	dir, name string
-	lock      *os.File // nil if it is only read
-	created   []string // the directories that it has created, the deepest first
+	lock      *filelock.Claim // nil if it is only read
+	created   []string        // the directories that it has created, the deepest first
 }
 
 // open creates the directory, and locks the record.
@@ -44,9 +45,8 @@ func (s *dirStore) open() (err error) {
 	if err = s.createDir(); err == nil {
 		s.lock, err = statedir.Lock(s.path(workdir.LockPrefix))
 	}
-	if errors.Is(err, statedir.ErrLocked) {
-		return sheaf.Conflict.Errorf("this command is already running with the record %q", s.label()).
-			WithHint("wait for it to end, or stop it")
+	if e, ok := errors.AsType[*sheaf.Error](err); ok && errors.Is(err, statedir.ErrLocked) {
+		return sheaf.Conflict.Errorf("this command is already running with the record %q", s.label()).WithHint(e.Hint)
 	}
 	return err
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // Errors of a full disk.
@@ -44,7 +46,7 @@ func tryLock(dir string) (unlock func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); errors.Is(err, unix.EWOULDBLOCK) {
+	if !filelock.Try(f, filelock.Exclusive) {
 		f.Close()
 		return nil, errBusy
 	}

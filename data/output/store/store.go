@@ -19,6 +19,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -92,9 +93,9 @@ func Open(dir string, opts Options) (*Store, error) {
 	if s.lock, err = os.OpenFile(s.path("LOCK"), os.O_RDWR|os.O_CREATE, 0o600); err != nil {
 		return nil, wrapIOError("open store", dir, err)
 	}
-	if err := unix.Flock(int(s.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+	if !filelock.Try(s.lock, filelock.Exclusive) {
 		s.lock.Close()
-		return nil, sheaf.Conflict.New("store " + dir + " is in use by another process").WithCause(err)
+		return nil, sheaf.Conflict.New("store " + dir + " is in use by another process")
 	}
 	if err := s.checkFormat(); err != nil {
 		s.lock.Close()

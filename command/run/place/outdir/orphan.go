@@ -15,7 +15,7 @@ func (d *Dir) StagingName() string { return filepath.Base(d.staging) }
 
 // Reopen locks the staging directory that a dead run has opened for its tasks, so that they can still commit. It fails if another run has
 // removed that directory, even if tasks have created it again: their outputs may then be incomplete. Release must follow.
-func (d *Dir) Reopen(name string) (err error) {
+func (d *Dir) Reopen(name string) error {
 	d.staging = join(d.path, name)
 	if _, err := os.Lstat(join(d.staging, itemsName)); err != nil {
 		return err
@@ -23,14 +23,13 @@ func (d *Dir) Reopen(name string) (err error) {
 	d.absStaging = userfile.RealPath(d.staging)
 	d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
 	d.UseAbsolutePaths()
-	d.lock, err = lock(join(d.staging, lockName))
-	return err
+	return d.claim()
 }
 
 // Release leaves the staging directory to the next run, as a kill does. Close then does nothing.
 func (d *Dir) Release() {
 	if d.lock != nil {
-		_ = d.lock.Close() // only its lock matters
+		_ = d.lock.Abandon() // only its lock matters
 		d.lock = nil
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 const (
@@ -47,7 +48,7 @@ type Dir struct {
 	staging    string
 	tasks      string // has the staging directories of partitions
 	absStaging string // Prepare runs on the threads that start tasks, which have their own working directories
-	lock       *os.File
+	lock       *filelock.Claim
 	spares     chan int      // committed partitions whose staging directories are as new
 	dirMode    atomic.Uint32 // of a new staging directory
 	rescuer    rescuer
@@ -67,7 +68,7 @@ func (d *Dir) Open() error {
 	if err := os.MkdirAll(d.path, 0o777); err != nil {
 		return err
 	}
-	d.rescuer.restored = Recover(d.path)
+	d.rescuer.restored, _ = Recover(d.path)
 	for range maxCreateAttempts {
 		created, err := os.MkdirTemp(d.path, StagingPrefix)
 		if d.ForBucket && errors.Is(err, fs.ErrNotExist) && os.MkdirAll(d.path, 0o777) == nil { // another run has just removed it
@@ -82,8 +83,8 @@ func (d *Dir) Open() error {
 			continue
 		}
 		d.rescuer.staging, d.rescuer.mirror = d.absStaging, newMirror(d.absStaging)
-		d.lock, err = lock(join(d.staging, lockName))
-		if !errors.Is(err, errLocked) && !errors.Is(err, fs.ErrNotExist) {
+		err = d.claim()
+		if _, isHeld := errors.AsType[*filelock.HeldError](err); !isHeld && !errors.Is(err, fs.ErrNotExist) {
 			if !d.ForBucket { // each task has a directory of its own
 				d.learnFolding(d.staging)
 			}
@@ -131,7 +132,7 @@ func (d *Dir) Close() error {
 			committed[filepath.Base(spare)] = true
 		}
 	}
-	err := d.rescuer.discardAll(d.lock, !d.ForBucket, committed)
+	err := d.rescuer.discardAll(d.lock.File, !d.ForBucket, committed)
 	if d.ForBucket {
 		_ = os.Remove(d.unsentDir()) // unless it has files
 	}

@@ -192,24 +192,6 @@ func removeStaging(staging string, lock *os.File) error {
 	return statedir.RemoveAll(staging)
 }
 
-// Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
-// to the next run.
-func Recover(dir string) (restored []string) {
-	for _, path := range aside.List(dir, StagingPrefix) {
-		f, err := lock(join(path, lockName))
-		if err != nil { // its run is alive
-			continue
-		}
-		if staging := userfile.RealPath(path); staging != "" {
-			r := newRecoverer(staging)
-			_ = r.discardAll(f, false, nil)
-			restored = append(restored, r.restored...)
-		}
-		_ = f.Close() // only its lock matters
-	}
-	return restored
-}
-
 // Restored returns the items that were moved back from the outputs of unfinished tasks.
 func (d *Dir) Restored() []string {
 	d.rescuer.mu.Lock()

@@ -1,6 +1,6 @@
 //go:build unix
 
-package outdir
+package filelock
 
 import (
 	"errors"
@@ -13,9 +13,9 @@ import (
 
 // TestClaim: on a file system without locks, a second run took the staging directory of a running one for a leftover, and deleted it.
 func TestClaim(t *testing.T) {
-	original := flock
-	t.Cleanup(func() { flock = original })
-	flock = func(int, int) error { return syscall.ENOLCK }
+	original := lock
+	t.Cleanup(func() { lock = original })
+	lock = func(*os.File, Mode, bool) error { return syscall.ENOLCK }
 	host, _ := os.Hostname()
 	const noSuchPID = 1 << 30
 	for owner, want := range map[string]bool{
@@ -24,16 +24,15 @@ func TestClaim(t *testing.T) {
 		fmt.Sprintf("%q %d\n", host, noSuchPID):    true,
 		fmt.Sprintf("%q %d\n", "other", noSuchPID): false,
 	} {
-		path := filepath.Join(t.TempDir(), lockName)
+		path := filepath.Join(t.TempDir(), "lock")
 		if err := os.WriteFile(path, []byte(owner), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []bool{want, false} { // afterwards, somebody owns it
-			f, err := lock(path)
+			f, _ := os.OpenFile(path, os.O_RDWR, 0)
+			c, err := Take(f)
 			if err == nil {
-				f.Close()
-			} else if !errors.Is(err, errLocked) {
-				t.Fatal(err)
+				err = errors.Join(c.Sign(), c.Abandon())
 			}
 			if got := err == nil; got != want {
 				t.Errorf("owner %q: got the lock: %t, want %t", owner, got, want)

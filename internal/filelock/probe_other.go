@@ -1,5 +1,0 @@
-//go:build !unix
-
-package filelock
-
-func probe(string) error { return nil }
