@@ -61,7 +61,8 @@ func (c Config) CheckCluster() error {
 		if s.field == "federation" {
 			hint = "remove ca, key_file and authoritative; `agent cluster init -federate` and `agent region remove` change the federation"
 		}
-		return sheaf.Invalid.Errorf("%s contradicts the cluster block, which sets roles and keys", s.field).WithField(s.field).WithHint(hint)
+		return sheaf.Invalid.Errorf("%s contradicts the cluster block, which sets roles and keys", s.field).
+			WithField(s.field).WithHint(hint)
 	}
 	if _, err := c.Cluster.lifetime(); err != nil {
 		return err

@@ -32,7 +32,8 @@ func (e *env) clusterInit() *cobra.Command {
 		"Creates a CA and all keys, writes the configuration, and starts the agent. It prints the commands with which further machines\n"+
 			"join. -region names the region; default: "+firstRegion+". After an interruption, repeat the command.\n\n"+
 			"With -federate, the region joins a federation: pass a token of `agent cluster token region` on stdin. In a running cluster,\n"+
-			"repeat that on each server. After the authoritative region was removed, a plain init on each server makes this one authoritative.",
+			"repeat that on each server. After the authoritative region was removed, "+
+			"a plain init on each server makes this one authoritative.",
 		func(c *cobra.Command, _ []string) (err error) {
 			e.ui.MarkIgnored("region") // here it names the new region, so no warning applies
 			named := e.conn.Flags.Region

@@ -64,7 +64,8 @@ func (m *Merge) sendReport(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	if leader, _, err := m.Leader(ctx); err == nil {
-		_, _ = leader.ReportMerge(ctx, &wire.MergeReport{Attempt: m.request(0), Relayed: m.report.relayed, Unreachable: m.report.unreachable})
+		_, _ = leader.ReportMerge(ctx,
+			&wire.MergeReport{Attempt: m.request(0), Relayed: m.report.relayed, Unreachable: m.report.unreachable})
 	}
 	m.report.sent = time.Now()
 }

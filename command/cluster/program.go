@@ -43,7 +43,8 @@ func (s Service) program() (string, error) {
 
 func (s Service) checkVersion(path string) error {
 	if s.IsNew && exists(path) && !isSelf(path) {
-		return exit.Usagef("the service would run %s, which is another build of Sheaf\nreplace it with this one, or run this command with it", path)
+		return exit.Usagef("the service would run %s, which is another build of Sheaf\n"+
+			"replace it with this one, or run this command with it", path)
 	}
 	return nil
 }

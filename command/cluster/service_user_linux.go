@@ -30,6 +30,7 @@ func AsServiceUser(ctx context.Context, dataDir string, args ...string) *exec.Cm
 		credential.Groups = append(credential.Groups, number(id))
 	}
 	cmd := exec.CommandContext(ctx, self, args...)
-	cmd.Args[0], cmd.Env, cmd.SysProcAttr = os.Args[0], append(os.Environ(), "HOME="+u.HomeDir), &syscall.SysProcAttr{Credential: credential}
+	cmd.Args[0], cmd.Env = os.Args[0], append(os.Environ(), "HOME="+u.HomeDir)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credential}
 	return cmd
 }

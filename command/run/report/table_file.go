@@ -82,7 +82,9 @@ func (t *Table) protect(ui *output.UI, out *outdir.Dir, state resume.State, cont
 		t.former = content
 		return nil
 	}
-	return keep(ui, out, "was edited, or is not from this command and these items", func(kept string) error { return os.Rename(path, kept) })
+	return keep(ui, out, "was edited, or is not from this command and these items", func(kept string) error {
+		return os.Rename(path, kept)
+	})
 }
 
 // keep has a table saved in a new directory kept-N, as `agent job run` does.
