@@ -30,6 +30,7 @@ type Client struct {
 	id      sheaf.NodeID
 	dir     string        // the data directory
 	tempDir *scratch.Dir  // dir, if it is temporary
+	copies  *scratch.Dir  // see launcher.Shell.SparesHome; may be nil
 	disk    *durable.Disk // syncs the data directory, unless that is temporary
 	state   *statedb.DB
 
@@ -65,6 +66,9 @@ func New(cfg Config) (*Client, error) {
 			cfg.Logger.Warn("task data is stored in RAM: no usable directory on a disk; set TMPDIR to a directory on a disk",
 				"directory", c.dir)
 		}
+	}
+	if c.tempDir == nil && cfg.Shell != nil && cfg.Shell.SparesHome {
+		c.copies, _ = scratch.New() // without one, the data directory has them
 	}
 	if err := c.open(); err != nil {
 		return nil, errors.Join(err, c.Close())
@@ -168,6 +172,10 @@ func (c *Client) release() error {
 	}
 	if c.tempDir != nil {
 		errs = append(errs, c.tempDir.Remove())
+	}
+	if c.copies != nil {
+		errs = append(errs, c.copies.Remove())
+		c.copies = nil
 	}
 	return errors.Join(errs...)
 }

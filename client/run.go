@@ -52,7 +52,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 		return sheaf.Internal.New("the client's Run was already called")
 	}
 	defer func() { err = errors.Join(err, c.release()) }()
-	if c.tempDir != nil {
+	if c.tempDir != nil || c.copies != nil {
 		go c.clearLeftovers()
 	}
 	if err := oomscore.MakeRoom(); err != nil {
@@ -106,6 +106,9 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	spaces, err := sandbox.OpenRoot(filepath.Join(c.dir, "work"))
 	if err != nil {
 		return err
+	}
+	if c.copies != nil {
+		spaces.Copies = c.copies.Path
 	}
 	isolation, err := c.isolation()
 	if err != nil {

@@ -96,6 +96,9 @@ func (c *Client) cacheDir() string { return cmp.Or(c.cfg.CacheDir, filepath.Join
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
 	s = source.Config{StagingDir: c.dir, User: o.user, Hidden: c.hidden()}
+	if c.cfg.Shell != nil && c.cfg.Shell.SparesHome {
+		s.StampDir = filepath.Join(c.dir, "stamps")
+	}
 	if c.cfg.Shell != nil {
 		s.TaskEnv = c.cfg.Shell.Env
 		s.FollowLinks = true

@@ -94,7 +94,7 @@ func (c *Core) finish(e *Execution) {
 	if e.Result.KeepsOutput() {
 		e.Result.Digest = emptyDigest
 	}
-	if !e.Run.Stages {
+	if !e.Run.Stages && !e.Run.SyncsOut {
 		c.store(e)
 		return
 	}

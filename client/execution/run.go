@@ -21,6 +21,7 @@ type Spec struct {
 	Remote      bool          // its shards have files from elsewhere, which are fetched whole
 	Local       bool          // its shards are staged from this machine's disks alone
 	Stages      bool          // has inputs or outputs, whose directories are created before and collected or removed after
+	SyncsOut    bool          // is collected even without Stages, because it writes to a shared directory
 	Workspace   bool          // an execution keeps its slot until it is collected, so that the next one can use its workspace
 	WorkerKey   string        // equal for runs that may use each other's workers; "" if it has none
 	Checkpoint  bool          // its tasks save checkpoints, also when they are killed: their run may be retried

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -12,6 +13,8 @@ import (
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -81,8 +84,13 @@ func (c *collector) collect(x *execution.Execution) {
 
 // run runs off the loop.
 func (c *collector) run(ctx context.Context, work *collection) (failure *collectError) {
+	if work.wanted { // before anything else reads them, and takes the error
+		if err := work.syncOutputs(c.spaces); err != nil {
+			failure = &collectError{sheaf.FailOutput, err.Error()}
+		}
+	}
 	if work.space != nil {
-		failure = work.gather(ctx)
+		failure = cmp.Or(failure, work.gather(ctx))
 	}
 	if (failure != nil || !work.wanted) && len(work.job.Outputs) > 0 {
 		c.discardOutputs(ctx, work)
@@ -100,6 +108,17 @@ func (c *collector) run(ctx context.Context, work *collection) (failure *collect
 		}
 	}
 	return failure
+}
+
+// syncOutputs finds the writes that a network file system has rejected.
+func (c *collection) syncOutputs(spaces *sandbox.Root) error {
+	err := shareddir.SyncOut(c.job.Meta, uint32(c.key.Partition), c.key.Attempt)
+	if c.space != nil && spaces.IsOnNetwork() {
+		for _, o := range c.space.Outputs {
+			err = cmp.Or(err, netfs.SyncTree(o.Host))
+		}
+	}
+	return err
 }
 
 // finish reports a collection to the core.

@@ -50,7 +50,7 @@ type logWriter struct {
 func (l *taskLogs) startWriter(x *execution.Execution) *logWriter {
 	d, log := runState(x.Run), &ensureTask(x).log
 	w := &logWriter{owner: l, x: x, id: x.ID, logs: log.store, masks: &log.masks, set: d.secrets.set, size: log.printed,
-		collects: x.Run.Stages}
+		collects: x.Run.Stages || x.Run.SyncsOut}
 	w.changed = sync.NewCond(&w.mu)
 	if x.Worker != nil {
 		w.acknowledge = func(bytes int) { log.window.Ack(int64(bytes)) }

@@ -154,6 +154,9 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 	}
 	if !d.reduce {
 		a.tracedPaths, a.verdicts = tracedPaths(job, sources, p.cfg.Dir), needsVerdicts(job)
+		if copies := p.cfg.Spaces.Copies; a.tracedPaths != nil && copies != "" {
+			a.tracedPaths.Own = append(a.tracedPaths.Own, []byte(copies))
+		}
 	}
 	if p.cfg.Transient {
 		a.tracedHost = p.cfg.Node.Attributes["hostname"]

@@ -13,6 +13,7 @@ import (
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -171,6 +172,7 @@ func (d *runData) coreSpec() execution.Spec {
 	s.SameProgram = job.Meta[launcher.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
 	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot()
+	s.SyncsOut = job.Meta[shareddir.OutMeta] != ""
 	s.Shards = job.Split != nil || (job.Splits() && len(job.Inputs) > 0)
 	switch {
 	case d.taskErr != nil: // fetching and staging ahead do not wait for the preparation, and need the compiled task

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,10 +35,11 @@ type broadcasts struct {
 
 // sharedTree is a staging of a run's broadcast inputs. After a change it is replaced, and is removed once its last execution has ended.
 type sharedTree struct {
-	dir    string
-	mounts []stage.Mount
-	watch  *stage.Watch
-	users  atomic.Int64 // its spaces, and its run while it is current
+	dir       string
+	copiesDir string // see dirForCopies
+	mounts    []stage.Mount
+	watch     *stage.Watch
+	users     atomic.Int64 // its spaces, and its run while it is current
 
 	workspaces workspacePool // unused if the task has none
 }
@@ -52,7 +54,7 @@ func (t *sharedTree) release() error {
 		return nil
 	}
 	t.watch.Close()
-	return errors.Join(t.workspaces.close(), rmtree.Tree(t.dir))
+	return errors.Join(t.workspaces.close(), rmtree.Tree(t.dir), removeCopies(t.copiesDir))
 }
 
 // addBroadcasts gives a space the run's broadcast inputs, and returns the other inputs.
@@ -72,7 +74,7 @@ func (r *Root) addBroadcasts(ctx context.Context, s *Space, q Request) (own []st
 		r.broadcasts[q.Run] = b
 	}
 	r.mu.Unlock()
-	s.shared, err = b.acquire(ctx, func() (*sharedTree, error) { return stageShared(ctx, filepath.Dir(s.dir), q, shared) })
+	s.shared, err = b.acquire(ctx, func() (*sharedTree, error) { return r.stageShared(ctx, filepath.Dir(s.dir), q, shared) })
 	return own, err
 }
 
@@ -112,15 +114,15 @@ func (b *broadcasts) acquire(ctx context.Context, create func() (*sharedTree, er
 }
 
 // stageShared stages broadcast inputs in a new directory of the run.
-func stageShared(ctx context.Context, runDir string, q Request, inputs []stage.Input) (*sharedTree, error) {
+func (r *Root) stageShared(ctx context.Context, runDir string, q Request, inputs []stage.Input) (*sharedTree, error) {
 	dir, err := os.MkdirTemp(runDir, broadcastPrefix)
 	if err != nil {
 		return nil, fmt.Errorf("create the directory of broadcast inputs: %w", err)
 	}
-	t := &sharedTree{dir: dir}
+	t := &sharedTree{dir: dir, copiesDir: r.dirForCopies(q, inputs)}
 	t.users.Store(1)
 	if err := t.stage(ctx, q, inputs); err != nil {
-		return nil, errors.Join(err, rmtree.Tree(dir))
+		return nil, errors.Join(err, rmtree.Tree(dir), removeCopies(t.copiesDir))
 	}
 	return t, nil
 }
@@ -136,7 +138,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 		}
 	}
 	stager := &stage.Stager{Links: q.Stager.Links, Unprivileged: q.Stager.Unprivileged}
-	tree, err := stager.Stage(ctx, t.dir, q.Broadcasts, inputs)
+	tree, err := stager.Stage(ctx, cmp.Or(t.copiesDir, t.dir), q.Broadcasts, inputs)
 	if err != nil {
 		return err
 	}

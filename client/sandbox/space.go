@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,9 @@ import (
 //	+workers/<n>                          a [WorkerSpace]
 //	<run>/spare-<n>                       emptied, for the next execution
 type Root struct {
+	// Copies, unless it is "", is a directory in scratch space for the inputs that would have to be copied here.
+	Copies string
+
 	dir      string
 	released atomic.Uint64
 	owners   sync.Map // the *workspacePool of each Request.Owner
@@ -119,13 +123,14 @@ type Space struct {
 	Scratch string          // "" if there is none
 	Stdin   *driverpb.Stdin // nil if it is empty
 
-	run      sheaf.RunID
-	skeleton rmtree.Skeleton // stays for the next execution; nil if nothing does
-	dir      string
-	moves    []move      // set by [WorkerSpace.Bind]
-	copies   uint64      // state of the inputs if they are writable copies; see inputState
-	tree     *stage.Tree // nil if nothing was staged, or by an earlier process
-	shared   *sharedTree // nil without broadcast inputs and a workspace
+	run       sheaf.RunID
+	skeleton  rmtree.Skeleton // stays for the next execution; nil if nothing does
+	dir       string
+	moves     []move      // set by [WorkerSpace.Bind]
+	copiesDir string      // see dirForCopies
+	copies    uint64      // state of the inputs if they are writable copies; see inputState
+	tree      *stage.Tree // nil if nothing was staged, or by an earlier process
+	shared    *sharedTree // nil without broadcast inputs and a workspace
 
 	workspace      *workspace.Tree // nil if there is none, or once it is collected
 	workspaceDir   string          // its root
@@ -153,7 +158,7 @@ func (r *Root) Create(ctx context.Context, q Request) (*Space, error) {
 	}
 	if q.Reusable && s.skeleton == nil {
 		parts := []string{filepath.Base(s.Scratch)}
-		if s.tree != nil {
+		if s.tree != nil && s.copiesDir == "" {
 			parts = append(parts, s.tree.Skeleton...)
 		}
 		s.skeleton, _ = rmtree.NewSkeleton(s.dir, parts) // without one the space is not used again
@@ -185,6 +190,7 @@ func (r *Root) create(ctx context.Context, s *Space, q Request) (err error) {
 		}
 		q.Shard, q.Inputs = withoutWorkspace(q.Workspace, q.Shard, q.Inputs)
 	}
+	s.copiesDir = r.dirForCopies(q, q.Inputs)
 	if err := s.addInputs(ctx, q); err != nil {
 		return err
 	}
@@ -210,7 +216,7 @@ func (s *Space) addInputs(ctx context.Context, q Request) (err error) {
 		tree, err = q.Stager.Whole(ctx, q.Inputs)
 	}
 	if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
-		tree, err = q.Stager.Stage(ctx, s.dir, q.Shard, q.Inputs)
+		tree, err = q.Stager.Stage(ctx, cmp.Or(s.copiesDir, s.dir), q.Shard, q.Inputs)
 	}
 	if err != nil {
 		return err
@@ -279,7 +285,7 @@ func (s *Space) Verify() error {
 // remove removes everything except the output directories, which belong to the store.
 func (s *Space) remove() error {
 	s.tree = nil // its files are below dir
-	return errors.Join(s.releaseShared(), rmtree.Tree(s.dir))
+	return errors.Join(s.releaseShared(), rmtree.Tree(s.dir), removeCopies(s.copiesDir))
 }
 
 func (s *Space) releaseShared() (err error) {

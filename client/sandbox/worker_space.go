@@ -25,6 +25,8 @@ const workersDir = "+workers"
 // WorkerSpace is the directories of a worker, whose mounts cannot change while it runs. It has a fixed directory for each directory of
 // an execution's [Space]. The files of each execution are renamed into them, and afterwards back.
 type WorkerSpace struct {
+	copiesDir string // has the fixed directories for those in Root.Copies
+
 	Dir     string
 	Scratch string
 }
@@ -38,7 +40,7 @@ type move struct {
 // NewWorkerSpace returns a space that does not exist yet.
 func (r *Root) NewWorkerSpace() *WorkerSpace {
 	dir := filepath.Join(r.dir, workersDir, strconv.FormatUint(r.released.Add(1), 10))
-	return &WorkerSpace{Dir: dir, Scratch: filepath.Join(dir, "scratch")}
+	return &WorkerSpace{Dir: dir, Scratch: filepath.Join(dir, "scratch"), copiesDir: r.newCopiesDir()}
 }
 
 // Bind points the mounts of an execution's own directories at the fixed ones. Further calls change nothing. s may be nil.
@@ -48,10 +50,12 @@ func (w *WorkerSpace) Bind(s *Space) {
 	}
 	for i, m := range s.Mounts {
 		isOutput := slices.ContainsFunc(s.Outputs, func(o output.Dir) bool { return o.Host == m.GetSource() })
-		if !isOutput && !sheaf.PathWithin(m.GetSource(), s.dir) {
+		fixed := filepath.Join(w.Dir, strconv.Itoa(i))
+		if s.copiesDir != "" && sheaf.PathWithin(m.GetSource(), s.copiesDir) {
+			fixed = filepath.Join(w.copiesDir, strconv.Itoa(i))
+		} else if !isOutput && !sheaf.PathWithin(m.GetSource(), s.dir) {
 			continue
 		}
-		fixed := filepath.Join(w.Dir, strconv.Itoa(i))
 		s.moves = append(s.moves, move{own: m.GetSource(), fixed: fixed, target: m.GetTarget(), writable: !m.GetReadOnly()})
 		s.Mounts[i] = &driverpb.Mount{Source: fixed, Target: m.GetTarget(), ReadOnly: m.GetReadOnly()}
 	}
@@ -64,7 +68,7 @@ func (s *Space) HasSharedMounts() bool { return s != nil && len(s.moves) < len(s
 func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
 	err := errors.Join(os.MkdirAll(w.Scratch, 0o755), os.Chmod(w.Dir, 0o700))
 	for _, m := range s.boundMoves() {
-		err = errors.Join(err, os.Mkdir(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))
+		err = errors.Join(err, os.MkdirAll(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))
 		for _, nested := range m.nested(mounts) {
 			info, statErr := os.Lstat(filepath.Join(m.own, nested))
 			if statErr == nil && info.IsDir() { // a staged mount point
@@ -79,7 +83,9 @@ func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
 }
 
 // Remove removes the directories. The space may be created again.
-func (w *WorkerSpace) Remove() error { return rmtree.Tree(w.Dir) }
+func (w *WorkerSpace) Remove() error {
+	return errors.Join(rmtree.Tree(w.Dir), removeCopies(w.copiesDir))
+}
 
 // Usage returns a space with the directories to which the worker writes during the execution of s.
 func (w *WorkerSpace) Usage(s *Space) *Space {

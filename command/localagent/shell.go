@@ -21,7 +21,7 @@ func PipelineShell(cores int) *Shell {
 		_, err := os.Stat(dir)
 		return err != nil
 	})
-	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true, Unfollowed: state}
+	return &Shell{Env: os.Environ(), Cores: cores, FollowDirLinks: true, Unfollowed: state, SparesHome: true}
 }
 
 // ShellResources returns the resources of a task that needs that many cores, and has no limit but that of its memory, if it is not 0.

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -192,6 +193,9 @@ func wrapFSError(step, field string, err error) error {
 		class, hint = sheaf.NotFound, "check the path: it must exist on each client that reads it; -upload sends it from your machine"
 	case errors.Is(err, fs.ErrPermission):
 		class, hint = sheaf.Denied, "let the agent's user read it"
+		if os.Geteuid() == 0 {
+			hint += "; " + netfs.RootSquashHint
+		}
 	}
 	return class.New(step).WithCause(msg).WithField(field).WithHint(hint)
 }

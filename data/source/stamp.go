@@ -169,6 +169,12 @@ func (c Config) stampFile(ctx context.Context, f *os.File, buf []byte, now time.
 		}
 		step = (size - step + 1) / 2
 	}
+	isWorthKeeping := size > maxHashedBytes && step == int64(len(buf)) && c.StampDir != ""
+	if isWorthKeeping {
+		if stamp, found := c.loadStamp(state); found {
+			return stamp, nil
+		}
+	}
 	sum.Write(head)
 	for offset := int64(0); offset < size; offset += step {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-offset)], offset)
@@ -180,6 +186,9 @@ func (c Config) stampFile(ctx context.Context, f *os.File, buf []byte, now time.
 	}
 	stamp := binary.BigEndian.Uint64(sum.Sum(buf[:0]))
 	if state.ctime != 0 && now.Sub(time.Unix(0, state.ctime)) > changeTimeTick {
+		if isWorthKeeping {
+			c.keepStamp(state, stamp)
+		}
 		stamps.mu.Lock()
 		defer stamps.mu.Unlock()
 		stamps.put(c.stampKey(state.key(), size), stamp)

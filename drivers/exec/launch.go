@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/proctree"
 	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // child is a started program.
@@ -298,8 +299,11 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 	if errors.Is(err, syscall.EACCES) {
 		// The child enters its directory first, as the task's user. So without a program, only that can be denied.
 		if _, dirErr := syscall.ForkExec("", []string{""}, attr); errors.Is(dirErr, syscall.EACCES) {
-			return fmt.Errorf("this node cannot enter the working directory %s: give the user of its tasks access to it and its parents, "+
-				"or let `agent run` send the files, without -shared-fs", c.dir)
+			hint := "give the user of its tasks access to it and its parents, or let `agent run` send the files, without -shared-fs"
+			if unix.Geteuid() == 0 && netfs.Has(c.dir) {
+				hint += "; " + netfs.RootSquashHint
+			}
+			return fmt.Errorf("this node cannot enter the working directory %s: %s", c.dir, hint)
 		}
 	}
 	if err != nil {

@@ -47,6 +47,9 @@ type Shell struct {
 	StartInterval time.Duration
 	// BeforeAttempt, if set, is called before each attempt starts, concurrently for several tasks. An error fails the attempt.
 	BeforeAttempt func(partition int) error
+	// SparesHome says that the data directory is in the user's home, and serves later commands too. Inputs are copied to scratch space
+	// instead, and large ones are read once.
+	SparesHome bool
 	// OnSetup, if set, is called when an environment has to be built.
 	OnSetup func()
 	// OnBackground, if set, gets a line about each task that has long been waiting for a background process.

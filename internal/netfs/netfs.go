@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// RootSquashHint explains a permission that root lacks.
+const RootSquashHint = "on NFS with root_squash, root has only the rights of the user nobody"
+
 // memo keeps values for a while.
 type memo[K comparable, V any] struct {
 	lifetime time.Duration

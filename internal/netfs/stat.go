@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 )
 
@@ -15,6 +16,9 @@ func Lstat(path string) (fs.FileInfo, error) {
 	cached, err := os.Lstat(path)
 	if err == nil && !hasFile(path, cached) {
 		return cached, nil
+	}
+	if _, isFresh := prefetched.Load(path); isFresh {
+		return cached, err
 	}
 	dir := filepath.Dir(filepath.Clean(path))
 	if err != nil && !Has(dir) {
@@ -31,6 +35,16 @@ func Lstat(path string) (fs.FileInfo, error) {
 		dir = filepath.Dir(dir)
 	}
 	return os.Lstat(path)
+}
+
+// prefetched has the paths of Trust.
+var prefetched sync.Map
+
+// Trust has Lstat take the kernel's word about a path until end is called, because the caller has just asked the server. So a serial step
+// can have its requests made concurrently beforehand.
+func Trust(path string) (end func()) {
+	prefetched.Store(path, true)
+	return func() { prefetched.Delete(path) }
 }
 
 // refreshChain has the names on the way to a directory's files looked up again, if another machine has changed them.

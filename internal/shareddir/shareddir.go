@@ -18,6 +18,8 @@ import (
 const (
 	// Meta is the key in a job's meta whose value is from [Encode].
 	Meta = "sheaf.shared"
+	// OutMeta has the directory of an attempt's {out}, which its node syncs: a prefix and a suffix for PARTITION-ATTEMPT, both quoted.
+	OutMeta = "sheaf.shared-out"
 	// timeResolution is that of the coarsest file systems, in seconds.
 	timeResolution = 2
 )

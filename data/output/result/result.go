@@ -33,6 +33,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -244,6 +245,14 @@ func (w *writer) reset(head header, tag string) error {
 
 // spoolManifest copies the merged manifest to a file, verifies its digest, and returns it.
 func (w *writer) spoolManifest() (string, error) {
+	if netfs.Has(w.root.Name()) { // some cannot read a file that is open for writing
+		f, err := os.CreateTemp("", "sheaf-result-")
+		if err != nil {
+			return "", err
+		}
+		_ = os.Remove(f.Name()) // only Linux gets here
+		return w.fillSpool(f)
+	}
 	if err := w.root.Remove(spoolName); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
