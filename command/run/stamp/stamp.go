@@ -165,7 +165,7 @@ func (s *Set) ReadAsEarlier(known Stamp) Stamp { return s.readUpTo(known, earlie
 func (s *Set) readUpTo(known Stamp, size int64) Stamp {
 	return s.read(known, func(f *File) (_ uint64, err error) {
 		if f.size <= size {
-			f.Digest, err = deps.HashFile(f.Path, f.size)
+			f.Digest, err = f.hash()
 			return f.Digest, err
 		}
 		return f.Inode, nil

@@ -30,6 +30,8 @@ type Submission struct {
 
 	// Prefetch gets partitions that have ended, before Files gets each of them.
 	Prefetch func(ctx context.Context, batch []api.Ended)
+	// Written is set if tasks work in place. It returns the directory of a success's {out}, if that can be committed from there, or "".
+	Written func(e api.Ended) string
 	// BeforeLongLog is called before a long log is copied.
 	BeforeLongLog func()
 	// BeforeStop is called before the run is stopped.

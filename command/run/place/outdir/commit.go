@@ -12,17 +12,18 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/move"
-	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // commit is the plan for moving a partition's files.
 type commit struct {
-	dir       *Dir
-	partition int
-	root      string // its staging directory
-	name      string // of its {out}
+	dir        *Dir
+	partition  int
+	root       string      // its staging directory
+	name       string      // of its {out}
+	inspection *inspection // may be nil
 
 	files      []string
 	replaced   []string        // regular files that the output directory has already
@@ -36,11 +37,14 @@ type commit struct {
 // paths are checked before the first is moved.
 func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 	c := commit{dir: d, partition: partition, root: d.Staging(partition), name: name, linkedOut: map[string]bool{}}
+	if c.inspection = d.takeInspection(partition); c.inspection != nil {
+		c.root = c.inspection.root
+	}
 	defer func() {
 		if err != nil {
 			d.Discard(partition)
-		} else if c.leavesDirs || !d.recycle(partition) {
-			_ = statedir.RemoveAll(c.root) // Close reports what stays
+		} else {
+			c.clear()
 		}
 	}()
 	if _, err := c.scan("", true); err != nil {
@@ -71,7 +75,7 @@ func (d *Dir) Commit(partition int, name string) (files []string, err error) {
 // scan plans the moves below a staged directory. exists means that the output directory has it too, so its entries move one by one.
 // scan reports whether the directory has anything but the parents that Prepare created.
 func (c *commit) scan(dir string, exists bool) (written bool, err error) {
-	entries, err := os.ReadDir(join(c.root, dir))
+	entries, err := c.readDir(dir)
 	if dir == "" && errors.Is(err, fs.ErrNotExist) { // a task may remove its own directory
 		err = c.dir.CheckInPlace()
 	}
@@ -121,7 +125,7 @@ func (c *commit) scan(dir string, exists bool) (written bool, err error) {
 
 // existing returns what the output directory has under a name, or nil. A link to a directory stands for it, unless a file replaces it.
 func (c *commit) existing(name string, isDir bool) fs.FileInfo {
-	stat := os.Lstat
+	stat := netfs.Lstat
 	if isDir {
 		stat = os.Stat
 	}
@@ -143,7 +147,7 @@ func (c *commit) addFile(name string, mode fs.FileMode, replaces bool) error {
 	}
 	c.files = append(c.files, name)
 	if mode&fs.ModeSymlink != 0 {
-		return c.dir.rescuer.relink(filepath.Join(c.dir.AbsStaging(c.partition), name))
+		return c.dir.rescuer.relink(filepath.Join(c.absRoot(), name))
 	}
 	return nil
 }

@@ -32,14 +32,17 @@ func (d *Dir) forgetTrace(partition int) {
 	delete(d.rescuer.traces, partition)
 }
 
-// hasConsumed reports whether the files that a partition has written below root may be only copies.
-func (d *Dir) hasConsumed(partition int, root string, files []string) (bool, error) {
+// hasConsumed reports whether the files that a partition has written below root may be only copies. x may be nil.
+func (d *Dir) hasConsumed(partition int, root string, files []string, x *inspection) (bool, error) {
 	if len(files) == 0 {
 		return false, nil
 	}
 	r := &d.rescuer
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if x != nil && x.isIntact {
+		return len(r.traces[partition].Originals) > 0 || r.hasCut(partition), nil
+	}
 	gone, err := r.goneItems(partition)
 	hasMoved := slices.ContainsFunc(files, func(name string) bool { return r.isOlder(join(root, name)) })
 	return len(gone) > 0 || hasMoved || r.hasCut(partition), err
@@ -68,9 +71,11 @@ func (r *rescuer) isOwnLoss(partition int, gone map[string]identity) bool {
 }
 
 // isOlder reports whether a staged file existed before the run, and has no other name. A task has then moved it there.
-func (r *rescuer) isOlder(path string) bool {
+func (r *rescuer) isOlder(path string) bool { return isOlder(path, r.birth()) }
+
+func isOlder(path string, began int64) bool {
 	born, linked := userfile.Birth(path)
-	return born != 0 && born < r.birth() && !linked
+	return born != 0 && born < began && !linked
 }
 
 // birth returns when the run began, by the clock of the file system, or 0.
@@ -83,17 +88,22 @@ func (r *rescuer) birth() int64 {
 
 // goneItems returns the files that a partition may have consumed. Those that only its trace shows have no identity.
 func (r *rescuer) goneItems(partition int) (map[string]identity, error) {
-	trace, gone := r.traces[partition], map[string]identity{}
-	for _, path := range trace.Originals {
+	trace := r.traces[partition]
+	files, err := r.readFiles(partition, !trace.IsComplete || len(trace.Originals) > 0)
+	return trace.findGone(files), err
+}
+
+func (c Consumption) findGone(files ItemFiles) map[string]identity {
+	gone := map[string]identity{}
+	for _, path := range c.Originals {
 		gone[path] = identity{}
 	}
-	files, err := r.readFiles(partition, !trace.IsComplete || len(gone) > 0)
 	for i, f := range slices.Concat(files.Items, files.Others) {
 		if isConsumed(f.path, f.id) && (i < len(files.Items) || !runpath.IsJournal(f.path)) {
 			gone[f.path] = f.id
 		}
 	}
-	return gone, err
+	return gone
 }
 
 // mayHaveLostContent reports whether content may be gone from the items of an unfinished partition although their files exist: the task

@@ -141,8 +141,16 @@ func (r *rescuer) readFiles(partition int, withOthers bool) (files ItemFiles, er
 	return files, err
 }
 
+// windowMargin is how much is read around a line. Partitions end roughly in order.
+const windowMargin = 64 << 10
+
 // readLine returns the line of a partition in itemsName, or "".
 func (r *rescuer) readLine(partition int) (string, error) {
+	if partition+1 < len(r.ends) {
+		if from, to := r.ends[partition]-r.windowAt, r.ends[partition+1]-r.windowAt; from >= 0 && to <= int64(len(r.window)) {
+			return string(r.window[from:to]), nil
+		}
+	}
 	f, err := os.Open(join(r.staging, itemsName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -159,9 +167,13 @@ func (r *rescuer) readLine(partition int) (string, error) {
 	if partition+1 >= len(r.ends) {
 		return "", nil
 	}
-	line := make([]byte, r.ends[partition+1]-r.ends[partition])
-	_, err = f.ReadAt(line, r.ends[partition])
-	return string(line), err
+	from, to := max(r.ends[partition]-windowMargin, 0), min(r.ends[partition+1]+windowMargin, r.ends[len(r.ends)-1])
+	window := make([]byte, to-from)
+	if _, err := f.ReadAt(window, from); err != nil {
+		return "", err
+	}
+	r.window, r.windowAt = window, from
+	return r.readLine(partition)
 }
 
 // lineOffsets returns 0, and the offset after each line.

@@ -12,12 +12,16 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/command/aside"
 	"github.com/sheaf-run/agent/command/move"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/filelock"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 const (
@@ -42,16 +46,18 @@ type Dir struct {
 	// default, because zip -r or scp -r of the directory would follow the links into the user's home.
 	LinkAll bool
 	// ForBucket means that the directory only stands for a bucket: files leave it by [Dir.Seal], and runs remove it when it is empty.
-	ForBucket  bool
-	Guard      Guard
-	path       string // as the user typed it
-	staging    string
-	tasks      string // has the staging directories of partitions
-	absStaging string // Prepare runs on the threads that start tasks, which have their own working directories
-	lock       *filelock.Claim
-	spares     chan int      // committed partitions whose staging directories are as new
-	dirMode    atomic.Uint32 // of a new staging directory
-	rescuer    rescuer
+	ForBucket   bool
+	Guard       Guard
+	path        string // as the user typed it
+	staging     string
+	tasks       string // has the staging directories of partitions
+	absStaging  string // Prepare runs on the threads that start tasks, which have their own working directories
+	lock        *filelock.Claim
+	spares      chan int      // committed partitions whose staging directories are as new
+	dirMode     atomic.Uint32 // of a new staging directory
+	rescuer     rescuer
+	inspections sync.Map // of *inspection, by partition
+	clearing    errgroup.Group
 	owners
 
 	replacedOnlyCopies, replacedEdits *aside.Dir
@@ -59,8 +65,10 @@ type Dir struct {
 
 // New returns the output directory at a path. It changes nothing on disk.
 func New(path string) *Dir {
-	return &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares),
+	d := &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares),
 		replacedOnlyCopies: aside.New(path, aside.OnlyCopies), replacedEdits: aside.New(path, aside.Edited)}
+	d.clearing.SetLimit(netfs.Concurrency)
+	return d
 }
 
 // Open creates the directory and this run's staging directory. It removes those of runs that have died.
@@ -125,6 +133,7 @@ func (d *Dir) Close() error {
 		return nil
 	}
 	defer d.Release()
+	_ = d.clearing.Wait() // it has no errors
 	committed := map[string]bool{}
 	for len(d.spares) > 0 {
 		spare := d.AbsStaging(<-d.spares)

@@ -40,7 +40,7 @@ func (c *commit) isOutputLink(name string) bool {
 // commit, so a kill leaves no only copy without its mark.
 func (c *commit) protect() error {
 	d := c.dir
-	consumed, err := d.hasConsumed(c.partition, c.root, c.files)
+	consumed, err := d.hasConsumed(c.partition, c.root, c.files, c.inspection)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,9 @@ type rescuer struct {
 	moved relocation // since its run has died
 
 	mu       sync.Mutex
-	ends     []int64             // of the lines of itemsName; read on first use
+	ends     []int64 // of the lines of itemsName; read on first use
+	window   []byte  // the part of that file that was read last
+	windowAt int64
 	born     int64               // when the staging directory was created, once that is known
 	traces   map[int]Consumption // by partition
 	kept     map[int]string

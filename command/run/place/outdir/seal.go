@@ -49,7 +49,7 @@ func (d *Dir) Seal(partition int) (s Sealed, err error) {
 	for _, f := range s.Files {
 		d.Reserve(f.Name, partition)
 	}
-	consumed, err := d.hasConsumed(partition, s.Root, s.Names())
+	consumed, err := d.hasConsumed(partition, s.Root, s.Names(), nil)
 	if err != nil {
 		return s, err
 	}

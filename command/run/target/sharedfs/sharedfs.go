@@ -79,7 +79,12 @@ func (t *Transport) Describe(ctx context.Context, spec *flagjob.InPlace) (config
 	if err := t.checkpoints.PrepareAll(); err != nil {
 		return nil, err
 	}
-	return func(job *sheaf.Job) { workload.SetMeta(job, shareddir.Meta, shareddir.Encode(dirs...)) }, nil
+	return func(job *sheaf.Job) {
+		workload.SetMeta(job, shareddir.Meta, shareddir.Encode(dirs...))
+		if w.Command.UsesOut() {
+			workload.SetMeta(job, shareddir.OutMeta, shareddir.EncodeOut(t.out.Dir.AttemptPrefix(), outdir.TaskSuffix))
+		}
+	}, nil
 }
 
 // writePieces writes the piece of each partition to a file that the nodes see.
@@ -97,7 +102,15 @@ func (t *Transport) writePieces(ctx context.Context) error {
 }
 
 // Attach makes a submission commit the {out} of its tasks. They have written all other files to their places.
-func (t *Transport) Attach(s *target.Submission) { s.Files = receiver{t.work, t.out} }
+func (t *Transport) Attach(s *target.Submission) {
+	s.Files = receiver{t.work, t.out}
+	s.Written = func(e api.Ended) string {
+		if e.Attempt != 1 || t.work.Plan == nil || t.out.Dir.ForBucket { // Receive has more to do for those
+			return ""
+		}
+		return t.out.Dir.Attempt(e.Partition, e.Attempt)
+	}
+}
 
 // WarnAboutRun does nothing: tasks miss no files.
 func (t *Transport) WarnAboutRun() {}
@@ -120,6 +133,10 @@ func (r receiver) NoteEnd(e api.Ended, _ *deps.Trace) error {
 func (r receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
 	if !r.work.Command.UsesOut() {
 		return receipt, nil
+	}
+	if r.out.Dir.IsInspected(e.Partition) {
+		receipt.Outputs, err = r.out.Commit(e.Partition)
+		return receipt, err
 	}
 	attemptDir := r.out.Dir.Attempt(e.Partition, e.Attempt)
 	isForeign := !userfile.IsWritable(attemptDir)
