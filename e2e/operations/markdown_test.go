@@ -134,7 +134,7 @@ func TestParsePage(t *testing.T) {
 
 // referencePages are for looking things up. All other pages of the manual are guides.
 var referencePages = []string{"agent", "commands", "concepts", "drivers", "guarantees", "install", "jobspec", "limits", "migrating",
-	"performance", "python-reference", "recipes", "run-reference", "troubleshooting", "upgrading"}
+	"network", "nfs", "performance", "python-reference", "recipes", "run-reference", "troubleshooting", "upgrading"}
 
 // TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
 func TestGuidesBeginWithExamples(t *testing.T) {

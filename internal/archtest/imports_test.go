@@ -36,7 +36,7 @@ var mayImport = map[string][]string{
 	"data/pack":         {"sheaf"},
 	"data/beneath":      {},
 	"data/rmtree":       {},
-	"internal/filelock": {"sheaf"},
+	"internal/filelock": {"sheaf", "internal/workdir"},
 	"internal/fsuser":   {},
 	"data/sparse":       {},
 	"data/inotify":      {},
@@ -61,11 +61,11 @@ var mayImport = map[string][]string{
 	"drivers/supervisor": {"data/rmtree", "drivers/proctree"},
 	"drivers/mock":       {"sheaf", "drivers", "drivers/driverpb"},
 	"drivers/exec": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/proctree",
-		"drivers/mount", "drivers/trace", "drivers/internal", "data/rmtree", "internal/deps", "internal/launcher", "internal/filelock"},
+		"drivers/mount", "drivers/trace", "drivers/internal", "data/rmtree", "internal/deps", "internal/launcher"},
 	"drivers/wasm": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/mount", "data/rmtree"},
 	"drivers/containerd": {"sheaf", "drivers", "drivers/driverpb", "drivers/cgroup", "drivers/oomscore", "drivers/mount",
 		"drivers/reaper", "drivers/supervisor", "data/rmtree", "data/source/httpio"},
-	"drivers/apptainer":       {"sheaf", "drivers", "data/rmtree", "internal/launcher", "internal/filelock", "internal/engine"},
+	"drivers/apptainer":       {"sheaf", "drivers", "data/rmtree", "internal/launcher", "internal/engine"},
 	"drivers/builtin":         {"sheaf", "drivers", "internal/launcher"},
 	"drivers/schema":          {"sheaf"},
 	"server":                  {"sheaf", "server", "internal", "data/rows"},
@@ -95,7 +95,8 @@ var mayImport = map[string][]string{
 	"internal":  {"sheaf", "internal"},
 }
 
-var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs"}
+var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs",
+	"internal/filelock", "internal/netfs"}
 
 type listed struct {
 	ImportPath string
