@@ -68,7 +68,7 @@ func New(cfg Config) (*Client, error) {
 		}
 	}
 	if c.tempDir == nil && cfg.Shell != nil && cfg.Shell.SparesHome {
-		c.copies, _ = scratch.New() // without one, the data directory has them
+		c.copies = newCopiesDir(c.dir)
 	}
 	if err := c.open(); err != nil {
 		return nil, errors.Join(err, c.Close())

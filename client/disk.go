@@ -3,10 +3,13 @@ package client
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"time"
 
 	"github.com/sheaf-run/agent/client/diskgc"
+	"github.com/sheaf-run/agent/client/scratch"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/wire"
 )
 
@@ -65,4 +68,32 @@ func runSizes(ctx context.Context, st *store.Store) ([]diskgc.RunUsage, error) {
 		list = append(list, diskgc.RunUsage{Run: id, Bytes: bytes, Files: files})
 	}
 	return list, nil
+}
+
+// newCopiesDir returns scratch space for the copies of inputs. It returns nil if there is none, or if the data directory is on a local disk
+// with much more free space.
+func newCopiesDir(dataDir string) *scratch.Dir {
+	dir, _ := scratch.New()
+	if dir == nil || netfs.Has(dataDir) || freeBytes(dataDir) < 2*freeBytes(dir.Path) {
+		return dir
+	}
+	_ = dir.Remove() // otherwise the next command does
+	return nil
+}
+
+// freeBytes measures a directory, which need not exist yet.
+func freeBytes(dir string) int64 {
+	usage, err := diskgc.Measure(dir)
+	if err != nil && dir != filepath.Dir(dir) {
+		return freeBytes(filepath.Dir(dir))
+	}
+	return usage.FreeBytes
+}
+
+// largestDir returns the directory whose disk bounds what executions may need.
+func (c *Client) largestDir() string {
+	if c.copies != nil && freeBytes(c.copies.Path) > freeBytes(c.dir) {
+		return c.copies.Path
+	}
+	return c.dir
 }

@@ -87,7 +87,7 @@ func (c *Client) openStore() (*store.Store, error) {
 // measure returns the node's resources and attributes. A local run gets the cores that its command has asked for.
 func (c *Client) measure(ctx context.Context) (fingerprint.Fingerprint, error) {
 	fp, err := fingerprint.Measure(fingerprint.Options{
-		DataDir:    c.dir,
+		DataDir:    c.largestDir(),
 		Override:   c.cfg.Resources,
 		Reserve:    c.cfg.Reserve,
 		Limits:     c.enforceLimits(ctx),

@@ -20,8 +20,8 @@ func (r *Root) IsOnNetwork() bool { return netfs.Has(r.dir) }
 func (r *Root) dirForCopies(q Request, inputs []stage.Input) string {
 	isElsewhere := func(in stage.Input) bool {
 		var root, input unix.Stat_t
-		path, isLocal := in.Source.Local("")
-		return isLocal && unix.Stat(r.dir, &root) == nil && unix.Stat(path, &input) == nil && root.Dev != input.Dev
+		path, _ := in.Source.Local("") // of a single file, that is its directory
+		return unix.Stat(r.dir, &root) == nil && unix.Stat(path, &input) == nil && root.Dev != input.Dev
 	}
 	if r.Copies == "" || q.Workspace != nil || (q.Stager.Links || !r.IsOnNetwork()) && !slices.ContainsFunc(inputs, isElsewhere) {
 		return ""
