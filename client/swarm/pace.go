@@ -63,9 +63,9 @@ func (p *pace) timeout(blocks int) time.Duration { return p.limit(timeoutFactor*
 
 func (p *pace) lateTime(blocks int) time.Duration { return p.limit(lateFactor*blocks, minLateTime) }
 
-func (p *pace) limit(usualTimes int, least time.Duration) time.Duration {
+func (p *pace) limit(usualTimes int, floor time.Duration) time.Duration {
 	if p.usual() == 0 {
 		return firstTimeout
 	}
-	return max(least, time.Duration(usualTimes)*p.usual())
+	return max(floor, time.Duration(usualTimes)*p.usual())
 }

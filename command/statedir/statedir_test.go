@@ -74,7 +74,7 @@ func TestPrune(t *testing.T) {
 		if cases[i].dir = d; c.busy {
 			defer d.Close()
 		} else {
-			check(t, d.lock.Close())
+			check(t, d.lock.Abandon())
 		}
 	}
 	d, err := Open("this")

@@ -14,7 +14,10 @@ func FuzzLine(f *testing.F) {
 		f.Add(s, s)
 	}
 	f.Fuzz(func(t *testing.T, name, value string) {
-		for _, form := range []*format{{isPlain: true, written: []int{0}}, {names: []string{name, "id"}, written: []int{0, 1}}} {
+		for _, form := range []*format{
+			{isPlain: true, names: []string{"item"}, written: []int{0}},
+			{names: []string{name, "id"}, written: []int{0, 1}},
+		} {
 			want := []string{value, name}
 			if form.isPlain {
 				want = []string{form.shorten(value)}
