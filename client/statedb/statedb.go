@@ -22,6 +22,7 @@ import (
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -57,7 +58,7 @@ func Open(path string) (corruption error, f *DB, err error) { return openOrRepla
 
 // OpenUnsynced is like Open, but the file may not survive a power failure.
 func OpenUnsynced(path string) (corruption error, f *DB, err error) {
-	return openOrReplace(path, false)
+	return openOrReplace(path, netfs.Has(filepath.Dir(path))) // NFS drops the pages that its server rejects, which crashes bbolt
 }
 
 func openOrReplace(path string, sync bool) (corruption error, f *DB, err error) {

@@ -3,9 +3,11 @@ package localagent
 import (
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -77,4 +79,28 @@ func connect(ctx context.Context, last *statedir.Last) *api.Client {
 		return nil
 	}
 	return client
+}
+
+// WithScratchDir calls use with a data directory that is removed afterwards, also after kill -9. If it has a run and is small, it moves to
+// the state instead, for `last`. state may be nil.
+func WithScratchDir(state *statedir.Dir, hasRun func() bool, use func(dir string) error) error {
+	dir, remove, err := TempDir()
+	if err != nil {
+		return err
+	}
+	finish, err := launch.StartWatchdog(`chmod -R u+rwX "$1"; rm -rf "$1"`, dir)
+	if err != nil {
+		return errors.Join(err, remove())
+	}
+	defer func() { _, _ = remove(), finish() }() // otherwise the next local run removes it
+	if state == nil {
+		return use(dir)
+	}
+	_ = os.Symlink(dir, state.AgentDir()) // so that `last` finds the running agent
+	err = use(dir)
+	_ = os.Remove(state.AgentDir())
+	if hasRun() {
+		state.KeepAgentDir(dir)
+	}
+	return err
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -164,7 +165,8 @@ func openLog(path string, noSync bool) (s store, err error) {
 		return nil, fmt.Errorf("open the raft log: %w", err)
 	}
 	bolt, err := raftboltdb.New(raftboltdb.Options{
-		Path: path, NoSync: noSync,
+		// NFS drops the pages that its server rejects, and bbolt crashes if it learns of that after their transaction.
+		Path: path, NoSync: noSync && !netfs.Has(filepath.Dir(path)),
 		// The list of free pages is rebuilt when the file is opened, instead of being written with every entry.
 		BoltOptions: &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType,
 			InitialMmapSize: initialMmap, NoGrowSync: noSync},

@@ -6,7 +6,6 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/launch"
 	"github.com/sheaf-run/agent/command/localagent"
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/pipeline"
@@ -62,7 +61,11 @@ func (c *Cluster) withDataDir(use func(dir string) error) error {
 	if c.isKept {
 		return c.withKeptDir(use)
 	}
-	return c.withTemporaryDir(use)
+	var err error
+	if c.state, err = statedir.OpenTemporary(); err == nil { // otherwise only `last` does not work
+		defer c.state.Close()
+	}
+	return localagent.WithScratchDir(c.state, c.submitted.Load, use)
 }
 
 // withKeptDir calls use with the directory in the state. If the agent does not start there but does in a new one, that replaces it.
@@ -85,30 +88,4 @@ func (c *Cluster) withKeptDir(use func(dir string) error) error {
 		return errors.Join(err, statedir.RemoveAll(dir), os.Rename(aside, dir))
 	}
 	return errors.Join(err, statedir.RemoveAll(aside))
-}
-
-// withTemporaryDir calls use with a directory that is removed afterwards, also after kill -9. A small one becomes that of the last local
-// run.
-func (c *Cluster) withTemporaryDir(use func(dir string) error) error {
-	dir, remove, err := localagent.TempDir()
-	if err != nil {
-		return err
-	}
-	finish, err := launch.StartWatchdog(`chmod -R u+rwX "$1"; rm -rf "$1"`, dir)
-	if err != nil {
-		return errors.Join(err, remove())
-	}
-	defer func() { _, _ = remove(), finish() }() // otherwise the next local run removes it
-	c.state, err = statedir.OpenTemporary()
-	if err != nil { // then only `last` does not work
-		return use(dir)
-	}
-	defer c.state.Close()
-	_ = os.Symlink(dir, c.state.AgentDir()) // so that `last` finds the running agent
-	err = use(dir)
-	_ = os.Remove(c.state.AgentDir())
-	if c.submitted.Load() {
-		c.state.KeepAgentDir(dir)
-	}
-	return err
 }
