@@ -70,11 +70,11 @@ func runSizes(ctx context.Context, st *store.Store) ([]diskgc.RunUsage, error) {
 	return list, nil
 }
 
-// newCopiesDir returns scratch space for the copies of inputs. It returns nil if there is none, or if the data directory is on a local disk
-// with much more free space.
+// newCopiesDir returns scratch space for the copies of inputs. It returns nil if there is none in which inputs can be executed, or if the
+// data directory is on a local disk with much more free space.
 func newCopiesDir(dataDir string) *scratch.Dir {
 	dir, _ := scratch.New()
-	if dir == nil || netfs.Has(dataDir) || freeBytes(dataDir) < 2*freeBytes(dir.Path) {
+	if dir == nil || dir.AllowsPrograms() && (netfs.Has(dataDir) || freeBytes(dataDir) < 2*freeBytes(dir.Path)) {
 		return dir
 	}
 	_ = dir.Remove() // otherwise the next command does

@@ -18,6 +18,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -96,7 +97,7 @@ func (c *Client) cacheDir() string { return cmp.Or(c.cfg.CacheDir, filepath.Join
 // provide returns the sources of an offer, and their description for the servers.
 func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Throttle) (s source.Config, all []sheaf.NodeSource, err error) {
 	s = source.Config{StagingDir: c.dir, User: o.user, Hidden: c.hidden()}
-	if c.cfg.Shell != nil && c.cfg.Shell.SparesHome {
+	if c.cfg.Shell != nil && c.cfg.Shell.SparesHome && netfs.Has(c.dir) && netfs.Measure(c.dir) {
 		s.StampDir = filepath.Join(c.dir, "stamps")
 	}
 	if c.cfg.Shell != nil {

@@ -137,7 +137,7 @@ func (t *sharedTree) stage(ctx context.Context, q Request, inputs []stage.Input)
 			return err
 		}
 	}
-	stager := &stage.Stager{Links: q.Stager.Links, Unprivileged: q.Stager.Unprivileged}
+	stager := &stage.Stager{Links: q.Stager.Links, NoHardLinks: t.copiesDir != "", Unprivileged: q.Stager.Unprivileged}
 	tree, err := stager.Stage(ctx, cmp.Or(t.copiesDir, t.dir), q.Broadcasts, inputs)
 	if err != nil {
 		return err

@@ -216,7 +216,9 @@ func (s *Space) addInputs(ctx context.Context, q Request) (err error) {
 		tree, err = q.Stager.Whole(ctx, q.Inputs)
 	}
 	if !q.Whole || sheaf.ClassOf(err) == sheaf.Unsupported {
-		tree, err = q.Stager.Stage(ctx, cmp.Or(s.copiesDir, s.dir), q.Shard, q.Inputs)
+		stager := *q.Stager
+		stager.NoHardLinks = s.copiesDir != "" // stamps expect links only on the disk of the root
+		tree, err = stager.Stage(ctx, cmp.Or(s.copiesDir, s.dir), q.Shard, q.Inputs)
 	}
 	if err != nil {
 		return err

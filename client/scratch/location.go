@@ -47,3 +47,9 @@ func lockDir(path string) (*os.File, error) {
 	}
 	return f, nil
 }
+
+// AllowsPrograms reports whether the file system is mounted without noexec.
+func (d *Dir) AllowsPrograms() bool {
+	var st unix.Statfs_t
+	return unix.Statfs(d.Path, &st) == nil && st.Flags&unix.ST_NOEXEC == 0
+}

@@ -3,18 +3,18 @@ package flagjob
 import (
 	"context"
 	"io"
-	"os"
 	"path"
 	"strings"
 
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // openTable opens a file, or an object of a bucket with the user's settings.
 func openTable(ctx context.Context, name string) (io.ReadCloser, error) {
 	if !strings.HasPrefix(name, s3.Scheme) {
-		return os.Open(name)
+		return netfs.Open(name)
 	}
 	src, err := s3.Opener(s3.UserBuckets())(name)
 	if err != nil {

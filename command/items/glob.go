@@ -19,6 +19,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -209,7 +210,7 @@ func (w *walker) walk(ctx context.Context, dir string, segments []segment) error
 	if len(segments) > 1 {
 		return w.walk(ctx, dir+s.literal+"/", segments[1:])
 	}
-	info, err := os.Lstat(dir + s.literal)
+	info, err := netfs.Lstat(dir + s.literal)
 	if err != nil {
 		w.warn(dir, err)
 		return nil
@@ -269,7 +270,7 @@ func (w *walker) scan(ctx context.Context, dir, resolved string, segments []segm
 }
 
 func (w *walker) eachEntry(ctx context.Context, dir string, yield func(name string, mode fs.FileMode) error) error {
-	f, err := os.Open(dir + ".")
+	f, err := netfs.Open(dir + ".")
 	if err != nil {
 		w.warn(dir, err)
 		return nil

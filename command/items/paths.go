@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/subpath"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -29,11 +30,11 @@ func (l *List) readArgs(ctx context.Context) error {
 	args := slices.Clone(l.options.Args)
 	unmatched := map[int]error{}
 	for i, arg := range args {
-		if _, err := os.Lstat(arg); err != nil {
+		if _, err := netfs.Lstat(arg); err != nil {
 			arg = userfile.ExpandHome(arg)
 			args[i] = arg
 		}
-		_, err := os.Lstat(arg)
+		_, err := netfs.Lstat(arg)
 		switch {
 		case err == nil && !l.meansGlob(ctx, arg, args, out):
 			l.values = append(l.values, GuardDash(arg))

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/data/pack"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -180,14 +180,14 @@ func (sc *scanner) describe(m *member, local string) (problem string, err error)
 		m.Kind = pack.Dir
 		return "", nil
 	}
-	info, err := os.Lstat(local)
+	info, err := netfs.Lstat(local)
 	if err == nil && info.Mode()&fs.ModeSymlink != 0 {
 		m.Link, problem, err = sc.origins.linkTarget(m.origin, m.Path)
 		if m.Link != "" || problem != "" || err != nil {
 			m.Kind = pack.Link
 			return problem, err
 		}
-		info, err = os.Stat(local)
+		info, err = netfs.Stat(local)
 	}
 	if err != nil {
 		return "", err

@@ -2,7 +2,8 @@ package userfile
 
 import (
 	"io"
-	"os"
+
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 // Read reads up to limit bytes of a file, or of stdin for "-". It ignores the rest: to detect that, read one byte more than is allowed.
@@ -15,7 +16,7 @@ func Read(name string, stdin io.Reader, limit int64) ([]byte, error) {
 
 // ReadFile reads up to limit bytes of a file.
 func ReadFile(name string, limit int64) ([]byte, error) {
-	f, err := os.Open(name)
+	f, err := netfs.Open(name)
 	if err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func openFile(path string, cfg Config) (Source, error) {
 	if err := cfg.checkExceptions(realPath); err != nil {
 		return nil, err
 	}
-	info, err := os.Lstat(realPath)
+	info, err := netfs.Lstat(realPath)
 	if err != nil {
 		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}

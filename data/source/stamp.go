@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -185,7 +186,7 @@ func (c Config) stampFile(ctx context.Context, f *os.File, buf []byte, now time.
 		sum.Write(buf[:n])
 	}
 	stamp := binary.BigEndian.Uint64(sum.Sum(buf[:0]))
-	if state.ctime != 0 && now.Sub(time.Unix(0, state.ctime)) > changeTimeTick {
+	if state.ctime != 0 && time.Duration(netfs.FromLocal(now)-netfs.FromFile(info, state.ctime)) > changeTimeTick {
 		if isWorthKeeping {
 			c.keepStamp(state, stamp)
 		}

@@ -89,6 +89,8 @@ type Stager struct {
 	// Links allows hard links to the original files, and inputs mounted from their original location. Set it only if
 	// the task's mounts are guaranteed to be read-only.
 	Links bool
+	// NoHardLinks leaves only the mounts of Links. A link would give its original a new change time.
+	NoHardLinks bool
 	// Unprivileged means that the task runs as the user of its restricted sources, so that the kernel checks what it reads in a mount.
 	Unprivileged bool
 	// ShardFile, if set, writes the shard as the task's SHEAF_SHARD_FILE.
@@ -135,8 +137,8 @@ func (s *Stager) Stage(ctx context.Context, dir string, shard sheaf.Shard, input
 	if len(shard.Data) == 0 {
 		return &Tree{}, nil
 	}
-	l := &layout{ctx: ctx, links: s.Links, unprivileged: s.Unprivileged, stdin: s.Stdin, tree: &Tree{dir: dir},
-		inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir, fetched: map[string]fetchedFile{}}
+	l := &layout{ctx: ctx, links: s.Links, hardLinks: s.Links && !s.NoHardLinks, unprivileged: s.Unprivileged, stdin: s.Stdin,
+		tree: &Tree{dir: dir}, inputs: make([]*inputDir, len(inputs)), hostDirFD: noDir, fetched: map[string]fetchedFile{}}
 	err := l.stage(shard, inputs)
 	if err == nil && s.ShardFile != nil {
 		err = s.writeShard(l.tree, shard)
@@ -210,6 +212,7 @@ func truncateHere(f *os.File) error {
 type layout struct {
 	ctx          context.Context
 	links        bool
+	hardLinks    bool
 	unprivileged bool
 	stdin        bool
 	tree         *Tree

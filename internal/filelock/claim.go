@@ -52,9 +52,11 @@ func Take(f *os.File) (*Claim, error) {
 	if isHere {
 		other.Host = ""
 	}
+	// A lock that is not global may not even reach another mount on this machine. In a container, each command may get the same PID.
+	hasDied := isHere && (!mayBeRunning(other.PID) || lockErr == nil && other.PID == os.Getpid())
 	switch {
 	case errors.Is(lockErr, errBusy), !IsLinked(f):
-	case c.isBlank, c.isGlobal && wasGlobal, isHere && (lockErr == nil || !mayBeRunning(other.PID)), hasExpired(f.Name()):
+	case c.isBlank, c.isGlobal && wasGlobal, hasDied, hasExpired(f.Name()):
 		return c, nil
 	default:
 		other.IsUnsure = true

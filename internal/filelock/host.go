@@ -39,9 +39,11 @@ func KeepAlive(path string) (stop func()) {
 	return stop
 }
 
+// hasExpired needs the clocks of both this machine and the server to say so.
 func hasExpired(path string) bool {
 	info, err := netfs.Lstat(path)
-	return err == nil && time.Since(info.ModTime()) > maxSilence
+	return err == nil && time.Since(info.ModTime()) > maxSilence &&
+		netfs.Measure(filepath.Dir(path)) && time.Duration(netfs.Now()-netfs.ModTime(info)) > maxSilence
 }
 
 // MkdirTemp creates the directory KIND-NUMBER, or on a network file system KIND.HOST-NUMBER. Its owner must lock it, and call KeepAlive.

@@ -63,6 +63,9 @@ func Measure(dir string) (isKnown bool) {
 	})
 }
 
+// maxResamples bounds the time spent on a server that is always slow.
+const maxResamples = 2
+
 // withProbe updates the clock of a directory, and calls use with a new file and its change time. It reports whether it could.
 func withProbe(dir string, use func(probe *os.File, created int64)) bool {
 	before := time.Now().UnixNano()
@@ -70,13 +73,20 @@ func withProbe(dir string, use func(probe *os.File, created int64)) bool {
 	if err != nil {
 		return false
 	}
-	defer os.Remove(f.Name())
-	defer f.Close()
+	defer removeProbe(f)
 	info, err := f.Stat()
 	if err != nil {
 		return false
 	}
 	created, after := changeTime(info), time.Now().UnixNano()
+	for i := 0; i < maxResamples && after-before > int64(FineTick); i++ { // a slow reply leaves the lead uncertain
+		start := time.Now().UnixNano()
+		err := Touch(f.Name())
+		end := time.Now().UnixNano()
+		if touched, _ := f.Stat(); err == nil && touched != nil && changeTime(touched) > created && end-start < after-before {
+			before, created, after = start, changeTime(touched), end
+		}
+	}
 	c := clock{probeDir: dir}
 	if created > after || created+int64(TickOf(created)) < before { // otherwise both clocks may be right
 		c.lead = created - before - (after-before)/2
@@ -86,7 +96,13 @@ func withProbe(dir string, use func(probe *os.File, created int64)) bool {
 	return true
 }
 
-func setClock(of uint64, c clock) {
+// removeProbe first writes a byte: some FUSE file systems store an empty file only after its close has returned, which undoes a removal.
+func removeProbe(f *os.File) {
+	_, _ = f.Write([]byte{0}) // the quota may be full
+	_, _ = f.Close(), os.Remove(f.Name())
+}
+
+func setClock(dev uint64, c clock) {
 	next := &clockTable{byDevice: map[uint64]clock{}}
 	if info, err := os.Stat("."); err == nil {
 		next.reference = device(info)
@@ -96,7 +112,7 @@ func setClock(of uint64, c clock) {
 	if t := clocks.Load(); t != nil {
 		maps.Copy(next.byDevice, t.byDevice)
 	}
-	next.byDevice[of] = c
+	next.byDevice[dev] = c
 	clocks.Store(next)
 }
 

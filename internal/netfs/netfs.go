@@ -19,27 +19,25 @@ type memo[K comparable, V any] struct {
 
 	mu     sync.Mutex
 	since  time.Time
-	values map[K]V
+	values map[K]func() V
 }
 
 // maxMemoized bounds the memory of a memo.
 const maxMemoized = 1 << 16
 
-// get returns the value of a key. It holds no lock during compute, which may wait for a server.
+// get returns the value of a key. Concurrent callers share one call of compute, which may wait for a server, and delays no other key.
 func (m *memo[K, V]) get(key K, compute func() V) V {
 	m.mu.Lock()
 	if time.Since(m.since) > m.lifetime || len(m.values) >= maxMemoized {
-		m.since, m.values = time.Now(), map[K]V{}
+		m.since, m.values = time.Now(), map[K]func() V{}
 	}
 	value, found := m.values[key]
-	m.mu.Unlock()
 	if !found {
-		value = compute()
-		m.mu.Lock()
-		defer m.mu.Unlock()
+		value = sync.OnceValue(compute)
 		m.values[key] = value
 	}
-	return value
+	m.mu.Unlock()
+	return value()
 }
 
 // mountLifetime is how long the kind of a device or a directory is taken for the same. An agent outlives mounts.

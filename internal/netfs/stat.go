@@ -25,8 +25,7 @@ func Lstat(path string) (fs.FileInfo, error) {
 		return nil, err
 	}
 	refreshChain(dir)
-	if err == nil {
-		refresh(path, false)
+	if err == nil && refresh(path, false) {
 		if info, err := os.Lstat(path); err == nil && changeTime(info) == changeTime(cached) { // so it has not lost its name either
 			return info, nil
 		}
@@ -50,8 +49,13 @@ func Trust(path string) (end func()) {
 // refreshChain has the names on the way to a directory's files looked up again, if another machine has changed them.
 func refreshChain(dir string) {
 	freshDirs.get(dir, func() bool {
-		if parent := filepath.Dir(dir); parent != dir && Has(parent) {
+		if parent := filepath.Dir(dir); parent != dir {
 			refreshChain(parent)
+		}
+		if _, err := os.Readlink(dir); err == nil {
+			if target, err := filepath.EvalSymlinks(dir); err == nil { // it has no links, so this ends
+				refreshChain(target)
+			}
 		}
 		return refresh(dir, true)
 	})
@@ -70,4 +74,10 @@ func Stat(path string) (fs.FileInfo, error) {
 		_, _ = Lstat(target) // os.Stat reports an error
 	}
 	return os.Stat(path)
+}
+
+// Open is like os.Open, but finds the file that has the name on the server now.
+func Open(path string) (*os.File, error) {
+	_, _ = Stat(path) // os.Open reports an error
+	return os.Open(path)
 }

@@ -3,7 +3,9 @@ package netfs
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/moby/sys/mountinfo"
@@ -17,7 +19,22 @@ var networkTypes = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SM
 
 func hasNetworkType(path string) bool {
 	var stat unix.Statfs_t
-	return unix.Statfs(path, &stat) == nil && slices.Contains(networkTypes, uint32(stat.Type))
+	for unix.Statfs(path, &stat) != nil && path != filepath.Dir(path) { // it has just vanished
+		path = filepath.Dir(path)
+	}
+	return slices.Contains(networkTypes, uint32(stat.Type))
+}
+
+// networkNames are those types in the table of mounts, and autofs, which may mount one at any time.
+var networkNames = strings.Fields("nfs nfs4 cifs smb3 ceph afs 9p fuse fuseblk virtiofs lustre gpfs beegfs panfs wekafs autofs")
+
+// IsAnyMounted reports whether this machine may have a network file system. It queries no server.
+func IsAnyMounted() bool {
+	mounts, err := mountinfo.GetMounts(nil)
+	return err != nil || slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool {
+		kind, _, _ := strings.Cut(m.FSType, ".")
+		return slices.Contains(networkNames, kind) && !strings.HasPrefix(m.Mountpoint, "/proc/")
+	})
 }
 
 func device(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Dev }

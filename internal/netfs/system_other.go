@@ -23,3 +23,6 @@ func openLocalProbe() (*os.File, error) { return nil, errors.ErrUnsupported }
 func Touch(path string) error { return os.Chtimes(path, time.Time{}, time.Now()) }
 
 func describeMount(uint64) (kind, options string) { return "", "" }
+
+// IsAnyMounted reports whether this machine may have a network file system that this package recognizes.
+func IsAnyMounted() bool { return false }

@@ -45,7 +45,7 @@ const (
 	CacheDir
 	// Temporary is for names in a temporary directory.
 	Temporary
-	// Noise is for what editors and the Finder write when you merely open something, as patterns of path.Match. Listings omit it.
+	// Noise is for what editors, the Finder and NFS create when you merely open something, as patterns of path.Match. Listings omit it.
 	Noise
 	// Unlisted is for other patterns that only listings omit.
 	Unlisted
@@ -73,7 +73,7 @@ var table = []struct {
 	{Anywhere, []string{"__pycache__*", "krb5cc_*", workdir.ReservedPrefix + "*"}},
 	{CacheDir, []string{".*cache"}},
 	{Temporary, []string{"hsperfdata_*", "pytest-of-*", "node-compile-cache"}},
-	{Noise, []string{".*.sw[a-px]", "#*#", ".#*", ".~lock.*#", "~$*", ".*.kate-swp", ".DS_Store"}},
+	{Noise, []string{".*.sw[a-px]", "#*#", ".#*", ".~lock.*#", "~$*", ".*.kate-swp", ".DS_Store", ".nfs[0-9a-f][0-9a-f]*"}},
 	{Unlisted, []string{"*~", ".nfs*"}},
 }
 

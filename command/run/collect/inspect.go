@@ -81,8 +81,8 @@ func (n *inspector) inspect(e api.Ended) *inspection {
 		final := filepath.Join(w.Request.Output.Dir, name)
 		if _, err := netfs.Lstat(dir.Path(name)); err != nil { // a file that is replaced may be edited until the last moment
 			x.ends = append(x.ends, netfs.Trust(dir.Path(name)), netfs.Trust(final))
+			x.prefetch(n.in.State, root+"/"+name, final)
 		}
-		x.prefetch(n.in.State, root+"/"+name, final)
 	}
 	for i := 0; n.in.State.CanResume() && i < len(w.Plan.Items(e.Partition)); i++ {
 		for _, path := range w.List.Files(int(w.Plan.Items(e.Partition)[i])) {

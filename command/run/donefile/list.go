@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/netfs"
 )
 
 const (
@@ -35,7 +36,7 @@ type list struct {
 
 // read calls visit with each line that is not blank, and reports whether the last one lacks its end.
 func (l *list) read(visit func(line string) error) (isUnended bool, err error) {
-	f, err := os.Open(l.path)
+	f, err := netfs.Open(l.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	} else if err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/stamp"
 	"github.com/sheaf-run/agent/data/records"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -128,7 +129,7 @@ func (f *file) source(in *os.File) records.Source {
 
 // stat records the size and time of a file. It spools a file that can be read only once, such as the pipe of <(…).
 func (f *file) stat(ctx context.Context) (err error) {
-	if f.info, err = os.Stat(f.name); err != nil {
+	if f.info, err = netfs.Stat(f.name); err != nil {
 		return err
 	}
 	f.path = f.name

@@ -1,6 +1,7 @@
 package stamp
 
 import (
+	"os"
 	"sync"
 
 	"github.com/sheaf-run/agent/internal/deps"
@@ -15,7 +16,8 @@ type version struct {
 
 var prefetchedDigests sync.Map // by version
 
-// Prefetch reads a file for a stamp that follows before end is called. By then the file has the final path. It may be called concurrently.
+// Prefetch reads a file for a stamp that follows before end is called. By then the file has the final path, which no other file may have
+// meanwhile. It may be called concurrently.
 func Prefetch(path, final string) (end func()) {
 	info, err := netfs.Lstat(path)
 	if err != nil || !info.Mode().IsRegular() || info.Size() > deps.MaxHashedBytes {
@@ -24,6 +26,7 @@ func Prefetch(path, final string) (end func()) {
 	v := version{final, info.Size(), info.ModTime().UnixNano()}
 	if digest, err := deps.HashFile(path, info.Size()); err == nil {
 		prefetchedDigests.Store(v, digest)
+		_, _ = os.Lstat(path) // reading has outdated the cached access time
 	}
 	return func() { prefetchedDigests.Delete(v) }
 }

@@ -113,7 +113,7 @@ type Earlier struct {
 // Open reads the journal in a directory, which the caller has locked. The part of it that is corrupt is discarded with a warning.
 func Open(dir string, opts Options) (*Earlier, error) {
 	opts.Context = cmp.Or(opts.Context, context.Background())
-	for _, dir := range []string{dir, ".", cmp.Or(opts.Command.OutDir, ".")} { // the state first: a probe there disturbs nobody
+	for _, dir := range []string{dir, cmp.Or(opts.Command.OutDir, "."), "."} { // the state first: a probe there disturbs nobody
 		netfs.Measure(dir)
 	}
 	if opts.OnRead == nil {

@@ -133,14 +133,7 @@ func (d *Dir) Close() error {
 		return nil
 	}
 	defer d.Release()
-	_ = d.clearing.Wait() // it has no errors
-	committed := map[string]bool{}
-	for len(d.spares) > 0 {
-		spare := d.AbsStaging(<-d.spares)
-		if os.Remove(spare) != nil { // a process that outlived its task has written there
-			committed[filepath.Base(spare)] = true
-		}
-	}
+	committed := d.removeSpares()
 	err := d.rescuer.discardAll(d.lock.File, !d.ForBucket, committed)
 	if d.ForBucket {
 		_ = os.Remove(d.unsentDir()) // unless it has files
@@ -149,6 +142,26 @@ func (d *Dir) Close() error {
 		d.OnClose()
 	}
 	return err
+}
+
+// removeSpares returns the names of those that stay, because a process that outlived its task has written there.
+func (d *Dir) removeSpares() map[string]bool {
+	_ = d.clearing.Wait() // it has no errors
+	var mu sync.Mutex
+	left := map[string]bool{}
+	for len(d.spares) > 0 {
+		spare := d.AbsStaging(<-d.spares)
+		d.clearing.Go(func() error {
+			if os.Remove(spare) != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				left[filepath.Base(spare)] = true
+			}
+			return nil
+		})
+	}
+	_ = d.clearing.Wait()
+	return left
 }
 
 // Path returns the final path of a name that is relative to the directory.
