@@ -15,6 +15,7 @@ import (
 	"github.com/sheaf-run/agent/command/connection"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -234,7 +235,7 @@ func (l list[T]) print(ctx context.Context, client *api.Client, value any, items
 func withParams(rows [][]string, column int, params func(row int) *sheaf.Params) [][]string {
 	cells, found := []string{"PARAMETERS"}, false
 	for i := range len(rows) - 1 {
-		cells = append(cells, output.Shorten(params(i).String(), output.MaxRowBytes))
+		cells = append(cells, ellipsis.Shorten(params(i).String(), output.MaxRowBytes))
 		found = found || params(i) != nil
 	}
 	if !found {

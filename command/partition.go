@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -42,7 +43,7 @@ func (e *env) partitionList() *cobra.Command {
 					row := partitionRow(p)
 					if p.Row != nil {
 						table.AddColumn(len(row), "ROW")
-						row = append(row, output.Shorten(p.Row.String(), output.MaxRowBytes))
+						row = append(row, ellipsis.Shorten(p.Row.String(), output.MaxRowBytes))
 					}
 					if err := table.Add(p, strconv.Itoa(p.Index), row...); err != nil {
 						return err

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -61,11 +62,10 @@ func (r *jsonReader) leaf(s *jsonScanner, path string, v reflect.Value) {
 	r.report(path, p)
 }
 
+// shorten limits a value in a message.
 func shorten(s string) string {
-	if len(s) > 40 {
-		return s[:40] + "…"
-	}
-	return s
+	const limit = 40
+	return ellipsis.Shorten(s, limit)
 }
 
 // jsonKind describes the expected JSON value for a Go type.

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/agext/levenshtein"
+
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // Nearest returns the known name that was probably meant, or "" if none is similar: at most a third of the letters may
@@ -38,8 +40,5 @@ func didYouMean(name string, known []string) string {
 // quoted returns s in quotes for a message. It shortens long text and escapes control characters.
 func quoted(s string) string {
 	const limit = 80
-	if len(s) > limit {
-		s = strings.ToValidUTF8(s[:limit], "") + "…"
-	}
-	return `"` + escapeControl(s) + `"`
+	return `"` + escapeControl(ellipsis.Shorten(s, limit)) + `"`
 }

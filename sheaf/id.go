@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // MaxNameLen is the maximum length of a name, in bytes.
@@ -38,7 +40,8 @@ func CheckName(kind, s string) error {
 	case s == "":
 		return Invalid.New(kind + " name is empty").WithField(kind).WithHint("give it a name that begins with a letter or digit")
 	case len(s) > MaxNameLen:
-		return Invalid.Errorf("%s name %q is %d bytes long", kind, s[:24]+"…", len(s)).WithField(kind).WithLimit(strconv.Itoa(MaxNameLen)).
+		return Invalid.Errorf("%s name %q is %d bytes long", kind, ellipsis.Shorten(s, 24), len(s)).
+			WithField(kind).WithLimit(strconv.Itoa(MaxNameLen)).
 			WithHint("shorten it")
 	}
 	for i := 0; i < len(s); i++ {

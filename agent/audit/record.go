@@ -7,7 +7,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf16"
-	"unicode/utf8"
+
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // Result says how a request ended.
@@ -56,10 +57,10 @@ const maxStringLen = 512
 func (r Record) line() ([]byte, error) {
 	for _, s := range []*string{&r.Request, &r.Code, &r.Token, &r.TokenName, &r.Certificate, &r.Address, &r.From, &r.Method, &r.Endpoint,
 		&r.Kind, &r.Object, &r.Namespace} {
-		*s = truncate(*s)
+		*s = ellipsis.Shorten(*s, maxStringLen)
 	}
 	for i := range r.Via {
-		r.Via[i] = truncate(r.Via[i])
+		r.Via[i] = ellipsis.Shorten(r.Via[i], maxStringLen)
 	}
 	if len(r.Change) > maxStringLen {
 		r.Change = json.RawMessage(`"too long"`)
@@ -69,17 +70,6 @@ func (r Record) line() ([]byte, error) {
 		return nil, fmt.Errorf("encode an audit record: %w", err)
 	}
 	return append(escape(b), '\n'), nil
-}
-
-func truncate(s string) string {
-	if len(s) <= maxStringLen {
-		return s
-	}
-	end := maxStringLen
-	for end > 0 && !utf8.RuneStart(s[end]) {
-		end--
-	}
-	return s[:end] + "…"
 }
 
 // escape replaces characters in JSON that could control a terminal or change the order of its text. JSON itself

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 const (
@@ -66,7 +67,8 @@ func (l *Log) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler.
 func (l *Log) Handle(ctx context.Context, r slog.Record) error {
-	x := record{r.Level, api.LogLine{Time: r.Time.Format(timeFormat), Level: r.Level.String(), Message: truncate(r.Message)}}
+	message := ellipsis.Shorten(r.Message, maxStringLen)
+	x := record{r.Level, api.LogLine{Time: r.Time.Format(timeFormat), Level: r.Level.String(), Message: message}}
 	add := func(prefix string, a slog.Attr) {
 		if x.Attrs == nil {
 			x.Attrs = map[string]string{}
@@ -90,7 +92,7 @@ func (l *Log) Handle(ctx context.Context, r slog.Record) error {
 func flatten(dst map[string]string, prefix string, a slog.Attr) {
 	v := a.Value.Resolve()
 	if v.Kind() != slog.KindGroup {
-		dst[prefix+a.Key] = truncate(v.String())
+		dst[prefix+a.Key] = ellipsis.Shorten(v.String(), maxStringLen)
 		return
 	}
 	if a.Key != "" {
@@ -99,13 +101,6 @@ func flatten(dst map[string]string, prefix string, a slog.Attr) {
 	for _, x := range v.Group() {
 		flatten(dst, prefix, x)
 	}
-}
-
-func truncate(s string) string {
-	if len(s) > maxStringLen {
-		return s[:maxStringLen] + "…"
-	}
-	return s
 }
 
 // WithAttrs implements slog.Handler.

@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -104,12 +105,7 @@ func Clip(s string, limit int) string {
 	if len(s) <= limit {
 		return s
 	}
-	const mark = "…"
-	cut := limit - len(mark)
-	for cut > 0 && !utf8.RuneStart(s[cut]) {
-		cut--
-	}
-	return s[:cut] + mark
+	return ellipsis.Shorten(s, limit-len(ellipsis.Mark))
 }
 
 // LastLines returns the end of a log: at most MaxStderr bytes, from the start of a line if one starts there.

@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/output/result"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -131,7 +132,7 @@ func (d *Downloader) reportWritten(dir string, sum result.Summary, o Options, lo
 	}
 	if len(lostLogs) > 0 {
 		d.UI.Warnf("the logs of %s are missing (%s): the nodes that kept them are unavailable",
-			output.Count(lostLogs.Len(), "failed partition"), output.Shorten(lostLogs.String(), 60))
+			output.Count(lostLogs.Len(), "failed partition"), ellipsis.Shorten(lostLogs.String(), 60))
 	}
 	if sum.Unlinked > 0 {
 		d.UI.Warn(output.Count(sum.Unlinked, "link") +

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 var (
@@ -40,7 +41,7 @@ func (p *placeholders) warnings(args []string) (list []string) {
 	}
 	for _, name := range unknown {
 		list = append(list, fmt.Sprintf("{%s} stays as it is: the columns are {%s}", name,
-			output.Shorten(output.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
+			ellipsis.Shorten(output.Escape(strings.Join(p.columns, "}, {")), output.MaxRowBytes)))
 	}
 	return list
 }

@@ -9,8 +9,11 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/charmbracelet/x/ansi"
+
 	"github.com/dustin/go-humanize"
 
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -45,23 +48,9 @@ func Indent(s, indent string) string {
 	return strings.Join(lines, "\n")
 }
 
-// Shorten cuts s after at most n bytes, and appends an ellipsis if it did.
-func Shorten(s string, n int) string {
-	if len(s) <= n {
-		return s
-	}
-	for n > 0 && !utf8.RuneStart(s[n]) {
-		n--
-	}
-	return s[:n] + "…"
-}
-
 // Truncate cuts s to n columns, including an ellipsis.
 func Truncate(s string, n int) string {
-	if utf8.RuneCountInString(s) <= n {
-		return s
-	}
-	return string([]rune(s)[:max(n-1, 0)]) + "…"
+	return ansi.Truncate(s, max(n, 1), ellipsis.Mark)
 }
 
 // Comma formats a number with thousands separators.

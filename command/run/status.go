@@ -10,6 +10,7 @@ import (
 	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // maxCommandBytes limits the command that a status shows. The shell may have expanded a glob.
@@ -39,7 +40,7 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	ctx, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	command := output.Retype(append([]string{env.UI.Program}, env.UI.Args...))
-	info := localrun.Info{Command: output.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
+	info := localrun.Info{Command: ellipsis.Shorten(command, maxCommandBytes), Detached: isDetached, OnCluster: req.On.Standing}
 	env.Status = localrun.Start(path, info, interrupt)
 	err := run(ctx, env)
 	defer env.Status.Finish(err)

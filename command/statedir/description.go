@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/journal"
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/durable"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -42,7 +43,7 @@ func (d *Dir) Describe(ui *output.UI, now Description) {
 		ui.Warnf("the record of finished work is in %q, which a restart may empty, because your state directory is not usable\n"+
 			"set XDG_STATE_HOME to a directory of yours that lasts", root)
 	}
-	now.Dir, now.Command = []byte(userfile.RealPath(".")), output.Shorten(now.Command, maxCommandBytes)
+	now.Dir, now.Command = []byte(userfile.RealPath(".")), ellipsis.Shorten(now.Command, maxCommandBytes)
 	now.IsLasting = now.IsLasting || readDescription(d.Path).IsLasting
 	now.write(d.Path)
 }

@@ -8,6 +8,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -93,8 +94,5 @@ func CheckPath(p string) error {
 // Clip shortens a name for a message.
 func Clip(name string) string {
 	const maxLen = 200 // bytes: enough to recognize the longest name of a file system
-	if len(name) <= maxLen {
-		return name
-	}
-	return name[:maxLen] + "…"
+	return ellipsis.Shorten(name, maxLen)
 }

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -108,9 +109,4 @@ func (c *condition) explain(n *sheaf.Node) string {
 // maxQuoted limits how many bytes of a value a reason quotes.
 const maxQuoted = 60
 
-func quote(s string) string {
-	if len(s) > maxQuoted {
-		s = strings.ToValidUTF8(s[:maxQuoted], "") + "…"
-	}
-	return fmt.Sprintf("%q", s)
-}
+func quote(s string) string { return fmt.Sprintf("%q", ellipsis.Shorten(s, maxQuoted)) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -29,7 +30,7 @@ func chatText(m sheaf.Notification) string {
 		s += " in namespace " + codeSpan(m.Namespace)
 	}
 	if m.Params != nil {
-		s += " for " + codeSpan(truncate(m.Params.String(), maxChatParams))
+		s += " for " + codeSpan(ellipsis.Shorten(m.Params.String(), maxChatParams))
 	}
 	if m.Run != "" {
 		s += ", run " + codeSpan(string(m.Run))
@@ -49,7 +50,7 @@ var markupEscaper = strings.NewReplacer("`", "'", "<", "‹", ">", "›", "@", "
 
 // codeSpan returns s as inline code, in which no service finds markup or mentions.
 func codeSpan(s string) string {
-	s = truncate(markupEscaper.Replace(oneLine(s)), maxChatMessage)
+	s = ellipsis.Shorten(markupEscaper.Replace(oneLine(s)), maxChatMessage)
 	if strings.HasSuffix(s, `\`) { // some services would take the closing backtick as escaped
 		s += "\u200b"
 	}
@@ -59,12 +60,4 @@ func codeSpan(s string) string {
 // oneLine replaces each run of spaces and characters that cannot be printed with one space.
 func oneLine(s string) string {
 	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(s, "?"), func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
-}
-
-// truncate cuts s after limit bytes.
-func truncate(s string, limit int) string {
-	if len(s) <= limit {
-		return s
-	}
-	return strings.ToValidUTF8(s[:limit], "") + "…"
 }

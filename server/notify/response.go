@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 const (
@@ -91,5 +93,5 @@ func responseReason(body []byte, receiver *url.URL) string {
 	for _, part := range parts {
 		s = regexp.MustCompile("(?i)"+regexp.QuoteMeta(part)).ReplaceAllLiteralString(s, "…")
 	}
-	return truncate(s, maxReason)
+	return ellipsis.Shorten(s, maxReason)
 }

@@ -5,8 +5,8 @@ import (
 	"path"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 
@@ -44,5 +44,5 @@ func pageTitle(command []string) string {
 	if call, ok := shellscript.FindShell(command); ok && call.Name == path.Base(command[0]) {
 		command = command[call.Script : call.Script+1]
 	}
-	return output.Shorten(strings.Join(strings.Fields(strings.Join(command, " ")), " "), maxTitleBytes)
+	return ellipsis.Shorten(strings.Join(strings.Fields(strings.Join(command, " ")), " "), maxTitleBytes)
 }

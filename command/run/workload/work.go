@@ -5,11 +5,11 @@ import (
 	"fmt"
 
 	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/cmdline"
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"
+	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 
 // maxLabelBytes limits the name of an item, or a task's message, within a line for the user.
@@ -92,4 +92,4 @@ func (w *Work) Label(partition int) string {
 }
 
 // Shorten cuts a label or a task's message, so that it fits into a line for the user.
-func Shorten(s string) string { return output.Shorten(s, maxLabelBytes) }
+func Shorten(s string) string { return ellipsis.Shorten(s, maxLabelBytes) }
