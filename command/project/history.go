@@ -11,6 +11,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 const (
@@ -127,7 +128,7 @@ func (h *History) Add(p string, info fs.FileInfo, author Author) {
 		for _, n := range []uint64{uint64(author), xxh3.HashString(p), 0, identity(info), 0} {
 			data = binary.LittleEndian.AppendUint64(data, n)
 		}
-		_, _ = h.file.Write(data) // without it, the file counts as the user's
+		_ = durable.Append(h.file, data) // without it, the file counts as the user's
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/durable"
 )
 
 // Variable has the path of the log for a command on the host.
@@ -62,7 +63,7 @@ func (l *Log) Add(kind Kind, path string) {
 	if path = l.resolver.Resolve(path); filepath.IsAbs(path) || l.file == nil {
 		return
 	}
-	if _, err := l.file.WriteString(string(kind) + path + "\x00"); err != nil { // the next entry would continue half of this one
+	if err := durable.Append(l.file, []byte(string(kind)+path+"\x00")); err != nil { // the log can no longer become complete
 		_ = l.file.Close()
 		l.file = nil
 	}

@@ -155,9 +155,11 @@ func (c *Contents) Flush() error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(c.log.pending)
+	if err := durable.AppendAndClose(f, c.log.pending); err != nil {
+		return err
+	}
 	c.log.pending = c.log.pending[:0]
-	return errors.Join(err, f.Close())
+	return nil
 }
 
 // Close ends the reading in the background, and calls Flush.

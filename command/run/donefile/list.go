@@ -101,11 +101,7 @@ func (l *list) write(text string) error {
 	if _, _ = f.ReadAt(last, size-1); last[0] != '\n' { // an empty file has none
 		text = "\n" + text
 	}
-	_, err = f.WriteString(text)
-	if err = errors.Join(err, f.Close()); err != nil { // NFS reports a full disk only at the end
-		_ = os.Truncate(l.path, size) // otherwise the next command finds the torn line
-	}
-	return err
+	return durable.AppendAndClose(f, []byte(text))
 }
 
 func (l *list) sync(first *os.File) error {

@@ -173,13 +173,14 @@ func (l *Ledger) Flush() error {
 	if torn := size % recordBytes; torn != 0 { // it would shift all later records
 		err = os.Truncate(l.path, size-torn)
 	}
-	if err == nil {
-		_, err = f.Write(l.pending)
+	if err != nil {
+		return errors.Join(err, f.Close())
 	}
-	if err == nil {
-		l.pending = l.pending[:0]
+	if err := durable.AppendAndClose(f, l.pending); err != nil {
+		return err
 	}
-	return errors.Join(l.readErr, err, f.Close())
+	l.pending = l.pending[:0]
+	return nil
 }
 
 // Compact rewrites a file that had mostly obsolete records when it was read. No other process may use it. It ignores errors, after which

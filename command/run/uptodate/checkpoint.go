@@ -148,6 +148,5 @@ func (c *Checkpoints) Failed(units []int32) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(state.appendTo(nil))
-	return errors.Join(err, f.Close())
+	return durable.AppendAndClose(f, state.appendTo(nil))
 }

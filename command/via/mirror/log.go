@@ -6,7 +6,6 @@ import (
 	"encoding/gob"
 	"errors"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -128,13 +127,5 @@ func (l *Log) append(frame []byte) error {
 	if err != nil {
 		return err
 	}
-	size, err := f.Seek(0, io.SeekEnd)
-	if err != nil {
-		return errors.Join(err, f.Close())
-	}
-	_, err = f.Write(frame)
-	if err = errors.Join(err, f.Close()); err != nil { // NFS reports a full quota only then
-		_ = os.Truncate(l.Path, size) // otherwise Read does
-	}
-	return err
+	return durable.AppendAndClose(f, frame)
 }
