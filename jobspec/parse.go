@@ -68,7 +68,10 @@ func parse(ctx context.Context, src Source, opts Options, limit int) ([]*sheaf.J
 	})
 	for i, f := range opts.VarFiles {
 		fdata, fds := normalize(f.Name, f.Data, MaxSource)
-		if len(fds) == 0 {
+		if isJSON(fdata) {
+			fds = Diagnostics{{File: f.Name, Problem: sheaf.Invalid.New("a file of variables cannot be JSON").
+				WithHint("write NAME = VALUE, one a line; a VALUE may be JSON")}}
+		} else if len(fds) == 0 {
 			fds = checkComplexity(f.Name, fdata)
 		}
 		opts.VarFiles[i].Data = fdata

@@ -51,7 +51,11 @@ func normalize(name string, data []byte, maxJSON int) ([]byte, Diagnostics) {
 	if isJSON(data) {
 		return data, nil
 	}
-	return bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), nil
+	data = bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n"))
+	if !bytes.Contains(bytes.TrimSpace(data), []byte("\n")) { // otherwise a CR may be part of a heredoc
+		data = bytes.ReplaceAll(data, []byte("\r"), []byte("\n"))
+	}
+	return data, nil
 }
 
 func indexInvalidUTF8(data []byte) int {

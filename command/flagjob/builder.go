@@ -105,7 +105,7 @@ func isJobspec(args []string) bool {
 	if len(args) != 1 {
 		return len(args) == 0
 	}
-	switch filepath.Ext(args[0]) {
+	switch strings.ToLower(filepath.Ext(args[0])) {
 	case ".hcl", ".json":
 		return true
 	}

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -50,7 +51,7 @@ func isJobspec(arg string) bool {
 	if arg == "-" {
 		return true
 	}
-	if ext := filepath.Ext(arg); ext != "" {
+	if ext := strings.ToLower(filepath.Ext(arg)); ext != "" {
 		return ext == ".hcl" || ext == ".json"
 	}
 	info, err := os.Stat(arg)
