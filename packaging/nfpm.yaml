@@ -24,6 +24,7 @@ contents:
   - {src: "snakemake/*", dst: /usr/share/sheaf/snakemake/}
   - {dst: /etc/sheaf.d, type: dir, packager: deb, file_info: {mode: 0700}}
   - {src: sheaf.hcl, dst: /etc/sheaf.d/sheaf.hcl, type: config|noreplace}
+  - {src: docs, dst: /usr/share/doc/sheaf/docs, type: tree}
   - {src: "man/*", dst: /usr/share/man/man1/}
   - {src: completion/agent, dst: /usr/share/bash-completion/completions/agent}
   - {src: completion/sheaf, dst: /usr/share/bash-completion/completions/sheaf}
