@@ -37,7 +37,7 @@ AS_ROOT = sudo env SHEAF_TEST_ALL=1 $(TEST_ENV) PATH="$$PATH" GOFLAGS="$$GOFLAGS
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help version build demo test test-system test-all test-suites current-test check lint generate time-zones pictures
+.PHONY: help version build demo test test-system test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: network-test safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
@@ -123,6 +123,9 @@ system-packages: ## install the Debian packages of all tests
 
 generate: $(TOOLS)/protoc-gen-go ## regenerate all generated code
 	$(GO) generate ./...
+
+command-reference: ## write docs/command-reference.md from the help texts
+	$(GO) test $(TEST_FLAGS) ./command -run TestReferencePage -update-reference
 
 time-zones: ## copy the time zone database from this Go toolchain; do it before a release
 	cat $$($(GO) env GOROOT)/lib/time/zoneinfo.zip > internal/cron/zoneinfo.zip

@@ -22,7 +22,7 @@ type apiFunc func(ctx context.Context, client *api.Client, arg string) error
 // newCommand returns a command. use has its name and a word for each argument, in brackets if the argument is optional.
 func newCommand(use, short, long string, run func(c *cobra.Command, args []string) error) *cobra.Command {
 	_, placeholders, _ := strings.Cut(use, " ")
-	return &cobra.Command{Use: use, Short: short, Long: long + "\n\n" + exit.Help, Args: expectArgs(placeholders), RunE: run}
+	return &cobra.Command{Use: use, Short: short, Long: long, Args: expectArgs(placeholders), RunE: run}
 }
 
 // apiCommand returns a command that calls the API of the selected region.

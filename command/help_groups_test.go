@@ -1,6 +1,7 @@
 package command
 
 import (
+	"maps"
 	"strings"
 	"testing"
 )
@@ -34,5 +35,17 @@ func TestCommonFlags(t *testing.T) {
 	full, _, err := execute(t, "help", "run")
 	if err != nil || !strings.Contains(full, "  -walltime ") {
 		t.Errorf("got error %v and\n%s\nwant -walltime", err, full)
+	}
+}
+
+// TestHelpHasOwnExitCodes: every command listed all exit codes.
+func TestHelpHasOwnExitCodes(t *testing.T) {
+	want := map[string]string{"agent fmt": commonCodes}
+	maps.Copy(want, exitCodes)
+	for path, codes := range want {
+		out, _, err := execute(t, append(strings.Fields(path)[1:], "-help")...)
+		if err != nil || !strings.Contains(out, exitCodesTitle+codes+"\n\n") {
+			t.Errorf("%s: got %v and\n%s\nwant the codes %q", path, err, out, codes)
+		}
 	}
 }

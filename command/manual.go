@@ -53,7 +53,8 @@ func manualPage(c *cobra.Command, version string) string {
 		synopsis = c.CommandPath() + " COMMAND"
 	}
 	fmt.Fprintf(&b, ".SH SYNOPSIS\n.B %s\n", roff(synopsis))
-	if text := strings.TrimSpace(strings.ReplaceAll(c.Long, exit.Help, "")); text != "" {
+	text, codes, hasCodes := strings.Cut(c.Long, exitCodesTitle)
+	if text != "" {
 		b.WriteString(".SH DESCRIPTION\n" + roffParagraphs(text))
 	}
 	if c.HasAvailableSubCommands() {
@@ -70,7 +71,9 @@ func manualPage(c *cobra.Command, version string) string {
 	if c.Example != "" {
 		b.WriteString(".SH EXAMPLES\n" + roffParagraphs(strings.TrimRight(c.Example, "\n")))
 	}
-	b.WriteString(".SH EXIT STATUS\n" + roffParagraphs(strings.TrimPrefix(exit.Help, "Exit codes: ")))
+	if hasCodes {
+		b.WriteString(".SH EXIT STATUS\n" + roffParagraphs(codes))
+	}
 	if c.HasParent() {
 		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", roff(manualName(c.Parent())))
 	}

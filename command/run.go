@@ -26,6 +26,7 @@ In the command:
   {NAME}  a column of -rows, or a parameter of -sweep
   {%}     a number from 1 that no other running task has on that machine
   {out}   the item's own path below -o; files appear there only when their task has succeeded
+For the text of a placeholder, double its braces: {{}}.
 A command of one argument runs in bash. Values are always data, never code.
 
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
@@ -49,6 +50,6 @@ func (e *env) run() *cobra.Command {
 		"  agent run pipeline.hcl -o out"
 	env.Command = c
 	c.RunE = run.Bind(env)
-	showCommonFlags(c, "o resume j n rows sweep group-by pipe on via with env cores memory retries timeout detach dry-run")
+	showCommonFlags(c, "o resume prune done j n rows sweep group-by pipe image on via with env cores memory retries timeout detach dry-run")
 	return c
 }

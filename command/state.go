@@ -11,7 +11,7 @@ import (
 )
 
 func (e *env) stateList() *cobra.Command {
-	return newCommand("list", "List the records of finished work",
+	return newCommand("list", "List the commands whose finished work is remembered",
 		"Lists the state that commands, pipelines and Python keep on this machine, the last used first.",
 		func(*cobra.Command, []string) error {
 			list := e.ui.NewList("ID", "SIZE", "USED", "DIRECTORY", "OUTPUT", "COMMAND")

@@ -21,10 +21,6 @@ const (
 	Interrupted = 130 // Ctrl-C before the command had an outcome
 )
 
-// Help ends the help of every command.
-const Help = `Exit codes: 0 done · 1 the agent or API failed · 2 invalid usage or input ·
-3 the run failed · 4 it was cancelled · 5 it cannot be placed · 124 timed out · 130 interrupted`
-
 // Error is an error with an exit code. Without Msg and Err it is silent: the command has already reported it.
 type Error struct {
 	Code int

@@ -40,7 +40,7 @@ func (d *Dir) Describe(ui *output.UI, now Description) {
 	d.ui = ui
 	root := filepath.Dir(filepath.Dir(d.Path))
 	if ui != nil && now.IsLasting && strings.HasPrefix(filepath.Base(root), fallbackPrefix) {
-		ui.Warnf("the record of finished work is in %q, which a restart may empty, because your state directory is not usable\n"+
+		ui.Warnf("the state of this command is in %q, which a restart may empty, because your state directory is not usable\n"+
 			"set XDG_STATE_HOME to a directory of yours that lasts", root)
 	}
 	now.Dir, now.Command = []byte(userfile.RealPath(".")), ellipsis.Shorten(now.Command, maxCommandBytes)

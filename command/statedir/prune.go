@@ -106,7 +106,7 @@ func (d *Dir) remindOfSize(now time.Time) {
 		return
 	}
 	_ = os.WriteFile(marker, []byte("\n"), 0o600) // otherwise the next command warns too
-	d.ui.Warnf("the records of finished work take %s in %q\nlist them with `agent state list`, and free one with `agent state remove ID`",
+	d.ui.Warnf("the states of your commands take %s in %q\nlist them with `agent state list`, and free one with `agent state remove ID`",
 		output.Bytes(bytes), filepath.Dir(runs))
 }
 

@@ -54,7 +54,7 @@ func (s *scanner) checkBraces(before, content, after string) error {
 	}
 	name, _ := modifier.Cut(content)
 	whole, isTable := before == "" && after == "", s.isTable()
-	literal := fmt.Sprintf(`for literal braces, write \{%s\} in a script`, content)
+	literal := literalHint(content)
 	isPlain := whole || (!s.hasCode && valueLead.MatchString(before))
 	switch {
 	case columnNumber(name) >= 1 && isPlain:
@@ -74,4 +74,9 @@ func (s *scanner) checkBraces(before, content, after string) error {
 		return sheaf.Invalid.Errorf("unknown placeholder {%s}", content).WithHint(remedy + "; " + literal)
 	}
 	return nil
+}
+
+// literalHint is for braces that are no placeholder. Doubling those has no effect, since the templates of other programs look like that.
+func literalHint(content string) string {
+	return fmt.Sprintf(`for literal braces, write \{%s\} in a script, outside quotes`, content)
 }
