@@ -1,9 +1,8 @@
 # Configuration of the Sheaf agent. It also reads all other *.hcl files in this directory, in the order of their names.
 # https://github.com/sheaf-run/agent/blob/main/docs/agent.md explains every argument.
 #
-# Nothing is set here, so no agent runs. What follows is a server and client on a single machine that only this machine
-# can reach, and only with a token. docs/install.md has the commands that create its keys, remove the # and start it.
-# For a cluster, leave this file as it is and follow docs/operations.md.
+# Nothing is set here, so no agent runs. `agent cluster init -client` sets up a single machine, and needs no change to
+# this file. What follows is an example for an agent with your own CA and keys, as in docs/security.md.
 #
 #data_dir = "/var/lib/sheaf"
 #

@@ -251,6 +251,7 @@ func (r *reader) checkReply(i int) {
 // test, it checks only that their targets and flags exist. Other commands are errors.
 var checkoutCommands = []struct{ command, stead string }{
 	{`make demo`, `make -n demo && go run ./e2e/demo -agent $AGENT -o $RESULT`},
+	{`(export PATH=.*)`, `$1`},
 	{`make ([a-z0-9-]+)`, `make -n $1`},
 	{`go run (\./e2e/[a-z]+)( .*)?`, `go run $1$2 -h`},
 }

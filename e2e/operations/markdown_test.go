@@ -133,8 +133,8 @@ func TestParsePage(t *testing.T) {
 }
 
 // referencePages are for looking things up. All other pages of the manual are guides.
-var referencePages = []string{"agent", "commands", "concepts", "drivers", "guarantees", "install", "jobspec", "limits", "migrating",
-	"network", "nfs", "performance", "python-reference", "recipes", "run-reference", "troubleshooting", "upgrading"}
+var referencePages = []string{"agent", "command-reference", "commands", "concepts", "drivers", "from-nomad", "guarantees", "install",
+	"jobspec", "limits", "network", "nfs", "performance", "python-reference", "readme", "recipes", "troubleshooting", "upgrading"}
 
 // TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
 func TestGuidesBeginWithExamples(t *testing.T) {

@@ -92,21 +92,21 @@ var builds = map[string]struct{ pkg, goos, goarch string }{
 
 // copies are the files of this repository that machines get.
 var copies = map[string]string{
-	"readme/root/photos/image1.jpg":            examplesDir + "thumbnails/photos/image1.jpg",
-	"readme/root/photos/image2.jpg":            examplesDir + "thumbnails/photos/image2.jpg",
-	"readme/root/photos/image3.jpg":            examplesDir + "thumbnails/photos/image3.jpg",
-	"tables/root/events.parquet":               "../../data/parquet/testdata/duckdb.parquet",
-	"install/etc/sheaf.d/sheaf.hcl":            "../../packaging/sheaf.hcl",
-	"install/etc/systemd/system/sheaf.service": "../../packaging/sheaf.service",
+	"readme/root/examples/thumbnails/photos/image1.jpg": examplesDir + "thumbnails/photos/image1.jpg",
+	"readme/root/examples/thumbnails/photos/image2.jpg": examplesDir + "thumbnails/photos/image2.jpg",
+	"readme/root/examples/thumbnails/photos/image3.jpg": examplesDir + "thumbnails/photos/image3.jpg",
+	"tables/root/events.parquet":                        "../../data/parquet/testdata/duckdb.parquet",
+	"install/etc/sheaf.d/sheaf.hcl":                     "../../packaging/sheaf.hcl",
+	"install/etc/systemd/system/sheaf.service":          "../../packaging/sheaf.service",
 }
 
 // TestPages tests every page except the guides and the recipes as a reader would use it: it runs each job, starts an agent with each
 // configuration, and types each command, in the order of the page. The content of an example determines its kind.
 func TestPages(t *testing.T) {
 	files := slices.DeleteFunc(pages(t), func(f string) bool {
-		// The policy has no examples, and would share a machine with docs/security.md.
-		isPolicy := filepath.Base(f) == "SECURITY.md"
-		return isPolicy || f == guideFile || f == regionsFile || f == membersFile || f == recipesFile ||
+		// These have no examples, and would share their machines with docs/security.md and README.md.
+		isNamesake := filepath.Base(f) == "SECURITY.md" || strings.HasSuffix(f, "docs/README.md")
+		return isNamesake || f == guideFile || f == regionsFile || f == membersFile || f == recipesFile ||
 			filepath.Base(f) == "python.md" // see e2e/python
 	})
 	var machines []machine

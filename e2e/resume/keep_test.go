@@ -182,7 +182,7 @@ func TestPortable(t *testing.T) {
 			"'touch ~/began {out}; until [ -e ~/end ]; do sleep 0.05; done'; }; trap 'touch ~/end' EXIT; " +
 			"r & until [ -e ~/began ]; do kill -0 $!; sleep 0.05; done; cd ../b; exits 2 r; touch ~/end; wait $!", want: "already running"},
 		"cannot be saved": {line: "mkdir -p o/.sheaf-state; chmod 555 o/.sheaf-state; " +
-			"exits 2 agent run 'c/?' -resume -portable -o o -- cp {} {out}", want: "cannot save the record"},
+			"exits 2 agent run 'c/?' -resume -portable -o o -- cp {} {out}", want: "cannot save the state file"},
 		"skipped in lists": {line: resumeAs("-portable", "cat {}") + "find . -type f | sort | agent run -- echo {}",
 			stdout: "./c/a\n./c/b\n"},
 		"an output has a copy of a record": {line: copying +

@@ -71,7 +71,7 @@ func (h *history) handOver(name string) {
 	h.enter(home, name)
 }
 
-// resolveDivergence precedes a run. If a run without -portable has edited items in a new place, the record lacks their pins. The command
+// resolveDivergence precedes a run. If a run without -portable has edited items in a new place, the state file lacks their pins. The command
 // then rejects the record, and the user removes it, as the error says.
 func (h *history) resolveDivergence(r *run) {
 	if !h.isDiverged || !r.has("-resume") || h.task.effect != edits {
@@ -87,7 +87,7 @@ func (h *history) resolveDivergence(r *run) {
 	}
 }
 
-var rejectedRecord = regexp.MustCompile(`cannot use the record "(.*)": it lacks the task that has changed`)
+var rejectedRecord = regexp.MustCompile(`cannot use the state file "(.*)": it lacks the task that has changed`)
 
 // killSaving kills a command as soon as it begins to write its record, if it does.
 func (h *history) killSaving(r *run, process *harness.Process) {

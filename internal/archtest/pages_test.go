@@ -102,3 +102,14 @@ func TestManualFitsTheScreen(t *testing.T) {
 		}
 	}
 }
+
+func TestIndexHasEveryPage(t *testing.T) {
+	root, files := tracked(t)
+	index := strings.Join(prose(t, filepath.Join(root, "docs/README.md")), "\n")
+	for _, f := range files {
+		page, isInManual := strings.CutPrefix(f, "docs/")
+		if isInManual && strings.HasSuffix(page, ".md") && page != "README.md" && !strings.Contains(index, "]("+page+")") {
+			t.Errorf("got no link to %s in docs/README.md, want one", page)
+		}
+	}
+}

@@ -30,7 +30,7 @@ const (
 	maxWindowBytes = 8 << 20
 )
 
-var errInvalid = errors.New("it is no record of Sheaf, or it is corrupt")
+var errInvalid = errors.New("it is no state file of Sheaf, or it is corrupt")
 
 // readHead reads the first line of a record.
 func readHead(r io.Reader) error {

@@ -155,17 +155,17 @@ func (r *Record) unpack(spool, dir string) error {
 
 func (r *Record) readError(cause error) error {
 	if e, ok := errors.AsType[*sheaf.Error](cause); ok && !errors.Is(cause, level.ErrNewer) { // it has its remedy
-		return fmt.Errorf("cannot use the record %q: %w", r.store.label(), e)
+		return fmt.Errorf("cannot use the state file %q: %w", r.store.label(), e)
 	}
 	hint := "remove it to continue with what this machine knows, or copy it again"
 	if errors.Is(cause, level.ErrNewer) {
 		hint = "use that release"
 	}
-	return sheaf.Conflict.Errorf("cannot read the record %q", r.store.label()).WithCause(cause).WithHint(hint)
+	return sheaf.Conflict.Errorf("cannot read the state file %q", r.store.label()).WithCause(cause).WithHint(hint)
 }
 
 func (r *Record) saveError(cause error) error {
-	return sheaf.Conflict.Errorf("cannot save the record %q", r.store.label()).WithCause(cause).
+	return sheaf.Conflict.Errorf("cannot save the state file %q", r.store.label()).WithCause(cause).
 		WithHint("correct that, and run the command again on this machine, which keeps its finished work")
 }
 

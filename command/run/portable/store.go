@@ -46,7 +46,7 @@ func (s *dirStore) open() (err error) {
 		s.lock, err = statedir.Lock(s.path(workdir.LockPrefix))
 	}
 	if e, ok := errors.AsType[*sheaf.Error](err); ok && errors.Is(err, statedir.ErrLocked) {
-		return sheaf.Conflict.Errorf("this command is already running with the record %q", s.label()).WithHint(e.Hint)
+		return sheaf.Conflict.Errorf("this command is already running with the state file %q", s.label()).WithHint(e.Hint)
 	}
 	return err
 }

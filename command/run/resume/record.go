@@ -115,8 +115,9 @@ func (e *Earlier) Finish(ctx context.Context) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(digestGrace, cancel) })()
 	contents := e.Journal.Contents()
-	if left := contents.Await(graceCtx, e.ui.Counter("read %s files for the record")); left > 0 {
-		e.ui.Warnf("the record lacks the digests of %s, so a copy would repeat their tasks\nrun the command again before you copy it",
+	if left := contents.Await(graceCtx, e.ui.Counter("read %s files for the state file")); left > 0 {
+		e.ui.Warnf("the state file lacks the digests of %s, so a copy would repeat their tasks\n"+
+			"run the command again before you copy it",
 			output.Count(left, "file"))
 	}
 	if !e.hasRecordedAll || !s.Progress.IsUnchanged() || contents.HasChanged() {

@@ -129,7 +129,7 @@ func (e *Earlier) importRecord() error {
 	if item := findLostPin(&own, pins); item != "" {
 		return sheaf.Conflict.Errorf("it lacks the task that has changed %q here, which would run again", strings.ReplaceAll(item,
 			"\x00", " ")).
-			WithHintf("remove the record to continue with what this machine knows, or forget that with: agent state remove %s",
+			WithHintf("remove the state file to continue with what this machine knows, or forget that with: agent state remove %s",
 				filepath.Base(e.dir))
 	}
 	data, err := os.ReadFile(filepath.Join(e.draft, contentsFile))
