@@ -101,7 +101,7 @@ test-all: system-tools system-packages ## run both, the slow tests, all other su
 test-suites: system-tools ## run all tests of some packages, as in SUITES='./e2e/ssh ./e2e/resume'; uses sudo
 	@$(AS_ROOT) $(RUN_TESTS) "$(SUITE_FLAGS)" "$(or $(SUITES),$(error name the packages with SUITES=))"
 
-CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./command/launch
+CURRENT_SUITES := ./e2e/containers ./e2e/ssh ./e2e/resume ./drivers/containerd ./e2e/pools ./e2e/run ./drivers/trace ./command/admin/launch
 NEWEST_PYTHON  := 3.15
 current-test: system-tools ## test containers, SSH, Slurm, agent run and tracing on Debian's testing, and the newest Python; needs micromamba
 	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='containerd runc crun docker podman' e2e/current/with-testing \

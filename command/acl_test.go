@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/job/connection"
 )
 
 // TestACLWorkflow walks through an operator's work with policies, tokens and namespaces, and checks the permissions of the

@@ -13,7 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/request"
 
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/hostpath"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/cluster"
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/admin/cluster"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/membership"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/sheaf"

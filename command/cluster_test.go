@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 // TestClusterWorkflow walks through a user's work with one agent.

@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/ignored"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/term/ignored"
 )
 
 // streamFormats has the format flags of the commands that print a stream, which may be empty.

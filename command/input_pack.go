@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/sheaf"

@@ -3,9 +3,9 @@ package command
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/upload"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 func inputUpload(e *env) *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 // TestInterruptEndsBlockedCommands: Ctrl-C did nothing while a command read stdin, a FIFO or a terminal.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 // TestBulkStopAndDelete: a filter changes the matching runs to which the command applies, continues after a failure, and never starts

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/command/job/plan"
 )
 
 func (e *env) jobGraph() *cobra.Command {

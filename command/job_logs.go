@@ -6,9 +6,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/ignored"
-	"github.com/sheaf-run/agent/command/logs"
+	"github.com/sheaf-run/agent/command/job/logs"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
 )
 
 func (e *env) jobLogs() *cobra.Command {

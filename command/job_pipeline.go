@@ -9,12 +9,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/ignored"
-	"github.com/sheaf-run/agent/command/pipeline"
-	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -6,11 +6,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/download"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/ignored"
-	"github.com/sheaf-run/agent/command/progress"
-	"github.com/sheaf-run/agent/command/resultdir"
+	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/job/download"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/data/output/result"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/treetest"
+	"github.com/sheaf-run/agent/command/files/treetest"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 // TestCommandOrJobspec: a command after -- is a program, unless it is the name of a jobspec.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"
 )

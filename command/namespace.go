@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

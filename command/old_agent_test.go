@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 // TestOldAgent: commands work with agents of 0.1.0, which do not list the attempts at a partition.

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/debugbundle"
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/admin/debugbundle"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 // maxDebugDuration limits how long a bundle is collected; it is also the longest CPU profile.

@@ -3,7 +3,7 @@ package command
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 func TestRenameProgram(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/job/connection"
 )
 
 var (

@@ -17,12 +17,12 @@ import (
 
 	"github.com/sheaf-run/agent/agent"
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/cluster"
-	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/localagent"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/admin/cluster"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/hostpath"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

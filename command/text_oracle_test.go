@@ -10,8 +10,8 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/treetest"
+	"github.com/sheaf-run/agent/command/files/treetest"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

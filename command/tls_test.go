@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/pki"
 )

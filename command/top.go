@@ -6,8 +6,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/top"
+	"github.com/sheaf-run/agent/command/job/top"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 func (e *env) top() *cobra.Command {

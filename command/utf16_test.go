@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/connection"
+	"github.com/sheaf-run/agent/command/job/connection"
 )
 
 // TestUTF16Files: `agent … > FILE` writes UTF-16 there, with a byte order mark and other line endings.

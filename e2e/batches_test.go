@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"

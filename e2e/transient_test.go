@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/internal/needs"
 	"github.com/sheaf-run/agent/sheaf"

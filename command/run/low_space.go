@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/run/request"
-	"github.com/sheaf-run/agent/command/statedir"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -3,13 +3,13 @@ package run
 import (
 	"context"
 
-	"github.com/sheaf-run/agent/command/detach"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/ignored"
-	"github.com/sheaf-run/agent/command/localrun"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/state/detach"
+	"github.com/sheaf-run/agent/command/state/localrun"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/ellipsis"
 )
 

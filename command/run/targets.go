@@ -5,13 +5,13 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/cluster"
 	"github.com/sheaf-run/agent/command/run/target/local"
 	"github.com/sheaf-run/agent/command/run/target/slurm"
 	"github.com/sheaf-run/agent/command/run/target/ssh"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
 )
 
 // targets are the values of -on. The first is the default. Each function adds the flags of its target, and describes it.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/launch"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/admin/launch"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/internal/wait"
 )

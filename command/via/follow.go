@@ -10,9 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/command/via/host"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/aside"
+	"github.com/sheaf-run/agent/command/files/aside"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )

@@ -5,9 +5,9 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )

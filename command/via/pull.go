@@ -11,8 +11,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/wait"

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/localrun"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/state/localrun"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/sheaf"

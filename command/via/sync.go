@@ -13,11 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/openfiles"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/project"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/files/openfiles"
+	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )

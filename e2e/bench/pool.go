@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/launch"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/admin/launch"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

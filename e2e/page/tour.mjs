@@ -108,7 +108,7 @@ const steps = {
   },
 
   async 'durations and sizes are written as the command line writes them, and schedules in words'() {
-    const { durations, sizes } = JSON.parse(await readFile(new URL('../../command/output/testdata/formats.json', import.meta.url), 'utf8'));
+    const { durations, sizes } = JSON.parse(await readFile(new URL('../../command/term/output/testdata/formats.json', import.meta.url), 'utf8'));
     const schedules = {
       '@daily': 'at 00:00 every day', '30 2 * * mon-fri': 'at 02:30 on Monday to Friday', '*/15 8-17 * * *': 'every 15 minutes from 08:00 to 17:59',
       '5 */6 * * *': 'every 6 hours at minute 5', '0 6,18 L * *': 'at 06:00 and 18:00 on the last day of each month', '0 0 * jan 6,7': 'at 00:00 on Saturday and Sunday in January',

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 

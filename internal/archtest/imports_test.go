@@ -88,7 +88,7 @@ var mayImport = map[string][]string{
 		"data/dialect", "api", "ui"},
 	"command": {"sheaf", "api", "jobspec", "command", "data/output/result", "data/rows", "data/shard", "data/source",
 		"drivers/schema", "agent", "internal", "data/dialect", "data/records", "data/pack", "data/bucket", "packaging"},
-	"command/localagent": {"sheaf", "api", "command", "agent", "internal", "drivers/schema", "drivers/apptainer", "drivers/containerd",
+	"command/job/localagent": {"sheaf", "api", "command", "agent", "internal", "drivers/schema", "drivers/apptainer", "drivers/containerd",
 		"drivers/driverpb"},
 	"examples":  {},
 	"packaging": {},
@@ -139,7 +139,7 @@ func partOf(path string) (string, bool) {
 // TestRunKeepsItsParts: what other commands share with `agent run` is beside it, and not in it.
 func TestRunKeepsItsParts(t *testing.T) {
 	for _, p := range packages(t) {
-		isOutside := within(p.ImportPath, module+"command/via") || within(p.ImportPath, module+"command/flagjob")
+		isOutside := within(p.ImportPath, module+"command/via") || within(p.ImportPath, module+"command/job/flagjob")
 		for _, imported := range p.Imports {
 			if isOutside && within(imported, module+"command/run") {
 				t.Errorf("got an import of %s in %s, want it moved out of command/run", imported, p.ImportPath)
@@ -197,8 +197,8 @@ func TestFewFilesStartAgents(t *testing.T) {
 				continue
 			}
 			found++
-			if f != "command/start.go" && f != "command/localagent/localagent.go" {
-				t.Errorf("%s imports the agent: only command/start.go and command/localagent start one", f)
+			if f != "command/start.go" && f != "command/job/localagent/localagent.go" {
+				t.Errorf("%s imports the agent: only command/start.go and command/job/localagent start one", f)
 			}
 		}
 	}

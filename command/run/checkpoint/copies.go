@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

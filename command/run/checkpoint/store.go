@@ -14,12 +14,12 @@ import (
 	"strconv"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/ignored"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/resume"
-	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/ignored"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // Store holds the checkpoints of a run, beside its journal. Partition numbers change between runs, so checkpoints are stored by task key.

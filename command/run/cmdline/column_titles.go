@@ -1,7 +1,7 @@
 package cmdline
 
 import (
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/modifier"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )

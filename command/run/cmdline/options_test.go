@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/modifier"
 	"github.com/sheaf-run/agent/sheaf"
 )

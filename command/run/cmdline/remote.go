@@ -8,7 +8,7 @@ import (
 
 	"mvdan.cc/sh/v3/pattern"
 
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 

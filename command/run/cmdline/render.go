@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/shellscript"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -10,7 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"

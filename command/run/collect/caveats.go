@@ -5,11 +5,11 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"

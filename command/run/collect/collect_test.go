@@ -8,13 +8,13 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/target"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/internal/wait"
 )
 

@@ -2,10 +2,10 @@ package collect
 
 import (
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/removals"
+	"github.com/sheaf-run/agent/command/files/removals"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
-	"github.com/sheaf-run/agent/command/run/runpath"
+	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )

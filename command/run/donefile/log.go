@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/workdir"

@@ -11,18 +11,18 @@ import (
 	"io"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/jobdef"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/software"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 

@@ -9,9 +9,9 @@ import (
 	"os"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/remedy"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/remedy"
 )
 
 // message is a line of stdin with -feed. See PROTOCOL.md.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 func TestReadRequests(t *testing.T) {

@@ -8,12 +8,12 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -10,11 +10,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/checkout"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/launcher"

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/sheaf"

@@ -10,16 +10,16 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/uptodate"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

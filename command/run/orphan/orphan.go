@@ -12,10 +12,10 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/uptodate"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -13,7 +13,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/run/stamp"
+	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"

@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/launcher"

@@ -9,12 +9,12 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // ErrSameOut begins the error about a path in the {out} of two tasks.

@@ -3,11 +3,11 @@ package place
 import (
 	"strings"
 
-	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/launch"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/admin/launch"
+	"github.com/sheaf-run/agent/command/files/aside"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // removeScript removes the directory $1. It does so again, because a task that was starting may have created its {out} meanwhile.

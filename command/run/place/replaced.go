@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // noClobber matches a command with {out} and a flag that protects an existing target.

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // condaScript creates an environment. It copies files instead of linking them, because they are made read-only afterwards. It uses a

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // A local package is a directory of the project that uv.lock lists. Its code travels with each run, so the setup cannot build it. It

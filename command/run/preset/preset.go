@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/hostpath"

@@ -8,12 +8,12 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -4,9 +4,9 @@ import (
 	"bufio"
 	"fmt"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // PrintCommands prints the command of each partition, for -dry-run. With -resume it first says why each would run.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 const (

@@ -11,10 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/progress"
-	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/internal/errorline"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/report"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

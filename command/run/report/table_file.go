@@ -10,10 +10,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/resume"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/resulttable"
 )
 

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/uptodate"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/run/items"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 var (

@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/resultdir"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/workdir"

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // maxHintValues limits the values after ::: that a hint repeats. More of them come from a glob.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/exit"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/data/rows"
 	"github.com/sheaf-run/agent/sheaf"
 )

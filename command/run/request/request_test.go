@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 func TestRejectedFlags(t *testing.T) {

@@ -3,8 +3,8 @@ package request
 import (
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // Software selects a preset that installs the packages of the tasks.

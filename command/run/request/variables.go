@@ -7,8 +7,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 

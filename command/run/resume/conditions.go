@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/remedy"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/envvar"
 )

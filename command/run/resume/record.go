@@ -9,15 +9,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/run/journal"
-	"github.com/sheaf-run/agent/command/run/portable"
-	"github.com/sheaf-run/agent/command/run/runpath"
-	"github.com/sheaf-run/agent/command/run/uptodate"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/state/journal"
+	"github.com/sheaf-run/agent/command/state/portable"
+	"github.com/sheaf-run/agent/command/state/runpath"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/state/uptodate"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/wait"
 )
 

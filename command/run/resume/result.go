@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/run/uptodate"
+	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 

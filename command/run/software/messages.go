@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // reportPreset reports where the packages come from.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"

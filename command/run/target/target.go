@@ -8,16 +8,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/localagent"
-	"github.com/sheaf-run/agent/command/localrun"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/run/checkpoint"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/resume"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/state/localrun"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // statStdin returns the caller's stdin and its attributes, or nil if it is no open file.

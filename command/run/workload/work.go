@@ -4,8 +4,8 @@ package workload
 import (
 	"fmt"
 
-	"github.com/sheaf-run/agent/command/items"
 	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/pieces"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/software"

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/request/requesttest"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/exit"
 )
 
 func TestAddPartitionColumn(t *testing.T) {

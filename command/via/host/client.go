@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/yamux"
 	"github.com/klauspost/compress/s2"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/sheaf-run/agent/command/localrun"
+	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
 

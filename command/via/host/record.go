@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/localrun"
+	"github.com/sheaf-run/agent/command/state/localrun"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/via/mirror"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/wait"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/removals"
+	"github.com/sheaf-run/agent/command/files/removals"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
 

@@ -11,9 +11,9 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/localrun"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/state/localrun"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
 

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/command/detach"
-	"github.com/sheaf-run/agent/command/localrun"
+	"github.com/sheaf-run/agent/command/state/detach"
+	"github.com/sheaf-run/agent/command/state/localrun"
 )
 
 // The variables through which a command passes the login shell. The last step removes them.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )

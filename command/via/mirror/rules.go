@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/workdir"
 )

@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/move"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/command/files/userfile"
 )
 
 // A path that a task derives from {out} may lead above the output directory. So the directories of the tasks are in a mirror of its

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/move"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/workdir"
 )

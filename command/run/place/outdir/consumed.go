@@ -3,8 +3,8 @@ package outdir
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/command/run/runpath"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
 

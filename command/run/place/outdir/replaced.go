@@ -4,10 +4,10 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/move"
-	"github.com/sheaf-run/agent/command/removals"
-	"github.com/sheaf-run/agent/command/run/onlycopy"
+	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/command/files/removals"
+	"github.com/sheaf-run/agent/command/state/onlycopy"
 )
 
 // Guard has what a commit needs to know about the files that it replaces. Each field may be nil.

@@ -13,10 +13,10 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/aside"
-	"github.com/sheaf-run/agent/command/move"
-	"github.com/sheaf-run/agent/command/statedir"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 

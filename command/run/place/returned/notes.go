@@ -5,8 +5,8 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/remedy"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/remedy"
 )
 
 // maxKept bounds the paths of AddKept.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/sheaf-run/agent/command/move"
-	"github.com/sheaf-run/agent/command/openfiles"
-	"github.com/sheaf-run/agent/command/project"
-	"github.com/sheaf-run/agent/command/userfile"
+	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/command/files/openfiles"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

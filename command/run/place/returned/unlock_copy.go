@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/project"
 )
 
 // maxComparedFiles bounds the files that are read to find the original of a copy with another name.

@@ -7,13 +7,13 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/exit"
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/localagent"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/plan"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/job/plan"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target/copies"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -7,12 +7,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/connection"
-	"github.com/sheaf-run/agent/command/pipeline"
-	"github.com/sheaf-run/agent/command/progress"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

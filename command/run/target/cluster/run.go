@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/run/orphan"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
@@ -18,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"

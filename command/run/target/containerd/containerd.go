@@ -4,7 +4,7 @@ package containerd
 import (
 	"context"
 
-	"github.com/sheaf-run/agent/command/localagent"
+	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/cluster"

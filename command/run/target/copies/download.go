@@ -19,11 +19,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/progress"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

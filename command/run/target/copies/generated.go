@@ -6,10 +6,10 @@ import (
 	"path"
 	"strconv"
 
-	"github.com/sheaf-run/agent/command/flagjob"
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

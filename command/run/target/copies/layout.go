@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -11,14 +11,14 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/project"
+	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/returned"
-	"github.com/sheaf-run/agent/command/run/runpath"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/upload"
+	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
 )

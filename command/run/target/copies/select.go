@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/items"
-	"github.com/sheaf-run/agent/command/project"
+	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/run/cmdline"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/place/returned"
 	"github.com/sheaf-run/agent/command/run/workload"
 )

@@ -3,7 +3,7 @@ package copies
 import (
 	"strings"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -3,7 +3,7 @@ package local
 import (
 	"sync"
 
-	"github.com/sheaf-run/agent/command/output"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/launcher"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/upload"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sheaf-run/agent/command/output"
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/workload"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // stdinDelay is how long stdin may stay open before the user learns that the command waits for its end.

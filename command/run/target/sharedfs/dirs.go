@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/items"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/run/items"
 	"github.com/sheaf-run/agent/command/run/workload"
-	"github.com/sheaf-run/agent/command/userfile"
 	"github.com/sheaf-run/agent/internal/shareddir"
 )
 

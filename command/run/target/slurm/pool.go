@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sheaf-run/agent/command/exit"
 	"github.com/sheaf-run/agent/command/run/request"
+	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/ignored"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/cluster"
 	"github.com/sheaf-run/agent/command/run/target/temporary"
+	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
 

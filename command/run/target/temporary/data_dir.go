@@ -6,10 +6,10 @@ import (
 	"os"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/localagent"
-	"github.com/sheaf-run/agent/command/output"
-	"github.com/sheaf-run/agent/command/pipeline"
-	"github.com/sheaf-run/agent/command/statedir"
+	"github.com/sheaf-run/agent/command/job/localagent"
+	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/state/statedir"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )

@@ -1,0 +1,307 @@
+// Package download lists the results of runs, and writes them to directories.
+package download
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/data/output/result"
+	"github.com/sheaf-run/agent/internal/ellipsis"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// progressInterval is the interval between progress messages of a long download.
+const progressInterval = 10 * time.Second
+
+// Downloader reads results from an agent.
+type Downloader struct {
+	UI     *output.UI
+	Conn   *connection.Settings // for suggested commands
+	Client *api.Client
+	// OpenLocal, if set, opens an output file of an agent in this process. Nothing needs the file after the download.
+	OpenLocal func(run sheaf.RunID, partition int, attempt uint32, output, path string) (*os.File, error)
+}
+
+// Options select the part of a result and its layout.
+type Options struct {
+	Partial    bool         // the unmerged outputs, for runs without a merged result
+	Partitions sheaf.Ranges // of a partial result; nil means all
+	Flat       bool         // no directory per partition
+	// BareOutputs, if set, has the names of all outputs. Only they are written, directly into the directory.
+	BareOutputs []string
+	Quiet       bool // only a terminal gets the totals
+	// Bucket, if set, gets the BareOutputs instead of a directory.
+	Bucket *bucket.Prefix
+}
+
+// Write writes a run's result to a directory.
+func (d *Downloader) Write(ctx context.Context, run, dir string, o Options) error {
+	c := d.Client
+	s, _, err := c.Summary(ctx, run, api.Read{})
+	if err != nil {
+		return err
+	}
+	id := string(s.ID)
+	// Cancelling closes the streams, even those that were not read to the end.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	manifest, err := openManifest(ctx, c, id, o)
+	if err != nil {
+		return err
+	}
+	defer manifest.Close()
+	var lostLogs sheaf.Ranges
+	src := result.Source{
+		Run:           s.ID,
+		Manifest:      manifest,
+		Incomplete:    o.Partial || s.Status != sheaf.RunSucceeded,
+		NoneSucceeded: s.Partitions.Succeeded == 0,
+		Fetch: func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
+			r, err := c.File(ctx, id, p, f.Output, partPath(f, p), offset)
+			return r, d.withRetryHint(err, s)
+		},
+		BareOutputs: o.BareOutputs,
+	}
+	d.useLocalFiles(&src)
+	if o.BareOutputs == nil {
+		src.Partitions = d.streamPartitions(ctx, s, o.Partitions, &lostLogs)
+		if o.Partitions == nil && progress.ReduceEnded(s) {
+			src.Reduce = d.copyReduceLog(s)
+		}
+		table, err := newTable(ctx, c, s.ID, o.Partitions)
+		if err != nil {
+			return err
+		}
+		if table != nil {
+			defer table.Close()
+			src.Table = table
+			src.Partitions = observe(table, src.Partitions)
+		}
+	}
+	if !o.Partial {
+		src.SHA256 = s.ResultSHA
+	}
+	if o.Flat {
+		if src.Flat, err = unmergedOutputs(ctx, c, id, o.Partial); err != nil {
+			return err
+		}
+	}
+	lastProgress := time.Now()
+	src.Progress = func(p result.Summary) {
+		if time.Since(lastProgress) > progressInterval {
+			lastProgress = time.Now()
+			d.UI.Hintf("%s, %s", output.Count(p.Files, "file"), output.Bytes(p.Bytes))
+		}
+	}
+	var sum result.Summary
+	if o.Bucket != nil {
+		dir = o.Bucket.URL("")
+		sum, err = result.Upload(ctx, o.Bucket, src)
+	} else {
+		sum, err = result.Write(ctx, dir, src)
+	}
+	d.reportExisting(dir, sum)
+	if errors.Is(err, context.Canceled) {
+		return &exit.Error{Code: exit.Interrupted, Msg: "interrupted: run the same command again to continue"}
+	}
+	if err != nil {
+		return fmt.Errorf("write result to %s: %w", dir, err)
+	}
+	d.reportWritten(dir, sum, o, lostLogs)
+	return nil
+}
+
+// reportWritten prints the totals of a result that was written, and what is missing from it.
+func (d *Downloader) reportWritten(dir string, sum result.Summary, o Options, lostLogs sheaf.Ranges) {
+	if sum.Renamed > 0 && !o.Flat {
+		d.UI.Hintf("%s renamed, because this system cannot store all names: manifest.json has the original ones",
+			output.Count(sum.Renamed, "file"))
+	}
+	if len(lostLogs) > 0 {
+		d.UI.Warnf("the logs of %s are missing (%s): the nodes that kept them are unavailable",
+			output.Count(lostLogs.Len(), "failed partition"), ellipsis.Shorten(lostLogs.String(), 60))
+	}
+	if sum.Unlinked > 0 {
+		d.UI.Warn(output.Count(sum.Unlinked, "link") +
+			" missing: this system or your permissions do not allow symbolic links; manifest.json lists them")
+	}
+	report := d.UI.Hintf
+	if o.Quiet {
+		report = d.UI.Progressf
+	}
+	logs := ""
+	if o.BareOutputs == nil {
+		logs = ", plus the logs"
+	}
+	report("%s: %s of output, %s%s", dir, output.Count(sum.Files, "file"), output.Bytes(sum.Bytes), logs)
+}
+
+// withRetryHint adds the remedy to an error about a lost output of a merged result. Agents of 0.1.0 and 0.2.0 do not send one.
+func (d *Downloader) withRetryHint(err error, s sheaf.RunSummary) error {
+	e, ok := errors.AsType[*sheaf.Error](err)
+	if !ok || s.ResultSHA == "" {
+		return err
+	}
+	isRunMissing := e.Field == "job" || e.Field == "region"
+	isLost := e.Class == sheaf.NotFound || (e.Class == sheaf.Unavailable && s.Unreached > 0)
+	if isLost && !isRunMissing {
+		return e.WithHintf("`agent job retry -lost %s` makes lost outputs again", d.Conn.RunArgs(s.ID))
+	}
+	return err
+}
+
+// partPath returns the path of a part in the partition's output.
+func partPath(f sheaf.File, p sheaf.Part) string { return cmp.Or(p.Path, f.Path) }
+
+// useLocalFiles lets a result take its files from an agent in this process, if there is one.
+func (d *Downloader) useLocalFiles(src *result.Source) {
+	if d.OpenLocal == nil {
+		return
+	}
+	src.Local = func(f sheaf.File, p sheaf.Part) (*os.File, error) {
+		return d.OpenLocal(src.Run, p.Partition, p.Attempt, f.Output, partPath(f, p))
+	}
+	fetch := src.Fetch
+	src.Fetch = func(ctx context.Context, f sheaf.File, p sheaf.Part, offset int64) (io.ReadCloser, error) {
+		r, err := p.Open(offset, 0, func(offset, _ int64) (io.ReadCloser, error) {
+			file, err := src.Local(f, p)
+			if err != nil {
+				return nil, err
+			}
+			_, err = file.Seek(offset, io.SeekStart)
+			return file, err
+		})
+		if err != nil { // the agent explains the failure
+			return fetch(ctx, f, p, offset)
+		}
+		return r, nil
+	}
+}
+
+// unmergedOutputs returns a function that reports whether the result has a directory per partition for an output.
+func unmergedOutputs(ctx context.Context, c *api.Client, run string, partial bool) (func(name string) bool, error) {
+	if partial {
+		return func(string) bool { return true }, nil
+	}
+	details, _, err := c.Run(ctx, run, api.Read{})
+	if err != nil {
+		return nil, err
+	}
+	return func(name string) bool {
+		return slices.ContainsFunc(details.Job.Outputs, func(o sheaf.Output) bool { return o.Name == name && o.Merge == sheaf.MergeNone })
+	}, nil
+}
+
+// openManifest returns the merged manifest, byte for byte as it was sealed. For a partial result, it combines the
+// partitions' own manifests, with each partition's files in a directory named after its number.
+func openManifest(ctx context.Context, c *api.Client, run string, o Options) (io.ReadCloser, error) {
+	if !o.Partial {
+		return c.ResultManifest(ctx, run)
+	}
+	r, w := io.Pipe()
+	go func() {
+		w.CloseWithError(eachUnmerged(ctx, c, run, o, func(files []sheaf.File) error {
+			var lines []byte
+			for _, f := range files {
+				lines = append(f.AppendJSON(lines), '\n')
+			}
+			_, err := w.Write(lines)
+			return err
+		}))
+	}()
+	return r, nil
+}
+
+// eachUnmerged calls handle with the files of each partition. Their paths begin with the partition's index.
+func eachUnmerged(ctx context.Context, c *api.Client, run string, o Options, handle func([]sheaf.File) error) error {
+	return c.Records(ctx, run, o.Partitions, false, func(r api.Record) error {
+		for i, f := range r.Files {
+			part := sheaf.Part{Partition: r.Partition, Attempt: r.Attempt, Path: f.Path, Size: f.Size, SHA256: f.SHA256}
+			r.Files[i].Path = fmt.Sprintf("%d/%s", r.Partition, f.Path)
+			r.Files[i].Parts = []sheaf.Part{part}
+		}
+		return handle(r.Files)
+	})
+}
+
+// List prints the files of the merged result, or those of partitions.
+func (d *Downloader) List(ctx context.Context, run string, o Options) error {
+	table := d.UI.NewList("OUTPUT", "SIZE", "PARTS", "PATH")
+	add := func(f sheaf.File) error {
+		return table.Add(f, f.Output+"/"+f.Path, f.Output, fmt.Sprint(f.Size), fmt.Sprint(len(f.Parts)), f.Path)
+	}
+	var err error
+	if o.Partial {
+		err = eachUnmerged(ctx, d.Client, run, o, func(all []sheaf.File) error {
+			for _, f := range all {
+				if err := add(f); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	} else {
+		err = d.Client.Result(ctx, run, add)
+	}
+	if err != nil {
+		return err
+	}
+	return table.End("no output files; to see the logs: agent job logs " + run)
+}
+
+// reportExisting reports what writing a result did to the files that were in dir before.
+func (d *Downloader) reportExisting(dir string, sum result.Summary) {
+	if sum.Moved > 0 {
+		name := fmt.Sprintf("%q", sum.FirstMoved)
+		if sum.Moved > 1 {
+			name += " and " + output.Count(sum.Moved-1, "other file")
+		}
+		d.UI.Warnf("moved %s to %s: Sheaf does not replace files that were edited, or that it did not write",
+			name, filepath.Join(dir, sum.MovedTo))
+	}
+	if sum.Orphans > 0 {
+		d.UI.Warnf("an interrupted upload may have left %s in %s, such as %q\nif nobody else has written them, delete them",
+			output.Count(sum.Orphans, "object"), dir, sum.FirstOrphan)
+	}
+	if sum.Replaced != "" {
+		d.UI.Hintf("%s: replaced the incomplete result of %s", dir, output.Escape(string(sum.Replaced)))
+	}
+	if sum.Previous != "" {
+		expiry := "the next complete one"
+		if sum.Transient {
+			expiry = "the next run"
+		}
+		d.UI.Warnf("this result is incomplete: the earlier one of %s is kept in %s until %s",
+			sum.Previous, filepath.Join(dir, result.PreviousDir), expiry)
+	}
+}
+
+// copyReduceLog returns a function that copies a log of the reduce. If its node cannot provide the log, that is only a warning.
+func (d *Downloader) copyReduceLog(s sheaf.RunSummary) func(context.Context, io.Writer, bool) error {
+	return func(ctx context.Context, w io.Writer, stderr bool) error {
+		options := api.LogOptions{Attempt: s.Reduce.Attempt, Stderr: stderr}
+		body, err := progress.Log{Client: d.Client, Run: string(s.ID), Partition: s.Reduce.Index, Options: options}.Open(ctx)
+		if err != nil {
+			if ctx.Err() == nil {
+				d.UI.Warnf("a log of the reduce is missing from the result: %v", err)
+			}
+			return ctx.Err()
+		}
+		defer body.Close()
+		_, err = io.Copy(w, body)
+		return err
+	}
+}

@@ -1,0 +1,215 @@
+package flagjob
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// fileFlags are the flags for the working directory of a job's task.
+type fileFlags struct {
+	paths   []string
+	collect bool
+}
+
+func (f *fileFlags) bind(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&f.paths, "file", nil,
+		"send a file or folder with the job: the task finds `PATH` in its working directory; 128 MiB in all")
+	flags.BoolVar(&f.collect, "collect", false, "keep the files that tasks leave in their working directory, as the output files")
+}
+
+// CollectedOutput is the name of the output that -collect adds.
+const CollectedOutput = "files"
+
+// addFiles adds the files that are sent with a job, and the output of -collect. If the command comes from the command line, a relative
+// program is a file of the current directory.
+func (b *Builder) addFiles(j *sheaf.Job) error {
+	f := b.files
+	dir, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	var attached sheaf.Task
+	for _, p := range f.paths {
+		if p == "" {
+			return exit.Usagef("-file is empty: name a file or folder, or . for this one")
+		}
+		if err := attachPath(&attached, dir, userfile.ExpandHome(p), b.ResultDir); err != nil {
+			return exit.Usagef("-file %s: %s", p, output.WithHint(err))
+		}
+	}
+	for _, file := range attached.Files { // these replace files of the jobspec
+		file = b.dated(&j.Task, file)
+		if index := fileIndex(j.Task.Files, file.Path); index >= 0 {
+			file.Template = j.Task.Files[index].Template
+			j.Task.Files[index] = file
+			continue
+		}
+		j.Task.Files = append(j.Task.Files, file)
+	}
+	if b.FromFlags() {
+		if err := checkCommandNotReplaced(&j.Task, dir); err != nil {
+			return err
+		}
+		if err := b.attachNamedFiles(j, dir); err != nil {
+			return err
+		}
+	}
+	if path := findRelativePath(j); path != "" {
+		b.fileHints = append(b.fileHints, fmt.Sprintf("the rows name %q here, but tasks run in an empty directory; "+
+			"list absolute paths, or use `agent run`, which runs them in this one", path))
+	}
+	if name := missingProgram(j); name != "" && b.Local {
+		return exit.Usagef("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
+	}
+	if f.collect && !slices.ContainsFunc(j.Outputs, func(o sheaf.Output) bool { return o.Path == sheaf.WorkingDir }) {
+		j.Outputs = append(j.Outputs, sheaf.Output{
+			Name: CollectedOutput, Path: sheaf.WorkingDir, Merge: sheaf.MergeUnion, OnConflict: sheaf.ConflictError,
+		})
+	}
+	if err := jobspec.CheckLocal(j, nil); err != nil {
+		return FormatDiagnostics(err)
+	}
+	return nil
+}
+
+// fileIndex returns the position of the file with a path, or -1.
+func fileIndex(files []sheaf.JobFile, path string) int {
+	return slices.IndexFunc(files, func(f sheaf.JobFile) bool { return f.Path == path })
+}
+
+// dated returns a file as a task gets it. Only shell tasks and those of `agent run FILE` get its modification time, because released
+// agents reject a job that has one.
+func (b *Builder) dated(t *sheaf.Task, f sheaf.JobFile) sheaf.JobFile {
+	if !t.IsShell() && (b.dir == nil || !b.dir.local) {
+		f.Modified = time.Time{}
+	}
+	return f
+}
+
+// attachPath adds a file, or all files of a directory. A path under dir stays relative to it; of others the task sees only the last
+// element. An earlier result in resultDir is skipped.
+func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
+	p = hostpath.Resolve(p)
+	if !filepath.IsAbs(p) {
+		p = hostpath.Join(dir, p)
+	}
+	taskPath, err := filepath.Rel(dir, p)
+	if err != nil || !filepath.IsLocal(taskPath) {
+		taskPath = filepath.Base(p)
+	}
+	files, err := readFiles(p, filepath.ToSlash(taskPath), resultdir.FilesUnder(p, resultDir)...)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if err := addTaskFile(t, f); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addTaskFile adds a file to a task, unless it has that file already. Another file with the same path is an error.
+func addTaskFile(t *sheaf.Task, f sheaf.JobFile) error {
+	index := fileIndex(t.Files, f.Path)
+	switch {
+	case index < 0:
+		t.Files = append(t.Files, f)
+	case !bytes.Equal(t.Files[index].Data, f.Data):
+		return fmt.Errorf("another file already travels as %s\nrename one of them, or send the folder around it", f.Path)
+	}
+	return nil
+}
+
+// attachNamedFiles adds the files in dir that a job names: those of its file blocks, and relative programs of exec. It records other files
+// there that the arguments name.
+func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
+	for _, t := range jobTasks(j) {
+		for i, f := range t.Files {
+			if f.Data != nil || f.Source != "" {
+				continue
+			}
+			files, err := readFiles(filepath.Join(dir, filepath.FromSlash(f.Path)), f.Path)
+			if err != nil {
+				return exit.Usagef("file %q of the job: %s", f.Path, output.WithHint(err))
+			}
+			if len(files) != 1 || files[0].Path != f.Path {
+				return exit.Usagef("file %q of the job is a folder: name its files, or add -file %s", f.Path, f.Path)
+			}
+			files[0].Executable, files[0].Template = files[0].Executable || f.Executable, f.Template
+			t.Files[i] = b.dated(t, files[0])
+			t.Files[i].Modified = cmp.Or(f.Modified, t.Files[i].Modified)
+		}
+		if t.Driver == "exec" {
+			if err := b.attachProgram(t, dir); err != nil {
+				return err
+			}
+		}
+		b.unsentFiles = append(b.unsentFiles, findUnsentFiles(t, dir)...)
+	}
+	return nil
+}
+
+// findUnsentFiles returns the first files in dir that the arguments of a task name, but that are not sent with it. A word in a shell
+// command counts, too.
+func findUnsentFiles(t *sheaf.Task, dir string) (found []string) {
+	const maxNameBytes = 255
+	args, _ := t.Config["args"].([]any)
+	for _, a := range args {
+		template, _ := a.(string)
+		arg, err := literal(template)
+		if err != nil {
+			continue
+		}
+		for _, word := range append(strings.Fields(arg), arg) {
+			name := path.Clean(filepath.ToSlash(strings.Trim(word, `'";`)))
+			if len(name) > maxNameBytes || !filepath.IsLocal(name) {
+				continue
+			}
+			isKnown := slices.Contains(found, name) || fileIndex(t.Files, name) >= 0
+			if !isKnown && isRegular(filepath.Join(dir, name)) {
+				found = append(found, name)
+			}
+		}
+		if len(found) >= output.MaxExamples {
+			break
+		}
+	}
+	return found
+}
+
+// HintUnsentFiles names the local files that a failed task may have needed.
+func (b *Builder) HintUnsentFiles() {
+	for _, hint := range b.fileHints {
+		b.UI.Notef("%s", hint)
+	}
+	if len(b.unsentFiles) > 0 {
+		flags := ""
+		for _, name := range b.unsentFiles {
+			flags += " -file " + output.ShellQuote(name)
+		}
+		b.UI.Notef("the job names files on this machine that do not travel with it; to send them along, add%s", flags)
+	}
+}
+
+// literal returns the value of a template without references, and an error for any other.
+func literal(template string) (string, error) {
+	return sheaf.Expand(template, func(string) (string, bool) { return "", false })
+}

@@ -1,0 +1,179 @@
+package flagjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/data/dialect"
+	"github.com/sheaf-run/agent/drivers/schema"
+	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// variableFlags are the flags that set a jobspec's variables.
+type variableFlags struct {
+	vars  []string
+	files []string
+}
+
+// BindVariables adds -var and -var-file.
+func (b *Builder) BindVariables(c *cobra.Command) {
+	v := &b.vars
+	c.Flags().StringArrayVar(&v.vars, "var", nil, "set a variable, `NAME=VALUE`")
+	c.Flags().StringArrayVar(&v.files, "var-file", nil, "set variables from a `FILE`")
+}
+
+// maxSourceBytes bounds how much of a file is read. Package jobspec enforces the documented limit.
+const maxSourceBytes = 8 << 20
+
+// PipelineError is the cause of the error of Load and Build for a file with several jobs. Commands that can run those continue with Jobs.
+type PipelineError struct{ Jobs []*sheaf.Job }
+
+func (e *PipelineError) Error() string {
+	return fmt.Sprintf("the file has %d jobs, but this command takes one\n`agent job plan` shows what all of them would run", len(e.Jobs))
+}
+
+// Load reads the jobspec in a file, or from stdin for "-". If it has several jobs, the error wraps a [PipelineError].
+func (b *Builder) Load(ctx context.Context, path string) (*sheaf.Job, error) {
+	jobs, err := b.LoadAll(ctx, path, false)
+	if err != nil {
+		return nil, err
+	}
+	if len(jobs) > 1 {
+		return nil, &exit.Error{Code: exit.Usage, Err: &PipelineError{Jobs: jobs}}
+	}
+	return jobs[0], nil
+}
+
+// LoadAll is like Load, but returns all jobs of the file, each after its dependencies. For local, see [jobspec.Options].
+func (b *Builder) LoadAll(ctx context.Context, path string, local bool) ([]*sheaf.Job, error) {
+	v := b.vars
+	src, err := ReadSource(path, b.UI.Stdin)
+	if err != nil {
+		return nil, err
+	}
+	if path == "-" && b.flags.jobspec != nil { // it is loaded again, with other defaults
+		src = *b.flags.jobspec
+	}
+	opts := jobspec.Options{Drivers: schema.BuiltIn(), Vars: map[string]string{}, Env: os.Environ(), Local: local}
+	for _, assignment := range v.vars {
+		name, value, ok := strings.Cut(assignment, "=")
+		if !ok {
+			return nil, exit.Usagef("-var %q has no value: write it as NAME=VALUE", assignment)
+		}
+		opts.Vars[name] = value
+	}
+	b.warnOverridden("var", v.vars, assignedName)
+	for _, f := range v.files {
+		if f == "-" && path == "-" {
+			return nil, exit.Usagef("both the jobspec and -var-file are to be read from stdin\nwrite one of them to a file")
+		}
+		file, err := ReadSource(f, b.UI.Stdin)
+		if err != nil {
+			return nil, err
+		}
+		opts.VarFiles = append(opts.VarFiles, file)
+	}
+	jobs, warnings, err := jobspec.ParsePipeline(ctx, src, opts)
+	if b.Drivers != nil && isUnknownDriver(err) {
+		opts.Drivers = b.Drivers(ctx)
+		jobs, warnings, err = jobspec.ParsePipeline(ctx, src, opts)
+	}
+	for _, w := range warnings {
+		b.UI.Warn(strings.TrimRight(w.Text(), "\n"))
+	}
+	if ext := filepath.Ext(path); err != nil && (ext == ".yaml" || ext == ".yml") {
+		return nil, exit.Usagef("%s is YAML, but a jobspec is HCL or JSON\nto convert a job of Bacalhau: agent job convert %s > job.hcl",
+			output.Escape(path), output.ShellQuote(path))
+	}
+	if err != nil {
+		return nil, FormatDiagnostics(err)
+	}
+	b.flags.jobspec = &src
+	b.dir = nil
+	if local || slices.ContainsFunc(jobs, hasShell) {
+		if b.dir, err = b.newSpecDir(src, jobs, local); err != nil {
+			return nil, exit.Usagef("%v", err)
+		}
+	}
+	for _, job := range jobs {
+		err := b.readJobFiles(ctx, job, src, opts)
+		if err != nil && len(jobs) > 1 {
+			err = exit.Errorf(exit.Code(err), "job %q: %s", job.Name, output.WithHint(err))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return jobs, nil
+}
+
+func hasShell(job *sheaf.Job) bool { return slices.ContainsFunc(jobTasks(job), (*sheaf.Task).IsShell) }
+
+// readJobFiles adds the files next to a jobspec that its job refers to.
+func (b *Builder) readJobFiles(ctx context.Context, job *sheaf.Job, src jobspec.Source, opts jobspec.Options) error {
+	err := b.attachNamedFiles(job, src.Dir)
+	for _, t := range jobTasks(job) {
+		namesFiles := t.IsShell() || (opts.Local && t.Driver == "exec")
+		if err == nil && namesFiles {
+			err = b.attachScriptFiles(job, t, src)
+		}
+	}
+	if err == nil {
+		err = jobspec.CheckLocal(job, opts.Drivers)
+	}
+	if err != nil {
+		return FormatDiagnostics(err)
+	}
+	return b.loadTable(ctx, job, src.Dir, opts.Drivers)
+}
+
+// isUnknownDriver reports whether parsing failed because the driver is not built in.
+func isUnknownDriver(err error) bool {
+	var ds jobspec.Diagnostics
+	return errors.As(err, &ds) && slices.ContainsFunc(ds, func(d jobspec.Diagnostic) bool { return d.Problem.Field == "task.driver" })
+}
+
+// FormatDiagnostics turns the diagnostics of a jobspec into a usage error that shows each with its source line. It returns other errors
+// unchanged.
+func FormatDiagnostics(err error) error {
+	var ds jobspec.Diagnostics
+	if !errors.As(err, &ds) {
+		return err
+	}
+	var messages []string
+	for _, d := range ds {
+		messages = append(messages, strings.TrimRight(d.Text(), "\n"))
+	}
+	return exit.Usagef("%s", strings.Join(messages, "\n\n"))
+}
+
+// ReadSource reads a jobspec or a file of variables, or stdin for "-".
+func ReadSource(path string, stdin io.Reader) (jobspec.Source, error) {
+	data, err := userfile.Read(path, stdin, maxSourceBytes)
+	if err != nil {
+		return jobspec.Source{}, exit.Usagef("read jobspec: %v", err)
+	}
+	dir, err := hostpath.Abs(filepath.Dir(hostpath.Resolve(path)))
+	if path == "-" {
+		path = "stdin"
+	}
+	return jobspec.Source{Name: path, Dir: dir, Home: userfile.HomeDir(), Data: dialect.ToUTF8(data)}, err
+}
+
+// SetsNamespace reports whether the job comes from a jobspec that sets its namespace.
+func (b *Builder) SetsNamespace() bool {
+	return b.flags.jobspec != nil && jobspec.Sets(*b.flags.jobspec, "namespace")
+}

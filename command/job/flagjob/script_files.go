@@ -1,0 +1,157 @@
+package flagjob
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/internal/shellscript"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// attachScriptFiles adds the files next to a jobspec that the arguments of a task name, and those that these name or import in turn. The
+// task finds them under their relative paths, and reuse compares them.
+func (b *Builder) attachScriptFiles(j *sheaf.Job, t *sheaf.Task, src jobspec.Source) error {
+	s := scriptSearch{dir: b.dir, task: t, refs: taskReferences(t, src.Dir, b.Env), tried: map[triedGlob]bool{},
+		journals: map[string]string{}}
+	jobspecName := filepath.Base(src.Name) // editing one job must not affect the others
+	s.skip = slices.Concat(linkNames(j, t), []string{jobspecName}, b.dir.linked)
+	return s.run()
+}
+
+// taskReferences returns what the arguments and variables of a task refer to.
+func taskReferences(t *sheaf.Task, dir string, extraEnv map[string]string) references {
+	args, _ := t.Config["args"].([]any)
+	if t.IsShell() {
+		args = []any{shellscript.WithoutPrelude(fmt.Sprint(args[1]))}
+	}
+	refs := references{root: dir}
+	refs.addCode(".", strings.Join(taskArgv(t), " "), callChain)
+	for _, arg := range args {
+		refs.addScript(".", strings.ReplaceAll(fmt.Sprint(arg), "$${", "${"), true)
+	}
+	refs.names = scriptscan.NamedPaths(".", fmt.Sprintln(args...))
+	for _, arg := range args {
+		refs.names = append(refs.names, path.Clean(fmt.Sprint(arg)))
+	}
+	for _, env := range []map[string]string{t.Env, extraEnv} {
+		for _, value := range slices.Sorted(maps.Values(env)) {
+			refs.names = append(refs.names, path.Clean(value))
+		}
+	}
+	return refs
+}
+
+// scriptSearch adds files to a task until none of them refers to another.
+type scriptSearch struct {
+	dir  *specDir
+	task *sheaf.Task
+	refs references // that are not tried yet
+
+	skip     []string // paths that are not sent
+	tried    map[triedGlob]bool
+	linked   linkedScripts
+	journals map[string]string // of databases: their paths on this machine, by their names in the job
+}
+
+type triedGlob struct {
+	glob  string
+	guess bool
+}
+
+// run tries single files first. Globs and directories get the space that those leave, and guesses come last.
+func (s *scriptSearch) run() error {
+	scanned := 0
+	for {
+		for ; scanned < len(s.task.Files); scanned++ {
+			s.scan(s.task.Files[scanned])
+		}
+		switch {
+		case len(s.refs.names) > 0:
+			if err := s.tryFile(shift(&s.refs.names)); err != nil {
+				return err
+			}
+		case len(s.refs.globs) > 0:
+			s.tryGlob(shift(&s.refs.globs), false)
+		case len(s.refs.guesses) > 0:
+			s.tryGlob(shift(&s.refs.guesses), true)
+		default:
+			return nil
+		}
+	}
+}
+
+func shift(queue *[]string) string {
+	first := (*queue)[0]
+	*queue = (*queue)[1:]
+	return first
+}
+
+// scan adds the references of a file that is sent.
+func (s *scriptSearch) scan(f sheaf.JobFile) {
+	if database, err := filepath.EvalSymlinks(filepath.Join(s.dir.path, f.Path)); err == nil { // the file may come from elsewhere
+		for _, suffix := range sheaf.JournalSuffixes {
+			if suffix != "-shm" && isRegular(database+suffix) { // SQLite rebuilds that one
+				s.refs.names = append(s.refs.names, f.Path+suffix)
+				s.journals[f.Path+suffix] = database + suffix
+			}
+		}
+	}
+	switch {
+	case bytes.HasPrefix(f.Data, []byte("#!")), isScript(s.linked.find(s.dir.path, f.Path)):
+		text := string(f.Data)
+		s.linked.add(s.dir.path, f.Path, text)
+		s.refs.addScript(path.Dir(f.Path), text, scriptscan.IsShell(f.Path, text))
+	case mayNameFiles(f.Path, f.Data) && !s.dir.IsSecret(f.Path):
+		s.refs.addText(path.Dir(f.Path), string(f.Data))
+	}
+}
+
+// tryFile adds the file that a word names, if there is one.
+func (s *scriptSearch) tryFile(name string) error {
+	top, _, _ := strings.Cut(name, "/")
+	isSkipped := slices.Contains(s.skip, top) || slices.Contains(s.skip, name)
+	if isSkipped || !filepath.IsLocal(name) || fileIndex(s.task.Files, name) >= 0 {
+		return nil
+	}
+	hostPath := cmp.Or(s.journals[name], s.linked.find(s.dir.path, name))
+	switch info, err := os.Stat(hostPath); {
+	case err != nil || !info.Mode().IsRegular():
+	case info.Size() > jobspec.MaxFileBytes || inVirtualEnv(hostPath):
+		s.skip = append(s.skip, name)
+	default:
+		files, err := readFiles(hostPath, name)
+		if err != nil {
+			return exit.Usagef("file %q of the job: %s", name, output.WithHint(err))
+		}
+		s.task.Files = append(s.task.Files, files[0])
+	}
+	return nil
+}
+
+// tryGlob adds the matches of a glob. If a script names more than fits, no part of that is sent later.
+func (s *scriptSearch) tryGlob(glob string, guess bool) {
+	if s.tried[triedGlob{glob, guess}] {
+		return
+	}
+	s.tried[triedGlob{glob, guess}] = true
+	skipped := func(name string) bool {
+		return enclosing(s.skip, name) != "" || s.refs.creates(name, guess) || s.dir.withholds(name, glob, guess)
+	}
+	if !filepath.IsLocal(glob) || glob == "." || skipped(glob) {
+		return
+	}
+	if !attachGlob(s.task, s.dir.path, glob, skipped) && !guess {
+		s.skip = append(s.skip, glob)
+	}
+}

@@ -1,0 +1,147 @@
+package flagjob
+
+import (
+	"fmt"
+	"iter"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/scriptscan"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// taskArgv returns the program and arguments of a task, as templates.
+func taskArgv(t *sheaf.Task) (argv []string) {
+	for _, name := range []string{"command", "entrypoint", "args"} {
+		switch v := t.Config[name].(type) {
+		case string:
+			argv = append(argv, v)
+		case []any:
+			for _, x := range v {
+				argv = append(argv, fmt.Sprint(x))
+			}
+		}
+	}
+	if t.Driver == "containerd" && len(argv) > 0 && argv[0] == "-c" { // the image's entrypoint is a shell
+		return append([]string{"sh"}, argv...)
+	}
+	return argv
+}
+
+// plainWord matches values that no shell splits, expands or runs.
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_.,:/+=@%-]+$`)
+
+// mayBeCode reports whether a reference can have a value that changes the script around it. params has the values of -param.
+func mayBeCode(job *sheaf.Job, ref string, params map[string]string) bool {
+	risky := func(v string) bool { return !plainWord.MatchString(v) }
+	for _, p := range job.Parameters {
+		if ref != sheaf.ParameterReference(p.Name) {
+			continue
+		}
+		if v, ok := params[p.Name]; ok && !job.Stands() {
+			return risky(v)
+		}
+		return job.Stands() || p.Default == nil || risky(scheduleReference.ReplaceAllString(*p.Default, "0"))
+	}
+	_, isColumn := sheaf.ReferredColumn(ref)
+	switch {
+	case !isColumn && (!strings.HasPrefix(ref, "item.") || ref == "item.number"):
+		return false
+	case job.Split.Columns() == nil || ref == "item.key":
+		return true
+	}
+	for v := range knownValues(job, ref, params) {
+		if risky(v) {
+			return true
+		}
+	}
+	return false
+}
+
+var scheduleReference = regexp.MustCompile(`\$\{schedule\.[a-z_.]+\}`)
+
+// knownValues returns the values of a reference to a column or a parameter. params has the values of -param.
+func knownValues(job *sheaf.Job, ref string, params map[string]string) iter.Seq[string] {
+	var values []string
+	for _, p := range job.Parameters {
+		if ref != sheaf.ParameterReference(p.Name) {
+			continue
+		}
+		if v, ok := params[p.Name]; ok {
+			values = []string{v}
+		} else if p.Default != nil {
+			values = []string{*p.Default}
+		}
+	}
+	columns := job.Split.Columns()
+	column, isColumn := sheaf.ReferredColumn(ref)
+	isItemValue := strings.HasPrefix(ref, "item.") && ref != "item.number" && ref != "item.key"
+	if columns == nil || !(isColumn || isItemValue) {
+		return slices.Values(values)
+	}
+	i := max(0, slices.Index(columns, column)) // an item is the only column
+	if job.Split.Rows == nil {
+		return slices.Values(job.Split.Sweep[i].Values)
+	}
+	return func(yield func(string) bool) {
+		for row := range job.Split.Rows.All() {
+			if !yield(row[i]) {
+				return
+			}
+		}
+	}
+}
+
+// scriptWarnings warns about values that become code. displayName returns a reference as the user wrote it.
+func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, displayName func(ref string) string) (warnings []string) {
+	argv := taskArgv(t)
+	for _, s := range scriptscan.FindInline(argv) {
+		code := argv[s.Index]
+		refs, _ := sheaf.TemplateReferences(code) // the job was checked
+		commandList := len(refs) == 1 && code == "${"+refs[0]+"}"
+		slices.Sort(refs)
+		refs = slices.Compact(refs) // each may cost a pass over the table
+		if i := slices.IndexFunc(refs, func(ref string) bool { return !commandList && mayBeCode(job, ref, params) }); i >= 0 {
+			name := displayName(refs[i])
+			if s.Shell {
+				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the shell's script, "+
+					"where spaces, quotes and $ in its value are code\n"+
+					"pass it as an argument instead: sh -c '… \"$1\" …' sh %s", name, name))
+			} else {
+				warnings = append(warnings, fmt.Sprintf("%s becomes a part of the script of %s, where quotes in its value are code\n"+
+					"pass it as an argument or a variable instead", name, s.Program))
+			}
+		}
+	}
+	return warnings
+}
+
+// WarnJob warns about parts of a complete job that are probably unintended.
+func (b *Builder) WarnJob(job *sheaf.Job) {
+	resultdir.WarnPublishedInput(b.UI, job)
+	warnings := sweepWarnings(job.Split)
+	values, _ := b.Params.Values() // errors are reported when the values are set
+	displayName := func(ref string) string { return "${" + ref + "}" }
+	if b.FromFlags() {
+		displayName = newPlaceholders(job.Split).displayName
+	}
+	if s := job.Split; s != nil && s.Columns() == nil && sheaf.RefersTo(&job.Task, "item.key") {
+		switch {
+		case s.Combine == nil && s.GroupBy == "":
+			warnings = append(warnings, "${item.key} is empty: the split has no group_by")
+		case s.Combine != nil && !shard.HasKey(s.Combine):
+			warnings = append(warnings, "${item.key} is empty: the split has no join or group")
+		}
+	}
+	if s := job.Split; s != nil && s.Records != "" && s.GroupBy != "" {
+		warnings = append(warnings, "records does not keep the groups of group_by together: each file is cut by itself, "+
+			"so a task does not get matching pieces\nfor files that belong together, such as paired reads, leave records out")
+	}
+	for _, t := range jobTasks(job) {
+		warnings = append(warnings, scriptWarnings(job, t, values, displayName)...)
+	}
+	b.UI.Warn(warnings...)
+}

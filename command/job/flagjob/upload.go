@@ -1,0 +1,44 @@
+package flagjob
+
+import (
+	"runtime"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Uploads reports whether -upload is set, so that the job's modules and image archives are on this machine, too.
+func (b *Builder) Uploads() bool { return b.flags.upload }
+
+// applyUpload applies -upload to the inputs. Without it, it rejects paths that only Windows has.
+func (b *Builder) applyUpload(job *sheaf.Job) error {
+	paths := upload.LocalPrograms(job)
+	for i := range job.Inputs {
+		if in := &job.Inputs[i]; strings.HasPrefix(in.Source, "file://") && !in.Upload {
+			in.Upload = b.flags.upload
+			paths = append(paths, in.Source)
+		}
+	}
+	onWindows := func(source string) bool {
+		return runtime.GOOS == "windows" && (strings.Contains(upload.LocalPath(source), ":") || strings.Contains(source, "///UNC/"))
+	}
+	if i := slices.IndexFunc(paths, onWindows); i >= 0 && !b.flags.upload {
+		return exit.Usagef(
+			"%s is on this machine, but clients run on Linux\nadd -upload, or write a URL or a path that the clients can read",
+			upload.LocalPath(paths[i]))
+	}
+	if b.flags.upload && job.Multiregion != nil {
+		return exit.Usagef(
+			"-upload: an upload belongs to one region, so a run over several regions cannot read it\ncopy the files to a bucket")
+	}
+	return nil
+}
+
+// hasLocalFiles reports whether a job has anything that -upload could send.
+func hasLocalFiles(job *sheaf.Job) bool {
+	hasUpload := slices.ContainsFunc(job.Inputs, func(in sheaf.Input) bool { return in.Upload })
+	return hasUpload || len(upload.LocalPrograms(job)) > 0 || len(job.Task.Files) > 0
+}

@@ -1,0 +1,90 @@
+package pipeline
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/envvar"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// variablesFile is a file in the state directory. It maps each job to the environment in which its oldest reusable results ran.
+const variablesFile = "variables.json"
+
+// variableWatch finds the environment variables that have changed since reused partitions ran.
+type variableWatch struct {
+	ui        *output.UI
+	jobs      []*sheaf.Job
+	path      string
+	environ   []string
+	current   *envvar.Snapshot
+	snapshots map[string]*envvar.Snapshot // by job
+}
+
+// watchVariables reads the snapshots in dir, and records the current environment for the jobs that have none.
+func watchVariables(ui *output.UI, jobs []*sheaf.Job, dir string) *variableWatch {
+	w := &variableWatch{ui: ui, jobs: jobs, path: filepath.Join(dir, variablesFile), environ: os.Environ()}
+	w.current = envvar.Take(w.environ)
+	w.snapshots = readSnapshots(w.path)
+	var unknown []string
+	for _, job := range jobs {
+		if w.snapshots[job.Name] == nil {
+			unknown = append(unknown, job.Name)
+		}
+	}
+	w.record(unknown)
+	return w
+}
+
+// readSnapshots returns an empty map if the file is missing or corrupt.
+func readSnapshots(path string) map[string]*envvar.Snapshot {
+	var snapshots map[string]*envvar.Snapshot
+	data, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(data, &snapshots)
+	}
+	if err != nil || snapshots == nil {
+		return map[string]*envvar.Snapshot{}
+	}
+	return snapshots
+}
+
+// report names the variables that have changed for jobs with reused partitions. Jobs that ran in full get the current snapshot.
+func (w *variableWatch) report(runs []sheaf.RunSummary) {
+	var changed, renewed []string
+	for i, run := range runs {
+		job := w.jobs[i]
+		switch {
+		case run.Partitions.Reused > 0 && job.Task.Driver == "exec":
+			changed = append(changed, w.snapshots[job.Name].Changed(w.environ, job.Task.Env)...)
+		case run.Partitions.Reused == 0 && run.Status == sheaf.RunSucceeded:
+			renewed = append(renewed, job.Name)
+		}
+	}
+	if len(changed) > 0 {
+		slices.Sort(changed)
+		w.ui.Notef("variables have changed since the reused partitions ran: %s; if that changes their results, add -rerun",
+			output.Escape(strings.Join(slices.Compact(changed), ", ")))
+	}
+	w.record(renewed)
+}
+
+// record stores the current snapshot for the named jobs.
+func (w *variableWatch) record(jobs []string) {
+	dirty := false
+	for _, name := range jobs {
+		dirty = dirty || w.snapshots[name] != w.current
+		w.snapshots[name] = w.current
+	}
+	if !dirty {
+		return
+	}
+	data, _ := json.Marshal(w.snapshots) // strings cannot fail
+	if err := os.WriteFile(w.path, data, 0o600); err != nil {
+		w.ui.Warnf("later runs will not name changed variables: %v", err)
+	}
+}

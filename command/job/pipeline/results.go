@@ -1,0 +1,268 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/job/connection"
+	"github.com/sheaf-run/agent/command/job/download"
+	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/ignored"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/jobspec"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// CheckBucket is CheckDir for a bucket, which may be nil.
+func CheckBucket(ui *output.UI, jobs []*sheaf.Job, dest *bucket.Prefix) error {
+	if dest == nil {
+		return nil
+	}
+	writers, err := findWriters(ui, jobs)
+	if err != nil {
+		return err
+	}
+	for _, writer := range writers {
+		for _, reader := range jobs {
+			if err := resultdir.CheckBucket(reader, dest.Sub(writer.Name).Location()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// findWriters returns the jobs that write to -o.
+func findWriters(ui *output.UI, jobs []*sheaf.Job) ([]*sheaf.Job, error) {
+	writers := slices.DeleteFunc(slices.Clone(jobs), func(job *sheaf.Job) bool { return !hasResults(job) })
+	if len(writers) == 0 {
+		ignored.NoOutputs.WarnOf(ui, "-o")
+	}
+	for _, writer := range writers {
+		if slices.Contains(outputNames(writer), "manifest.json") {
+			return nil, exit.Usagef("job %q: -o cannot write an output named manifest.json\nrename the output", writer.Name)
+		}
+	}
+	return writers, nil
+}
+
+// CheckDir checks before anything runs that the outputs of the jobs can be written to dir, and that no job reads them from there.
+func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
+	if dir == "" {
+		return nil
+	}
+	writers, err := findWriters(ui, jobs)
+	if err != nil || len(writers) == 0 {
+		return err
+	}
+	if err := resultdir.CheckWritable(dir); err != nil {
+		return err
+	}
+	for _, writer := range writers {
+		for _, reader := range jobs {
+			if err := resultdir.CheckJob(ui, reader, filepath.Join(dir, writer.Name), false, false); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func hasResults(job *sheaf.Job) bool { return len(job.Results()) > 0 }
+
+// hasOldResults reports whether an earlier run has written its outputs to dir.
+func hasOldResults(dir string) bool { return resultdir.FilesUnder(dir, dir) != nil }
+
+func outputNames(job *sheaf.Job) (names []string) {
+	for _, out := range job.Results() {
+		names = append(names, out.Name)
+	}
+	return names
+}
+
+// Finish writes the outputs of the successful runs to dir, if that is set, and prints how each run ended. It returns the error of the
+// first run that did not succeed.
+func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {
+	err := p.writeOutputs(ctx, conn, runs, dir)
+	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""
+	var outcome error
+	var ids []string // for -q, which does not replace the stdout of local tasks
+	for i, s := range runs {
+		outcome = cmp.Or(outcome, exit.ForRun(s.RunStub))
+		if !printsLogs {
+			ids = append(ids, string(s.ID))
+		} else if err == nil {
+			err = p.printLogs(ctx, s)
+		}
+		progress.FetchLogGaps(ctx, p.Client, &runs[i])
+	}
+	if progress.IsClosedPipe(err) {
+		err = nil
+	}
+	encoded, printErr := p.UI.Encode(runs, ids...)
+	if encoded {
+		p.printProblems(runs, dir)
+	} else {
+		p.printOutcomes(ctx, conn, runs, dir)
+	}
+	p.warnLeftFiles(runs)
+	if err != nil && ctx.Err() != nil {
+		return p.interrupted()
+	}
+	return errors.Join(err, printErr, outcome)
+}
+
+// writeOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
+func (p *Pipeline) writeOutputs(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) (err error) {
+	if dir == "" && p.Bucket == nil {
+		return nil
+	}
+	d := download.Downloader{UI: p.UI, Conn: conn, Client: p.Client}
+	for i, s := range runs {
+		job := p.Jobs[i]
+		if s.Status == sheaf.RunSucceeded && hasResults(job) {
+			opts := download.Options{BareOutputs: outputNames(job), Quiet: p.Local}
+			if p.Bucket != nil {
+				opts.Bucket = p.Bucket.Sub(job.Name)
+			}
+			err = errors.Join(err, d.Write(ctx, string(s.ID), filepath.Join(dir, job.Name), opts))
+		}
+	}
+	return err
+}
+
+// printProblems prints only what went wrong, for -q, -json and templates.
+func (p *Pipeline) printProblems(runs []sheaf.RunSummary, dir string) {
+	for i, s := range runs {
+		progress.PrintProblems(p.UI, s, "")
+		p.explainFailure(p.Jobs[i], s, dir)
+	}
+}
+
+// printOutcomes prints a line for each job. A job that needs a failed one names that, instead of its own failure.
+func (p *Pipeline) printOutcomes(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) {
+	var failed []string
+	for i, s := range runs {
+		job := p.Jobs[i]
+		s.LeftFiles = false // warnLeftFiles reports them for all jobs together
+		runArgs := ""
+		if !p.Local {
+			runArgs = conn.RunArgs(s.ID)
+		}
+		needs := jobspec.Dependencies(job)
+		cause := slices.IndexFunc(failed, func(name string) bool { return slices.Contains(needs, name) })
+		if cause >= 0 {
+			fmt.Fprintf(p.UI.Stderr, "%s did not run: it needs %s\n", job.Name, failed[cause])
+		} else {
+			progress.PrintOutcomeWithReason(p.UI, p.UI.Stderr, s, runArgs, p.explainRerun(ctx, job, s))
+		}
+		p.explainFailure(job, s, dir)
+		if s.Status != sheaf.RunSucceeded {
+			failed = append(failed, job.Name)
+		}
+	}
+}
+
+// explainRerun returns why the first task of a run that was not reused has run again, or "" if that is not known.
+func (p *Pipeline) explainRerun(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) string {
+	if !job.Reuse || p.Rerun {
+		return ""
+	}
+	state := sheaf.PartitionSucceeded
+	if s.Partitions.Succeeded == 0 {
+		state = sheaf.PartitionFailed
+	}
+	ran, _, err := p.Client.Partitions(ctx, string(s.ID), api.Read{Params: url.Values{"state": {state.String()}, "per_page": {"1"}}})
+	if err != nil || len(ran) == 0 {
+		return ""
+	}
+	explanation, _ := p.Client.Explain(ctx, string(s.ID), ran[0].Index) // the outcome is complete without it
+	for _, reason := range explanation.Reasons {
+		if reason.Rerun != "" {
+			return reason.Rerun
+		}
+	}
+	return ""
+}
+
+// warnLeftFiles names the jobs whose tasks have left files that are not kept.
+func (p *Pipeline) warnLeftFiles(runs []sheaf.RunSummary) {
+	var names []string
+	for _, s := range runs {
+		if s.LeftFiles && s.Status == sheaf.RunSucceeded {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) > 0 {
+		p.UI.Warnf("files left in the working directory or inputs of %s are not kept (write to an output)", strings.Join(names, ", "))
+	}
+}
+
+// explainFailure adds what the outcome of a failed run does not show: that the results of other jobs are read-only, and that dir still
+// has the outputs of an earlier run.
+func (p *Pipeline) explainFailure(job *sheaf.Job, s sheaf.RunSummary, dir string) {
+	isResult := func(in sheaf.Input) bool {
+		_, _, ok := sheaf.CutResult(in.Source)
+		return ok
+	}
+	isDenied := func(g sheaf.ErrorGroup) bool {
+		return strings.Contains(strings.ToLower(g.Example), fs.ErrPermission.Error())
+	}
+	if slices.ContainsFunc(job.Inputs, isResult) && slices.ContainsFunc(s.Failures, isDenied) {
+		p.UI.Notef("job:// inputs have the mode 0444 or 0555, which cp and tar keep (use cp --no-preserve=mode, or chmod u+w the copy)")
+	}
+	old := filepath.Join(dir, job.Name)
+	if s.Status != sheaf.RunSucceeded && dir != "" && hasOldResults(old) {
+		p.UI.Warnf("%s is out of date: it has the outputs of an earlier run", old)
+	}
+}
+
+// printLogs prints the warnings that follow from the traces of a run. If the run has succeeded, it also prints the stdout of its
+// partitions in order, and the stderr of those that were not reused.
+func (p *Pipeline) printLogs(ctx context.Context, s sheaf.RunSummary) error {
+	defer p.traces[s.ID].print(p.UI)
+	if s.Status != sheaf.RunSucceeded {
+		return nil // the summary has the failure
+	}
+	reused := make([]bool, s.Partitions.Total)
+	label := sync.OnceFunc(func() {
+		if len(p.Jobs) > 1 {
+			p.UI.Progressf("output of %s:", s.Name)
+		}
+	})
+	f := progress.Follower{Client: p.Client, Run: string(s.ID),
+		Ended: func(e api.Ended) error {
+			if e.Partition < len(reused) {
+				reused[e.Partition] = e.State == sheaf.PartitionReused
+			}
+			return nil
+		},
+		Output: func(partition int, stderr bool, data []byte) (err error) {
+			switch {
+			case len(data) == 0:
+			case !stderr:
+				label()
+				_, err = p.UI.Stdout.Write(data)
+			case partition >= len(reused) || !reused[partition]:
+				label()
+				_, err = p.UI.Stderr.Write(data)
+			}
+			return err
+		}}
+	if err := f.Follow(ctx); err != nil {
+		return err
+	}
+	return progress.PrintReduce(ctx, p.UI, p.Client, s)
+}

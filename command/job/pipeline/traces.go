@@ -1,0 +1,49 @@
+package pipeline
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// traceReport has what follows from the traces of a run's partitions.
+type traceReport struct {
+	job    *sheaf.Job
+	missed *flagjob.Missed
+	gap    string // why the first task that ran without a trace has none
+}
+
+// readTraces returns the report of a run that has ended.
+func (p *Pipeline) readTraces(ctx context.Context, job *sheaf.Job, s sheaf.RunSummary) (*traceReport, error) {
+	r := &traceReport{job: job, missed: p.Builder.NewMissed(job)}
+	hasEndedTasks := s.Status == sheaf.RunSucceeded || s.Partitions.Failed > 0
+	if !hasEndedTasks || job.Task.Driver != "exec" || !job.Reuse {
+		return r, nil
+	}
+	return r, p.Client.Ended(ctx, string(s.ID), api.EndedOptions{Logs: true}, r.add)
+}
+
+func (r *traceReport) add(e api.Ended) error {
+	if trace, err := deps.Decode(e.Trace); err == nil { // otherwise the partition has no trace
+		if e.State != sheaf.PartitionReused {
+			r.gap = cmp.Or(r.gap, trace.Warning())
+		}
+		r.missed.Add(trace, e.State == sheaf.PartitionFailed)
+	}
+	return nil
+}
+
+func (r *traceReport) print(ui *output.UI) {
+	if warning := r.missed.Warning(); warning != "" {
+		ui.Warn(warning)
+	}
+	if r.gap != "" {
+		ui.Warnf("tasks of job %q ran without a trace: %s\nmake the files that they read inputs, and set trace = false in the task",
+			r.job.Name, output.Escape(r.gap))
+	}
+}

@@ -1,0 +1,34 @@
+package pipeline
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Watch shows the progress of all runs until they have ended. In the command's status they are one run, with the ID of the last.
+func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
+	isRerunFlag := func(arg string) bool { return strings.TrimLeft(arg, "-") == "rerun" }
+	continuation := "agent " + output.ShellJoin(slices.DeleteFunc(slices.Clone(p.UI.Args), isRerunFlag))
+	p.Status.Submitted(p.Runs[len(p.Runs)-1].ID, sheaf.PartitionCounts{}, continuation)
+	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local, p.updateStatus)
+}
+
+// updateStatus adds up the partitions of all runs. A job counts from the time at which it is split.
+func (p *Pipeline) updateStatus(runs []sheaf.RunSummary) {
+	var sum sheaf.PartitionCounts
+	for _, s := range runs {
+		sum.Total += s.Partitions.Total
+		sum.Succeeded += s.Partitions.Succeeded
+		sum.Reused += s.Partitions.Reused
+		sum.Failed += s.Partitions.Failed
+		for _, group := range s.Failures {
+			p.Status.AddFailure(s.Name + ": " + group.Message)
+		}
+	}
+	p.Status.SetCounts(sum)
+}

@@ -1,0 +1,54 @@
+package plan
+
+import (
+	"context"
+	"strings"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// diffReport is the JSON output of `agent job plan -diff`.
+type diffReport struct {
+	Job        string         `json:"job"`
+	Partitions int            `json:"partitions"`
+	Run        int            `json:"run"`        // number of partitions that would run
+	Reused     int            `json:"taken_over"` // number of partitions whose outputs would be reused
+	Diff       []api.DiffLine `json:"diff"`
+}
+
+// Diff shows which partitions of a job would run, and why.
+func (p *Planner) Diff(ctx context.Context, job *sheaf.Job) error {
+	r := diffReport{Job: job.Name, Diff: []api.DiffLine{}}
+	total, err := p.Client.Diff(ctx, *job, func(line api.DiffLine) error {
+		r.Diff = append(r.Diff, line)
+		n := line.Last - line.First + 1
+		if line.From != "" {
+			r.Reused += n
+		} else {
+			r.Run += n
+		}
+		return nil
+	})
+	if err != nil {
+		return previewError(err)
+	}
+	p.UI.WarnEscaped(total.Warnings...)
+	r.Partitions = total.Partitions
+	if ok, err := p.UI.Encode(r, job.Name); ok {
+		return err
+	}
+	p.UI.Printf("job %q would run %s of %s, and reuse the outputs of %d\n",
+		job.Name, output.Comma(r.Run), output.Count(r.Partitions, "partition"), r.Reused)
+	for _, line := range r.Diff {
+		partitions := sheaf.Ranges{{First: line.First, Last: line.Last}}.String()
+		if line.From != "" {
+			producers := sheaf.Ranges{{First: line.MadeAs, Last: line.MadeAs + line.Last - line.First}}.String()
+			p.UI.Printf("  %s  reused from run %s, partitions %s\n", partitions, line.From, producers)
+			continue
+		}
+		p.UI.Printf("  %s  runs: %s\n", partitions, output.Escape(strings.Join(line.Reasons, "; ")))
+	}
+	return nil
+}

@@ -1,0 +1,150 @@
+package project
+
+import (
+	"io/fs"
+	"maps"
+	"math"
+	"os"
+	"os/exec"
+	"path"
+	"strings"
+
+	"github.com/sheaf-run/agent/command/files/move"
+	"github.com/sheaf-run/agent/internal/workdir"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// These bound the search of ignored directories, which may hold all the user's data.
+const maxIgnoredDirs, maxIgnoredEntries = 200, 10_000
+
+// result is a file that an earlier run has returned, or may have returned under another name.
+type result struct {
+	path string
+	info fs.FileInfo
+}
+
+// trackedIgnored returns the paths below a directory that its repository tracks although .gitignore matches them. If Git is missing or
+// fails, there are none: [Missed] then reports those that a task looks for.
+func (w *walker) trackedIgnored(dir string) (paths []string) {
+	cmd := exec.Command("git", "ls-files", "-z", "--cached", "--ignored", "--exclude-standard")
+	cmd.Dir = w.tree.Local(dir)
+	out, _ := cmd.Output()
+	for name := range strings.FieldsFuncSeq(string(out), func(r rune) bool { return r == 0 }) {
+		paths = append(paths, w.tree.PathOf(path.Join(dir, name)))
+	}
+	return paths
+}
+
+// addTracked adds the files and submodules that Git tracks although .gitignore matches them.
+func (w *walker) addTracked() error {
+	if !w.ignoredAny {
+		return nil
+	}
+	for i := 0; i < len(w.repositories); i++ { // adding a submodule extends the list
+		for _, p := range w.trackedIgnored(w.repositories[i]) {
+			if err := w.addTrackedPath(p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (w *walker) addTrackedPath(p string) error {
+	info, err := os.Lstat(w.tree.Local(p))
+	if err != nil {
+		return nil //nolint:nilerr // the user has deleted it
+	}
+	if info.IsDir() && !hasMarker(w.tree.Local(p), ".git") { // the user has replaced it
+		return nil
+	}
+	_, known := w.tree.entries[p]
+	if known || w.isExcluded(p) || w.hasExcludedAncestor(p) {
+		return nil
+	}
+	if w.rules.forbids(w.tree.Local(p), info.IsDir()) || w.tree.leadsToSecret(p) {
+		return nil
+	}
+	return w.addIncluded(p, info)
+}
+
+// isExcluded reports whether a path is no part of the project, because it is omitted or travels only to single partitions.
+func (w *walker) isExcluded(p string) bool {
+	return w.tree.omitted[p] || w.builder.partitionPaths[p]
+}
+
+func (w *walker) hasExcludedAncestor(p string) bool {
+	for dir := path.Dir(p); dir != w.root && !IsAncestor(dir); dir = path.Dir(dir) {
+		if w.isExcluded(dir) || IsToolDir(w.tree.Local(dir)) {
+			return true
+		}
+	}
+	return false
+}
+
+// searchIgnored adds the ignored directories without their content, breadth first, and finds the results in them.
+func (w *walker) searchIgnored() {
+	budget := maxIgnoredEntries
+	for i := 0; i < min(len(w.ignoredDirs), maxIgnoredDirs); i++ { // noteIgnored extends the list
+		dir := w.ignoredDirs[i]
+		f, err := os.Open(w.tree.Local(dir))
+		if err != nil {
+			continue
+		}
+		w.tree.dirs[dir] = true
+		var list []fs.DirEntry
+		if budget > 0 && !w.rules.forbids(w.tree.Local(dir), true) {
+			list, _ = f.ReadDir(budget) // as much as can be read
+		}
+		_ = f.Close() // only read
+		budget -= len(list)
+		for _, e := range list {
+			p := path.Join(dir, e.Name())
+			if w.isExcluded(p) || strings.HasPrefix(e.Name(), move.TempPrefix) || workdir.IsSkipped(e.Name()) {
+				continue
+			}
+			if info, err := e.Info(); err == nil {
+				w.noteIgnored(p, info)
+			}
+		}
+	}
+}
+
+// noteIgnored handles an entry that the rules exclude. It records a database's journal, queues a directory for searchIgnored, and collects
+// a result of an earlier run.
+func (w *walker) noteIgnored(p string, info fs.FileInfo) {
+	w.ignoredAny = true
+	if sheaf.JournalOf(p) != "" {
+		w.builder.journals = append(w.builder.journals, p)
+	}
+	switch name := w.tree.Local(p); {
+	case info.IsDir():
+		if !IsToolDir(name) && !isSecret(name, info) {
+			w.ignoredDirs = append(w.ignoredDirs, p)
+		}
+	case w.tree.History.hasPath(p), w.tree.History.wasRenamed(p, info):
+		if !w.rules.forbids(name, false) {
+			w.results = append(w.results, result{p, info})
+		}
+	}
+}
+
+// addResults adds what earlier runs have returned, as long as the project stays within its limits.
+func (w *walker) addResults() error {
+	infos := map[string]fs.FileInfo{}
+	for _, r := range w.results {
+		if _, known := w.tree.entries[r.path]; !known {
+			infos[r.path] = r.info
+		}
+	}
+	limit := usage{maxFiles - len(w.added), maxBytes - w.bytes}
+	if !w.rules.limited {
+		limit = usage{math.MaxInt, math.MaxInt64}
+	}
+	for _, p := range fitting(maps.Keys(infos), limit, func(p string, _ usage) usage { return usage{1, infos[p].Size()} }) {
+		if err := w.addIncluded(p, infos[p]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
