@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/download"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
@@ -40,7 +40,7 @@ func (e *env) jobResults() *cobra.Command {
 				return exit.Usagef("-failed lists or downloads the outputs of failed attempts: remove -provenance and -flat")
 			case failed:
 				if dir != "" {
-					if err := resultdir.Check(dir, result.Layout{Outputs: true}); err != nil {
+					if err := userfile.CheckResultDir(dir, result.Layout{Outputs: true}); err != nil {
 						return err
 					}
 				}
@@ -52,14 +52,14 @@ func (e *env) jobResults() *cobra.Command {
 			case dir == "":
 				return d.List(ctx, id, opts)
 			}
-			if err := resultdir.CheckWritable(dir); err != nil {
+			if err := userfile.CheckWritable(dir); err != nil {
 				return err
 			}
 			run, _, err := client.Run(ctx, id, api.Read{})
 			if err != nil {
 				return err
 			}
-			if err := resultdir.Check(dir, resultdir.Layout(&run.Job, opts.Flat)); err != nil {
+			if err := userfile.CheckResultDir(dir, userfile.ResultLayout(&run.Job, opts.Flat)); err != nil {
 				return err
 			}
 			if err := d.Write(ctx, id, dir, opts); err != nil {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -41,7 +41,7 @@ func (r *submitter) checkFlags(c *cobra.Command) error {
 	if r.dir == "" {
 		ignored.NoOutputDir.Warn(r.ui, c)
 	}
-	return resultdir.CheckWritable(r.dir)
+	return userfile.CheckWritable(r.dir)
 }
 
 // warnLocal warns about settings that need a cluster, and about outputs that end with the temporary agent.
@@ -101,5 +101,5 @@ func (r *submitter) checkResultDir(job *sheaf.Job) error {
 	if r.dir == "" || r.detach {
 		return nil
 	}
-	return resultdir.CheckJob(r.ui, job, r.dir, r.flat, r.local)
+	return userfile.CheckJobResult(r.ui, job, r.dir, r.flat, r.local)
 }

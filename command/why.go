@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -35,7 +35,7 @@ func (e *env) why() *cobra.Command {
 		"Prints the command of `agent run`, the item and the time that made a file, what the task read, and which of that has changed. "+
 			"It knows the commands that have run on this machine.",
 		func(c *cobra.Command, args []string) error {
-			if resultdir.IsURL(args[0]) {
+			if userfile.IsURL(args[0]) {
 				return exit.Usagef("%q is a URL\nname a file of this machine", args[0])
 			}
 			origin, err := statedir.Locate()
@@ -69,7 +69,7 @@ func (e *env) findExplanation(c *cobra.Command, cwd, file string) (found *explan
 	defer func() { _ = os.Chdir(cwd) }() // all paths of a journal begin at its directory
 	for path, d := range statedir.Commands() {
 		dir, out := string(d.Dir), d.Out
-		if resultdir.IsURL(out) {
+		if userfile.IsURL(out) {
 			out = ""
 		}
 		isInOut := out != "" && subpath.Within(deps.Relative(dir, file), deps.NewResolver(dir).ResolveDir(out))

@@ -5,7 +5,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/state/detach"
 	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
@@ -25,9 +24,9 @@ func withStatus(ctx context.Context, env target.Env, req *request.Request, run f
 	if req.Feed || req.Output.DryRun || req.Remote.Detach {
 		return run(ctx, env)
 	}
-	path := detach.TakeRecord()
+	path := localrun.TakeRecord()
 	if req.Background && path == "" {
-		return detach.Start(ctx, env.UI, req.MayReadStdin())
+		return localrun.Detach(ctx, env.UI, req.MayReadStdin())
 	}
 	isDetached := path != "" // also on the host of -via
 	if !isDetached {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
@@ -28,7 +28,7 @@ func mustKeep(a mirror.Action, r host.Removals) bool {
 // keeper moves such files aside.
 type keeper struct {
 	removals host.Removals
-	dirs     map[string]*aside.Dir // by the Out of a run, or "" for the working directory
+	dirs     map[string]*move.Aside // by the Out of a run, or "" for the working directory
 }
 
 // keptLast orders a plan so that what the host has set aside arrives before the outputs that have displaced it. Those then need no
@@ -47,7 +47,7 @@ func (k *keeper) keep(a mirror.Action) error {
 		out, name = "", a.Path
 	}
 	if k.dirs[out] == nil {
-		k.dirs[out] = aside.New(cmp.Or(out, "."), aside.Removed)
+		k.dirs[out] = move.NewAside(cmp.Or(out, "."), move.Removed)
 	}
 	if err := k.dirs[out].Move(a.Path, name); err != nil {
 		return &mirror.PathError{Path: a.Path, Reason: err.Error()}

@@ -5,7 +5,7 @@ import (
 	"path"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
@@ -52,7 +52,7 @@ func (p *preparation) execute() (*host.Run, error) {
 	if err := p.syncer.push(state, plan); err != nil {
 		return nil, err
 	}
-	p.ui.Warn(aside.Reminders(".")...)
+	p.ui.Warn(move.Reminders(".")...)
 	return nil, p.checkItems(state)
 }
 

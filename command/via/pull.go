@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/via/host"
 	"github.com/sheaf-run/agent/command/via/mirror"
@@ -126,7 +126,7 @@ type puller struct {
 func newPuller(c *command, state comparison) *puller {
 	return &puller{client: c.client, dir: c.dir, tree: mirror.NewTree(c.dir, state.Here), partials: state.own.Partials,
 		isEarly: slices.ContainsFunc(state.host.Runs, isUnderWay),
-		keeper:  &keeper{removals: state.host.Removals, dirs: map[string]*aside.Dir{}}}
+		keeper:  &keeper{removals: state.host.Removals, dirs: map[string]*move.Aside{}}}
 }
 
 func (p *puller) execute(plan []mirror.Action) error {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/files/resultdir"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -114,7 +113,7 @@ func attachPath(t *sheaf.Task, dir, p, resultDir string) error {
 	if err != nil || !filepath.IsLocal(taskPath) {
 		taskPath = filepath.Base(p)
 	}
-	files, err := readFiles(p, filepath.ToSlash(taskPath), resultdir.FilesUnder(p, resultDir)...)
+	files, err := readFiles(p, filepath.ToSlash(taskPath), userfile.FilesUnder(p, resultDir)...)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/internal/scriptscan"
 	"github.com/sheaf-run/agent/sheaf"
@@ -121,7 +121,7 @@ func scriptWarnings(job *sheaf.Job, t *sheaf.Task, params map[string]string, dis
 
 // WarnJob warns about parts of a complete job that are probably unintended.
 func (b *Builder) WarnJob(job *sheaf.Job) {
-	resultdir.WarnPublishedInput(b.UI, job)
+	userfile.WarnPublishedInput(b.UI, job)
 	warnings := sweepWarnings(job.Split)
 	values, _ := b.Params.Values() // errors are reported when the values are set
 	displayName := func(ref string) string { return "${" + ref + "}" }

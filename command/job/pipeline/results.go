@@ -13,7 +13,7 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/files/resultdir"
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/job/download"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -36,7 +36,7 @@ func CheckBucket(ui *output.UI, jobs []*sheaf.Job, dest *bucket.Prefix) error {
 	}
 	for _, writer := range writers {
 		for _, reader := range jobs {
-			if err := resultdir.CheckBucket(reader, dest.Sub(writer.Name).Location()); err != nil {
+			if err := userfile.CheckResultBucket(reader, dest.Sub(writer.Name).Location()); err != nil {
 				return err
 			}
 		}
@@ -67,12 +67,12 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 	if err != nil || len(writers) == 0 {
 		return err
 	}
-	if err := resultdir.CheckWritable(dir); err != nil {
+	if err := userfile.CheckWritable(dir); err != nil {
 		return err
 	}
 	for _, writer := range writers {
 		for _, reader := range jobs {
-			if err := resultdir.CheckJob(ui, reader, filepath.Join(dir, writer.Name), false, false); err != nil {
+			if err := userfile.CheckJobResult(ui, reader, filepath.Join(dir, writer.Name), false, false); err != nil {
 				return err
 			}
 		}
@@ -83,7 +83,7 @@ func CheckDir(ui *output.UI, jobs []*sheaf.Job, dir string) error {
 func hasResults(job *sheaf.Job) bool { return len(job.Results()) > 0 }
 
 // hasOldResults reports whether an earlier run has written its outputs to dir.
-func hasOldResults(dir string) bool { return resultdir.FilesUnder(dir, dir) != nil }
+func hasOldResults(dir string) bool { return userfile.FilesUnder(dir, dir) != nil }
 
 func outputNames(job *sheaf.Job) (names []string) {
 	for _, out := range job.Results() {

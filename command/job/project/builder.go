@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -162,7 +161,7 @@ func (b *Builder) follow(p string, files bool) string {
 // Warnings describes what tasks do not see although the user may expect it.
 func (b *Builder) Warnings() (list []string) {
 	list = b.environments.AppendTo(list, "environments stay on this machine: %s\n"+
-		remedy.InstallPackages+", and name the program without its directory")
+		output.RemedyInstallPackages+", and name the program without its directory")
 	return b.absolute.AppendTo(list, "absolute paths mean the files of the node, and nothing comes back from there: %s\n"+
 		"for the files of this machine, write relative paths")
 }

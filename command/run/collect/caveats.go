@@ -9,7 +9,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/data/records"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/sheaf"
@@ -62,7 +61,7 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 	}
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {
-		ui.Warnf("%s ran without a trace, such as that of %q: %s\nname the files that tasks read with -with PATH, and "+remedy.NoTrace,
+		ui.Warnf("%s ran without a trace, such as that of %q: %s\nname the files that tasks read with -with PATH, and "+output.RemedyNoTrace,
 			output.Count(c.untraced.count, "task"), workload.Shorten(w.Label(c.untraced.first)), output.Escape(c.gap))
 	}
 }

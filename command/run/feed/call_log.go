@@ -19,7 +19,6 @@ import (
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -202,7 +201,7 @@ func (c *CallLog) record(e api.Ended, t *deps.Trace, calls []int32, name string,
 	}
 	if gap := findGap(t, len(calls)); gap != "" && !c.warned {
 		c.warned = true
-		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+remedy.NoTrace, output.Escape(gap))
+		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+output.RemedyNoTrace, output.Escape(gap))
 	}
 	c.recorder.RecordCalls(calls, t, e.Started, time.Duration(e.DurationMs)*time.Millisecond)
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/command/admin/launch"
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -55,7 +55,7 @@ func WarnKept(ui *output.UI, req *request.Request) {
 		warnUnsent(ui, req)
 	}
 	for _, kept := range outdir.Kept(dir) {
-		if label, hasFiles := aside.Describe(kept); hasFiles {
+		if label, hasFiles := move.DescribeAside(kept); hasFiles {
 			ui.Warnf("the input of unfinished tasks was moved, deleted or changed, so their {out} is kept in %s\n"+
 				"it may have the only copy: take what you need, and remove the directory", label)
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/sheaf-run/agent/command/files/resultdir"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -49,7 +48,7 @@ func (f *Output) Name() string {
 // check parses a URL in -o.
 func (f *Output) check(isJobspec bool) (err error) {
 	url := f.Dir
-	if !resultdir.IsURL(url) {
+	if !userfile.IsURL(url) {
 		return nil
 	}
 	if !strings.HasPrefix(url, s3.Scheme) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/envvar"
 )
@@ -31,7 +30,7 @@ func (s State) noteChangedVariables(ui *output.UI, req *request.Request) {
 	hasFinished := s.Progress.FinishedTasks() > 0 && !req.Resume.Accept
 	if hasFinished && req.InheritsVariables() {
 		if names := c.Inherited.Changed(os.Environ(), req.Tasks.Env); len(names) > 0 {
-			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, "+remedy.Rerun+", "+
+			ui.Notef("variables have changed since finished items ran: %s; if that changes their results, "+output.RemedyRerun+", "+
 				"and -env NAME to have -resume compare one", output.Escape(strings.Join(names, ", ")))
 		}
 	}

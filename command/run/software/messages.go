@@ -6,13 +6,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
 // reportPreset reports where the packages come from.
-func reportPreset(ui *output.UI, req *request.Request, p *preset.Preset) {
+func reportPreset(ui *output.UI, req *request.Request, p *Preset) {
 	hint := req.Software.Flag() + " installs from " + output.Escape(p.List)
 	if len(p.Unused) > 0 {
 		hint += " (not from " + strings.Join(p.Unused, ", ") + ")"

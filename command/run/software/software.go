@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
-	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -22,7 +21,7 @@ const maxSetupBytes = 256 << 20
 
 // Environment is the software of the tasks. The zero value stands for what the nodes have.
 type Environment struct {
-	// Imported has the directories of the user's own packages. See [preset.Preset].
+	// Imported has the directories of the user's own packages. See [Preset].
 	Imported []string
 	// Unsent names the variables that the installer would inherit on this machine, and that it does not get.
 	Unsent []string
@@ -60,15 +59,15 @@ func Load(ui *output.UI, req *request.Request) (*Environment, error) {
 	return e, nil
 }
 
-func findPreset(req *request.Request) (*preset.Preset, error) {
+func findPreset(req *request.Request) (*Preset, error) {
 	if req.Software.Python {
-		return preset.Python(".", req.Command)
+		return Python(".", req.Command)
 	}
-	return preset.Conda(userfile.ExpandHome(req.Software.Conda))
+	return Conda(userfile.ExpandHome(req.Software.Conda))
 }
 
 // readFiles reads the files of a preset. The installer may be among the paths of -with.
-func (e *Environment) readFiles(req *request.Request, p *preset.Preset) error {
+func (e *Environment) readFiles(req *request.Request, p *Preset) error {
 	var installer string
 	for _, path := range req.Resume.Shared() {
 		info, err := os.Stat(path)
@@ -124,7 +123,7 @@ func (e *Environment) Apply(job *sheaf.Job) {
 	if job.Task.Workspace != nil {
 		dir = "${" + workdir.Reference + "}"
 	}
-	env := map[string]string{preset.ProjectVariable: dir}
+	env := map[string]string{ProjectVariable: dir}
 	maps.Copy(env, job.Task.Env)
 	job.Task.Env = env
 }

@@ -7,13 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/run/preset"
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/internal/envvar"
 )
 
 // exportVariables gives the installer its variables of -env. It notes those that it inherits, and those that it does not get.
-func (e *Environment) exportVariables(req *request.Request, p *preset.Preset) error {
+func (e *Environment) exportVariables(req *request.Request, p *Preset) error {
 	exported := map[string]string{}
 	if req.InheritsVariables() {
 		e.noteInherited(req, p, exported)
@@ -38,7 +37,7 @@ func (e *Environment) exportVariables(req *request.Request, p *preset.Preset) er
 }
 
 // noteInherited makes the caller's settings of the installer part of the code. It adds those to exported that the setup must spell out.
-func (e *Environment) noteInherited(req *request.Request, p *preset.Preset, exported map[string]string) {
+func (e *Environment) noteInherited(req *request.Request, p *Preset, exported map[string]string) {
 	for name, digest := range callerSettings(req, p) {
 		if slices.ContainsFunc(envvar.InstallerPaths(name, os.Getenv(name)), existsHere) { // the installer runs in another directory
 			exported[name] = os.Getenv(name)
@@ -56,7 +55,7 @@ func (e *Environment) noteInherited(req *request.Request, p *preset.Preset, expo
 }
 
 // noteUnsent notes the caller's settings that an installer on another machine does not get.
-func (e *Environment) noteUnsent(req *request.Request, p *preset.Preset) {
+func (e *Environment) noteUnsent(req *request.Request, p *Preset) {
 	for name := range callerSettings(req, p) {
 		if filepath.IsAbs(name) { // a file of settings
 			p.Unsent = append(p.Unsent, name)
@@ -70,7 +69,7 @@ func (e *Environment) noteUnsent(req *request.Request, p *preset.Preset) {
 }
 
 // callerSettings returns the variables and files with settings that the installer reads, each with a digest. -env overrides them.
-func callerSettings(req *request.Request, p *preset.Preset) iter.Seq2[string, string] {
+func callerSettings(req *request.Request, p *Preset) iter.Seq2[string, string] {
 	return func(yield func(name, digest string) bool) {
 		settings := envvar.InstallerSettings(os.Environ())
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
@@ -85,7 +84,7 @@ func callerSettings(req *request.Request, p *preset.Preset) iter.Seq2[string, st
 }
 
 // callerVariables returns the caller's variables that the preset's files refer to. -env overrides them.
-func callerVariables(req *request.Request, p *preset.Preset) iter.Seq2[string, string] {
+func callerVariables(req *request.Request, p *Preset) iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		for _, name := range p.Variables {
 			_, overridden := req.Tasks.Env[name]

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/command/state/untraced"
-	"github.com/sheaf-run/agent/command/term/remedy"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -61,7 +61,7 @@ func (c *comparer) compareCommand(s *journal.TaskRecord, t *deps.Trace) (reason 
 	h := &c.earlier.history
 	switch reason := c.compareParts(s); {
 	case c.run.opts.Rerun:
-		return remedy.RerunIsSet
+		return output.RemedyRerunIsSet
 	case c.run.opts.Accept:
 		return ""
 	case reason != "", s.Reason != "":

@@ -6,11 +6,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/state/ledger"
 	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -120,7 +119,7 @@ func (l editLedger) findUnsaved(root string, found *unsavedEdits) (links []strin
 // editSaver copies edited originals aside before their tasks run again.
 type editSaver struct {
 	*originals
-	copies      *aside.Dir
+	copies      *move.Aside
 	saved       map[string]bool // by each root that was visited: many rows may name one directory
 	count       int
 	unsaved     examples
@@ -135,7 +134,7 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 		return nil
 	}
 	defer o.flush()
-	s := editSaver{originals: o, copies: aside.New(".", aside.Originals), saved: map[string]bool{}}
+	s := editSaver{originals: o, copies: move.NewAside(".", move.Originals), saved: map[string]bool{}}
 	for unit := range plan.Units {
 		first, end := plan.Range(unit)
 		if states[first] != Pending || s.saveUnit(first, end) {
@@ -147,14 +146,14 @@ func (o *originals) saveEdits(states []State) (warnings []string) {
 	}
 	warnings = s.copies.Report()
 	if o.run.paths.Out != "." { // the end of the run has those of -o
-		warnings = append(warnings, aside.Reminders(".")...)
+		warnings = append(warnings, move.Reminders(".")...)
 	}
 	warnings = s.unprotected.appendTo(warnings, "tasks run again on %s that they have already edited, and that cannot be copied aside\n"+
 		"if you have not touched them for that, restore them from a backup", "file")
 	if s.firstErr != nil {
 		hint := "touch those files"
 		if stamp.Contents() != nil {
-			hint = remedy.NoResume
+			hint = output.RemedyNoResume
 		}
 		warnings = s.unsaved.appendTo(warnings, "skipping the items of %s that tasks have edited, and that cannot be copied aside first\n"+
 			strings.ReplaceAll(s.firstErr.Error(), "%", "%%")+"; to repeat the items without a copy, "+hint, "file")

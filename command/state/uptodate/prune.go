@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/runpath"
 	"github.com/sheaf-run/agent/command/state/stamp"
@@ -76,7 +76,7 @@ func (p *pruner) mayBeMovedItem(s *journal.TaskRecord, path string) bool {
 
 // setDoubtfulAside moves them to the working directory, since later steps read -o. It deselects and returns those that it cannot move.
 func (p *pruner) setDoubtfulAside() (kept []string) {
-	dir := aside.New(".", aside.Pruned)
+	dir := move.NewAside(".", move.Pruned)
 	p.names = slices.DeleteFunc(p.names, func(name string) bool {
 		stays := p.doubtful[name] && dir.Move(p.run.out.label(name), name) != nil
 		if stays {

@@ -11,7 +11,6 @@ import (
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 	"github.com/sheaf-run/agent/internal/deps"
 )
 
@@ -88,11 +87,11 @@ func (f *findings) report(states []State, c *comparer, verdict deps.Verdict) {
 		missing.add(path)
 	}
 	w := missing.appendTo(f.warnings, "cannot find %s that finished tasks have added to\n"+
-		"to get their part back, "+remedy.NoResume+"; if it does not matter, add -ignore PATH", "file")
+		"to get their part back, "+output.RemedyNoResume+"; if it does not matter, add -ignore PATH", "file")
 	w = f.cannotRunAgain.appendTo(w, "cannot repeat %s that tasks deleted or emptied", "item")
-	hint := "touch these files or " + remedy.NoResume
+	hint := "touch these files or " + output.RemedyNoResume
 	if c.earlier.contents != nil {
-		hint = remedy.NoResume
+		hint = output.RemedyNoResume
 	}
 	w = f.held.appendTo(w, "not repeating %s that their tasks have already changed\nto repeat them anyway, "+hint, "item")
 	w = f.twice.appendTo(w, "repeating %s that their tasks have already changed", "item")
@@ -130,7 +129,7 @@ func (f *findings) countLine(states []State, c *comparer) string {
 		return line + ": " + f.firstReason
 	case f.untracedSince != 0 && f.run.opts.Mode == Resume:
 		if other := c.fallback.LastOtherChange(); other.IsAfter(f.untracedSince) {
-			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, "+remedy.Rerun, line, other.Path)
+			return fmt.Sprintf("%s; %q changed, but finished items have no trace: if they read it, "+output.RemedyRerun, line, other.Path)
 		}
 	}
 	return line

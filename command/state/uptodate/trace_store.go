@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/stamp"
-	"github.com/sheaf-run/agent/command/term/remedy"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/subpath"
@@ -205,5 +205,5 @@ func (s *traceStore) warnOverwritten() {
 		}
 	}
 	s.run.opts.warnAll(files.appendTo(nil, "several tasks have overwritten %s\n"+
-		remedy.OwnFile+"; if it does not matter, add -ignore PATH", "file"))
+		output.RemedyOwnFile+"; if it does not matter, add -ignore PATH", "file"))
 }

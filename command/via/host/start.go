@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/command/state/detach"
 	"github.com/sheaf-run/agent/command/state/localrun"
 )
 
@@ -52,7 +51,7 @@ func (s server) start(request startRequest, stdin io.Reader) (err error) {
 			reserve(s.state).fill()
 		}
 		cmd := exec.Command(words[0], words[1:]...)
-		cmd.Dir, cmd.SysProcAttr = "/", detach.NewSession()
+		cmd.Dir, cmd.SysProcAttr = "/", localrun.NewSession()
 		cmd.Env = append(os.Environ(), agentVariable+"="+self, recordVariable+"="+string(r),
 			valuesVariable+"="+hex.EncodeToString([]byte(strings.Join(request.Env, "\x00"))))
 		if err = cmd.Start(); err == nil {

@@ -16,7 +16,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/command/files/removals"
-	"github.com/sheaf-run/agent/command/state/detach"
 	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -115,13 +114,13 @@ func become() error {
 		env[relayVariable] = relayToTerminal
 	}
 	if !c.IsQuery { // the shell's variables say where the state is
-		if env[detach.RecordVariable], err = localrun.Create(); err != nil {
+		if env[localrun.RecordVariable], err = localrun.Create(); err != nil {
 			return err
 		}
 		env[removals.Variable] = r.path(removalsFile)
-		err = os.Symlink(env[detach.RecordVariable], r.path(statusLink))
+		err = os.Symlink(env[localrun.RecordVariable], r.path(statusLink))
 		for _, name := range []string{localrun.StdoutFile, localrun.StderrFile} { // for `agent job logs`
-			err = errors.Join(err, os.Symlink(r.path(name), filepath.Join(env[detach.RecordVariable], name)))
+			err = errors.Join(err, os.Symlink(r.path(name), filepath.Join(env[localrun.RecordVariable], name)))
 		}
 	}
 	for entry := range strings.SplitSeq(string(values), "\x00") {

@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/aside"
 	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/files/userfile"
 )
@@ -252,4 +251,4 @@ func FirstFile(root string) (first string) {
 func (d *Dir) Above() (placed, unchanged []string) { return d.rescuer.placed, d.rescuer.taken }
 
 // KeptAbove returns the directories in which any run has kept files that tasks wrote above the output directory.
-func KeptAbove(dir string) []string { return aside.List(dir, abovePrefix) }
+func KeptAbove(dir string) []string { return move.ListAside(dir, abovePrefix) }

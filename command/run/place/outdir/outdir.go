@@ -17,7 +17,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sheaf-run/agent/command/files/aside"
 	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/filelock"
@@ -60,13 +59,13 @@ type Dir struct {
 	clearing    errgroup.Group
 	owners
 
-	replacedOnlyCopies, replacedEdits *aside.Dir
+	replacedOnlyCopies, replacedEdits *move.Aside
 }
 
 // New returns the output directory at a path. It changes nothing on disk.
 func New(path string) *Dir {
 	d := &Dir{path: path, owners: newOwners(path), spares: make(chan int, maxSpares),
-		replacedOnlyCopies: aside.New(path, aside.OnlyCopies), replacedEdits: aside.New(path, aside.Edited)}
+		replacedOnlyCopies: move.NewAside(path, move.OnlyCopies), replacedEdits: move.NewAside(path, move.Edited)}
 	d.clearing.SetLimit(netfs.Concurrency)
 	return d
 }

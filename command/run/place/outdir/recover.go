@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/internal/filelock"
 )
@@ -44,7 +44,7 @@ func (f Foreign) Lock() string { return join(f.Path, lockName) }
 // Recover removes the staging directories of runs that have died, and returns the items that it moved back. What it cannot remove is left
 // to the next run.
 func Recover(dir string) (restored []string, foreign []Foreign) {
-	for _, path := range aside.List(dir, StagingPrefix) {
+	for _, path := range move.ListAside(dir, StagingPrefix) {
 		entries, _ := os.ReadDir(path) // then it cannot be locked either
 		_, err := os.Lstat(join(path, lockName))
 		isDeclaredDead := errors.Is(err, fs.ErrNotExist) && len(entries) > 0 // a run creates its lock first

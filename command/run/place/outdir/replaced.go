@@ -4,7 +4,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/sheaf-run/agent/command/files/aside"
 	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/files/removals"
 	"github.com/sheaf-run/agent/command/state/onlycopy"
@@ -52,7 +51,7 @@ func (c *commit) protect() error {
 			isRecorded, isEdited = d.Guard.find(name)
 		}
 		isOnlyCopy := d.Guard.OnlyCopies.Has(name)
-		var destination *aside.Dir
+		var destination *move.Aside
 		switch {
 		case !exists:
 		case isOnlyCopy, consumed, d.KeepReplaced: // if this task has consumed a file, so has most likely an earlier one without a mark

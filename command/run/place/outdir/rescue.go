@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/command/files/aside"
 	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/state/statedir"
@@ -100,10 +99,10 @@ func (r *rescuer) rescue(root string, partition int) error {
 func (r *rescuer) keep(root string) (string, error) {
 	parent, base := filepath.Split(r.staging)
 	dir := parent + workdir.KeptPrefix + strings.TrimPrefix(base, StagingPrefix)
-	if err := aside.Create(dir, 0o700); err != nil {
+	if err := move.CreateAside(dir, 0o700); err != nil {
 		return root, err
 	}
-	kept := aside.FreePath(join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix)))
+	kept := move.FreePath(join(dir, strings.TrimSuffix(filepath.Base(root), TaskSuffix)))
 	return kept, move.Rename(root, kept)
 }
 
@@ -202,4 +201,4 @@ func (d *Dir) Restored() []string {
 }
 
 // Kept returns the directories in which any run has kept the outputs of unfinished tasks.
-func Kept(dir string) []string { return aside.List(dir, workdir.KeptPrefix) }
+func Kept(dir string) []string { return move.ListAside(dir, workdir.KeptPrefix) }

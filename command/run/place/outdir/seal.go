@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/state/statedir"
 )
 
@@ -108,7 +108,7 @@ func (s Sealed) Remove() {
 
 // UnsentDirs returns the directories with the files that runs which have ended did not upload. It must follow [Recover].
 func UnsentDirs(dir string) (dirs []string) {
-	for _, path := range aside.List(dir, unsentPrefix) {
+	for _, path := range move.ListAside(dir, unsentPrefix) {
 		staging := join(dir, StagingPrefix+strings.TrimPrefix(filepath.Base(path), unsentPrefix))
 		if _, err := os.Lstat(staging); err != nil && os.Remove(path) != nil { // unless it is empty
 			dirs = append(dirs, path)
@@ -119,7 +119,7 @@ func UnsentDirs(dir string) (dirs []string) {
 
 // Unsent returns the files of each task in a directory of UnsentDirs.
 func Unsent(dir string) (tasks []Sealed, err error) {
-	for _, root := range aside.List(dir, "") {
+	for _, root := range move.ListAside(dir, "") {
 		s, err := readSealed(filepath.Clean(root))
 		if err != nil {
 			return nil, err

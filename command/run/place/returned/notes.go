@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/command/term/remedy"
 )
 
 // maxKept bounds the paths of AddKept.
@@ -32,7 +31,7 @@ func (n *Notes) AddKept(p string) {
 func (r *Receiver) Warnings() []string {
 	n := &r.Notes
 	list := n.merged.AppendTo(nil, "several tasks returned the same content for %s, and you have it once\n"+
-		"no task sees what another one appends: "+remedy.PrintOrWrite+" for each item")
+		"no task sees what another one appends: "+output.RemedyPrintOrWrite+" for each item")
 	list = n.unseen.AppendTo(list, "tasks did not see %s, and returned the content that you already have\n"+
 		"if they append to these files, send them with -with PATH")
 	list = n.rewritten.AppendTo(list, "tasks did not see their earlier results, and wrote them anew: %s; to continue, add -with PATH")
@@ -48,5 +47,5 @@ func (r *Receiver) Warnings() []string {
 		}
 	}
 	return kept.AppendTo(list, "what a worker wrote before it was ready does not come back, such as %s\n"+
-		remedy.WriteToOut)
+		output.RemedyWriteToOut)
 }

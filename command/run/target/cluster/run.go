@@ -14,7 +14,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/target/copies"
-	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -47,7 +46,7 @@ type run struct {
 	ui        *output.UI
 	req       *request.Request // in a feed, it may have its own -j
 	in        target.Inputs
-	scratch   *scratch.Dir
+	scratch   *target.Scratch
 	transport transport
 
 	leavesOut bool // the run has become an orphan, whose {out} the next command commits
@@ -56,7 +55,7 @@ type run struct {
 // NewRun implements [target.Target].
 func (t *Target) NewRun(in target.Inputs) target.Run {
 	req := in.Work.Request
-	r := &run{target: t, ui: t.env.UI, req: req, in: in, scratch: scratch.New(req)}
+	r := &run{target: t, ui: t.env.UI, req: req, in: in, scratch: target.NewScratch(req)}
 	if req.OnCopies() {
 		r.transport = copies.New(r.ui, t.client, in, r.scratch)
 	} else {

@@ -12,7 +12,6 @@ import (
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/output"
@@ -32,7 +31,7 @@ type Transport struct {
 	ui      *output.UI
 	client  *api.Client
 	in      target.Inputs
-	scratch *scratch.Dir
+	scratch *target.Scratch
 
 	// Describe sets these, as far as it gets.
 	history  *project.History
@@ -41,7 +40,7 @@ type Transport struct {
 }
 
 // New returns the transport of a run.
-func New(ui *output.UI, client *api.Client, in target.Inputs, temp *scratch.Dir) *Transport {
+func New(ui *output.UI, client *api.Client, in target.Inputs, temp *target.Scratch) *Transport {
 	return &Transport{ui: ui, client: client, in: in, scratch: temp}
 }
 

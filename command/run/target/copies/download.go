@@ -21,7 +21,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/place/returned"
-	"github.com/sheaf-run/agent/command/run/target/scratch"
+	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
@@ -65,7 +65,7 @@ type downloader struct {
 	run        string
 	layout     layout
 	out        *outdir.Dir // nil without -o
-	scratch    *scratch.Dir
+	scratch    *target.Scratch
 	exactModes bool // tasks have the caller's umask
 }
 

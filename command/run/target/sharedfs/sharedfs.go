@@ -15,7 +15,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/place"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/target"
-	"github.com/sheaf-run/agent/command/run/target/scratch"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/deps"
@@ -37,11 +36,11 @@ type Transport struct {
 	work        *workload.Work
 	out         *place.Out
 	checkpoints *checkpoint.Store
-	scratch     *scratch.Dir
+	scratch     *target.Scratch
 }
 
 // New returns the transport of a run.
-func New(ui *output.UI, in target.Inputs, temp *scratch.Dir) *Transport {
+func New(ui *output.UI, in target.Inputs, temp *target.Scratch) *Transport {
 	return &Transport{ui: ui, work: in.Work, out: in.Out, checkpoints: in.Checkpoints, scratch: temp}
 }
 

@@ -1,5 +1,4 @@
-// Package preset turns the package lists of a project into the setup of a task.
-package preset
+package software
 
 import (
 	"errors"

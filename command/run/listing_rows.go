@@ -1,4 +1,4 @@
-package listing
+package run
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 )
 
 // readRows reads the table of -rows. names are the placeholders of the command.
-func (s *Source) readRows(ctx context.Context, builder *flagjob.Builder, names []string) (err error) {
+func (s *itemSource) readRows(ctx context.Context, builder *flagjob.Builder, names []string) (err error) {
 	file, o := s.req.Items.Rows, s.req.Items.Table
 	o.Names, o.NullFlag = names, "-0"
 	s.fromStdin = file == "-"

@@ -1,5 +1,4 @@
-// Package scratch has the temporary files of a run on other machines.
-package scratch
+package target
 
 import (
 	"context"
@@ -20,20 +19,20 @@ import (
 // stdinDelay is how long stdin may stay open before the user learns that the command waits for its end.
 const stdinDelay = 2 * time.Second
 
-// Dir is a hidden directory on the file system of the working directory, if that is writable. It is created when it is first needed, and
+// Scratch is a hidden directory on the file system of the working directory, if that is writable. It is created when it is first needed, and
 // the next run removes it after a kill.
-type Dir struct {
+type Scratch struct {
 	req *request.Request
 
 	mu  sync.Mutex
 	dir *outdir.Dir
 }
 
-// New returns the directory of a run.
-func New(req *request.Request) *Dir { return &Dir{req: req} }
+// NewScratch returns the directory of a run.
+func NewScratch(req *request.Request) *Scratch { return &Scratch{req: req} }
 
 // Path returns the path of a file in the directory.
-func (d *Dir) Path(name string) (string, error) {
+func (d *Scratch) Path(name string) (string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.dir == nil {
@@ -62,7 +61,7 @@ func open(shared bool) (*outdir.Dir, error) {
 }
 
 // Close removes the directory.
-func (d *Dir) Close() {
+func (d *Scratch) Close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.dir != nil {
@@ -71,7 +70,7 @@ func (d *Dir) Close() {
 }
 
 // SpoolStdin copies the stdin of a command without items to a file, and returns its name, or "" if there is no data.
-func (d *Dir) SpoolStdin(ctx context.Context, ui *output.UI, w *workload.Work) (string, error) {
+func (d *Scratch) SpoolStdin(ctx context.Context, ui *output.UI, w *workload.Work) (string, error) {
 	in := w.StdinData(ui)
 	if in == nil || d.req.Remote.Detach {
 		return "", nil

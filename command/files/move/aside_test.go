@@ -1,4 +1,4 @@
-package aside_test
+package move_test
 
 import (
 	"os"
@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sheaf-run/agent/command/files/aside"
+	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -18,12 +18,12 @@ func TestEachContentIsSavedOnce(t *testing.T) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := aside.New(parent, aside.Edited).Move(path, "notes"); err != nil {
+		if err := move.NewAside(parent, move.Edited).Move(path, "notes"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var saved []string
-	for _, dir := range aside.List(parent, workdir.ReplacedPrefix) {
+	for _, dir := range move.ListAside(parent, workdir.ReplacedPrefix) {
 		content, err := os.ReadFile(filepath.Join(dir, "notes"))
 		if err != nil {
 			t.Fatal(err)

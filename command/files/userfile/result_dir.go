@@ -1,5 +1,4 @@
-// Package resultdir checks the directory of -o, so that a result neither replaces the user's files nor becomes its own job's input.
-package resultdir
+package userfile
 
 import (
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"slices"
 	"syscall"
 
-	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/output/result"
@@ -22,28 +20,30 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// Layout returns the files that the result of a job has.
-func Layout(job *sheaf.Job, flat bool) result.Layout {
+// This file checks the directory of -o, so that a result neither replaces the user's files nor becomes its own job's input.
+
+// ResultLayout returns the files that the result of a job has.
+func ResultLayout(job *sheaf.Job, flat bool) result.Layout {
 	reduce := job.Reduce != nil
 	return result.Layout{Outputs: len(job.Outputs) > 0 || reduce, Logs: true, Flat: flat, Table: job.Split.Columns() != nil, Reduce: reduce}
 }
 
-// Check returns an error if a result cannot be written to dir, or would replace the user's files there.
-func Check(dir string, layout result.Layout) error {
+// CheckResultDir returns an error if a result cannot be written to dir, or would replace the user's files there.
+func CheckResultDir(dir string, layout result.Layout) error {
 	if err := CheckWritable(dir); err != nil {
 		return err
 	}
 	return result.Check(dir, layout)
 }
 
-// CheckJob checks dir before a run starts, so that its result is not lost at the end. A local run also writes the outputs of failed
+// CheckJobResult checks dir before a run starts, so that its result is not lost at the end. A local run also writes the outputs of failed
 // attempts there.
-func CheckJob(ui *output.UI, job *sheaf.Job, dir string, flat, local bool) error {
-	if err := Check(dir, Layout(job, flat)); err != nil {
+func CheckJobResult(ui *output.UI, job *sheaf.Job, dir string, flat, local bool) error {
+	if err := CheckResultDir(dir, ResultLayout(job, flat)); err != nil {
 		return err
 	}
 	if local && job.Failure.KeepOutput {
-		if err := Check(filepath.Join(dir, result.FailedDir), result.Layout{Outputs: true}); err != nil {
+		if err := CheckResultDir(filepath.Join(dir, result.FailedDir), result.Layout{Outputs: true}); err != nil {
 			return err
 		}
 	}
@@ -132,8 +132,8 @@ func checkResultAsInput(ui *output.UI, job *sheaf.Job, dir string) error {
 	return nil
 }
 
-// CheckBucket rejects a job with an input that is within the prefix of a result, or whose split may read that result as data.
-func CheckBucket(job *sheaf.Job, result s3.Location) error {
+// CheckResultBucket rejects a job with an input that is within the prefix of a result, or whose split may read that result as data.
+func CheckResultBucket(job *sheaf.Job, result s3.Location) error {
 	rule := inputRule(job)
 	for _, in := range job.Inputs {
 		input, err := s3.ParseLocation(in.Source)
@@ -152,11 +152,11 @@ func CheckBucket(job *sheaf.Job, result s3.Location) error {
 
 // FilesUnder returns the sorted paths of the files of the result in dir, if dir is under root.
 func FilesUnder(root, dir string) (files []string) {
-	rel, ok := userfile.RelativePath(root, dir)
+	rel, ok := RelativePath(root, dir)
 	if dir == "" || !ok {
 		return nil
 	}
-	_ = result.Walk(dir, func(name string) error { // CheckJob reports errors
+	_ = result.Walk(dir, func(name string) error { // CheckJobResult reports errors
 		files = append(files, filepath.Join(root, rel, name))
 		return nil
 	})
@@ -208,7 +208,7 @@ func CheckWritable(dir string) error {
 			return exit.Usagef("write the result to %q: %v", dir, err)
 		case !info.IsDir():
 			return exit.Usagef("write the result to %q: %s is not a folder\nname a folder with -o; it need not exist", dir, ancestor)
-		case !userfile.IsWritable(ancestor):
+		case !IsWritable(ancestor):
 			return exit.Usagef("write the result to %q: no permission to write to %s\nname another folder with -o", dir, ancestor)
 		}
 		return nil

@@ -1,4 +1,4 @@
-package aside
+package move
 
 import (
 	"fmt"
@@ -24,11 +24,11 @@ var reportFormats = map[Reason]string{
 }
 
 // Report returns the warning about the files that this run has set aside, if any. [Reminders] has that about OnlyCopies.
-func (d *Dir) Report() []string {
+func (d *Aside) Report() []string {
 	if d.path == "" || d.reason == OnlyCopies {
 		return nil
 	}
-	label, _ := Describe(d.path)
+	label, _ := DescribeAside(d.path)
 	return d.files.AppendTo(nil, fmt.Sprintf(reportFormats[d.reason], "%s", strings.ReplaceAll(label, "%", "%%")))
 }
 
@@ -36,12 +36,12 @@ func (d *Dir) Report() []string {
 func Reminders(parent string) (warnings []string) {
 	var others output.Examples
 	var otherBytes int64
-	for _, dir := range List(parent, workdir.ReplacedPrefix) {
+	for _, dir := range ListAside(parent, workdir.ReplacedPrefix) {
 		if hasReason := strings.Contains(strings.TrimPrefix(filepath.Base(dir), workdir.ReplacedPrefix), "-"); hasReason {
 			bytes, _ := measure(dir)
 			otherBytes += bytes
 			others.Add(dir)
-		} else if label, hasFiles := Describe(dir); hasFiles {
+		} else if label, hasFiles := DescribeAside(dir); hasFiles {
 			warnings = append(warnings, "outputs have replaced other files of the same name, which are kept in "+label+
 				"\nthey may be the only copies: move them to where you want them")
 		}
@@ -52,8 +52,8 @@ func Reminders(parent string) (warnings []string) {
 	return warnings
 }
 
-// Describe returns the quoted path of a directory with its size, and whether it still has files of the user.
-func Describe(dir string) (label string, hasFiles bool) {
+// DescribeAside returns the quoted path of a directory with its size, and whether it still has files of the user.
+func DescribeAside(dir string) (label string, hasFiles bool) {
 	bytes, hasFiles := measure(dir)
 	return fmt.Sprintf("%q (%s)", dir, output.Bytes(bytes)), hasFiles
 }

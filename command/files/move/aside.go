@@ -1,5 +1,4 @@
-// Package aside keeps the user's files that Sheaf would otherwise replace or remove, in hidden directories that it never empties.
-package aside
+package move
 
 import (
 	"errors"
@@ -13,10 +12,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/sheaf-run/agent/command/files/move"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
+
+// This file keeps the user's files that Sheaf would otherwise replace or remove, in hidden directories that it never empties.
 
 // Reason says why files are set aside. It is a part of their directory's name.
 type Reason string
@@ -33,8 +33,8 @@ const (
 // ignoreFile keeps a directory out of version control.
 const ignoreFile = ".gitignore"
 
-// Dir is the directory that one run fills for one reason. It is created with its first file.
-type Dir struct {
+// Aside is the directory that one run fills for one reason. It is created with its first file.
+type Aside struct {
 	parent string
 	reason Reason
 	path   string   // "" until it exists
@@ -43,11 +43,11 @@ type Dir struct {
 	files  output.Examples
 }
 
-// New returns a directory within parent.
-func New(parent string, reason Reason) *Dir { return &Dir{parent: parent, reason: reason} }
+// NewAside returns a directory within parent.
+func NewAside(parent string, reason Reason) *Aside { return &Aside{parent: parent, reason: reason} }
 
-// Create creates a directory for files that are set aside, unless it exists.
-func Create(path string, mode fs.FileMode) error {
+// CreateAside creates a directory for files that are set aside, unless it exists.
+func CreateAside(path string, mode fs.FileMode) error {
 	if err := os.MkdirAll(path, mode); err != nil {
 		return err
 	}
@@ -57,22 +57,22 @@ func Create(path string, mode fs.FileMode) error {
 
 // Move saves a file that the caller is about to replace or remove, under a relative name. The file stays in its place if an earlier
 // directory has the same bytes under that name, or if it had to be copied to another file system.
-func (d *Dir) Move(path, name string) error {
+func (d *Aside) Move(path, name string) error {
 	return d.save(path, name, func(from, to string) error {
 		err := os.Rename(from, to)
 		if errors.Is(err, syscall.EXDEV) {
-			return move.CopyDurably(from, to)
+			return CopyDurably(from, to)
 		}
 		return err
 	})
 }
 
 // Copy is like Move, but always leaves the file in its place.
-func (d *Dir) Copy(path, name string) error { return d.save(path, name, move.CopyDurably) }
+func (d *Aside) Copy(path, name string) error { return d.save(path, name, CopyDurably) }
 
-func (d *Dir) save(path, name string, transfer func(from, to string) error) error {
+func (d *Aside) save(path, name string, transfer func(from, to string) error) error {
 	if !d.listed {
-		d.others, d.listed = List(d.parent, workdir.ReplacedPrefix), true
+		d.others, d.listed = ListAside(d.parent, workdir.ReplacedPrefix), true
 	}
 	if slices.ContainsFunc(d.others, func(dir string) bool { return isCopy(path, dir+"/"+name) }) {
 		return nil
@@ -92,18 +92,18 @@ func (d *Dir) save(path, name string, transfer func(from, to string) error) erro
 func isCopy(path, other string) bool {
 	a, _ := os.Lstat(path) // SameFile accepts nil
 	b, err := os.Lstat(other)
-	return err == nil && !os.SameFile(a, b) && move.SameContent(path, other)
+	return err == nil && !os.SameFile(a, b) && SameContent(path, other)
 }
 
 // prepare returns a free path for a name, and creates the directories above it.
-func (d *Dir) prepare(name string) (string, error) {
+func (d *Aside) prepare(name string) (string, error) {
 	if d.path == "" {
 		path := join(d.parent, workdir.ReplacedPrefix+string(d.reason)+strconv.Itoa(int(rand.Int32())))
 		mode := fs.FileMode(0o700) // the files may come from private directories
 		if d.reason == OnlyCopies || d.reason == Edited {
 			mode = 0o777 // whoever shares -o may need them
 		}
-		if err := Create(path, mode); err != nil {
+		if err := CreateAside(path, mode); err != nil {
 			return "", err
 		}
 		d.path = path
@@ -131,8 +131,8 @@ func join(dir, name string) string {
 	return strings.TrimSuffix(dir, "/") + "/" + name
 }
 
-// List returns the sorted directories within a parent whose names have a prefix.
-func List(parent, prefix string) (paths []string) {
+// ListAside returns the sorted directories within a parent whose names have a prefix.
+func ListAside(parent, prefix string) (paths []string) {
 	f, err := os.Open(parent)
 	if err != nil {
 		return nil

@@ -1,4 +1,4 @@
-package listing
+package run
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 
 // cut replaces the files of a list, or stdin, by their pieces. It returns nil for URLs, which the job's own split cuts. earlierBytes is the
 // size of the pieces of the run that is resumed, or 0.
-func (s *Source) cut(ctx context.Context, list *items.List, earlierBytes int64, concurrency int) (*pieces.Set, error) {
+func (s *itemSource) cut(ctx context.Context, list *items.List, earlierBytes int64, concurrency int) (*pieces.Set, error) {
 	req := s.req
 	o := pieces.Options{
 		Pipe:         req.Pieces.Pipe,
@@ -76,8 +76,8 @@ func cutURLs(list *items.List, url string, o pieces.Options) error {
 	return nil
 }
 
-// Close removes the temporary files of pieces, if the selection has any.
-func Close(ui *output.UI, s workload.Selection) {
+// closeSelection removes the temporary files of pieces, if the selection has any.
+func closeSelection(ui *output.UI, s workload.Selection) {
 	if err := s.Pieces.Close(); err != nil {
 		ui.Warn(err.Error() + "\nadd -o DIR, and name the output with {out}")
 	}

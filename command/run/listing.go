@@ -1,5 +1,4 @@
-// Package listing reads the items that a request names.
-package listing
+package run
 
 import (
 	"context"
@@ -21,18 +20,18 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
-// Source is where the items of a request come from. Tables are read first, and files are listed only after the state of earlier runs has
+// itemSource is where the items of a request come from. Tables are read first, and files are listed only after the state of earlier runs has
 // been recovered.
-type Source struct {
+type itemSource struct {
 	ui        *output.UI
 	req       *request.Request
 	options   items.Options
 	fromStdin bool
 }
 
-// Open finds the source of the items: the arguments before "--" and the flags, or else stdin if the command uses any.
-func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *request.Request) (*Source, error) {
-	s := &Source{ui: ui, req: req, options: items.Options{Args: req.Args, OutDir: req.Output.Dir}}
+// openSource finds the source of the items: the arguments before "--" and the flags, or else stdin if the command uses any.
+func openSource(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *request.Request) (*itemSource, error) {
+	s := &itemSource{ui: ui, req: req, options: items.Options{Args: req.Args, OutDir: req.Output.Dir}}
 	if b := req.Output.Bucket; b != nil {
 		s.options.OutBucket = new(b.Location())
 	}
@@ -75,13 +74,13 @@ func Open(ctx context.Context, ui *output.UI, builder *flagjob.Builder, req *req
 }
 
 // HasItems reports whether there is a list, which may be empty. Without one the command runs once.
-func (s *Source) HasItems() bool {
+func (s *itemSource) HasItems() bool {
 	o := &s.options
 	return s.fromStdin || len(o.Args) > 0 || o.Rows != nil || len(o.Sweep) > 0
 }
 
 // List lists the items. j may be nil. concurrency is the number of tasks that the target runs at a time.
-func (s *Source) List(ctx context.Context, earlier *uptodate.Earlier, concurrency int) (workload.Selection, error) {
+func (s *itemSource) List(ctx context.Context, earlier *uptodate.Earlier, concurrency int) (workload.Selection, error) {
 	o := s.options
 	o.Streams = []io.Writer{s.ui.Stdout, s.ui.Stderr}
 	o.OnListed = s.ui.Counter("listed %s items")

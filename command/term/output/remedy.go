@@ -1,0 +1,38 @@
+package output
+
+import (
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// This file has the phrases of messages that name the flags and habits of the command line. A program that drives `agent run -feed`
+// has other ways to do the same, so it can get a code in the place of each.
+
+// The Python package of 0.5.0 and before matches these phrases, so their words must not change.
+const (
+	RemedyInstallPackages = "add -python or -conda FILE"
+	RemedyWriteToOut      = "write results to {out} or to a new file for each item, and logs to stderr"
+	RemedyPrintOrWrite    = "print to stdout, or write one file"
+	RemedyOwnFile         = "give each task its own file, as -o DIR and {out} do"
+	RemedyNoResume        = "run without -resume"
+	RemedyNoTrace         = "add -no-trace"
+	RemedyRerun           = "add -rerun"
+	RemedyRerunIsSet      = "-rerun is set"
+)
+
+// remedyCodes are part of the protocol of -feed.
+var remedyCodes = strings.NewReplacer(
+	RemedyInstallPackages, "<<install-packages>>",
+	RemedyWriteToOut, "<<write-to-out>>",
+	RemedyPrintOrWrite, "<<print-or-write>>",
+	RemedyOwnFile, "<<own-file>>",
+	RemedyNoResume, "<<no-resume>>",
+	RemedyNoTrace, "<<no-trace>>",
+	RemedyRerun, "<<rerun>>",
+	RemedyRerunIsSet, "<<rerun-is-set>>",
+	sheaf.MsgStillOpen, "<<still-open>>",
+)
+
+// EncodeRemedies replaces the phrases in a message by their codes.
+func EncodeRemedies(message string) string { return remedyCodes.Replace(message) }
