@@ -31,7 +31,7 @@ import (
 	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server"
@@ -52,7 +52,7 @@ type Options struct {
 	// MoreJobs are the other jobs of Job's pipeline. The servers then enforce the parallelism of each.
 	MoreJobs []*sheaf.Job
 	// Shell, if set, makes the exec tasks of Job behave like commands of the caller's shell.
-	Shell *launcher.Shell
+	Shell *localexec.Shell
 	// Engine, if set, starts the containers of Job.
 	Engine *engine.Engine
 	// ServerDir is where the server of an agent without a data directory keeps its state. If empty, that is in memory.

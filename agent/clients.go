@@ -17,8 +17,8 @@ import (
 	"github.com/sheaf-run/agent/client/fingerprint"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/gossip"
-	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -164,7 +164,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	conf.StopsOnFullDisk = a.opts.Job != nil
 	conf.KeepDrivers, conf.Shell, conf.Engine = a.opts.Job != nil, a.opts.Shell, a.opts.Engine
 	if a.opts.Job != nil {
-		conf.SetupDir, conf.ImageDir = launcher.CacheDir("setup"), launcher.CacheDir("images")
+		conf.SetupDir, conf.ImageDir = localexec.CacheDir("setup"), localexec.CacheDir("images")
 	}
 	if job := a.opts.Job; job != nil && job.Parallelism != nil && a.opts.MoreJobs == nil {
 		conf.MaxConcurrent = job.Parallelism.Constant

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/client"
 	"github.com/sheaf-run/agent/client/fingerprint"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/tunnel"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -61,7 +61,7 @@ func Join(ctx context.Context, opts JoinOptions) error {
 		t.Dialer, err = tunnel.NewDialer(token, pipe)
 	}
 	if err == nil && opts.InPlace && pipe == nil {
-		t.Abort, t.AbortGrace = t.Dialer.Tether(), launcher.StopMargin
+		t.Abort, t.AbortGrace = t.Dialer.Tether(), localexec.StopMargin
 	}
 	var reply tunnel.Reply
 	if err == nil {
@@ -84,7 +84,7 @@ func Join(ctx context.Context, opts JoinOptions) error {
 	t.Supervised = os.Getenv("INVOCATION_ID") != "" && pipe == nil // systemd sets it
 	margin := allocationMargin
 	if opts.InPlace {
-		margin = launcher.StopMargin
+		margin = localexec.StopMargin
 		runInPlace(&cc)
 	}
 	if end := cc.Allocation.End; !end.IsZero() { // half of a short allocation is left for starting tasks
@@ -120,11 +120,11 @@ func Join(ctx context.Context, opts JoinOptions) error {
 
 // runInPlace makes a client run tasks as that of a local run does.
 func runInPlace(cc *client.Config) {
-	cc.Shell = &launcher.Shell{Env: os.Environ(), Cores: cc.Allocation.Cores}
+	cc.Shell = &localexec.Shell{Env: os.Environ(), Cores: cc.Allocation.Cores}
 	for i, d := range cc.Drivers {
 		cc.Drivers[i].InProcess = d.Name == "exec" || d.Name == "apptainer"
 	}
-	cc.SetupDir, cc.ImageDir = launcher.CacheDir("setup"), launcher.CacheDir("images") // these outlive the allocation
+	cc.SetupDir, cc.ImageDir = localexec.CacheDir("setup"), localexec.CacheDir("images") // these outlive the allocation
 }
 
 // openPipe is [tunnel.OpenPipe] with a context: nothing interrupts a read from stdin.

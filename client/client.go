@@ -30,7 +30,7 @@ type Client struct {
 	id      sheaf.NodeID
 	dir     string        // the data directory
 	tempDir *scratch.Dir  // dir, if it is temporary
-	copies  *scratch.Dir  // see launcher.Shell.SparesHome; may be nil
+	copies  *scratch.Dir  // see localexec.Shell.SparesHome; may be nil
 	disk    *durable.Disk // syncs the data directory, unless that is temporary
 	state   *statedb.DB
 

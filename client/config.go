@@ -14,7 +14,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/https"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/engine"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -84,7 +84,7 @@ type Config struct {
 	MaxConcurrent int
 
 	// Shell, if set, makes the tasks of a driver in this process behave like commands of the caller's shell.
-	Shell *launcher.Shell
+	Shell *localexec.Shell
 
 	// DeviceDirs are directories with CDI specifications of this node's devices. Later ones take precedence. Two clients on
 	// one machine must not have the same.

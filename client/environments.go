@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/client/setup"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // environments returns the store of what setups build, for a node with these attributes.
@@ -22,7 +22,7 @@ func (c *Client) environments(attributes map[string]string) *setup.Store {
 }
 
 func (c *Client) setupHost() setup.Host {
-	h := setup.Host{Environ: os.Environ(), TaskPath: launcher.DefaultPath, SharesCache: c.cfg.SetupDir != ""}
+	h := setup.Host{Environ: os.Environ(), TaskPath: localexec.DefaultPath, SharesCache: c.cfg.SetupDir != ""}
 	if shell := c.cfg.Shell; shell != nil {
 		h.OnBuild = shell.OnSetup
 		for _, v := range shell.Env {

@@ -27,7 +27,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -133,7 +133,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	p.cache = fileCache
 	p.environments = c.environments(fp.Attributes)
 	keys := &datatoken.Keys{}
-	shell := cmp.Or(c.cfg.Shell, &launcher.Shell{})
+	shell := cmp.Or(c.cfg.Shell, &localexec.Shell{})
 	p.executor = executor.New(executor.Config{
 		Node: sandbox.Node{
 			NodeID:     c.id,

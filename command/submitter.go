@@ -22,7 +22,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/data/output/result"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -180,7 +180,7 @@ func (r *submitter) runLocal(ctx context.Context, agent *localagent.Agent, job *
 		return err
 	}
 	r.ui.WarnEscaped(placement.Warnings...)
-	r.untune = launcher.Tune() // before any task starts
+	r.untune = localexec.Tune() // before any task starts
 	reply, err := r.submit(ctx, client, job)
 	if err != nil {
 		return err

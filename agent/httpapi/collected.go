@@ -3,7 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -14,7 +14,7 @@ func checkCollected(job *sheaf.Job, status sheaf.RunStatus) error {
 		Out      string
 		Detached bool
 	}
-	isOfCommand := json.Unmarshal([]byte(job.Meta[launcher.CommandMeta]), &command) == nil
+	isOfCommand := json.Unmarshal([]byte(job.Meta[localexec.CommandMeta]), &command) == nil
 	if !isOfCommand || command.Detached || status.Terminal() && command.Out == "" {
 		return nil
 	}

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"testing"
 
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -20,7 +20,7 @@ func TestRetryMustBeCollected(t *testing.T) {
 		{`{"out":""}`, sheaf.RunFailed, true},
 		{`{"out":"o"}`, sheaf.RunFailed, false},
 	} {
-		if err := checkCollected(&sheaf.Job{Meta: map[string]string{launcher.CommandMeta: c.meta}}, c.status); (err == nil) != c.allowed {
+		if err := checkCollected(&sheaf.Job{Meta: map[string]string{localexec.CommandMeta: c.meta}}, c.status); (err == nil) != c.allowed {
 			t.Errorf("%s, %s: got %v, want it allowed: %v", c.meta, c.status, err, c.allowed)
 		}
 	}

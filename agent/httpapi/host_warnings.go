@@ -3,7 +3,7 @@ package httpapi
 import (
 	"slices"
 
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/server/state"
 )
 
@@ -12,7 +12,7 @@ const maxUnusableHosts = 5
 
 // unusableHosts warns of the nodes that cannot execute the program of a run, unless that holds for all and is the run's error.
 func unusableHosts(snap *state.Snapshot, r *state.Run) (warnings []string) {
-	if r.Job.Meta[launcher.SameProgramMeta] == "" || r.Stop == state.StopPrepare {
+	if r.Job.Meta[localexec.SameProgramMeta] == "" || r.Stop == state.StopPrepare {
 		return nil
 	}
 	for _, m := range r.Prepare {

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/datatoken"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -47,12 +47,12 @@ type Config struct {
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// PeerAt connects to the service of the node at an address.
 	PeerAt func(address string) (wire.NodesClient, error)
-	// BeforeAttempt is called before a worker gets a partition; see launcher.Shell. It may be nil.
+	// BeforeAttempt is called before a worker gets a partition; see localexec.Shell. It may be nil.
 	BeforeAttempt func(partition int) error
-	// StartInterval is that of launcher.Shell.
+	// StartInterval is that of localexec.Shell.
 	StartInterval time.Duration
-	// OnLateOutput is that of launcher.Shell. It may be nil.
-	OnLateOutput func(launcher.LateOutput)
+	// OnLateOutput is that of localexec.Shell. It may be nil.
+	OnLateOutput func(localexec.LateOutput)
 	// Transient makes the executor push its results to other nodes, instead of keeping them.
 	Transient bool
 	// SharedSignal means that a SIGTERM for the client may reach its tasks too.

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/client/executor/driverpool"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
-	"github.com/sheaf-run/agent/internal/launcher"
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/shareddir"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/internal/workdir"
@@ -169,7 +169,7 @@ func (d *runData) coreSpec() execution.Spec {
 		Checkpoint: job.Task.Checkpoint,
 	}
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
-	s.SameProgram = job.Meta[launcher.SameProgramMeta] != ""
+	s.SameProgram = job.Meta[localexec.SameProgramMeta] != ""
 	hasFiles := len(job.Inputs) > 0 || len(job.Outputs) > 0 || secret.HasFiles(&job.Task)
 	s.Stages = hasFiles || s.Checkpoint || job.Task.HasWritableRoot()
 	s.SyncsOut = job.Meta[shareddir.OutMeta] != ""

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/workerproc"
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 const (
@@ -155,7 +155,7 @@ func (c *workerConversation) rejectRequests() {
 // readLateOutput ends the requests of the process, and reports what it prints from then on. That belongs to no partition.
 func (c *workerConversation) readLateOutput() {
 	p := c.process
-	var late launcher.LateOutput
+	var late localexec.LateOutput
 	closed := p.conn.Finish(func(isStderr bool, data []byte) {
 		stream := &late.Stdout
 		if isStderr {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/shellscript"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -41,7 +41,7 @@ func (t Task) getenv(name string) (value string, set bool) {
 func (t Task) SearchPath() string {
 	list, set := t.getenv("PATH")
 	if !set {
-		list = launcher.DefaultPath
+		list = localexec.DefaultPath
 	}
 	return strings.Join(slices.DeleteFunc(strings.Split(list, ":"), func(dir string) bool { return !path.IsAbs(dir) }), ":")
 }

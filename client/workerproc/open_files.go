@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/data/beneath"
-	"github.com/sheaf-run/agent/internal/lease"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // FindOpenFile returns a file at or below a path that any process has open for writing, or "".
@@ -28,6 +28,6 @@ func HasWriter(e beneath.Entry) bool {
 		return false
 	}
 	defer unix.Close(fd) // ends the lease
-	open, _ := lease.HasWriter(fd)
+	open, _ := filelock.HasWriter(fd)
 	return open
 }

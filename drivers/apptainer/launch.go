@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/drivers/internal/imageconfig"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -150,7 +150,7 @@ func quote(field string) string { return `"` + strings.ReplaceAll(field, `"`, `"
 
 // environment returns the image's variables, overridden by those of the task and of its devices.
 func environment(start *driverpb.Start, img *image) (env []string) {
-	values := map[string]string{"PATH": launcher.DefaultPath, "HOME": "/tmp"}
+	values := map[string]string{"PATH": localexec.DefaultPath, "HOME": "/tmp"}
 	for _, v := range slices.Concat(img.config.Env, start.GetEnv(), start.GetDevices().GetEnv()) {
 		name, value, _ := strings.Cut(v, "=")
 		values[name] = value

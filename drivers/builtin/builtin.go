@@ -20,7 +20,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/supervisor"
 	"github.com/sheaf-run/agent/drivers/trace"
 	"github.com/sheaf-run/agent/drivers/wasm"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,7 +71,7 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 		return true, exec.GuardMain()
 	}
 	if args[1] == trace.ProcessName {
-		launcher.Tune()
+		localexec.Tune()
 		return true, trace.Main()
 	}
 	d, err := New(args[1])
@@ -87,7 +87,7 @@ func PluginMain(args []string) (handled bool, exitCode int) {
 		if len(args) > 2 && args[2] == exec.GuardName {
 			e.Guard = os.Args[0]
 		}
-		launcher.Tune()
+		localexec.Tune()
 	}
 	plugin.Serve(args[1], d)
 	if c, ok := d.(io.Closer); ok {

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/exec"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // afterShell continues once the shell that has started it is gone.
@@ -20,7 +20,7 @@ const afterShell = `while kill -0 $$ 2>/dev/null; do sleep 0.01; done; `
 func openLocal(t *testing.T) *drivertest.Session {
 	t.Helper()
 	d := exec.New()
-	d.Local, d.Guard = &exec.Local{Shell: &launcher.Shell{Env: os.Environ()}}, "true"
+	d.Local, d.Guard = &exec.Local{Shell: &localexec.Shell{Env: os.Environ()}}, "true"
 	if _, err := d.Recover(t.Context(), &driverpb.RecoverRequest{StateDir: t.TempDir()}); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // environment returns the program's environment: the given variables, and the defaults that are missing there.
@@ -20,7 +20,7 @@ func environment(taskEnv, defaults []string) (env []string, path string) {
 			env = append(env, v)
 		}
 	}
-	return env, cmp.Or(getenv(env, "PATH"), launcher.DefaultPath)
+	return env, cmp.Or(getenv(env, "PATH"), localexec.DefaultPath)
 }
 
 // getenv returns the value of a variable, or "".
@@ -54,7 +54,7 @@ func defaultEnv(tmp string) []string {
 	if home == "" {
 		home = cmp.Or(tmp, "/tmp")
 	}
-	list := []string{"PATH=" + launcher.DefaultPath, "HOME=" + home}
+	list := []string{"PATH=" + localexec.DefaultPath, "HOME=" + home}
 	if tmp != "" {
 		list = append(list, "TMPDIR="+tmp)
 	}

@@ -22,7 +22,7 @@ import (
 	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -55,11 +55,11 @@ func parseConfig(data []byte) (*config, error) {
 
 // Local configures a driver that shares its process with a local agent.
 type Local struct {
-	Shell *launcher.Shell // may be nil
+	Shell *localexec.Shell // may be nil
 }
 
 // shell returns the caller's settings, or nil.
-func (d *Driver) shell() *launcher.Shell {
+func (d *Driver) shell() *localexec.Shell {
 	if d.Local == nil {
 		return nil
 	}

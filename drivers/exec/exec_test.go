@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/drivertest"
 	"github.com/sheaf-run/agent/drivers/exec"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 func TestMain(m *testing.M) {
@@ -21,7 +21,7 @@ func TestMain(m *testing.M) {
 		}
 	}
 	drivertest.Main(m, "exec", func() drivers.Driver {
-		launcher.Tune() // as the agent's plugin does
+		localexec.Tune() // as the agent's plugin does
 		return exec.New()
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -141,7 +141,7 @@ func (t *slot) switchUser(user uint32) error {
 	// A new session keyring. This fails only where programs cannot use keyrings either.
 	_, _ = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0)
 	name := "sheaf-" + strconv.FormatUint(uint64(user), 10)
-	t.user, t.defaultEnv = user, []string{"PATH=" + launcher.DefaultPath, "HOME=/tmp", "TMPDIR=/tmp", "USER=" + name, "LOGNAME=" + name}
+	t.user, t.defaultEnv = user, []string{"PATH=" + localexec.DefaultPath, "HOME=/tmp", "TMPDIR=/tmp", "USER=" + name, "LOGNAME=" + name}
 	return nil
 }
 

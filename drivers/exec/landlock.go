@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/mount"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -134,7 +134,7 @@ func (t *slot) withLandlock(c *child, allowed []string, fork func() error) error
 	forked, finished := make(chan error), make(chan struct{})
 	c.finished = finished
 	go mount.OffMainThread(func() {
-		launcher.ResetThread()
+		localexec.ResetThread()
 		err := errors.Join(enter(), unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), landlock.LandlockRestrictSelf(rules.fd, 0))
 		if err == nil {
 			err = fork()

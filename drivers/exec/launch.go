@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/proctree"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/netfs"
 )
 
@@ -260,7 +260,7 @@ func (t *slot) sampledLimit(e *execution) int64 {
 }
 
 // fork finds and starts a task's own program.
-func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, defaults []string, attr *syscall.ProcAttr) error {
+func (c *child) fork(start *driverpb.Start, cfg *config, shell *localexec.Shell, defaults []string, attr *syscall.ProcAttr) error {
 	find := lookPath
 	if shell != nil {
 		defaults = shell.Env
@@ -313,7 +313,7 @@ func (c *child) fork(start *driverpb.Start, cfg *config, shell *launcher.Shell, 
 }
 
 // beforeAttempt calls the caller's hook, if there is one.
-func beforeAttempt(shell *launcher.Shell, env []string) error {
+func beforeAttempt(shell *localexec.Shell, env []string) error {
 	if shell == nil || shell.BeforeAttempt == nil || isSetup(env) {
 		return nil
 	}

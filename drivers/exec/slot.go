@@ -14,7 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/drivers/cgroup"
 	"github.com/sheaf-run/agent/drivers/mount"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // readLen bounds one read of a program's output: a whole pipe.
@@ -80,10 +80,10 @@ func (t *slot) serve(e *execution) {
 			runtime.UnlockOSThread()
 			return
 		}
-		t.mayBlock = launcher.ResetThread()
+		t.mayBlock = localexec.ResetThread()
 		reusable := t.execute(e)
 		if t.mayBlock {
-			launcher.TuneThread()
+			localexec.TuneThread()
 		}
 		runtime.UnlockOSThread()
 		if !reusable {

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/sheaf-run/agent/drivers/driverpb"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // feedPipeSize is the capacity of a program's stdin, and Linux's default limit for users. It holds references to the file's pages, not
@@ -26,24 +26,24 @@ type feeder struct {
 }
 
 // openStdin returns the stdin that the client or the caller chose for an execution. Its File is nil if there is none.
-func openStdin(shell *launcher.Shell, start *driverpb.Start) (launcher.FileRange, error) {
+func openStdin(shell *localexec.Shell, start *driverpb.Start) (localexec.FileRange, error) {
 	if in := start.GetStdin(); in != nil {
 		file, err := os.OpenFile(string(in.GetPath()), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
-		return launcher.FileRange{File: file, Header: in.GetHeader(), Offset: in.GetOffset(), Length: in.GetLength(), Release: file.Close},
+		return localexec.FileRange{File: file, Header: in.GetHeader(), Offset: in.GetOffset(), Length: in.GetLength(), Release: file.Close},
 			err
 	}
 	if shell == nil || shell.OpenStdin == nil || isSetup(start.GetEnv()) {
-		return launcher.FileRange{}, nil
+		return localexec.FileRange{}, nil
 	}
 	partition, err := partitionIndex(start.GetEnv())
 	if err != nil {
-		return launcher.FileRange{}, err
+		return localexec.FileRange{}, err
 	}
 	return shell.OpenStdin(partition)
 }
 
 // startFeeder returns nil if the execution has no stdin of its own.
-func startFeeder(shell *launcher.Shell, start *driverpb.Start) (*feeder, error) {
+func startFeeder(shell *localexec.Shell, start *driverpb.Start) (*feeder, error) {
 	in, err := openStdin(shell, start)
 	if err != nil || in.File == nil {
 		return nil, err

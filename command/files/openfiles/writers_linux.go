@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/sheaf-run/agent/internal/lease"
+	"github.com/sheaf-run/agent/internal/filelock"
 )
 
 // scanLifetime is how long one scan of /proc serves, since a task may replace thousands of files.
@@ -24,7 +24,7 @@ type Writers struct {
 // but not that there is none.
 func (w *Writers) has(name string) (open, certain bool) {
 	if fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0); err == nil {
-		open, certain = lease.HasWriter(fd)
+		open, certain = filelock.HasWriter(fd)
 		_ = unix.Close(fd) // only read
 		if certain {
 			return open, true

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/checkout"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -107,7 +107,7 @@ func (s *script) exec() {
 	if s.Setup != "" {
 		s.linef(buildEnvironment, output.ShellQuote(s.Setup))
 	}
-	options := []string{`env -i PATH=` + launcher.DefaultPath + ` HOME="${HOME:-$dir}" TMPDIR="${TMPDIR:-/tmp}"`}
+	options := []string{`env -i PATH=` + localexec.DefaultPath + ` HOME="${HOME:-$dir}" TMPDIR="${TMPDIR:-/tmp}"`}
 	if s.InheritsEnv {
 		s.linef("# The task inherited the variables of the shell that started the run. Here it inherits yours.")
 		options = []string{"env"}

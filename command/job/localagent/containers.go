@@ -13,7 +13,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/drivers/schema"
 	"github.com/sheaf-run/agent/internal/engine"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -29,7 +29,7 @@ func ChooseEngine(ctx context.Context, ui *output.UI, driver string, images []st
 	})
 	e, reason, err := chooseEngine(ctx, driver, refs, engine.Options{
 		NoPull:   noPull,
-		CacheDir: launcher.CacheDir("engines"),
+		CacheDir: localexec.CacheDir("engines"),
 		Progress: func(line string) { ui.Progressf("%s", output.Escape(line)) },
 		Warn:     func(message string) { ui.WarnEscaped(message) },
 	})

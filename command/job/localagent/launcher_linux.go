@@ -8,7 +8,7 @@ import (
 	"github.com/sheaf-run/agent/drivers/containerd"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/engine"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // chooseEngine compares the engines with a driver, set up as in a local agent.
@@ -17,7 +17,7 @@ func chooseEngine(ctx context.Context, driver string, refs []string, options eng
 	fetcher.UseUserLogins()
 	options.Registry = registry{fetcher}
 	withoutDaemon := apptainer.New()
-	withoutDaemon.CacheDir = launcher.CacheDir("images")
+	withoutDaemon.CacheDir = localexec.CacheDir("images")
 	withoutDaemon.AllowOCIRuntime()
 	if driver == containerd.Name {
 		return engine.Choose(ctx, containerdLauncher{containerd.New()}, refs, options)

@@ -8,12 +8,12 @@ import (
 	"syscall"
 
 	"github.com/sheaf-run/agent/command/state/statedir"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Shell makes exec tasks behave like commands of the caller's shell.
-type Shell = launcher.Shell
+type Shell = localexec.Shell
 
 // PipelineShell returns the shell of a local pipeline. cores is 0 for all.
 func PipelineShell(cores int) *Shell {

@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -72,6 +72,6 @@ func (p *Pipeline) interrupted() error {
 func isolateWorkers(job *sheaf.Job) {
 	meta := map[string]string{}
 	maps.Copy(meta, job.Meta)
-	meta[launcher.InvocationMeta] = rand.Text()
+	meta[localexec.InvocationMeta] = rand.Text()
 	job.Meta = meta
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/state/uptodate"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // feed runs the requests of a program concurrently, on one target and with the same workers.
@@ -42,7 +42,7 @@ func Serve(parent context.Context, ui *output.UI, req *request.Request, tools *s
 	calls *CallLog) error {
 	output.IgnoreSIGPIPE()
 	ctx, cancel := context.WithCancelCause(parent)
-	f := &feed{ui: ui, req: req, software: tools, target: t, invocation: launcher.FeedPrefix + rand.Text(), calls: calls,
+	f := &feed{ui: ui, req: req, software: tools, target: t, invocation: localexec.FeedPrefix + rand.Text(), calls: calls,
 		events: &sender{encoder: json.NewEncoder(ui.Stdout)}}
 	var running sync.WaitGroup
 	defer running.Wait()

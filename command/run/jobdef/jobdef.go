@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/checkout"
 	"github.com/sheaf-run/agent/internal/deps"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -77,7 +77,7 @@ func applyRequest(job *sheaf.Job, w *workload.Work, o Options) {
 	}
 	job.Task.Worker = w.Command.Worker()
 	if job.Task.Worker != nil {
-		workload.SetMeta(job, launcher.InvocationMeta, cmp.Or(o.Invocation, rand.Text()))
+		workload.SetMeta(job, localexec.InvocationMeta, cmp.Or(o.Invocation, rand.Text()))
 		job.Isolation = sheaf.IsolationRun
 		jobspec.Defaults(job)
 	}
@@ -85,7 +85,7 @@ func applyRequest(job *sheaf.Job, w *workload.Work, o Options) {
 		workload.SetMeta(job, deps.RequestMeta, o.Trace.Encode())
 	}
 	if req.Output.Page || req.On.Standing && !req.Feed { // a cluster's page needs no -ui; a feed's command is not the user's
-		workload.SetMeta(job, launcher.CommandMeta, describeForPage(w))
+		workload.SetMeta(job, localexec.CommandMeta, describeForPage(w))
 	}
 }
 

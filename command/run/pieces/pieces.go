@@ -21,7 +21,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/dialect"
 	"github.com/sheaf-run/agent/data/records"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -238,24 +238,24 @@ func isPrintable(s string) bool {
 func (s *Set) file(item int) *file { return s.files[max(s.list.Piece(item).File, 0)] }
 
 // OpenStdin returns the stdin of an item's task.
-func (s *Set) OpenStdin(ctx context.Context, item int) (launcher.FileRange, error) {
+func (s *Set) OpenStdin(ctx context.Context, item int) (localexec.FileRange, error) {
 	f, p := s.file(item), s.pieces[item]
 	in, err := f.open()
 	if err != nil {
-		return launcher.FileRange{}, err
+		return localexec.FileRange{}, err
 	}
 	if p.Compression == "" {
-		return launcher.FileRange{File: in, Header: p.Header, Offset: p.Offset, Length: p.Length,
+		return localexec.FileRange{File: in, Header: p.Header, Offset: p.Offset, Length: p.Length,
 			Release: func() error { return f.release(in) }}, nil
 	}
 	out, err := createTemp()
 	if err != nil {
-		return launcher.FileRange{}, errors.Join(err, f.release(in))
+		return localexec.FileRange{}, errors.Join(err, f.release(in))
 	}
 	if err := errors.Join(records.Write(ctx, tempWriter{out}, f.source(in), p), f.release(in)); err != nil {
-		return launcher.FileRange{}, errors.Join(fmt.Errorf("decompress %q: %w", f.name, err), out.Close())
+		return localexec.FileRange{}, errors.Join(fmt.Errorf("decompress %q: %w", f.name, err), out.Close())
 	}
-	return launcher.FileRange{File: out, Length: p.Size(), Release: out.Close}, nil
+	return localexec.FileRange{File: out, Length: p.Size(), Release: out.Close}, nil
 }
 
 // Stage writes the file that {} stands for, before each attempt of an item.

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/target/sharedfs"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -88,7 +88,7 @@ func (r *run) Describe(ctx context.Context, spec *flagjob.InPlace) (s target.Set
 			job.Split.SkipHidden = false
 		}
 		if t.capacity.hasSeveralNodes && r.in.Work.Command.HasFixedProgram() {
-			workload.SetMeta(job, launcher.SameProgramMeta, "true")
+			workload.SetMeta(job, localexec.SameProgramMeta, "true")
 		}
 	}}, nil
 }

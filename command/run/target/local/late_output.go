@@ -4,16 +4,16 @@ import (
 	"sync"
 
 	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // lateOutput collects what local workers print after their last replies. It belongs to no partition.
 type lateOutput struct {
 	mu sync.Mutex
-	launcher.LateOutput
+	localexec.LateOutput
 }
 
-func (l *lateOutput) add(more launcher.LateOutput) {
+func (l *lateOutput) add(more localexec.LateOutput) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.Stdout, l.Stderr = append(l.Stdout, more.Stdout...), append(l.Stderr, more.Stderr...)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sheaf-run/agent/internal/launcher"
+	"github.com/sheaf-run/agent/internal/localexec"
 )
 
 // startMargin is allowed for a client to start and join.
@@ -32,7 +32,7 @@ func (w *walltime) String() string {
 // longestTimeout returns the longest timeout of a task that a new job with this limit accepts.
 func (w *walltime) longestTimeout() time.Duration {
 	limit := (time.Duration(*w) + time.Minute - 1).Truncate(time.Minute) // Slurm rounds up
-	stopMargin := min(launcher.StopMargin, limit/4)                      // a client stops this long before its job ends
+	stopMargin := min(localexec.StopMargin, limit/4)                     // a client stops this long before its job ends
 	return min(time.Duration(*w), limit-stopMargin) - startMargin
 }
 

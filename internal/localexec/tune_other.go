@@ -1,6 +1,6 @@
 //go:build !linux
 
-package launcher
+package localexec
 
 // Tune does nothing on this system.
 func Tune() (undo func()) { return func() {} }

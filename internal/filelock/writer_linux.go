@@ -1,5 +1,4 @@
-// Package lease finds out whether a file has a writer, by asking the kernel for a read lease.
-package lease
+package filelock
 
 import (
 	"errors"
@@ -7,6 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// This file finds out whether a file has a writer, by asking the kernel for a read lease.
 
 // needServer lists the file systems that deny a lease for other reasons than a writer.
 var needServer = []uint32{unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC}

@@ -1,6 +1,6 @@
 //go:build !cgo
 
-package launcher
+package localexec
 
 import (
 	"os/exec"
