@@ -29,8 +29,3 @@ func inputUpload(e *env) *cobra.Command {
 			return e.ui.Resultf(got, got.URL, "%s", got.URL)
 		})
 }
-
-// uploadProgress returns the printers for the uploads of a job.
-func uploadProgress(ui *output.UI) func(string) func(upload.Progress) {
-	return func(label string) func(upload.Progress) { return upload.Printer(ui.Stderr, label) }
-}

@@ -135,7 +135,7 @@ func (b *bulkChange) runNamed(ctx context.Context, names []string) error {
 // apply changes runs, and prints those that it has changed.
 func (b *bulkChange) apply(ctx context.Context, client *api.Client, runs []sheaf.RunStub) error {
 	changed, errs := b.changeAll(ctx, client, runs)
-	if ok, err := b.ui.Encode(changed, runIDs(changed)...); ok {
+	if ok, err := b.ui.Encode(changed, output.RunIDs(changed)...); ok {
 		return errors.Join(err, errs)
 	}
 	b.ui.Printf("%s %s\n", output.Count(len(changed), "run"), b.pastTense)

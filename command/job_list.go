@@ -23,13 +23,6 @@ func runRow(r sheaf.RunStub, status string, extra ...string) []string {
 	return append([]string{string(r.ID), status, strconv.Itoa(output.Done(p)), strconv.Itoa(p.Total), strconv.Itoa(p.Failed)}, extra...)
 }
 
-func runIDs(runs []sheaf.RunStub) (ids []string) {
-	for _, r := range runs {
-		ids = append(ids, string(r.ID))
-	}
-	return ids
-}
-
 func (e *env) jobList() *cobra.Command {
 	return list[sheaf.RunStub]{
 		fetch:  (*api.Client).Runs,
@@ -76,7 +69,7 @@ func (e *env) jobHistory() *cobra.Command {
 				rows = append(rows, runRow(r, string(r.Status), r.Submitted.Local().Format(time.DateTime), elapsed, r.Error))
 			}
 			rows = withParams(rows, slices.Index(rows[0], "ERROR"), func(i int) *sheaf.Params { return runs[i].Params })
-			return e.ui.ResultTable(runs, rows, runIDs(runs)...)
+			return e.ui.ResultTable(runs, rows, output.RunIDs(runs)...)
 		})
 	page.bind(c)
 	return c

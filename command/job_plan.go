@@ -108,7 +108,7 @@ func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Jo
 	if p.Client, err = e.conn.HomeClient(ctx, job); err != nil {
 		return err
 	}
-	if err := upload.Resolve(ctx, p.Client, job, uploadProgress(e.ui)); err != nil { // clients list the files
+	if err := upload.Resolve(ctx, p.Client, job, upload.Printers(e.ui.Stderr)); err != nil { // clients list the files
 		return err
 	}
 	return use(p)

@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
+	"github.com/sheaf-run/agent/command/job/submit"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -23,14 +24,14 @@ func (e *env) jobRun() *cobra.Command {
 			"With a file, flags override it: -input replaces the input with the same mount, -output and -env those with the same name.\n\n"+
 			flagjob.PlaceholderHelp,
 		func(c *cobra.Command, args []string) error {
-			ctx, b := c.Context(), r.builder
+			ctx, b := c.Context(), r.Builder
 			switch {
-			case r.local && r.hold:
+			case r.Local && r.Hold:
 				return exit.Usagef("-local and -hold cannot be combined: nobody could release the run")
-			case r.local && r.detach:
+			case r.Local && r.Detach:
 				return exit.Usagef("-local and -detach cannot be combined: a local run ends with its command")
 			}
-			b.ResultDir, b.Local = r.dir, r.local
+			b.ResultDir, b.Local = r.Dir, r.Local
 			job, err := b.Build(c, args)
 			if file, ok := errors.AsType[*flagjob.PipelineError](err); ok {
 				return runPipeline(e, r, c, file.Jobs, only)
@@ -41,41 +42,41 @@ func (e *env) jobRun() *cobra.Command {
 			if _, err := pipeline.Select([]*sheaf.Job{job}, only); err != nil {
 				return err
 			}
-			if err := r.checkFlags(c); err != nil {
+			if err := r.CheckFlags(c); err != nil {
 				return err
 			}
 			b.WarnFlags(c, job)
 			e.warnNamespaceFlag(c, job)
-			r.warnJobFlags(c, job)
+			r.WarnJobFlags(c, job)
 			b.WarnJob(job)
-			if !r.local {
+			if !r.Local {
 				e.applyNamespace(b, job)
 				if job.Namespace != sheaf.DefaultNamespace { // further requests have to find the run
 					e.conn.Flags.Namespace = job.Namespace
 				}
 			}
-			if r.printOnly {
+			if r.PrintOnly {
 				return b.Print(job)
 			}
 			defer b.WarnUnreadStdin() // deferred, so that a program that pipes into this one has had time to write
-			if r.local {
+			if r.Local {
 				flagjob.InheritPath(job)
 			} else if b.FromFlags() {
 				b.WarnShadowedProgram(&job.Task)
 			}
 			if job.Stands() {
-				return r.submitStanding(c, job)
+				return r.SubmitStanding(c, job)
 			}
 			if job, err = b.Params.Apply(job); err != nil {
 				return err
 			}
-			if err := r.checkResultDir(job); err != nil {
+			if err := r.CheckResultDir(job); err != nil {
 				return err
 			}
-			if r.local {
-				return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error { return r.runLocal(ctx, a, job) })
+			if r.Local {
+				return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error { return r.RunLocal(ctx, a, job) })
 			}
-			return r.runOnCluster(ctx, job)
+			return r.RunOnCluster(ctx, job)
 		})
 	c.Args = nil
 	c.Example = "  agent job run job.hcl -o result\n" +
@@ -83,18 +84,18 @@ func (e *env) jobRun() *cobra.Command {
 		"  agent job run -local -input ./logs:/in -glob '/**/*.log' -each -- sha256sum {}\n" +
 		"  agent job run -local -sweep lr=0.1,0.01 -sweep seed=1..20 -- ./train.py --lr {lr} --seed {seed}\n" +
 		"  agent job run -image docker.io/library/alpine:3 -input ./data:/in -glob '/*.csv' -- sh -c 'wc -l /in/*'"
-	r.builder.Bind(c)
+	r.Builder.Bind(c)
 	f := c.Flags()
-	r.bind(f)
-	f.BoolVar(&r.local, "local", false, "start a temporary agent for this run")
-	f.BoolVar(&r.printOnly, "print", false, "print the jobspec instead of running it")
-	f.BoolVar(&r.flat, "flat", false, "with -o, "+flatHelp)
-	f.BoolVar(&r.unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
-	f.BoolVar(&r.now, "now", false, "for a job with a schedule: start a run now, too")
+	r.Bind(f)
+	f.BoolVar(&r.Local, "local", false, "start a temporary agent for this run")
+	f.BoolVar(&r.PrintOnly, "print", false, "print the jobspec instead of running it")
+	f.BoolVar(&r.Flat, "flat", false, "with -o, "+flatHelp)
+	f.BoolVar(&r.Unordered, "unordered", false, "print the output of each partition when it ends, not in the order of partitions")
+	f.BoolVar(&r.Now, "now", false, "for a job with a schedule: start a run now, too")
 	f.StringArrayVar(&only, "only", nil, "of a file with several jobs, run this `JOB` and those that it needs")
 	return c
 }
 
-func (e *env) newSubmitter() *submitter {
-	return &submitter{ui: e.ui, conn: e.conn, builder: e.newBuilder()}
+func (e *env) newSubmitter() *submit.Submitter {
+	return &submit.Submitter{UI: e.ui, Conn: e.conn, Builder: e.newBuilder()}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/job/submit"
 	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
@@ -83,24 +84,24 @@ func (e *env) jobWait() *cobra.Command {
 	r := e.newSubmitter()
 	c := e.runCommand("wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.",
 		func(ctx context.Context, client *api.Client, run string) error {
-			ctx, cancel := r.withTimeout(ctx)
+			ctx, cancel := r.WithTimeout(ctx)
 			defer cancel()
-			s, err := r.watch(ctx, client, run)
-			if timedOut(ctx) {
-				return exit.Errorf(exit.TimedOut, "%s has not ended within %s", run, r.timeout)
+			s, err := r.Watch(ctx, client, run)
+			if submit.TimedOut(ctx) {
+				return exit.Errorf(exit.TimedOut, "%s has not ended within %s", run, r.Timeout)
 			}
 			if err != nil {
 				return silenceInterrupt(ctx, err)
 			}
-			return r.finish(ctx, client, s)
+			return r.Finish(ctx, client, s)
 		})
-	c.Flags().DurationVar(&r.timeout, "timeout", 0, "stop waiting after this time")
+	c.Flags().DurationVar(&r.Timeout, "timeout", 0, "stop waiting after this time")
 	return e.withLocalRuns(c, func(ctx context.Context, record *localrun.Record) error {
-		ctx, cancel := r.withTimeout(ctx)
+		ctx, cancel := r.WithTimeout(ctx)
 		defer cancel()
 		err := e.printLocalStatus(ctx, record, true, false)
-		if timedOut(ctx) {
-			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", record.ID, r.timeout)
+		if submit.TimedOut(ctx) {
+			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", record.ID, r.Timeout)
 		}
 		return err
 	})

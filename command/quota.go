@@ -139,20 +139,6 @@ func printQuota(ui *output.UI, q sheaf.QuotaStatus) error {
 	return ui.Table(rows)
 }
 
-// warnStoredLimit warns if the namespace of a standing job has reached its limit of stored bytes. Older servers have no quotas, and a
-// token need not be allowed to read them, so errors are ignored.
-func warnStoredLimit(ctx context.Context, ui *output.UI, client *api.Client, namespace string) {
-	q, err := client.Quota(ctx, namespace)
-	if err != nil || q.Limit.Stored == nil || q.Used.Stored == nil {
-		return
-	}
-	if *q.Used.Stored < *q.Limit.Stored {
-		return
-	}
-	ui.Warnf("the job skips its starts while namespace %q stores %s and its quota allows %s: delete finished runs with "+
-		"`agent job delete`, or ask an administrator for a higher limit", namespace, q.Used.Stored.Rounded(), q.Limit.Stored.Rounded())
-}
-
 func quotaList(e *env) *cobra.Command {
 	return list[sheaf.QuotaStatus]{
 		fetch:  (*api.Client).Quotas,

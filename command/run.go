@@ -38,7 +38,7 @@ func (e *env) run() *cobra.Command {
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads
 		return localagent.TerminateOnHangup()
 	}
-	env.Submit = e.newSubmitter().send
+	env.Submit = e.newSubmitter().Send
 	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, nil)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}

@@ -68,20 +68,20 @@ func (e *env) standingStart() *cobra.Command {
 	c := e.apiCommand("start NAME", "Start a run of a standing job",
 		"Starts a run now, independently of the schedule and even if it is paused, and shows its progress.",
 		func(ctx context.Context, client *api.Client, name string) error {
-			if r.dir != "" && !r.detach {
+			if r.Dir != "" && !r.Detach {
 				stored, err := client.Standing(ctx, "", name)
 				if err == nil && stored.Job != nil {
-					err = r.checkResultDir(stored.Job)
+					err = r.CheckResultDir(stored.Job)
 				}
 				if err != nil {
 					return err
 				}
 			}
-			return r.startStanding(ctx, client, sheaf.Standing{Name: name})
+			return r.StartStanding(ctx, client, sheaf.Standing{Name: name})
 		})
-	c.PreRunE = func(c *cobra.Command, _ []string) error { return r.checkFlags(c) }
-	r.bind(c.Flags())
-	r.builder.Params.Bind(c)
+	c.PreRunE = func(c *cobra.Command, _ []string) error { return r.CheckFlags(c) }
+	r.Bind(c.Flags())
+	r.Builder.Params.Bind(c)
 	return c
 }
 
@@ -118,27 +118,6 @@ func (e *env) standingList() *cobra.Command {
 			"token can read.")
 }
 
-// describeNextStart describes when a standing job starts next.
-func describeNextStart(job sheaf.Standing) string {
-	switch {
-	case job.Paused:
-		return "paused"
-	case job.Next == nil && len(job.OnChange) > 0:
-		return "starts " + output.Trigger(job)
-	case job.Cron == "" && job.Next == nil:
-		return "starts on request"
-	case job.Next == nil:
-		return "no further start"
-	case job.Delayed != "":
-		return "next start " + job.Next.Local().Format(output.StartFormat) + ", delayed: " + job.Delayed
-	}
-	next := "next start " + job.Next.Local().Format(output.StartFormat)
-	if trigger := output.Trigger(job); trigger != "" {
-		next += ", and " + trigger
-	}
-	return next
-}
-
 // printStanding prints a standing job.
 func printStanding(ui *output.UI, job sheaf.Standing) error {
 	if ok, err := ui.Encode(job, job.Name); ok {
@@ -148,14 +127,14 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	if job.Cron != "" {
 		cronSuffix = ", " + strings.TrimSpace(job.Cron+" "+job.TimeZone)
 	}
-	ui.Printf("%s version %d%s: %s\n", job.Name, job.Version, cronSuffix, describeNextStart(job))
+	ui.Printf("%s version %d%s: %s\n", job.Name, job.Version, cronSuffix, output.NextStart(job))
 	if job.Blocked != "" && !job.Paused {
 		ui.Println("blocked:", output.Escape(job.Blocked))
 	}
 	if line := describeWatch(job, time.Now()); line != "" {
 		ui.Println(line)
 	}
-	if line := describeUploads(job.Job); line != "" {
+	if line := output.FixedUploads(job.Job); line != "" {
 		ui.Println(line)
 	}
 	if job.Run != nil {
@@ -177,42 +156,6 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 		ui.Println("warning:", output.Escape(job.Undelivered))
 	}
 	return nil
-}
-
-// maxNamedUploads is how many uploads and files describeUploads names.
-const maxNamedUploads = 5
-
-// describeUploads points out that the uploads and sent files of a standing job do not follow their originals. It returns "" without
-// any, or without a job.
-func describeUploads(job *sheaf.Job) string {
-	if job == nil {
-		return ""
-	}
-	var uploads []string
-	note := func(source, name string) {
-		if _, _, ok := sheaf.CutUpload(source); ok {
-			uploads = append(uploads, name)
-		}
-	}
-	for _, in := range job.Inputs {
-		note(in.Source, fmt.Sprintf("input %q", in.Name))
-	}
-	for _, t := range job.Tasks() {
-		for _, f := range sheaf.TaskFiles(t) {
-			note(f.URL, fmt.Sprintf("the %s of task %q", f.Argument, t.Name))
-		}
-		for _, f := range t.Files {
-			uploads = append(uploads, fmt.Sprintf("file %q", f.Path))
-		}
-	}
-	if uploads == nil {
-		return ""
-	}
-	if more := len(uploads) - maxNamedUploads; more > 0 {
-		uploads = append(uploads[:maxNamedUploads], fmt.Sprintf("and %d more", more))
-	}
-	return "every run reads " + strings.Join(uploads, ", ") + " as uploaded, without later changes\n" +
-		"to send changes, submit the job again; to follow them, use a source that the clients can read"
 }
 
 // describeSchedule describes when a standing job starts: on schedule, when data change, or both.

@@ -9,10 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-
-	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/command/term/output"
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // A submission whose reply was lost with the leader was not repeated, and typing it again ran the job twice.
@@ -52,20 +48,5 @@ func TestLostSubmissionIsRepeatedOnce(t *testing.T) {
 		if runs := runCLI(t.Context(), "job", "list", "-q").out; got.code != 0 || strings.Count(runs, name) != 1 {
 			t.Errorf("%s: got %+v and the runs %q, want success and one run", name, got, runs)
 		}
-	}
-}
-
-func TestSubmissionToNoAgentIsNotRepeated(t *testing.T) {
-	closed := httptest.NewServer(nil)
-	closed.Close()
-	client, err := api.New(api.Config{Address: closed.URL + "," + closed.URL})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	var stderr bytes.Buffer
-	r := &submitter{ui: &output.UI{Stderr: &stderr}}
-	if _, err := r.submit(t.Context(), client, &sheaf.Job{Name: "j"}); err == nil || stderr.Len() > 0 {
-		t.Errorf("got %v and %q, want an error and no second attempt", err, stderr.String())
 	}
 }

@@ -44,3 +44,8 @@ func isCharDevice(w io.Writer) bool {
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
+
+// Printers returns a Printer for each upload of a job, by its label.
+func Printers(w io.Writer) func(string) func(Progress) {
+	return func(label string) func(Progress) { return Printer(w, label) }
+}

@@ -108,3 +108,11 @@ func Trigger(job sheaf.Standing) string {
 	}
 	return "on change of " + strings.Join(job.OnChange, ", ")
 }
+
+// RunIDs returns the IDs of runs.
+func RunIDs(runs []sheaf.RunStub) (ids []string) {
+	for _, r := range runs {
+		ids = append(ids, string(r.ID))
+	}
+	return ids
+}

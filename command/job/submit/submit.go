@@ -1,4 +1,5 @@
-package command
+// Package submit submits jobs, pipelines and standing jobs for the commands that start runs.
+package submit
 
 import (
 	"context"
@@ -27,49 +28,51 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// submitter submits a run, follows it and fetches its result.
-type submitter struct {
-	ui      *output.UI
-	conn    *connection.Settings
-	builder *flagjob.Builder
+// Submitter submits a run, follows it and fetches its result.
+type Submitter struct {
+	UI      *output.UI
+	Conn    *connection.Settings
+	Builder *flagjob.Builder
 
 	// The values of flags.
-	id, dir               string
-	timeout               time.Duration
-	detach, hold, rerun   bool
-	local, printOnly, now bool
-	flat, unordered       bool
+	Dir                   string
+	Timeout               time.Duration
+	Detach, Hold          bool
+	Local, PrintOnly, Now bool
+	Flat, Unordered       bool
+	id                    string
+	rerun                 bool
 
 	agent  *localagent.Agent // of a local run; later commands cannot reach it
 	untune func()            // if set, it undoes the tuning of this process for short programs
 }
 
-// bind adds the flags of all commands that start a run.
-func (r *submitter) bind(f *pflag.FlagSet) {
-	f.BoolVar(&r.detach, "detach", false, "start the run, print its ID, and exit")
-	f.BoolVar(&r.hold, "hold", false, "create the run paused; agent job release starts it; implies -detach")
+// Bind adds the flags of all commands that start a run.
+func (r *Submitter) Bind(f *pflag.FlagSet) {
+	f.BoolVar(&r.Detach, "detach", false, "start the run, print its ID, and exit")
+	f.BoolVar(&r.Hold, "hold", false, "create the run paused; agent job release starts it; implies -detach")
 	f.BoolVar(&r.rerun, "rerun", false, "reuse no outputs of earlier runs")
-	f.StringVar(&r.dir, "o", "", "write the result to this `DIR`")
+	f.StringVar(&r.Dir, "o", "", "write the result to this `DIR`")
 	f.StringVar(&r.id, "id", "", "the run's `ID`; repeated commands with the same ID create only one run")
-	f.DurationVar(&r.timeout, "timeout", 0, "stop waiting after this time")
+	f.DurationVar(&r.Timeout, "timeout", 0, "stop waiting after this time")
 }
 
-// withTimeout applies -timeout.
-func (r *submitter) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
-	if r.timeout > 0 {
-		return context.WithTimeout(ctx, r.timeout)
+// WithTimeout applies -timeout.
+func (r *Submitter) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.Timeout > 0 {
+		return context.WithTimeout(ctx, r.Timeout)
 	}
 	return context.WithCancel(ctx)
 }
 
-// timedOut distinguishes a timeout from an interrupt.
-func timedOut(ctx context.Context) bool {
+// TimedOut distinguishes a timeout from an interrupt.
+func TimedOut(ctx context.Context) bool {
 	return errors.Is(context.Cause(ctx), context.DeadlineExceeded)
 }
 
-// runOnCluster submits a job to its home region, and follows the run.
-func (r *submitter) runOnCluster(ctx context.Context, job *sheaf.Job) error {
-	client, err := r.conn.HomeClient(ctx, job)
+// RunOnCluster submits a job to its home region, and follows the run.
+func (r *Submitter) RunOnCluster(ctx context.Context, job *sheaf.Job) error {
+	client, err := r.Conn.HomeClient(ctx, job)
 	if err != nil {
 		return err
 	}
@@ -79,7 +82,7 @@ func (r *submitter) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 	if r.needsPlan(job) {
 		placement, err := client.Plan(ctx, *job)
 		if err == nil { // the submission reports errors
-			r.ui.WarnEscaped(placement.Warnings...)
+			r.UI.WarnEscaped(placement.Warnings...)
 		}
 	}
 	reply, err := r.submit(ctx, client, job)
@@ -90,9 +93,9 @@ func (r *submitter) runOnCluster(ctx context.Context, job *sheaf.Job) error {
 }
 
 // needsPlan reports whether the agent may have warnings about a job that following its run would not show.
-func (r *submitter) needsPlan(job *sheaf.Job) bool {
+func (r *Submitter) needsPlan(job *sheaf.Job) bool {
 	dependsOnNodes := len(jobspec.NamedMounts(job)) > 0 || len(jobspec.NodeAttributes(job)) > 0
-	return dependsOnNodes || listsDirectory(job) || (r.detach && readsResults(job))
+	return dependsOnNodes || listsDirectory(job) || (r.Detach && readsResults(job))
 }
 
 // listsDirectory reports whether a split or trigger of a job may list a directory of the nodes.
@@ -102,13 +105,13 @@ func listsDirectory(job *sheaf.Job) bool {
 }
 
 // upload sends the files that a job needs from this machine.
-func (r *submitter) upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
-	if r.builder.Uploads() {
-		if err := upload.ResolvePrograms(ctx, client, job, uploadProgress(r.ui)); err != nil {
+func (r *Submitter) upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
+	if r.Builder.Uploads() {
+		if err := upload.ResolvePrograms(ctx, client, job, upload.Printers(r.UI.Stderr)); err != nil {
 			return err
 		}
 	}
-	return upload.Resolve(ctx, client, job, uploadProgress(r.ui))
+	return upload.Resolve(ctx, client, job, upload.Printers(r.UI.Stderr))
 }
 
 // readsResults reports whether a job reads the result of another run.
@@ -120,49 +123,49 @@ func readsResults(job *sheaf.Job) bool {
 }
 
 // follow shows the progress of a submitted run, and returns its outcome. With -detach it only prints the run's ID.
-func (r *submitter) follow(ctx context.Context, client *api.Client, reply api.SubmitReply) error {
+func (r *Submitter) follow(ctx context.Context, client *api.Client, reply api.SubmitReply) error {
 	id := string(reply.Run.ID)
-	runArgs := r.conn.RunArgs(reply.Run.ID)
-	r.conn.SaveLastRun(reply.Run)
-	r.ui.WarnEscaped(reply.Warning)
-	if r.detach {
-		if ok, err := r.ui.Encode(reply.Run, id); ok {
+	runArgs := r.Conn.RunArgs(reply.Run.ID)
+	r.Conn.SaveLastRun(reply.Run)
+	r.UI.WarnEscaped(reply.Warning)
+	if r.Detach {
+		if ok, err := r.UI.Encode(reply.Run, id); ok {
 			return err
 		}
-		r.ui.Println(id)
-		r.builder.HintUnsentFiles()
-		if r.hold {
-			r.ui.Hintf("the run is paused; to start it: agent job release %s", runArgs)
+		r.UI.Println(id)
+		r.Builder.HintUnsentFiles()
+		if r.Hold {
+			r.UI.Hintf("the run is paused; to start it: agent job release %s", runArgs)
 		} else {
-			r.ui.Hintf("to follow it: agent job status -watch %s", runArgs)
+			r.UI.Hintf("to follow it: agent job status -watch %s", runArgs)
 		}
 		return nil
 	}
-	ctx, cancel := r.withTimeout(ctx)
+	ctx, cancel := r.WithTimeout(ctx)
 	defer cancel()
-	s, err := r.watch(ctx, client, id)
+	s, err := r.Watch(ctx, client, id)
 	if !s.Status.Terminal() && (ctx.Err() != nil || progress.IsClosedPipe(err)) {
-		fmt.Fprintf(r.ui.Stderr, "%s continues.\n%s\n", id,
-			r.ui.Rewrite("  follow it:  agent job status -watch "+runArgs+"\n  stop it:    agent job stop "+runArgs))
-		if timedOut(ctx) {
-			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", id, r.timeout)
+		fmt.Fprintf(r.UI.Stderr, "%s continues.\n%s\n", id,
+			r.UI.Rewrite("  follow it:  agent job status -watch "+runArgs+"\n  stop it:    agent job stop "+runArgs))
+		if TimedOut(ctx) {
+			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", id, r.Timeout)
 		}
 		return &exit.Error{Code: exit.Interrupted}
 	}
 	if err != nil && !progress.IsClosedPipe(err) {
 		if !s.Status.Terminal() {
-			r.ui.Warnf("run %s was submitted, but cannot be followed", id)
+			r.UI.Warnf("run %s was submitted, but cannot be followed", id)
 		}
 		return err
 	}
-	return r.finish(ctx, client, s)
+	return r.Finish(ctx, client, s)
 }
 
-// runLocal runs a job on an agent that exists only for it. An interrupt cancels the run.
-func (r *submitter) runLocal(ctx context.Context, agent *localagent.Agent, job *sheaf.Job) error {
+// RunLocal runs a job on an agent that exists only for it. An interrupt cancels the run.
+func (r *Submitter) RunLocal(ctx context.Context, agent *localagent.Agent, job *sheaf.Job) error {
 	client := agent.Client
 	r.agent = agent
-	r.ui.Rewriter = nil // hints need no -region
+	r.UI.Rewriter = nil // hints need no -region
 	if job.Parallelism != nil && job.Parallelism.Constant > 0 {
 		// The agent's only client enforces this limit. That way it has further partitions queued, and starts the next immediately.
 		unlimited := *job
@@ -179,15 +182,15 @@ func (r *submitter) runLocal(ctx context.Context, agent *localagent.Agent, job *
 	if err != nil {
 		return err
 	}
-	r.ui.WarnEscaped(placement.Warnings...)
+	r.UI.WarnEscaped(placement.Warnings...)
 	r.untune = localexec.Tune() // before any task starts
 	reply, err := r.submit(ctx, client, job)
 	if err != nil {
 		return err
 	}
-	watchCtx, cancel := r.withTimeout(ctx)
+	watchCtx, cancel := r.WithTimeout(ctx)
 	defer cancel()
-	s, err := r.watch(watchCtx, client, string(reply.Run.ID))
+	s, err := r.Watch(watchCtx, client, string(reply.Run.ID))
 	ended := s.Status.Terminal()
 	if ended {
 		// The tuning is for starting programs. It slows down the writing of the result, which waits for the disk.
@@ -200,13 +203,13 @@ func (r *submitter) runLocal(ctx context.Context, agent *localagent.Agent, job *
 	}
 	switch {
 	case err == nil, ended && progress.IsClosedPipe(err):
-		return r.finish(ctx, client, s)
+		return r.Finish(ctx, client, s)
 	case ended:
 		return err
 	case progress.IsClosedPipe(err):
 		return exit.Errorf(exit.Cancelled, "standard output was closed: the run was stopped")
-	case timedOut(watchCtx):
-		return exit.Errorf(exit.TimedOut, "the run has not ended within %s and was stopped", r.timeout)
+	case TimedOut(watchCtx):
+		return exit.Errorf(exit.TimedOut, "the run has not ended within %s and was stopped", r.Timeout)
 	case watchCtx.Err() != nil:
 		return exit.Errorf(exit.Cancelled, "interrupted: the run was stopped")
 	}
@@ -214,58 +217,58 @@ func (r *submitter) runLocal(ctx context.Context, agent *localagent.Agent, job *
 }
 
 // printsTaskOutput reports whether the flags request the output of tasks on stdout.
-func (r *submitter) printsTaskOutput() bool {
-	return !r.ui.Structured() && (r.unordered || r.discardsResult())
+func (r *Submitter) printsTaskOutput() bool {
+	return !r.UI.Structured() && (r.Unordered || r.discardsResult())
 }
 
 // discardsResult reports whether the result ends with the temporary agent.
-func (r *submitter) discardsResult() bool {
-	return r.local && r.dir == ""
+func (r *Submitter) discardsResult() bool {
+	return r.Local && r.Dir == ""
 }
 
-// watch follows a run until it ends.
-func (r *submitter) watch(ctx context.Context, client *api.Client, run string) (sheaf.RunSummary, error) {
+// Watch follows a run until it ends.
+func (r *Submitter) Watch(ctx context.Context, client *api.Client, run string) (sheaf.RunSummary, error) {
 	if !r.printsTaskOutput() {
-		return progress.Watch(ctx, r.ui, client, run)
+		return progress.Watch(ctx, r.UI, client, run)
 	}
 	// Copying a long log takes an eighth longer in a tuned process.
-	return progress.WatchOutput(ctx, r.ui, client, run, progress.OutputOptions{Unordered: r.unordered, BeforeLongLog: r.untune})
+	return progress.WatchOutput(ctx, r.UI, client, run, progress.OutputOptions{Unordered: r.Unordered, BeforeLongLog: r.untune})
 }
 
-// finish downloads the result if -o is set, prints how the run ended, and returns its outcome.
-func (r *submitter) finish(ctx context.Context, client *api.Client, s sheaf.RunSummary) (err error) {
+// Finish downloads the result if -o is set, prints how the run ended, and returns its outcome.
+func (r *Submitter) Finish(ctx context.Context, client *api.Client, s sheaf.RunSummary) (err error) {
 	id := string(s.ID)
-	d := download.Downloader{UI: r.ui, Conn: r.conn, Client: client}
-	runArgs := r.conn.RunArgs(s.ID)
-	if r.local {
+	d := download.Downloader{UI: r.UI, Conn: r.Conn, Client: client}
+	runArgs := r.Conn.RunArgs(s.ID)
+	if r.Local {
 		d.OpenLocal, runArgs = r.agent.OpenOutput, ""
 	}
-	if r.dir != "" && s.Status != sheaf.RunCancelled {
+	if r.Dir != "" && s.Status != sheaf.RunCancelled {
 		isMerged := s.Status != sheaf.RunFailed || s.ResultSHA != ""
-		err = d.Write(ctx, id, r.dir, download.Options{Partial: !isMerged, Flat: r.flat})
-		if r.local && s.KeepOutput { // the outputs of failed attempts would be deleted with the agent
-			dir := filepath.Join(r.dir, result.FailedDir)
+		err = d.Write(ctx, id, r.Dir, download.Options{Partial: !isMerged, Flat: r.Flat})
+		if r.Local && s.KeepOutput { // the outputs of failed attempts would be deleted with the agent
+			dir := filepath.Join(r.Dir, result.FailedDir)
 			sum, failedErr := d.WriteFailed(ctx, id, dir, nil)
 			err = errors.Join(err, failedErr)
 			if sum.Files > 0 {
-				r.ui.Hintf("%s: %s of failed attempts", dir, output.Count(sum.Files, "file"))
+				r.UI.Hintf("%s: %s of failed attempts", dir, output.Count(sum.Files, "file"))
 			}
 		}
 	}
 	if r.printsTaskOutput() || r.discardsResult() {
-		err = errors.Join(err, progress.PrintReduce(ctx, r.ui, client, s))
+		err = errors.Join(err, progress.PrintReduce(ctx, r.UI, client, s))
 	}
 	progress.FetchLogGaps(ctx, client, &s)
-	if ok, printErr := r.ui.Encode(s, id); ok {
-		progress.PrintProblems(r.ui, s, runArgs)
+	if ok, printErr := r.UI.Encode(s, id); ok {
+		progress.PrintProblems(r.UI, s, runArgs)
 		return errors.Join(err, printErr, exit.ForRun(s.RunStub))
 	}
-	progress.PrintOutcome(r.ui, r.ui.Stderr, s, runArgs)
+	progress.PrintOutcome(r.UI, r.UI.Stderr, s, runArgs)
 	if len(s.Failures) > 0 {
-		r.builder.HintUnsentFiles()
+		r.Builder.HintUnsentFiles()
 	}
-	if r.dir == "" && s.Status == sheaf.RunSucceeded && !r.local {
-		r.ui.Hintf("logs: agent job logs %s · whole result: agent job results %s -o DIR", runArgs, runArgs)
+	if r.Dir == "" && s.Status == sheaf.RunSucceeded && !r.Local {
+		r.UI.Hintf("logs: agent job logs %s · whole result: agent job results %s -o DIR", runArgs, runArgs)
 	}
 	return errors.Join(err, exit.ForRun(s.RunStub))
 }
