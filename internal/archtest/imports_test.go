@@ -97,7 +97,7 @@ var mayImport = map[string][]string{
 }
 
 var everywhere = []string{"internal/wait", "internal/stall", "internal/subpath", "internal/toolpath", "internal/needs",
-	"internal/filelock", "internal/netfs"}
+	"internal/filelock", "internal/netfs", "internal/ellipsis"}
 
 type listed struct {
 	ImportPath string
@@ -136,13 +136,30 @@ func partOf(path string) (string, bool) {
 	return best, found
 }
 
-// TestRunKeepsItsParts: what other commands share with `agent run` is beside it, and not in it.
-func TestRunKeepsItsParts(t *testing.T) {
+// commandLayers are the layers below package command, from the bottom.
+var commandLayers = []string{"term", "files", "state", "admin", "job", "run", "via"}
+
+// commandLayer returns the index of a package's layer, or -1.
+func commandLayer(path string) int {
+	if path == module+"command" {
+		return len(commandLayers)
+	}
+	return slices.IndexFunc(commandLayers, func(layer string) bool { return within(path, module+"command/"+layer) })
+}
+
+// TestCommandLayers: a layer of the command line imports only itself and those below it.
+func TestCommandLayers(t *testing.T) {
 	for _, p := range packages(t) {
-		isOutside := within(p.ImportPath, module+"command/via") || within(p.ImportPath, module+"command/job/flagjob")
+		if !within(p.ImportPath, module+"command") {
+			continue
+		}
+		layer := commandLayer(p.ImportPath)
+		if layer < 0 {
+			t.Errorf("got %s, want it in one of %v", p.ImportPath, commandLayers)
+		}
 		for _, imported := range p.Imports {
-			if isOutside && within(imported, module+"command/run") {
-				t.Errorf("got an import of %s in %s, want it moved out of command/run", imported, p.ImportPath)
+			if commandLayer(imported) > layer {
+				t.Errorf("got an import of %s in %s, want only imports of lower layers", imported, p.ImportPath)
 			}
 		}
 	}
