@@ -20,8 +20,8 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
-// itemSource is where the items of a request come from. Tables are read first, and files are listed only after the state of earlier runs has
-// been recovered.
+// itemSource is where the items of a request come from. Tables are read first, and files are listed only after the state of earlier runs
+// has been recovered.
 type itemSource struct {
 	ui        *output.UI
 	req       *request.Request

@@ -71,8 +71,8 @@ func (h *history) handOver(name string) {
 	h.enter(home, name)
 }
 
-// resolveDivergence precedes a run. If a run without -portable has edited items in a new place, the state file lacks their pins. The command
-// then rejects the record, and the user removes it, as the error says.
+// resolveDivergence precedes a run. If a run without -portable has edited items in a new place, the state file lacks their pins. The
+// command then rejects the record, and the user removes it, as the error says.
 func (h *history) resolveDivergence(r *run) {
 	if !h.isDiverged || !r.has("-resume") || h.task.effect != edits {
 		return

@@ -61,7 +61,8 @@ func (c *caveats) warn(ui *output.UI, in target.Inputs, ofRun []string) {
 	}
 	c.warnContinued(ui, in)
 	if c.untraced.count > 0 && w.Request.Resume.SkipsItems() {
-		ui.Warnf("%s ran without a trace, such as that of %q: %s\nname the files that tasks read with -with PATH, and "+output.RemedyNoTrace,
+		ui.Warnf("%s ran without a trace, such as that of %q: %s\n"+
+			"name the files that tasks read with -with PATH, and "+output.RemedyNoTrace,
 			output.Count(c.untraced.count, "task"), workload.Shorten(w.Label(c.untraced.first)), output.Escape(c.gap))
 	}
 }

@@ -201,7 +201,8 @@ func (c *CallLog) record(e api.Ended, t *deps.Trace, calls []int32, name string,
 	}
 	if gap := findGap(t, len(calls)); gap != "" && !c.warned {
 		c.warned = true
-		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+output.RemedyNoTrace, output.Escape(gap))
+		c.ui.Warnf("calls ran without a trace: %s\nname the files that they read with -with PATH, and "+output.RemedyNoTrace,
+			output.Escape(gap))
 	}
 	c.recorder.RecordCalls(calls, t, e.Started, time.Duration(e.DurationMs)*time.Millisecond)
 }

@@ -19,8 +19,8 @@ import (
 // stdinDelay is how long stdin may stay open before the user learns that the command waits for its end.
 const stdinDelay = 2 * time.Second
 
-// Scratch is a hidden directory on the file system of the working directory, if that is writable. It is created when it is first needed, and
-// the next run removes it after a kill.
+// Scratch is a hidden directory on the file system of the working directory, if that is writable. It is created when it is first needed,
+// and the next run removes it after a kill.
 type Scratch struct {
 	req *request.Request
 

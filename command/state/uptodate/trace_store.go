@@ -31,7 +31,8 @@ type traceStore struct {
 }
 
 func newTraceStore(r *run, log *journal.Appender, c *copies) *traceStore {
-	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{}, opened: map[uint64]bool{}, inputs: deps.Sets{}}
+	return &traceStore{run: r, log: log, copies: c, stored: map[deps.SetID]bool{}, programs: map[string]string{},
+		opened: map[uint64]bool{}, inputs: deps.Sets{}}
 }
 
 // add stores the sets that have come with a trace.
