@@ -52,6 +52,9 @@ type walker struct {
 	dirs   []string // directories that match, but are left out because the glob takes files
 }
 
+// errListing means that a directory may have more matches than were found.
+var errListing = errors.New("cannot list")
+
 // expand appends the matches of a glob, in the shell's order for each alternative of its braces.
 func (l *List) expand(ctx context.Context, glob string, out *outDir) error {
 	w := &walker{list: l, out: out}
@@ -278,10 +281,10 @@ func (w *walker) eachEntry(ctx context.Context, dir string, yield func(name stri
 	defer f.Close()
 	for ctx.Err() == nil {
 		entries, err := f.ReadDir(readDirBatch)
-		if errors.Is(err, io.EOF) {
+		if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) { // it may have been removed meanwhile
 			return nil
 		} else if err != nil {
-			return sheaf.Invalid.Errorf("cannot list %q: %v", dir, cause(err))
+			return fmt.Errorf("%w %w", errListing, sheaf.Invalid.Errorf("%q: %v", dir, cause(err)))
 		}
 		for _, e := range entries {
 			if err := yield(e.Name(), e.Type()); err != nil {

@@ -46,7 +46,9 @@ func (l *List) readArgs(ctx context.Context) error {
 			unmatched[i] = l.expand(ctx, arg, out)
 		}
 		// In a resumed run, an argument may match nothing because tasks have deleted its files. amendFiles decides that.
-		mayBeDeleted := l.options.Amend != nil && sheaf.ClassOf(unmatched[i]) == sheaf.Invalid
+		// The name of a deleted file may also be an invalid glob.
+		mayBeDeleted := l.options.Amend != nil && sheaf.ClassOf(unmatched[i]) == sheaf.Invalid && len(l.values) == len(l.skips) &&
+			!errors.Is(unmatched[i], errListing)
 		if unmatched[i] != nil && !mayBeDeleted {
 			return unmatched[i]
 		}
