@@ -5,7 +5,7 @@
 //	testdata/script/TOPIC  need only bash and the base system
 //	testdata/tools         need installed programs, such as strace or python3
 //	testdata/mounts        need a file system that root mounts at $DISK
-//	testdata/network      need a simulated network file system at $DISK
+//	testdata/network       need a simulated network file system at $DISK
 //	testdata/saved_forms   run on the files that TestSavedForms generates
 //
 // To run one script: go test ./e2e/run -run TestScripts/items/batches

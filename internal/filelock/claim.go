@@ -44,16 +44,16 @@ func Take(f *os.File) (*Claim, error) {
 	lockErr := lock(f, Exclusive, false)
 	c := &Claim{File: f, isGlobal: lockErr == nil && netfs.HasGlobalLocks(f)}
 	var other HeldError
-	var tag string
+	var tag, start string
 	var wasGlobal bool
-	n, _ := fmt.Fscanf(io.NewSectionReader(f, 0, maxClaimBytes), "%q %d %s %t", &other.Host, &other.PID, &tag, &wasGlobal)
+	n, _ := fmt.Fscanf(io.NewSectionReader(f, 0, maxClaimBytes), "%q %d %s %t %s", &other.Host, &other.PID, &tag, &wasGlobal, &start)
 	c.isBlank = n < 2
 	isHere := other.Host == hostName() && (tag == "" || tag == hostTag()) // 0.6.0 has written no tag
 	if isHere {
 		other.Host = ""
 	}
-	// A lock that is not global may not even reach another mount on this machine. In a container, each command may get the same PID.
-	hasDied := isHere && (!mayBeRunning(other.PID) || lockErr == nil && other.PID == os.Getpid())
+	// A lock that is not global may not even reach another mount on this machine.
+	hasDied := isHere && (!mayBeRunning(other.PID) || hasEnded(other.PID, start))
 	switch {
 	case errors.Is(lockErr, errBusy), !IsLinked(f):
 	case c.isBlank, c.isGlobal && wasGlobal, hasDied, hasExpired(f.Name()):
@@ -70,7 +70,8 @@ func (c *Claim) IsProof() bool { return c.isGlobal || !c.isBlank || hasExpired(c
 
 // Sign writes this process into the file, and gives signs of life until Close.
 func (c *Claim) Sign() error {
-	_, err := c.WriteAt(fmt.Appendf(nil, "%q %d %s %t\n", hostName(), os.Getpid(), hostTag(), c.isGlobal), 0)
+	_, start := readProcess("self")
+	_, err := c.WriteAt(fmt.Appendf(nil, "%q %d %s %t %s\n", hostName(), os.Getpid(), hostTag(), c.isGlobal, start), 0)
 	if err == nil && netfs.Has(filepath.Dir(c.Name())) {
 		err = c.Sync()
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"testing"
 )
@@ -20,9 +21,10 @@ func TestClaim(t *testing.T) {
 	const noSuchPID = 1 << 30
 	for owner, want := range map[string]bool{
 		"": true,
-		fmt.Sprintf("%q %d\n", host, os.Getpid()):  false,
-		fmt.Sprintf("%q %d\n", host, noSuchPID):    true,
-		fmt.Sprintf("%q %d\n", "other", noSuchPID): false,
+		fmt.Sprintf("%q %d %s false 0\n", host, os.Getpid(), hostTag()): runtime.GOOS == "linux", // its PID was used again
+		fmt.Sprintf("%q %d\n", host, os.Getpid()):                       false,
+		fmt.Sprintf("%q %d\n", host, noSuchPID):                         true,
+		fmt.Sprintf("%q %d\n", "other", noSuchPID):                      false,
 	} {
 		path := filepath.Join(t.TempDir(), "lock")
 		if err := os.WriteFile(path, []byte(owner), 0o600); err != nil {

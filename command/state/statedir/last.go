@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -31,10 +32,31 @@ type Last struct {
 // AgentDir returns the data directory for the local agent.
 func (d *Dir) AgentDir() string { return filepath.Join(d.Path, "agent") }
 
+// agentArchive has the content of AgentDir until somebody reads it.
+func (d *Dir) agentArchive() string { return d.AgentDir() + ".tar" }
+
+// unpackAgentDir reports whether AgentDir exists afterwards.
+func (d *Dir) unpackAgentDir() bool {
+	if _, err := netfs.Stat(d.agentArchive()); err == nil {
+		if os.MkdirAll(d.AgentDir(), 0o700) != nil || exec.Command("tar", "-xof", d.agentArchive(), "-C", d.AgentDir()).Run() != nil {
+			return false
+		}
+		_ = os.Remove(d.agentArchive()) // otherwise it is unpacked again
+	}
+	_, err := os.Stat(d.AgentDir())
+	return err == nil
+}
+
 // KeepAgentDir moves the data directory of a stopped agent to AgentDir, unless it exceeds maxKeptBytes. It ignores errors, after which
 // the run's data counts as deleted.
 func (d *Dir) KeepAgentDir(dir string) {
 	if userfile.TreeSize(dir) > maxKeptBytes {
+		return
+	}
+	if netfs.Has(d.Path) { // one file takes a fraction of the round trips
+		if exec.Command("tar", "-cf", d.agentArchive(), "-C", dir, ".").Run() != nil {
+			_ = os.Remove(d.agentArchive())
+		}
 		return
 	}
 	// Unlike a rename, mv works across file systems.
@@ -97,8 +119,14 @@ func FindLast() *Last {
 // Open locks the directory of the run.
 func (l *Last) Open() (*Dir, error) {
 	path := filepath.Join(l.runs, l.Dir)
-	if _, err := os.Stat((&Dir{Path: path}).AgentDir()); err != nil {
-		return nil, sheaf.NotFound.Errorf("the data of the local run %s has been deleted", l.Run).WithHint("run the command again")
+	deleted := sheaf.NotFound.Errorf("the data of the local run %s has been deleted", l.Run).WithHint("run the command again")
+	if _, err := os.Stat(path); err != nil {
+		return nil, deleted
 	}
-	return open(path, lockTimeout)
+	d, err := open(path, lockTimeout)
+	if err == nil && !d.unpackAgentDir() {
+		d.Close()
+		return nil, deleted
+	}
+	return d, err
 }
