@@ -39,11 +39,18 @@ func TestPublicAPIStaysCompatible(t *testing.T) {
 		old := &apidiff.Module{Path: current.Path, Packages: readAPI(t, file)}
 		for _, change := range apidiff.ModuleChanges(old, current).Changes {
 			line := "since " + strings.TrimSuffix(filepath.Base(file), ".gz") + ": " + change.Message
-			if !change.Compatible && !slices.Contains(strings.Split(string(released), "\n"), line) {
+			if !change.Compatible && !isInternalRename(change.Message) && !slices.Contains(strings.Split(string(released), "\n"), line) {
 				t.Error(line)
 			}
 		}
 	}
+}
+
+// isInternalRename reports whether a type has only followed the rename of its internal package, which no other module can name.
+func isInternalRename(message string) bool {
+	_, change, _ := strings.Cut(message, ": changed from ")
+	before, after, found := strings.Cut(change, " to ")
+	return found && before != after && strings.ReplaceAll(before, "/internal/launcher.", "/internal/localexec.") == after
 }
 
 // loadAPI returns the public packages of the source in a directory.
