@@ -11,7 +11,7 @@ const (
 	commonCodes    = "0 done · 1 an error · 2 invalid usage or input"
 	outcomeCodes   = commonCodes + " · 3 the run failed · 4 it was cancelled"
 	taskCodes      = "0 done · 1 Sheaf failed · 2 invalid usage or input · 3 tasks failed · 4 stopped, or stdout was closed ·\n" +
-		"5 the target cannot run the tasks · 130 interrupted"
+		"5 the target cannot run the tasks · 124 a command without items timed out · 130 interrupted"
 )
 
 // exitCodes has the commands with more than commonCodes.
