@@ -48,10 +48,11 @@ linters:
           allow:
             - github.com/sheaf-run/agent/internal/schemes
             - github.com/sheaf-run/agent/internal/subpath
+            - github.com/sheaf-run/agent/internal/ellipsis
             - github.com/sheaf-run/agent/internal/toolpath
           deny:
             - pkg: github.com/sheaf-run/agent
-              desc: the domain imports nothing of ours but two tables and a test of paths
+              desc: the domain imports nothing of ours but two tables, and functions on paths and text
         scheduler:
           files: ["${base-path}/server/scheduler/*.go", "!$test"]
           list-mode: lax
