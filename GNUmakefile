@@ -40,6 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
+.PHONY: nfs-test bench-nfs
 .PHONY: network-test safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -244,6 +245,17 @@ vm-test: $(CONTAINERDS) ## test the package, its unit and the drivers in a virtu
 	@./e2e/vm/install-packages
 	$(MAKE) packages ARCHS=amd64 FORMATS=deb
 	$(GO) test -tags $(TAGS),vm -timeout 2h -count 1 -v ./e2e/vm
+
+IN_VM = $(GO) run -tags $(TAGS) ./e2e/vm/run -copy $(OUT) -p 'Environment=SHEAF_TEST_ALL=1 SHEAF_TEST_AGENT=/root/$(notdir $(OUT))'
+
+nfs-test: build ## test two machines that share a home on NFS 3, NFS 4.2 and 9p, in the virtual machine; takes about half an hour
+	@./e2e/vm/install-packages
+	$(IN_VM) -copy python/sheaf e2e/nfs -test.v -test.timeout 2h
+	$(IN_VM) e2e/safety -test.v -test.timeout 1h -test.run TestNFS
+
+bench-nfs: build ## count the NFS calls of commands and pipelines, in the virtual machine; takes minutes
+	@./e2e/vm/install-packages
+	$(IN_VM) e2e/nfs -test.v -test.run '^$$' -test.bench . -test.benchtime 1x
 
 $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 	mkdir -p $(@D)

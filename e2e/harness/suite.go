@@ -97,7 +97,7 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 	}
 	defer func() { err = errors.Join(err, rmtree.Tree(Dir)) }()
 	Binary = filepath.Join(Dir, "agent")
-	checkCrashes, err := buildWithCrashLog(Binary, Module)
+	checkCrashes, err := installAgent()
 	// Tasks and commands may run as other users.
 	if err := errors.Join(err, os.Chmod(Dir, 0o755)); err != nil {
 		return 0, err
@@ -139,6 +139,14 @@ func (s Suite) run(m *testing.M) (code int, err error) {
 		err = errors.Join(err, fmt.Errorf("processes outlived their agents:\n%s", orphans))
 	}
 	return code, errors.Join(err, checkCrashes())
+}
+
+// installAgent builds Binary. On a machine without Go, SHEAF_TEST_AGENT names a finished one, which logs no crashes.
+func installAgent() (checkCrashes func() error, err error) {
+	if path := os.Getenv("SHEAF_TEST_AGENT"); path != "" {
+		return func() error { return nil }, os.Link(path, Binary)
+	}
+	return buildWithCrashLog(Binary, Module)
 }
 
 func checkContainerd() error {

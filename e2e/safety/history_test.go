@@ -12,9 +12,9 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-func TestMain(m *testing.M) {
-	harness.Suite{Root: true, Tools: []string{"bash", "git", "ip", "nsenter", "ssh", "sshd"}}.Main(m)
-}
+var suite = harness.Suite{Root: true, Tools: []string{"bash", "git", "ip", "nsenter", "ssh", "sshd"}}
+
+func TestMain(m *testing.M) { suite.Main(m) }
 
 // realInterval is the distance between seeds that use real programs. Only -long reaches the first.
 const realInterval = 45

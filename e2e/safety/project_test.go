@@ -24,7 +24,8 @@ type project struct {
 	root, dir, control string
 	user               uint32
 	shell              *strictshell.Shell
-	host               *host // nil without -via
+	host               *host           // nil without -via
+	onMachine          func(*exec.Cmd) // moves a command to another machine; may be nil
 }
 
 func newProject(t *testing.T) *project {
@@ -75,6 +76,9 @@ func (p *project) startBash(script string) *harness.Process {
 		path = p.host.network.Bin + ":" + path
 	}
 	cmd.Dir, cmd.Env = p.dir, []string{"PATH=" + path, "HOME=" + filepath.Dir(p.dir), "TMPDIR=" + p.root, "LC_ALL=C"}
+	if p.onMachine != nil {
+		p.onMachine(cmd)
+	}
 	process, err := harness.StartProcess(cmd, p.root+"/log")
 	p.check(err)
 	p.t.Cleanup(process.Kill)

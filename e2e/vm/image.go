@@ -55,7 +55,7 @@ func image(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	sum := sha256.Sum256(fmt.Append(program, imageScript, hardware))
+	sum := sha256.Sum256(fmt.Append(program, imageScript, hardware, kernelArgs))
 	dir := filepath.Join(cache, hex.EncodeToString(sum[:8]))
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil

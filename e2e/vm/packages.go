@@ -38,14 +38,16 @@ func (m *Machine) Test(ctx context.Context, out io.Writer, properties []string, 
 	}
 	defer func() { _ = os.RemoveAll(work) }()
 	binary := filepath.Join(work, "tests")
-	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags=-s -w", "-o", binary,
+	cmd := exec.CommandContext(ctx, "go", "test", "-c", "-trimpath", "-tags", "hashicorpmetrics,vm", "-ldflags=-s -w", "-o", binary,
 		module+pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if output, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("build the tests of %s: %w\n%s", pkg, err, output)
 	}
-	if err := m.copyPrograms(work); err != nil {
-		return 0, err
+	if !strings.HasPrefix(pkg, "e2e/") { // those need only the agent
+		if err := m.copyPrograms(work); err != nil {
+			return 0, err
+		}
 	}
 	dir := path.Join("/src", pkg)
 	inMachine := path.Join(dir, path.Base(pkg)+".test")

@@ -22,6 +22,10 @@ const hardware = `-M pc -accel tcg,thread=multi -cpu max -smp 2 -m 3G -nodefault
 -device virtio-blk-pci,drive=root -device virtio-blk-pci,drive=swap
 -device virtio-serial-pci -device virtserialport,chardev=commands,name=commands`
 
+// kernelArgs avoid what is slow to emulate: a clock that is a device, and programs at random addresses, which are translated each time.
+const kernelArgs = "console=ttyS0 quiet panic=-1 apparmor=1 security=apparmor " +
+	"tsc=reliable no_timer_check norandmaps mitigations=off init_on_alloc=0 transparent_hugepage=never cryptomgr.notests"
+
 // start starts qemu with the disks in dir. A resumed machine continues where save left it, and changes no disk.
 func start(ctx context.Context, dir string, resume bool) (*Machine, error) {
 	work, err := os.MkdirTemp("", "sheaf-vm-")
@@ -32,7 +36,7 @@ func start(ctx context.Context, dir string, resume bool) (*Machine, error) {
 	commands, control := filepath.Join(work, "commands"), filepath.Join(work, "control")
 	args := strings.Fields(hardware)
 	args = append(args, "-kernel", filepath.Join(dir, "vmlinuz"), "-initrd", filepath.Join(dir, "initramfs"),
-		"-append", "console=ttyS0 quiet panic=-1 apparmor=1 security=apparmor",
+		"-append", kernelArgs,
 		"-serial", "file:"+filepath.Join(work, "console"),
 		"-chardev", "socket,id=commands,server=on,wait=off,path="+commands, "-qmp", "unix:"+control+",server=on,wait=off")
 	for _, disk := range []string{"root", "swap"} {
