@@ -100,6 +100,7 @@ func (s Share) Mount(t testing.TB, dir string) {
 	source := "-t 9p 192.0.2.1 -o aname="
 	if s != Plan9 {
 		source = "-t nfs server:"
+		//nolint:misspell // the name of a program
 		Server.Root(t, "exportfs -o rw,async,no_subtree_check,root_squash,anonuid=999,anongid=999,fsid=%s 192.0.2.0/24:%s", id, export)
 	}
 	for _, m := range []Machine{A, B} {
