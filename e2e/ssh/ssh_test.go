@@ -116,7 +116,7 @@ var scenarios = []scenario{
 	{"a host dies", []string{"", ""}, `agent run -on ssh:h1,h2 -sweep x=1..4 -cores $(nproc) -env S -- "$gate; echo {x}" 2> ../err &
 		await '[ -e $S/started-h1 ]'; halt h1; await 'grep -q "lost host h1" ../err'; touch $S/go; wait $!; echo $?; rm $S/*
 		agent run -on ssh:h2 "${third[@]}" > first 2> ../err & await_third; halt h2; wait $!; echo $?
-		grep -c 'no other is left\|-resume' ../err; ls out; cat ../err >&2`, "1\n2\n3\n4\n0\n1\n2\n1.in\n2.in\n"},
+		grep -c 'no other is left\|-only-failed' ../err; ls out; cat ../err >&2`, "1\n2\n3\n4\n0\n1\n2\n1.in\n2.in\n"},
 	{"checkpoint passes to another host", []string{"", ""}, `exec 2> ../err
 		agent run -on ssh:h1,h2 1.in -checkpoint -env S -- sh train > ../hosts &
 		await 'ls $S/started-* &> /dev/null'; host=$(ls $S | grep started); touch $S/go; stop_client ${host#*-}; wait $!; echo $?

@@ -54,7 +54,7 @@ var viaScenarios = []scenario{
 		touch $S/go; ended; via "${third[@]}" | xargs; ls out | xargs; wc -l < $S/ran; via "${third[@]}" > /dev/null; wc -l < $S/ran`,
 		"1 2 3\n1.in 2.in 3.in\n3\n6\n"},
 	{"ctrl-c", []string{""}, `agent run -via h1 "${third[@]}" > /dev/null 2> ~/err & started; kill -INT -$!; wait $!; echo $?
-		said 'agent run .*-via h1.*-resume\|agent run .*-resume.*-via h1'; ls -A out; touch $S/go; via -resume "${third[@]}"
+		said 'agent run -only-failed -via h1'; ls -A out; touch $S/go; via -only-failed "${third[@]}"
 		xargs < $S/ran`,
 		"130\n1\n1.in\n2.in\n1\n2\n3\n1.in 2.in 3.in 3.in\n"},
 	{"detach and another command", []string{""}, `id=$(via -detach "${third[@]}"); started
