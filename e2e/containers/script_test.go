@@ -118,9 +118,10 @@ func writeReadmeJob(ts *testscript.TestScript, _ []string) {
 	job = regexp.MustCompile(`docker.io/[^"]+`).ReplaceAll(job, []byte(registryHost+"/imagemagick"))
 	var photo bytes.Buffer
 	ts.Check(jpeg.Encode(&photo, image.NewGray(image.Rect(0, 0, 400, 200)), nil))
-	ts.Check(errors.Join(os.WriteFile(ts.MkAbs("thumbnails.hcl"), job, 0o644), os.Mkdir(ts.MkAbs("photos"), 0o755)))
+	photos := ts.MkAbs("examples/thumbnails/photos")
+	ts.Check(errors.Join(os.WriteFile(ts.MkAbs("thumbnails.hcl"), job, 0o644), os.MkdirAll(photos, 0o755)))
 	for _, name := range []string{"image1", "image2", "image3", "other"} {
-		ts.Check(os.WriteFile(ts.MkAbs("photos/"+name+".jpg"), photo.Bytes(), 0o644))
+		ts.Check(os.WriteFile(filepath.Join(photos, name+".jpg"), photo.Bytes(), 0o644))
 	}
 }
 
