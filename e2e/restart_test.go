@@ -24,7 +24,7 @@ type gatedRun struct {
 	agent    *harness.Agent
 	driver   string
 	inputDir string
-	unread   map[string]int32 // containers whose last output nobody could read
+	unread   map[string]int32 // containers whose output may have a gap, because its reader was killed
 }
 
 // startGated submits the run and waits until some partitions are committed and the slots are full.
@@ -158,11 +158,11 @@ func (g *gatedRun) finish(before []sheaf.Partition) []sheaf.Partition {
 		}
 		printed := "begun " + execution + "\ndone " + execution + "\n"
 		got := read(t, out, "partitions", name, "stdout")
-		if _, unread := g.unread[name]; got != printed && !(unread && strings.HasPrefix(printed, got)) {
+		if _, unread := g.unread[name]; got != printed && !(unread && strings.Contains(printed, got)) {
 			t.Errorf("partition %d: want the stdout of attempt %d, got %q", i, p.Attempt, got)
 		}
 		if output := read(t, out, "partitions", name, "stderr"); got != printed && !strings.Contains(output, "may be missing") {
-			t.Errorf("partition %d lost the end of its stdout: got stderr %q, want a warning", i, output)
+			t.Errorf("partition %d lost some of its stdout: got stderr %q, want a warning", i, output)
 		}
 		stdout += got
 		if b := before[i]; b.State == sheaf.PartitionSucceeded &&
@@ -320,10 +320,11 @@ func TestEndsWhileDead(t *testing.T) {
 }
 
 // TestKillYoungContainers: containers that had just started when the agent was killed are adopted or ended, and never
-// run next to their successors.
+// run next to their successors. What the agent had read of their output and not yet written is marked as missing.
 func TestKillYoungContainers(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
 	before := g.agent.Partitions("gated")
+	g.unread = g.running()
 	g.killAndRestart("agent")
 	g.finish(before)
 }
