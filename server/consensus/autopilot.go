@@ -51,7 +51,7 @@ func (n *Node) Health() (servers []Health, tolerance int, known bool) {
 
 // startAutopilot starts the library's loops, and returns a function that stops them and waits.
 func (n *Node) startAutopilot(ctx context.Context, r *raft.Raft) (stop func()) {
-	p := autopilot.New(r, &autopilotDelegate{node: n, raft: r, missingSince: map[raft.ServerID]time.Time{}},
+	p := autopilot.New(guardedRaft{r, n}, &autopilotDelegate{node: n, raft: r, missingSince: map[raft.ServerID]time.Time{}},
 		autopilot.WithPromoter(&failedOnlyPromoter{}), autopilot.WithLogger(raftLogger(n.config.Logger, false)),
 		autopilot.WithUpdateInterval(healthInterval), autopilot.WithReconcileInterval(reconcileInterval))
 	p.Start(ctx)

@@ -85,6 +85,8 @@ type Node struct {
 	exclusiveOps chan func()                         // run while Lead is stopped
 	autopilot    atomic.Pointer[autopilot.Autopilot] // while this server leads
 
+	removal sync.Mutex // keeps a removal from coming between the check of a promotion and its change
+
 	mu      sync.Mutex    // guards changed and changes of cluster
 	changed chan struct{} // closed and replaced when the leader changes
 }

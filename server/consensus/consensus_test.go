@@ -92,6 +92,7 @@ func (m *member) stop() error {
 }
 
 type options struct {
+	configure      func(*consensus.Config)
 	dir            string
 	listener       net.Listener
 	bootstrapPeers []consensus.Peer
@@ -157,6 +158,9 @@ func start(t *testing.T, o options) *member {
 	}
 	if o.bootstrapPeers != nil {
 		c.BootstrapPeers = func(context.Context) ([]consensus.Peer, error) { return o.bootstrapPeers, nil }
+	}
+	if o.configure != nil {
+		o.configure(&c)
 	}
 	node, err := consensus.New(c)
 	if err != nil {

@@ -96,6 +96,8 @@ func (n *Node) Remove(ctx context.Context, id string) error {
 		return sheaf.NotFound.Errorf("there is no server %q", id).WithField("id").
 			WithHint("`agent operator raft list-peers` shows the servers' IDs")
 	}
+	n.removal.Lock()
+	defer n.removal.Unlock()
 	return n.await(ctx, r.RemoveServer(raft.ServerID(id), 0, changeTimeout))
 }
 
@@ -222,7 +224,7 @@ func (n *Node) reconcileMembers(ctx context.Context, r *raft.Raft, members []Mem
 		}
 		for _, c := range planChanges(peers, m, alive) {
 			n.config.Logger.Info(c.description, "server", c.id, "name", m.Name, "address", m.Address)
-			if err := n.await(ctx, c.apply(r)); err != nil {
+			if err := n.await(ctx, c.apply(guardedRaft{r, n})); err != nil {
 				return fmt.Errorf("%s %s at %s: %w", c.description, c.id, m.Address, err)
 			}
 		}
@@ -259,7 +261,7 @@ func outnumbered(members []Member, ownCluster string) bool {
 type configChange struct {
 	description string
 	id          string
-	apply       func(*raft.Raft) raft.Future
+	apply       func(guardedRaft) raft.Future
 }
 
 // planChanges returns the changes that add a member to the configuration, in order. Gossip is only a hint: a member
@@ -267,7 +269,7 @@ type configChange struct {
 func planChanges(peers []Peer, m Member, alive map[string][]string) []configChange {
 	id, address := raft.ServerID(m.ID), raft.ServerAddress(m.Address)
 	var out []configChange
-	add := configChange{"adding a server as a nonvoter", m.ID, func(r *raft.Raft) raft.Future {
+	add := configChange{"adding a server as a nonvoter", m.ID, func(r guardedRaft) raft.Future {
 		return r.AddNonvoter(id, address, 0, changeTimeout)
 	}}
 	for _, p := range peers {
@@ -275,7 +277,7 @@ func planChanges(peers []Peer, m Member, alive map[string][]string) []configChan
 		case p.ID == m.ID && p.Address == m.Address:
 			return nil
 		case p.ID == m.ID && p.Voter:
-			add = configChange{"updating the address of a voter", m.ID, func(r *raft.Raft) raft.Future {
+			add = configChange{"updating the address of a voter", m.ID, func(r guardedRaft) raft.Future {
 				return r.AddVoter(id, address, 0, changeTimeout)
 			}}
 		case p.ID == m.ID:
@@ -287,12 +289,12 @@ func planChanges(peers []Peer, m Member, alive map[string][]string) []configChan
 			for slices.ContainsFunc(peers, func(q Peer) bool { return q.Address == spare }) {
 				spare = aliasAddress(spare)
 			}
-			out = append(out, configChange{"releasing the old address of a server that moved", p.ID, func(r *raft.Raft) raft.Future {
+			out = append(out, configChange{"releasing the old address of a server that moved", p.ID, func(r guardedRaft) raft.Future {
 				return r.AddNonvoter(raft.ServerID(p.ID), raft.ServerAddress(spare), 0, changeTimeout) // a voter keeps its vote
 			}})
 		case p.Address == m.Address:
 			old := p.ID
-			out = append(out, configChange{"removing a server that was replaced", old, func(r *raft.Raft) raft.Future {
+			out = append(out, configChange{"removing a server that was replaced", old, func(r guardedRaft) raft.Future {
 				return r.RemoveServer(raft.ServerID(old), 0, changeTimeout)
 			}})
 		}
