@@ -135,7 +135,7 @@ func (p *fakeNode) send(ctx context.Context, st wire.Servers_SessionClient, out 
 	defer heartbeat.Stop()
 	sentHello := false
 	for {
-		m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{}}}
+		m := &wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: &wire.Pulse{Reached: true}}} // or it gets no work: it has no listener
 		select {
 		case <-ctx.Done():
 			return
