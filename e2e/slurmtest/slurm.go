@@ -160,6 +160,8 @@ func (c *Cluster) start(ctx context.Context, dir string, nodes, cpus int) (_ *Cl
 		}
 		c.daemons = append(c.daemons, d)
 	}
+	ctx, cancel := context.WithTimeout(ctx, harness.Timeout)
+	defer cancel()
 	var state string
 	if err := harness.Poll(ctx, PollInterval, func() (bool, error) {
 		state, _ = c.Run(ctx, "sinfo", "-h", "-p", "all", "-o", "%T") // it fails until the controller listens
