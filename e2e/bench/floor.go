@@ -22,7 +22,7 @@ var slacks = map[string]float64{
 	"joblib.batches":      1.7,
 	"run.true":            2.9,
 	"reuse.single":        1.7,
-	"nfs.trips":           2.6,
+	"nfs.trips":           1.9,
 	"rate.peak":           1,
 	"tails":               1,
 }
