@@ -41,6 +41,8 @@ func TestClustersAreIsolated(t *testing.T) {
 
 	// A new agent has no cluster yet. It sees both clusters, but does not connect them. A rejects its first attempt, which
 	// brings only B's members. Without a second one, A would hear of it only when gossip happens to reach the client.
+	// The second one brings A's client, if A had listed it: a server replies to a join before it records it.
+	await(t, servers[0], "A knows its client", func(m []gossip.Member) bool { return len(m) == 2 })
 	fresh := start(t, gossip.Config{Self: member("new", ""), Join: append(both, servers[0].Address())})
 	for _, s := range servers {
 		await(t, s, "the new agent is seen", func(m []gossip.Member) bool {
