@@ -24,7 +24,8 @@ type gatedRun struct {
 	agent    *harness.Agent
 	driver   string
 	inputDir string
-	unread   map[string]int32 // containers whose output may have a gap, because its reader was killed
+	unread   map[string]int32 // containers whose last output nobody could read
+	young    map[string]int32 // containers whose first output the killed agent may not have written
 }
 
 // startGated submits the run and waits until some partitions are committed and the slots are full.
@@ -158,7 +159,10 @@ func (g *gatedRun) finish(before []sheaf.Partition) []sheaf.Partition {
 		}
 		printed := "begun " + execution + "\ndone " + execution + "\n"
 		got := read(t, out, "partitions", name, "stdout")
-		if _, unread := g.unread[name]; got != printed && !(unread && strings.Contains(printed, got)) {
+		_, unread := g.unread[name]
+		_, young := g.young[name]
+		lacksEnd, lacksStart := strings.HasPrefix(printed, got), got == "done "+execution+"\n"
+		if got != printed && !(unread && lacksEnd) && !(young && lacksStart) {
 			t.Errorf("partition %d: want the stdout of attempt %d, got %q", i, p.Attempt, got)
 		}
 		if output := read(t, out, "partitions", name, "stderr"); got != printed && !strings.Contains(output, "may be missing") {
@@ -324,7 +328,7 @@ func TestEndsWhileDead(t *testing.T) {
 func TestKillYoungContainers(t *testing.T) {
 	g := startGated(t, "containerd", gatedConfigs(t)["containerd"])
 	before := g.agent.Partitions("gated")
-	g.unread = g.running()
+	g.young = g.running()
 	g.killAndRestart("agent")
 	g.finish(before)
 }
