@@ -130,7 +130,11 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	}
 	n.warnIfRemoved(configuration)
-	routes := &router{NetworkTransport: transport, self: Peer{ID: n.config.Identity.Server, Address: n.config.Address}, peers: n.Peers}
+	routes := &router{
+		heartbeatGuard: &heartbeatGuard{NetworkTransport: transport},
+		self:           Peer{ID: n.config.Identity.Server, Address: n.config.Address},
+		peers:          n.Peers,
+	}
 	votes := newVoteFilter(routes, n.voters, n.config.Logger)
 	var trans raft.Transport = votes
 	if n.isSoleVoter(configuration, alone) {

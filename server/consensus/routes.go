@@ -24,7 +24,7 @@ const (
 // router is raft's transport. It dials servers that have moved at their address in gossip: only a leader can record a
 // new address, and without them there may be no majority to elect one.
 type router struct {
-	*raft.NetworkTransport
+	*heartbeatGuard
 	self   Peer
 	peers  func() []Peer
 	routes atomic.Pointer[map[string]route] // by server ID
