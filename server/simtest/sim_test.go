@@ -10,6 +10,9 @@ var (
 	seed  = flag.Int64("seed", -1, "the one seed that TestSeeds runs")
 )
 
+// progressInterval is the number of seeds between two lines of progress, so that only long campaigns print any.
+const progressInterval = 500
+
 // TestSeeds runs many simulations, each of which checks itself after every command.
 func TestSeeds(t *testing.T) {
 	first, n := uint64(0), *seeds
@@ -54,6 +57,9 @@ func TestSeeds(t *testing.T) {
 		all.Pushed += out.Pushed
 		all.Saved += out.Saved
 		all.Charged += out.Charged
+		if done := s - first + 1; done%progressInterval == 0 {
+			t.Logf("%d of %d seeds", done, n)
+		}
 	}
 	t.Logf(
 		"%d seeds: %d commands, %d commits, %d merges, %d crashes, %d duplicates, %d losses, %d backups, "+
