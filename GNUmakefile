@@ -264,7 +264,7 @@ $(TOOLS)/containerd-%/containerd: tools/containerd-%/go.mod
 bench-peers: ## install the Debian packages that make bench compares with
 	@./e2e/bench/install-peers
 
-bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes about an hour
+bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes one to two hours
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg -network-plot docs/network.svg \
 	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,fastlinks,placement,files,containers,tails
 
