@@ -1,6 +1,8 @@
 package project
 
 import (
+	"bytes"
+	"io"
 	"io/fs"
 	"os"
 	"path"
@@ -8,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 )
 
 // maxKeyBytes is the size of the largest file that is checked for a private key.
@@ -35,8 +38,15 @@ func IsPrivateKey(name string, size int64) bool {
 	if size > maxKeyBytes || !slices.Contains(keyExts, strings.ToLower(filepath.Ext(name))) {
 		return false
 	}
-	data, _ := os.ReadFile(name) // the upload reports errors
-	return privateKey.Match(data)
+	// O_NONBLOCK saves Go four system calls, and the file may be a FIFO by now.
+	f, err := os.OpenFile(name, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil { // the transfer reports errors
+		return false
+	}
+	defer f.Close()
+	data := bytes.NewBuffer(make([]byte, 0, size+bytes.MinRead))
+	_, _ = data.ReadFrom(io.LimitReader(f, maxKeyBytes)) // as above
+	return privateKey.Match(data.Bytes())
 }
 
 // leadsToSecret reports whether a path is a secret, or is in a directory of them.

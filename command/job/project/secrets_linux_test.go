@@ -1,0 +1,15 @@
+package project
+
+import (
+	"path/filepath"
+	"syscall"
+	"testing"
+)
+
+func TestFileThatHasBecomeAFIFOIsNoKey(t *testing.T) {
+	name := filepath.Join(t.TempDir(), "id")
+	must(t, syscall.Mkfifo(name, 0o600))
+	if IsPrivateKey(name, 100) {
+		t.Error("a FIFO counts as a key")
+	}
+}
