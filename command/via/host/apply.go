@@ -6,17 +6,20 @@ import (
 	"errors"
 	"sync"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/sheaf-run/agent/command/via/mirror"
 )
 
-// writers is how many small files are written concurrently. Each waits for several calls of the file system, which may be remote.
-const writers = 4
+const (
+	// writers is how many small files are written concurrently. Each waits for several calls of the file system, which may be remote.
+	writers = 4
+	// queuedWrites is how many small files may wait in memory, so that a writer seldom waits for the next one.
+	queuedWrites = 32
+)
 
 // applier executes actions, and records each afterwards.
 type applier struct {
-	tree *mirror.Tree
+	tree   *mirror.Tree
+	writes chan func() error
 
 	mu     sync.Mutex
 	log    *mirror.Log
@@ -25,22 +28,34 @@ type applier struct {
 
 // apply executes the actions of a stream until an empty one.
 func (s server) apply(stream *mirror.Stream) (Applied, error) {
-	a := &applier{tree: mirror.NewTree(s.dir, nil), log: s.log()}
-	writing, ctx := errgroup.WithContext(context.Background())
-	writing.SetLimit(writers)
+	a := &applier{tree: mirror.NewTree(s.dir, nil), writes: make(chan func() error, queuedWrites), log: s.log()}
+	ctx, fail := context.WithCancelCause(context.Background())
+	defer fail(nil)
+	var writing sync.WaitGroup
+	for range writers {
+		writing.Go(func() {
+			for write := range a.writes {
+				if err := write(); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
 	var err error
 	for err == nil && ctx.Err() == nil {
 		var action mirror.Action
 		if err = stream.Decode(&action); err != nil || action.Op == 0 {
 			break
 		}
-		err = a.execute(action, stream, writing)
+		err = a.execute(action, stream)
 	}
-	err = cmp.Or(writing.Wait(), err, a.log.Flush()) // an error of the log ends nothing: removals may make room for it
+	close(a.writes)
+	writing.Wait()
+	err = cmp.Or(context.Cause(ctx), err, a.log.Flush()) // an error of the log ends nothing: removals may make room for it
 	return a.result, err
 }
 
-func (a *applier) execute(action mirror.Action, stream *mirror.Stream, writing *errgroup.Group) (err error) {
+func (a *applier) execute(action mirror.Action, stream *mirror.Stream) (err error) {
 	r := action.Record
 	switch {
 	case action.Op == mirror.Discard:
@@ -53,11 +68,11 @@ func (a *applier) execute(action mirror.Action, stream *mirror.Stream, writing *
 	case action.Op == mirror.Send:
 		receipt, err := a.tree.Receive(stream, action.Path, action.There)
 		if err == nil {
-			writing.Go(func() error {
+			a.writes <- func() error {
 				sent, err := receipt()
 				return a.record(action, mirror.Record{Here: sent.Source, There: sent.Written, Digest: sent.Digest,
 					Fetched: action.Fetched && sent.Source == action.Here}, err)
-			})
+			}
 		}
 		return err
 	}
