@@ -237,7 +237,7 @@ upload-test: system-packages ## upload 10 GiB and 200,000 files while the comman
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upload -long -run TestKills
 
 upgrade-test: system-packages $(TOOLS)/versitygw ## upgrade clusters of each release in every order, and resume their local runs; takes up to an hour
-	$(AS_ROOT) $(LONG_TEST) -timeout 2h ./e2e/upgrade -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upgrade -long
 
 CONTAINERDS := $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd
 
