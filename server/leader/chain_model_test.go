@@ -149,6 +149,7 @@ func (w *chainSim) elect() {
 		w.t.Fatal(err)
 	}
 	w.startTerm()
+	synctest.Wait()
 }
 
 // Apply records and checks each run that starts.

@@ -192,7 +192,8 @@ func (w *standingSim) finishOn(node string, r *state.Run, succeed bool) {
 }
 
 func (w *standingSim) sleep(d time.Duration) {
-	time.Sleep(d) // the bubble's clock
+	w.update(func() {}) // for the race detector, which does not know that the loops wait until the clock moves
+	time.Sleep(d)       // the bubble's clock
 	synctest.Wait()
 }
 
