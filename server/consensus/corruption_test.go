@@ -133,26 +133,32 @@ func TestCorruptSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, options{dir: dir}).awaitLeadership(t)
 	big := string(bytes.Repeat([]byte("x"), 60<<10))
-	var found []string
-	applied := 0
-	for len(found) < 2 { // the number of entries depends on when the first snapshot starts
-		if applied == 5000 {
-			t.Fatalf("after %d commands of 60 kB: got %d snapshots, want 2", applied, len(found))
-		}
-		m.apply(t, big)
-		applied++
-		var err error
-		if found, err = filepath.Glob(filepath.Join(dir, "raft", "snapshots", "*.snap")); err != nil {
+	snapshots := func(pattern string) []string {
+		found, err := filepath.Glob(filepath.Join(dir, "raft", "snapshots", pattern))
+		if err != nil {
 			t.Fatal(err)
 		}
+		return found
 	}
-	if err := m.stop(); err != nil {
+	// The commands end when the second snapshot begins. If they went on while it is written, a third could become due.
+	applied := 0
+	for ; len(snapshots("*.snap*")) < 2; applied++ {
+		if applied == 5000 {
+			t.Fatalf("after %d commands of 60 kB: got the snapshots %q, want 2", applied, snapshots("*"))
+		}
+		m.apply(t, big)
+	}
+	if err := m.stop(); err != nil { // it waits for the snapshot
 		t.Fatal(err)
+	}
+	found := snapshots("*.snap")
+	if len(found) != 2 {
+		t.Fatalf("got the snapshots %q, want 2", snapshots("*"))
 	}
 	newest := found[1]
 	// Entries appended during a snapshot must not trigger the next one: it would be redundant, and the log would go
-	// back beyond both.
-	const minGap = 16 << 20 / (60 << 10)
+	// back beyond both. The size of the log is known to within 64 entries.
+	const minGap = 16<<20/(60<<10) - 64
 	if a, b := snapshotIndex(t, found[0]), snapshotIndex(t, newest); b-a < minGap {
 		t.Fatalf("got %d entries between snapshots, want at least %d", b-a, minGap)
 	}
