@@ -180,7 +180,7 @@ CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cach
               ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \
               ./internal/membership ./internal/stall ./internal/tunnel ./server ./server/consensus ./server/dispatch \
               ./server/gateway ./server/leader/... ./server/multiregion/... ./server/rpc
-race-test: system-packages $(TOOLS)/versitygw ## run the concurrent packages, and a cluster under faults, with the race detector; takes minutes
+race-test: system-packages $(TOOLS)/versitygw ## run the concurrent packages, and a cluster under faults, with the race detector; takes about half an hour
 	$(AS_ROOT) CGO_ENABLED=1 tools/private-tmp $(GO) test $(TEST_FLAGS) -race $(CONCURRENT)
 	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/cluster -run TestLedger -agent-race
 	$(AS_ROOT) tools/private-tmp $(GO) test $(TEST_FLAGS) -count 1 ./e2e/network -agent-race
