@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"encoding/gob"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -50,7 +50,7 @@ func (l *recordingMachine) Apply(index uint64, command []byte) (any, error) {
 
 type commandImage [][]byte
 
-func (p commandImage) WriteTo(w io.Writer) (int64, error) { return 0, gob.NewEncoder(w).Encode(p) }
+func (p commandImage) WriteTo(w io.Writer) (int64, error) { return 0, json.NewEncoder(w).Encode(p) }
 
 func (l *recordingMachine) Image() (consensus.Image, error) {
 	l.mu.Lock()
@@ -62,7 +62,7 @@ func (l *recordingMachine) Restore(r io.Reader) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.commands = nil
-	return gob.NewDecoder(r).Decode((*commandImage)(&l.commands))
+	return json.NewDecoder(r).Decode(&l.commands)
 }
 
 func (l *recordingMachine) all() [][]byte {

@@ -157,8 +157,8 @@ func TestCorruptSnapshot(t *testing.T) {
 	}
 	newest := found[1]
 	// Entries appended during a snapshot must not trigger the next one: it would be redundant, and the log would go
-	// back beyond both. The size of the log is known to within 64 entries.
-	const minGap = 16<<20/(60<<10) - 64
+	// back beyond both.
+	const minGap = 16 << 20 / (60 << 10)
 	if a, b := snapshotIndex(t, found[0]), snapshotIndex(t, newest); b-a < minGap {
 		t.Fatalf("got %d entries between snapshots, want at least %d", b-a, minGap)
 	}
