@@ -42,6 +42,7 @@ func (c *ClientConfig) sources(dst *client.Config) error {
 // addUserSources lets an agent that serves only its own user read what that user's other tools read.
 func addUserSources(dst *client.Config) {
 	dst.Buckets = append(dst.Buckets, s3.UserBuckets()...)
+	dst.UserGateways = true
 	for i := range dst.Web {
 		dst.Web[i].Private, dst.Web[i].Proxy = true, true
 	}

@@ -110,6 +110,8 @@ type Config struct {
 	Buckets     []s3.Bucket  // readable by jobs; tried in this order
 	Web         []https.Host // readable by jobs; tried in this order
 	Gateways    []string     // URLs of IPFS gateways, readable by jobs; tried in this order
+	// UserGateways has a client without Gateways use those of its user.
+	UserGateways bool
 
 	// CacheBytes bounds the cache of files fetched from elsewhere, and separately the environments of setups; 0 is DefaultCache.
 	CacheBytes int64

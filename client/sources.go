@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/source/builtin"
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/data/source/https"
+	"github.com/sheaf-run/agent/data/source/ipfs"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/netfs"
 	"github.com/sheaf-run/agent/internal/schemes"
@@ -120,7 +121,7 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 		"s3": o.buckets,
 		"https": https.Options{Hosts: o.hosts, Cache: scopedCache{results.Cache, o.scope},
 			Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: c.cacheDir()}},
-		"ipfs": c.cfg.Gateways,
+		"ipfs": ipfs.Options{Gateways: c.cfg.Gateways, User: c.cfg.UserGateways, Cache: scopedCache{results.Cache, o.scope}},
 	}
 	s.Others = map[string]source.Opener{"job": withCache(results.Cache, o.scope, results.Open), "upload": results.OpenUpload}
 	for _, scheme := range schemes.All {
@@ -162,7 +163,7 @@ type scopedCache struct {
 	scope string
 }
 
-// GetOrCreate implements [https.Cache].
+// GetOrCreate implements [source.Cache].
 func (c scopedCache) GetOrCreate(ctx context.Context, name string, create func(context.Context, io.Writer) error) (string, func(), error) {
 	return c.cache.GetOrCreate(ctx, c.scope+name, create)
 }

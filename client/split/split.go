@@ -63,6 +63,7 @@ func listByRule(
 	if filter == nil { // it looks for the markers of published results
 		tree.Prefix = rule.Prefix
 	}
+	tree.Needs = rule.Needs
 	descend, yield := filter.wrap(rule.Descend, s.Add)
 	if err := walkAhead(ctx, tree, descend, yield); err != nil {
 		return shard.Stats{}, err

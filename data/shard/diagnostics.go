@@ -44,6 +44,7 @@ type diagnostics struct {
 	rule          *Rule
 	files         sample
 	dirs          sample
+	unexamined    sample // names whose kind the source has not looked up, because they cannot match
 	dirLinks      sample // links to directories that match or may contain matches; they are not followed
 	escapingLinks sample // links out of the source whose targets may match or contain matches
 	danglingLinks sample // likewise, but their targets are missing
@@ -62,6 +63,8 @@ func (s *diagnostics) recordListed(e *sheaf.Entry) {
 		s.files.add(e.Path)
 	case sheaf.EntryDir:
 		s.dirs.add(e.Path)
+	case 0:
+		s.unexamined.add(e.Path)
 	}
 }
 
@@ -178,6 +181,9 @@ func (s *diagnostics) emptyError(numDropped int64) error {
 	}
 	if s.dirs.n > 0 {
 		examples = append(examples, "directories such as "+s.dirs.String())
+	}
+	if s.unexamined.n > 0 {
+		examples = append(examples, pluralize(s.unexamined.n, "other name", "other names")+", such as "+s.unexamined.String())
 	}
 	if len(examples) > 0 {
 		listed += " (" + strings.Join(examples, "; ") + ")"

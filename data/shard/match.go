@@ -128,6 +128,15 @@ func (r *Rule) Descend(dir string) bool {
 	return true
 }
 
+// Needs reports whether a path of the tree can matter to the rule, as a file or as a directory. It is safe for concurrent use.
+func (r *Rule) Needs(path string) bool {
+	if r.combination != nil {
+		return slices.ContainsFunc(r.combination.leaves, func(o *selector) bool { return o.rule.Needs(path) })
+	}
+	matched, _ := newMatcher(r).match(path)
+	return matched || r.Descend(path)
+}
+
 // Reads reports whether the partitions would read a file of the tree (an absolute path): as an atom, or within one.
 func (r *Rule) Reads(file string) bool {
 	if r.combination != nil {

@@ -93,6 +93,9 @@ func openFile(path string, cfg Config) (Source, error) {
 		if err := cfg.checkExceptions(path); err != nil {
 			return nil, err
 		}
+		if hint := schemes.CIDHint(path); hint != "" && errors.Is(err, fs.ErrNotExist) {
+			return nil, sheaf.NotFound.Errorf("open source %q: no such file or directory", path).WithField("source").WithHint(hint)
+		}
 		return nil, wrapFSError("open source "+strconv.Quote(path), "source", err)
 	}
 	if !cfg.allows(realPath) {

@@ -1,6 +1,9 @@
 package source
 
 import (
+	"context"
+	"io"
+
 	"github.com/sheaf-run/agent/data/source/httpio"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -15,4 +18,12 @@ type Env struct {
 	User     func() (uint32, error) // see [Config]
 	Throttle *httpio.Throttle       // shared by all schemes
 	Settings any                    // of this scheme, in a type that its package defines; nil if there are none
+}
+
+// Cache stores files created from downloads. The Cache of data/cache is one.
+type Cache interface {
+	// GetOrCreate returns the path of a file. It calls create to create the file unless a file of that name exists; name must
+	// describe the content completely. The file stays until release is called.
+	GetOrCreate(ctx context.Context, name string,
+		create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error)
 }

@@ -86,6 +86,10 @@ type Scope struct {
 	// called concurrently. The directory itself is always listed.
 	Descend func(dir string) bool
 
+	// Needs reports whether an entry, given relative to the root, can matter as a file or as a directory; nil means that all can. A source
+	// that would have to fetch another entry lists only its path, with the kind 0.
+	Needs func(path string) bool
+
 	// SkipClosed lists a subdirectory without content if tasks cannot enter it either. Otherwise it is an error.
 	SkipClosed bool
 

@@ -14,6 +14,8 @@ import (
 type Tree struct {
 	// Stamp is [Scope.Stamp] for all walks, with absolute paths.
 	Stamp func(path string) bool
+	// Needs is [Scope.Needs] for all walks, with absolute paths.
+	Needs func(path string) bool
 	// SkipClosed is [Scope.SkipClosed] for all walks.
 	SkipClosed bool
 	// Prefix, if set, returns [Scope.Prefix] for the directory of a mount.
@@ -103,7 +105,8 @@ func (t *Tree) Walk(ctx context.Context, descend func(dir string) bool, yield fu
 		case !s.mount:
 			err = yield([]sheaf.Entry{{Path: s.path, Input: int32(s.input), Kind: sheaf.EntryDir}})
 		case descend == nil || descend(s.path):
-			scope := Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp), SkipClosed: t.SkipClosed}
+			scope := Scope{Descend: t.relativeFilter(s.input, descend), Stamp: t.relativeFilter(s.input, t.Stamp),
+				Needs: t.relativeFilter(s.input, t.Needs), SkipClosed: t.SkipClosed}
 			if t.Prefix != nil {
 				scope.Prefix = t.Prefix(t.inputs[s.input].Mount)
 			}

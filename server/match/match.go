@@ -10,6 +10,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -87,8 +88,8 @@ func (r *Requirement) Check(n *sheaf.Node, logLevel uint32) (Code, string) {
 				return NoSource, x.reservedReason()
 			}
 			if x.Scheme == "file" {
-				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it "+
-					"(-upload sends it from your machine)", x.Path, x.Label)
+				return NoSource, fmt.Sprintf("may not read %s of %s: no directory in its configuration contains it (%s)", x.Path, x.Label,
+					cmp.Or(schemes.CIDHint(x.Path), "-upload sends it from your machine"))
 			}
 			return NoSource, fmt.Sprintf("cannot read %s:// of %s", x.Scheme, x.Label)
 		}

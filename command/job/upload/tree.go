@@ -14,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -179,7 +180,8 @@ func readError(name string, err error) error {
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = pathErr.Err
 	}
-	return sheaf.Invalid.Errorf("cannot upload %q", name).WithCause(err).WithField("upload")
+	return sheaf.Invalid.Errorf("cannot upload %q", name).WithCause(err).WithField("upload").
+		WithHint(schemes.CIDHint(filepath.ToSlash(name)))
 }
 
 // walk calls visit with the path of each entry, in bytewise order. The path of a directory ends with a slash; those with content

@@ -1,6 +1,7 @@
 package items
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -120,7 +122,7 @@ func (w *walker) noMatchHint(glob string) string {
 	case len(warnings) > 0:
 		return warnings[len(warnings)-1]
 	case prefix != "" && !exists(prefix):
-		return fmt.Sprintf("there is no directory %q", prefix)
+		return cmp.Or(schemes.CIDHint(glob), fmt.Sprintf("there is no directory %q", prefix))
 	}
 	return "* matches neither a slash nor a leading dot; **/ matches any number of directories"
 }

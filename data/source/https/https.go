@@ -9,9 +9,7 @@
 package https
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"path"
@@ -34,18 +32,10 @@ type Host struct {
 	Namespaces sheaf.NamespacePatterns // only advertised: the caller selects the hosts of a namespace
 }
 
-// Cache stores files created from downloads. The Cache of data/cache is one.
-type Cache interface {
-	// GetOrCreate returns the path of a file. It calls create to create the file unless a file of that name exists; name must
-	// describe the content completely. The file stays until release is called.
-	GetOrCreate(ctx context.Context, name string,
-		create func(ctx context.Context, w io.Writer) error) (path string, release func(), err error)
-}
-
 // Options are shared by all sources of a node.
 type Options struct {
 	Hosts  []Host // the first matching pattern applies
-	Cache  Cache
+	Cache  source.Cache
 	Limits archive.Limits
 	// Throttle is shared with the node's other sources; nil creates a new one.
 	Throttle *httpio.Throttle
@@ -168,7 +158,7 @@ func isDigest(s string) bool {
 type baseSource struct {
 	source.NotLocal
 	client   *client
-	cache    Cache
+	cache    source.Cache
 	limits   archive.Limits
 	resource resource
 }

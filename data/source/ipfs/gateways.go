@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/ipfs/go-cid"
@@ -35,10 +34,9 @@ const (
 
 // gatewayClient fetches blocks from the configured gateways.
 type gatewayClient struct {
-	client    *http.Client
-	throttle  *httpio.Throttle
-	urls      []*url.URL
-	preferred atomic.Uint32 // the gateway that last had a block
+	gatewayList
+	client   *http.Client
+	throttle *httpio.Throttle
 }
 
 func newClient() *http.Client {
@@ -110,8 +108,7 @@ func (g *gatewayClient) Get(ctx context.Context, c cid.Cid) ([]byte, error) {
 				WithHint("check the CID, and that a node provides it")
 		}
 		if round == maxRounds {
-			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").
-				WithHint("check the gateways in the client's configuration")
+			return nil, sheaf.Unavailable.Errorf("get block %s", c).WithCause(errors.Join(errs...)).WithField("source").WithHint(g.hint)
 		}
 		backoff := wait.Backoff(baseBackoff, blockTimeout, round-1)
 		if err := wait.Sleep(ctx, backoff/2+rand.N(backoff)); err != nil {

@@ -77,7 +77,7 @@ func startGateway(t *testing.T, files map[string]string, intercept func(w http.R
 
 func open(t *testing.T, source string, gateways ...string) source.Source {
 	t.Helper()
-	open, err := Opener(gateways, nil)
+	open, err := Opener(Options{Gateways: gateways})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -262,7 +262,7 @@ func TestRetryAfter(t *testing.T) {
 	})
 	healthy, _ := startGateway(t, map[string]string{"a": "1"}, nil)
 	throttle := &httpio.Throttle{}
-	opener, err := Opener([]string{hour, healthy}, throttle)
+	opener, err := Opener(Options{Gateways: []string{hour, healthy}, Throttle: throttle})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -287,7 +287,7 @@ func TestRetryAfter(t *testing.T) {
 
 func TestInvalidURLs(t *testing.T) {
 	const healthy = "bafkreifjjcie6lypi6ny7amxnfftagclbuxndqonfipmb64f2km2devei4"
-	withBlocks, err := Opener([]string{"http://127.0.0.1:1"}, nil)
+	withBlocks, err := Opener(Options{Gateways: []string{"http://127.0.0.1:1"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -300,7 +300,7 @@ func TestInvalidURLs(t *testing.T) {
 			t.Errorf("%s: got %v, want Invalid", u, err)
 		}
 	}
-	withoutBlocks, err := Opener(nil, nil)
+	withoutBlocks, err := Opener(Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -309,7 +309,7 @@ func TestInvalidURLs(t *testing.T) {
 	}
 	for _, g := range []string{"", "127.0.0.1:8080", "ftp://x", (&url.URL{Scheme: "https", User: url.User("me"), Host: "x"}).String(),
 		"https://x/?a"} {
-		if _, err := Opener([]string{g}, nil); sheaf.ClassOf(err) != sheaf.Invalid {
+		if _, err := Opener(Options{Gateways: []string{g}}); sheaf.ClassOf(err) != sheaf.Invalid {
 			t.Errorf("gateway %q: got %v, want Invalid", g, err)
 		}
 	}

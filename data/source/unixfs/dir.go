@@ -34,9 +34,10 @@ type child struct {
 
 // children returns the names in a directory, in order.
 func (s *Source) children(ctx context.Context, c cid.Cid, n *node) ([]child, error) {
-	if all, ok := s.dirs.get(c); ok {
-		return all, nil
-	}
+	return s.dirs.load(ctx, c, func() ([]child, error) { return s.readChildren(ctx, c, n) })
+}
+
+func (s *Source) readChildren(ctx context.Context, c cid.Cid, n *node) ([]child, error) {
 	var all []child
 	if n.kind == data.Data_Directory {
 		for _, l := range n.links {
@@ -57,7 +58,6 @@ func (s *Source) children(ctx context.Context, c cid.Cid, n *node) ([]child, err
 			return nil, malformedError(c, "has the name %q twice", k.name)
 		}
 	}
-	s.dirs.put(c, all)
 	return all, nil
 }
 
@@ -137,9 +137,12 @@ func (l *link) hasPlausibleSize() bool {
 	return l.size > 0 && l.size <= MaxBlock
 }
 
+// describesTarget reports whether a link alone gives the kind and size of its target.
+func (l *link) describesTarget() bool { return l.cid.Prefix().Codec == cid.Raw && l.hasPlausibleSize() }
+
 // resolveLink reads a link's target, as far as needed to determine its kind and size.
 func (s *Source) resolveLink(ctx context.Context, l link) (*inode, error) {
-	if l.cid.Prefix().Codec == cid.Raw && l.hasPlausibleSize() {
+	if l.describesTarget() {
 		if err := checkCID(l.cid); err != nil {
 			return nil, err
 		}

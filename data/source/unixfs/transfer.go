@@ -2,19 +2,33 @@ package unixfs
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"strings"
 
+	"github.com/ipfs/go-cid"
+
 	"github.com/sheaf-run/agent/data/source"
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Transfer returns a reader of the file at path with the given identity, its CID. No block is requested before the
-// first read. The size is -1: the identity does not include it.
+// first read, and none of a directory. The size is -1: the identity does not include it.
 func (s *Source) Transfer(ctx context.Context, path, identity string) (body io.ReadCloser, size int64, ok bool) {
-	if !strings.HasPrefix(identity, "cid:") || source.CheckPath(path) != nil {
+	encoded, isCID := strings.CutPrefix(identity, "cid:")
+	c, err := cid.Decode(encoded)
+	if !isCID || err != nil {
 		return nil, 0, false
 	}
-	return &lazyFile{open: func() (source.File, error) { return s.Open(ctx, path, identity) }}, -1, true
+	open := func() (source.File, error) {
+		f, err := s.resolveLink(ctx, link{cid: c, size: -1})
+		if err != nil {
+			return nil, fmt.Errorf("open %q: %w", path, err)
+		}
+		e := sheaf.Entry{Path: path, Kind: f.kind, Size: f.size, Tag: identity}
+		return &file{s: s, ctx: ctx, entry: e, cid: c, root: f.node}, source.CheckFile(e, "", "")
+	}
+	return &lazyFile{open: open}, -1, true
 }
 
 // lazyFile opens its file at the first read.

@@ -46,7 +46,7 @@ func New(blocks Blocks, root cid.Cid, subPath string) (*Source, error) {
 			return nil, err
 		}
 	}
-	return &Source{blocks: blocks, root: root, subPath: subPath, dirs: &dirCache{}}, nil
+	return &Source{blocks: blocks, root: root, subPath: subPath, dirs: newDirCache()}, nil
 }
 
 // node reads and verifies a block.
@@ -281,12 +281,17 @@ func (l *lister) entries(rel string, batch []child) ([]sheaf.Entry, []*inode, er
 	g, ctx := errgroup.WithContext(l.ctx)
 	g.SetLimit(fetchConcurrency)
 	for i, k := range batch {
+		name := path.Join(rel, k.name)
+		if !k.describesTarget() && l.scope.Needs != nil && !l.scope.Needs(name) {
+			entries[i].Path = name
+			continue
+		}
 		g.Go(func() error {
 			f, err := l.s.resolveLink(ctx, k.link)
 			if err != nil {
 				return fmt.Errorf("%q: %w", k.name, err)
 			}
-			entries[i], inodes[i], err = l.s.entry(ctx, path.Join(rel, k.name), f)
+			entries[i], inodes[i], err = l.s.entry(ctx, name, f)
 			return err
 		})
 	}
