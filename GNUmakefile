@@ -74,7 +74,7 @@ demo: build ## run a real job on real files and check its result; needs no root
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
 BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/plot ./e2e/port ./e2e/report ./e2e/strictshell
 SYSTEM_SUITES := ./e2e/upgrade ./e2e/operations ./drivers/containerd ./e2e/python ./e2e/containers ./e2e/resume ./e2e/cluster \
-                 ./e2e/network ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/safety ./server/simtest ./server/simtest/regions
+                 ./e2e/network ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/jobs ./e2e/safety ./server/simtest ./server/simtest/regions
 # `make test-all` adds every other package, the upgrades from all releases, and the tests in e2e/slow-tests.
 skip_slow      = -skip $(shell awk '$$1 == "$(1)" { gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' e2e/slow-tests | paste -sd '|' -)
 OTHER_SUITES   = $(filter-out $(BASIC_SUITES) $(SYSTEM_SUITES),$(filter ./e2e/%,$(PACKAGES)))

@@ -121,7 +121,8 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 		"s3": o.buckets,
 		"https": https.Options{Hosts: o.hosts, Cache: scopedCache{results.Cache, o.scope},
 			Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: c.cacheDir()}},
-		"ipfs": ipfs.Options{Gateways: c.cfg.Gateways, User: c.cfg.UserGateways, Cache: scopedCache{results.Cache, o.scope}},
+		"ipfs": ipfs.Options{Gateways: c.cfg.Gateways, User: c.cfg.UserGateways,
+			Cache: blockCache{scopedCache{results.Cache, o.scope}}},
 	}
 	s.Others = map[string]source.Opener{"job": withCache(results.Cache, o.scope, results.Open), "upload": results.OpenUpload}
 	for _, scheme := range schemes.All {
@@ -166,6 +167,14 @@ type scopedCache struct {
 // GetOrCreate implements [source.Cache].
 func (c scopedCache) GetOrCreate(ctx context.Context, name string, create func(context.Context, io.Writer) error) (string, func(), error) {
 	return c.cache.GetOrCreate(ctx, c.scope+name, create)
+}
+
+// blockCache keeps the blocks of files. They do not count as downloads, since their files do.
+type blockCache struct{ scopedCache }
+
+// GetOrCreate implements [source.Cache].
+func (c blockCache) GetOrCreate(ctx context.Context, name string, create func(context.Context, io.Writer) error) (string, func(), error) {
+	return c.scopedCache.GetOrCreate(cache.WithProgress(ctx, nil), name, create)
 }
 
 // withCache opens sources whose files go through a cache.

@@ -10,22 +10,19 @@ import (
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/job/submit"
-	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // pipelineFlags are the flags of `agent job run` that apply to a file with several jobs, besides those that select an agent.
-var pipelineFlags = []string{"var", "var-file", "param", "only", "o", "detach", "hold", "rerun", "timeout", "namespace", "json", "t", "q"}
+var pipelineFlags = []string{"var", "var-file", "param", "only", "local", "upload", "o", "detach", "hold", "rerun", "timeout", "namespace",
+	"json", "t", "q"}
 
-// runPipeline submits the jobs of a file to a cluster, and follows their runs.
+// runPipeline submits the jobs of a file, and follows their runs.
 func runPipeline(e *env, r *submit.Submitter, c *cobra.Command, jobs []*sheaf.Job, only []string) (err error) {
 	if r.Local && jobs[0].Stands() {
 		return exit.Usagef("-local ends with its run, so nobody could keep the file's standing jobs\nsubmit it to a cluster")
-	}
-	if r.Local {
-		return exit.Usagef("-local runs one job, but the file has %d\nrun them on this machine with `agent run FILE`", len(jobs))
 	}
 	c.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Changed && jobs[0].Stands() && (f.Name == "now" || f.Name == "param") {
@@ -40,7 +37,7 @@ func runPipeline(e *env, r *submit.Submitter, c *cobra.Command, jobs []*sheaf.Jo
 		return err
 	}
 	if jobs[0].Stands() { // then all do
-		p, err := connectPipeline(e, r.Builder, c, jobs, only)
+		p, err := connectPipeline(e, r, c, jobs, only)
 		if err != nil {
 			return err
 		}
@@ -49,7 +46,10 @@ func runPipeline(e *env, r *submit.Submitter, c *cobra.Command, jobs []*sheaf.Jo
 	if err := r.CheckFlags(c); err != nil {
 		return err
 	}
-	p, err := connectPipeline(e, r.Builder, c, jobs, only)
+	if r.Local {
+		return runLocalPipeline(r, c, jobs, only)
+	}
+	p, err := connectPipeline(e, r, c, jobs, only)
 	if err == nil && !r.Detach {
 		err = pipeline.CheckDir(r.UI, p.Jobs, r.Dir)
 	}
@@ -59,8 +59,27 @@ func runPipeline(e *env, r *submit.Submitter, c *cobra.Command, jobs []*sheaf.Jo
 	return r.RunPipeline(c.Context(), p)
 }
 
+// runLocalPipeline runs the selected jobs of a file on this machine.
+func runLocalPipeline(r *submit.Submitter, c *cobra.Command, all []*sheaf.Job, only []string) error {
+	jobs, err := pipeline.Prepare(r.Builder, all, only)
+	if err == nil {
+		err = pipeline.CheckDir(r.UI, jobs, r.Dir)
+	}
+	if err != nil {
+		return err
+	}
+	ignored.Local.Warn(r.UI, c, "upload")
+	r.WarnLocal(c, jobs[len(jobs)-1])
+	for _, job := range jobs {
+		job.Namespace = jobs[0].Namespace
+		flagjob.InheritPath(job)
+	}
+	return r.RunLocalPipeline(c.Context(), jobs, all)
+}
+
 // connectPipeline prepares the selected jobs of a file for the cluster.
-func connectPipeline(e *env, b *flagjob.Builder, c *cobra.Command, jobs []*sheaf.Job, only []string) (p *pipeline.Pipeline, err error) {
+func connectPipeline(e *env, r *submit.Submitter, c *cobra.Command, jobs []*sheaf.Job, only []string) (p *pipeline.Pipeline, err error) {
+	b := r.Builder
 	if jobs, err = pipeline.Prepare(b, jobs, only); err != nil {
 		return nil, err
 	}
@@ -77,7 +96,10 @@ func connectPipeline(e *env, b *flagjob.Builder, c *cobra.Command, jobs []*sheaf
 		return nil, err
 	}
 	for _, job := range jobs {
-		if err := upload.Resolve(c.Context(), client, job, upload.Printers(e.ui.Stderr)); err != nil {
+		if err := b.ApplyUpload(job); err != nil {
+			return nil, err
+		}
+		if err := r.Upload(c.Context(), client, job); err != nil {
 			return nil, err
 		}
 	}
@@ -98,7 +120,7 @@ func planPipeline(e *env, b *flagjob.Builder, c *cobra.Command, file string, job
 		}
 		return l.Plan(c.Context())
 	}
-	p, err := connectPipeline(e, b, c, jobs, nil)
+	p, err := connectPipeline(e, &submit.Submitter{UI: e.ui, Builder: b}, c, jobs, nil)
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/job/flagjob"
-	"github.com/sheaf-run/agent/command/job/localagent"
 	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/job/submit"
 	"github.com/sheaf-run/agent/command/term/exit"
@@ -74,7 +73,7 @@ func (e *env) jobRun() *cobra.Command {
 				return err
 			}
 			if r.Local {
-				return e.withLocalAgent(ctx, job, func(a *localagent.Agent) error { return r.RunLocal(ctx, a, job) })
+				return r.RunLocal(ctx, job)
 			}
 			return r.RunOnCluster(ctx, job)
 		})
@@ -97,5 +96,5 @@ func (e *env) jobRun() *cobra.Command {
 }
 
 func (e *env) newSubmitter() *submit.Submitter {
-	return &submit.Submitter{UI: e.ui, Conn: e.conn, Builder: e.newBuilder()}
+	return &submit.Submitter{UI: e.ui, Conn: e.conn, Builder: e.newBuilder(), Start: e.withAgent}
 }

@@ -299,12 +299,7 @@ const (
 // runLocalAgent is a variable so that tests can see what -local submits.
 var runLocalAgent = localagent.Run
 
-// withLocalAgent runs a temporary agent for a job while use runs.
-func (e *env) withLocalAgent(ctx context.Context, job *sheaf.Job, use func(*localagent.Agent) error) error {
-	return e.withAgent(ctx, job, localagent.Options{}, use)
-}
-
-// withAgent is like withLocalAgent, with further options.
+// withAgent runs a temporary agent for a job while use runs.
 func (e *env) withAgent(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error {
 	opts.Version, opts.Log = e.version, e.ui.Stderr
 	opts.ServerOnDisk = flagjob.TableSize(job) > largeTableBytes

@@ -101,10 +101,8 @@ func (b *block) job(j *sheaf.Job) {
 		in.boolArg("latest", &j.Publish.Latest)
 		in.reportUnknown()
 	})
-	b.singleBlock("reduce", 1, func(in *block) {
-		j.Reduce = &sheaf.Reduce{}
-		in.reduce(j.Reduce)
-	})
+	b.shell(j) // it sets the paths at which a reduce reads
+	b.singleBlock("reduce", 1, func(in *block) { in.reduce(j) })
 	b.singleBlock("multiregion", 0, func(in *block) {
 		j.Multiregion = &sheaf.Multiregion{}
 		in.multiregion(j.Multiregion)
@@ -120,7 +118,6 @@ func (b *block) job(j *sheaf.Job) {
 	b.eachBlock("notify", "notify", 0, func(in *block) {
 		j.Notify = append(j.Notify, in.notify())
 	})
-	b.shell(j)
 	b.reportUnknown()
 }
 

@@ -13,10 +13,14 @@ import (
 // The blocks that control a run's lifecycle: when it starts, and what happens to its outputs.
 
 // reduce reads a reduce block: a task with its own outputs.
-func (b *block) reduce(r *sheaf.Reduce) {
-	r.Name = b.label
+func (b *block) reduce(j *sheaf.Job) {
+	r := &sheaf.Reduce{Name: b.label}
+	j.Reduce = r
 	b.singleBlock("task", 1, func(in *block) { in.task(&r.Task) })
 	b.eachBlock("output", "outputs", 1, func(in *block) { r.Outputs = append(r.Outputs, in.output()) })
+	reducing := j.Reducing()
+	b.shell(reducing)
+	r.Task, r.Outputs = reducing.Task, reducing.Outputs
 	b.reportUnknown()
 }
 

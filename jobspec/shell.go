@@ -15,9 +15,10 @@ import (
 
 // The argument shell is a shorthand: it becomes an exec task that runs bash. See [sheaf.Task.IsShell].
 
-// shell reads the argument shell, after the blocks of the job.
+// shell reads the argument shell of a job or a reduce, after its task, inputs and outputs.
 func (b *block) shell(j *sheaf.Job) {
 	e := b.expr("shell")
+	b.shellResources(&j.Task, e != nil)
 	if e == nil {
 		return
 	}
@@ -27,12 +28,12 @@ func (b *block) shell(j *sheaf.Job) {
 		return
 	}
 	t.Name, t.Driver, t.Config = cmp.Or(t.Name, "shell"), "exec", map[string]any{"command": "bash"}
-	for _, path := range []string{"task.config", "task.env"} {
+	for _, path := range []string{b.field("task.config"), b.field("task.env")} {
 		if !b.isSet(path) {
 			b.positions[path] = e.Range()
 		}
 	}
-	awaitByDefault("task.", t, b.isSet)
+	awaitByDefault(b.field("task."), t, b.isSet)
 	prelude := shellPrelude(j)
 	template, ok := b.decodeTemplate("shell", e)
 	if !ok {
@@ -43,8 +44,8 @@ func (b *block) shell(j *sheaf.Job) {
 		b.reportArg("shell", err.Msg, "", err.Hint)
 		return
 	}
-	if b.sensitivePaths["shell"] {
-		b.sensitivePaths["task.config.args[1]"] = true
+	if b.sensitivePaths[b.field("shell")] {
+		b.sensitivePaths[b.field("task.config.args[1]")] = true
 	}
 	for i, ref := range refs {
 		if strings.HasPrefix(ref, "item.") && !b.isSet("split.each") {
@@ -61,6 +62,26 @@ func (b *block) shell(j *sheaf.Job) {
 		t.Env[valueVariable(i)] = "${" + ref + "}"
 	}
 	t.Config["args"] = []any{"-c", sheaf.EscapeTemplate(prelude + script), sheaf.ShellName}
+}
+
+// shellResources reads a resources block beside shell, which needs no task block.
+func (b *block) shellResources(t *sheaf.Task, hasShell bool) {
+	task := *b
+	task.path = b.field("task")
+	isInTask := b.isSet(task.field("resources"))
+	task.singleBlock("resources", 0, func(in *block) {
+		problem := sheaf.Invalid.New("resources belongs in the task").WithField(in.path).
+			WithHintf("move it into the block task %s", quoted(cmp.Or(t.Name, "NAME")))
+		switch {
+		case isInTask:
+			problem.Msg, problem.Hint = "there is a second resources block", "move its arguments into the one in the task"
+			b.report(in.header, problem)
+		case !hasShell:
+			b.report(in.header, problem)
+		default:
+			in.resources(&t.Resources)
+		}
+	})
 }
 
 // severalValuesHint says how a task gets all values of a reference. With rows, INPUT/* has the files of all partitions.

@@ -230,5 +230,20 @@ func (r *Run) Executions(yield func(*Execution) bool) {
 	}
 }
 
+// AwaitsInputs reports whether a split or a staging of the run has been under way since before a time.
+func (r *Run) AwaitsInputs(since time.Time) bool {
+	for _, e := range r.builtins {
+		if e.busy && e.Begun.Before(since) {
+			return true
+		}
+	}
+	for _, e := range r.live {
+		if e.Phase == Staging && e.Begun.Before(since) {
+			return true
+		}
+	}
+	return false
+}
+
 // Queued reports whether partitions of the run wait to begin here.
 func (r *Run) Queued() bool { return r.waiting() > 0 }

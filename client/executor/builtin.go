@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/merge"
 	"github.com/sheaf-run/agent/client/split"
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -26,7 +27,7 @@ type builtins struct {
 
 // start runs a split or merge off the loop.
 func (b *builtins) start(x *execution.Execution) {
-	ctx, cancel := context.WithCancel(b.loop.Context())
+	ctx, cancel := context.WithCancel(cache.WithProgress(b.loop.Context(), &runState(x.Run).downloads))
 	x.Data = cancel
 	if !b.needsDigest(x) {
 		b.run(ctx, x)

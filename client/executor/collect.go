@@ -216,7 +216,7 @@ func (c *collection) digestOutputs(ctx context.Context) *collectError {
 	switch {
 	case err == nil:
 	case sheaf.ClassOf(err) == sheaf.TooLarge:
-		return &collectError{sheaf.FailDisk, err.Error()}
+		return &collectError{sheaf.FailDisk, withHint(err)}
 	default:
 		return &collectError{sheaf.FailOutput, err.Error()}
 	}

@@ -78,6 +78,7 @@ func New(config Config) *Executor {
 	l := loop.New(core, cfg.Logger)
 	e := &Executor{cfg: cfg, loop: l}
 	cfg.Link.Preparing = func() []*wire.Preparing { return e.preparer.report() }
+	cfg.Link.Fetching = func() []*wire.Fetching { return e.stager.reportDownloads() }
 	link := uplink.New(l, cfg.Link)
 	e.Link, e.results = link, link
 	e.drivers = driverpool.New(l, cfg.Drivers, driverHandler{e})

@@ -3,11 +3,13 @@ package executor
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/sandbox"
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -71,7 +73,7 @@ func (s *stager) stage(x *execution.Execution) {
 			return gatherOutputs(ctx, m, job.Inputs, dir)
 		}
 	}
-	ctx, cancel := context.WithCancel(s.loop.Context())
+	ctx, cancel := context.WithCancel(cache.WithProgress(s.loop.Context(), &runState(x.Run).downloads))
 	ensureTask(x).unstage = cancel
 	if x.Prefetch != nil { // the staging now waits for it, and nobody does afterwards
 		context.AfterFunc(ctx, x.Prefetch.Stop)
@@ -123,6 +125,22 @@ func (s *stager) create(ctx context.Context, req sandbox.Request, withCheckpoint
 		return nil, restored, errors.Join(err, s.cfg.Spaces.Release(space, false))
 	}
 	return space, restored, nil
+}
+
+// minReportedDownload is how long an execution must have waited for its inputs until the leader learns of it.
+const minReportedDownload = time.Second
+
+// reportDownloads lists the runs that wait for downloads.
+func (s *stager) reportDownloads() (list []*wire.Fetching) {
+	for r := range s.loop.Core.Runs {
+		if !r.AwaitsInputs(s.loop.Now.Add(-minReportedDownload)) {
+			continue
+		}
+		if d := runState(r).downloads.Downloads(); d.Done < d.Files {
+			list = append(list, &wire.Fetching{Run: string(r.BaseID()), Files: uint64(d.Files), Done: uint64(d.Done), Bytes: uint64(d.Bytes)})
+		}
+	}
+	return list
 }
 
 // forget closes the inputs of a run, and removes its directories.

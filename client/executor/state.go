@@ -9,6 +9,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/driverpool"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/setup"
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -41,7 +42,8 @@ type runData struct {
 	tracing     tracing
 
 	preparation    preparation
-	inputs         *inputs // nil before the first staging
+	inputs         *inputs        // nil before the first staging
+	downloads      cache.Progress // of its split, its stagings and its prefetches
 	workers        workerHistory
 	specSaved      bool // in the state database
 	readingSecrets bool // to mask the logs of re-attached executions

@@ -22,6 +22,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -314,10 +315,13 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	if size == UnknownSize {
 		w.limit = math.MaxInt64
 	}
+	end := track(ctx, w)
 	err := fetch(ctx, w)
-	if err == nil && size != UnknownSize && w.n != size {
-		err = fmt.Errorf("received %d bytes, expected %d: %w", w.n, size, io.ErrUnexpectedEOF)
+	written := w.n.Load()
+	if err == nil && size != UnknownSize && written != size {
+		err = fmt.Errorf("received %d bytes, expected %d: %w", written, size, io.ErrUnexpectedEOF)
 	}
+	end(err)
 	if err != nil {
 		return 0, errors.Join(err, out.remove())
 	}
@@ -326,7 +330,7 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	if key.Exec {
 		mode = 0o555
 	}
-	final := filepath.Join(c.dir, (&file{digest: f.digest, origin: f.origin, size: w.n}).name())
+	final := filepath.Join(c.dir, (&file{digest: f.digest, origin: f.origin, size: written}).name())
 	if key.Modified == 0 && out.file == nil {
 		out.path = final // it is written in one call, so it needs no other name until it is complete
 	}
@@ -340,7 +344,7 @@ func (c *Cache) write(ctx context.Context, f *file, key Key, fetch Fetch) (int64
 	if err != nil {
 		return 0, errors.Join(err, out.remove())
 	}
-	return w.n, nil
+	return written, nil
 }
 
 // errTooLong is returned for a content that is longer than expected.
@@ -348,28 +352,32 @@ var errTooLong = errors.New("received more bytes than expected")
 
 // limitWriter fails if more bytes are written than expected.
 type limitWriter struct {
-	w        *spillFile
-	n, limit int64
+	w       *spillFile
+	limit   int64
+	n       atomic.Int64
+	filling atomic.Pointer[os.File] // during fillAt
 }
 
 // fillAt calls a function that writes all of the content in any order, or fails.
 func (c *limitWriter) fillAt(fill func(*os.File) error) error {
 	err := c.w.create()
 	if err == nil {
+		c.filling.Store(c.w.file)
+		defer c.filling.Store(nil)
 		err = fill(c.w.file)
 	}
 	if err == nil {
-		c.n = c.limit
+		c.n.Store(c.limit)
 	}
 	return err
 }
 
 func (c *limitWriter) Write(p []byte) (int, error) {
-	if int64(len(p)) > c.limit-c.n {
+	if int64(len(p)) > c.limit-c.n.Load() {
 		return 0, errTooLong
 	}
 	n, err := c.w.Write(p)
-	c.n += int64(n)
+	c.n.Add(int64(n))
 	return n, err
 }
 

@@ -177,7 +177,7 @@ func (h *collector) reserve(p string, size, allocated int64) error {
 	holes, used := min(max(0, size-allocated), MaxHoles-h.holes), h.manifest.Bytes-h.holes
 	if h.limits.Bytes > 0 && size-holes > h.limits.Bytes-used {
 		return sheaf.TooLarge.Errorf("the outputs are too large: %q has %d bytes on top of %d", Clip(p), size, used).WithField("output").
-			WithLimit(sheaf.Size(h.limits.Bytes).String()).WithHint("raise task.resources.disk or write less")
+			WithLimit(sheaf.Size(h.limits.Bytes).String()).WithHint("raise resources.disk, or write less")
 	}
 	h.manifest.Bytes += size
 	h.holes += holes

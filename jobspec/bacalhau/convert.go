@@ -37,6 +37,7 @@ func Convert(src []byte, fallback string) (*sheaf.Job, []Note, error) {
 		return nil, nil, err
 	}
 	c := &converter{job: &sheaf.Job{}}
+	c.noteTemplates(root)
 	c.file(root, fallback)
 	if c.err != nil {
 		return nil, nil, c.err
@@ -81,6 +82,22 @@ func (c *converter) fail(v *yamlValue, class sheaf.Class, hint, format string, a
 func (c *converter) noteUnused(v *yamlValue) {
 	for _, key := range v.unused() {
 		c.note(key, "has no equivalent here and was left out")
+	}
+}
+
+// template matches what `bacalhau job run` fills in before it reads a file.
+var template = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
+
+// noteTemplates notes every value with a template.
+func (c *converter) noteTemplates(v *yamlValue) {
+	if found := template.FindString(v.scalar("")); found != "" {
+		c.note(v, "the template %s is not filled in here, and stays text: declare a variable, write ${var.NAME}, and set it with -var", found)
+	}
+	for _, key := range v.order {
+		c.noteTemplates(v.fields[key])
+	}
+	for _, item := range v.list() {
+		c.noteTemplates(item)
 	}
 }
 

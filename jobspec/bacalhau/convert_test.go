@@ -162,8 +162,8 @@ func TestGroupsAfterWildcard(t *testing.T) {
 // No text in a file can end a comment and become part of the jobspec.
 func TestNotesAreOneLine(t *testing.T) {
 	_, notes, err := bacalhau.Convert([]byte("\"Odd\\njob \\\"x\\\" {\": 1\n"+task+"}]"), "fallback")
-	if err != nil || len(notes) != 3 {
-		t.Fatalf("got %v, %v, want 3 notes", notes, err)
+	if err != nil || len(notes) != 4 {
+		t.Fatalf("got %v, %v, want 4 notes", notes, err)
 	}
 	for _, n := range notes {
 		if strings.ContainsAny(n.String(), "\n\r") {
@@ -190,4 +190,25 @@ func FuzzConvert(f *testing.F) {
 			t.Error("got an empty jobspec, want a job")
 		}
 	})
+}
+
+// TestDifferencesAreNamed: templates stayed text without a note, and the image became read-only.
+func TestDifferencesAreNamed(t *testing.T) {
+	job, notes, err := bacalhau.Convert([]byte(`Name: report
+Tasks:
+- Engine: {Type: docker, Params: {Image: python, Parameters: [report.py, "--day={{ .day }}"]}}
+  Env: {USER: "{{.user}}"}
+`), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := fmt.Sprint(notes)
+	for _, want := range []string{"line 3, Tasks[0].Engine.Params.Parameters[1]: the template {{ .day }}", "{{.user}}", "no Memory"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("got the notes %s, want %q", text, want)
+		}
+	}
+	if !job.Task.HasWritableRoot() {
+		t.Error("got a read-only root, want a writable one")
+	}
 }

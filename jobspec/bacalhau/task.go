@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -41,7 +42,8 @@ func (c *converter) engine(v *yamlValue) {
 	switch kind := v.get("Type"); strings.ToLower(kind.scalar("")) {
 	case "docker":
 		t.Driver = "containerd"
-		t.Config = map[string]any{"image": sheaf.EscapeTemplate(qualifyImage(p.get("Image").scalar("")))}
+		t.Config = map[string]any{"image": sheaf.EscapeTemplate(qualifyImage(p.get("Image").scalar(""))),
+			sheaf.WritableRootArgument: true} // as in Docker
 		if p.get("Image").scalar("") == "" {
 			c.fail(p.get("Image"), sheaf.Invalid, "name the image", "the docker engine has no Image")
 		}
@@ -143,6 +145,10 @@ func (c *converter) resources(v *yamlValue) {
 			continue
 		}
 		*to = size
+	}
+	if r.Memory == 0 {
+		c.note(v, "no Memory: the task may use the memory that its node has free, but only %s under a quota of memory",
+			sheaf.Size(jobspec.DefaultMemory))
 	}
 	if gpu := v.get("GPU"); !oneOf(gpu.scalar("0"), "0", "") {
 		r.Devices = []sheaf.Device{{Name: "nvidia/gpu", Count: c.integer(gpu, 0)}}

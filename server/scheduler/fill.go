@@ -93,6 +93,39 @@ func fill(candidates []candidate, n int) {
 	}
 }
 
+// fillEvenly is fill for a run whose parallelism is per node. Nodes with free slots get equal numbers of its executions, however much
+// other work they have.
+func fillEvenly(candidates []candidate, n int) {
+	hasSlot := func(c *candidate) bool {
+		const rounding = 1e-9
+		return c.spare() > 0 && occupancy(c)+c.preference+1/float64(c.slots) <= 1+rounding
+	}
+	var open []*candidate
+	for i := range candidates {
+		open = append(open, &candidates[i])
+	}
+	slices.SortStableFunc(open, func(a, b *candidate) int { return cmp.Compare(occupancy(a), occupancy(b)) })
+	count := func(c *candidate) int { return c.Assigned + c.planned }
+	for n > 0 {
+		open = slices.DeleteFunc(open, func(c *candidate) bool { return !hasSlot(c) })
+		if len(open) == 0 {
+			break
+		}
+		level := count(slices.MinFunc(open, func(a, b *candidate) int { return cmp.Compare(count(a), count(b)) }))
+		for _, c := range open {
+			if n > 0 && count(c) == level {
+				c.planned++
+				n--
+			}
+		}
+	}
+	fill(candidates, n)
+	for i := range candidates {
+		c := &candidates[i]
+		c.quota, c.planned = c.quota+c.planned, 0
+	}
+}
+
 // occupancy returns how full a node is with the work of all runs, in units of slots. A node that meets all of the
 // job's affinities counts as emptier by all its slots. So it is filled before a node that meets none gets anything.
 func occupancy(c *candidate) float64 {

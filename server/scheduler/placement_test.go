@@ -2,6 +2,7 @@ package scheduler_test
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -157,6 +158,29 @@ func TestMergePublishesWhereItMayWrite(t *testing.T) {
 		}
 		if got != c.want || !strings.Contains(plan.Explanation.Text(), c.explanation) {
 			t.Errorf("%q, written by %q: got node %q, want %q: %s", c.publish, c.wrote, got, c.want, plan.Explanation.Text())
+		}
+	}
+}
+
+// TestCoefficientSpreadsEvenly: both tasks of two nodes went to the one without other work.
+func TestCoefficientSpreadsEvenly(t *testing.T) {
+	j := job(func(j *sheaf.Job) { j.Parallelism = &sheaf.Parallelism{Coefficient: 2} })
+	use := func(load float64, assigned int) func(*scheduler.Node) {
+		return func(n *scheduler.Node) { n.Load, n.Assigned = load, assigned }
+	}
+	for name, c := range map[string]struct {
+		a, b  scheduler.Node
+		ready int
+		want  map[sheaf.NodeID]int
+	}{
+		"other work":        {node("a", use(0.7, 0)), node("b"), 4, map[sheaf.NodeID]int{"a": 2, "b": 2}},
+		"one has ended":     {node("a", use(0.8, 1)), node("b", use(0.2, 2)), 1, map[sheaf.NodeID]int{"a": 1}},
+		"little space":      {node("a", use(0.9, 0)), node("b"), 4, map[sheaf.NodeID]int{"a": 1, "b": 3}},
+		"no space anywhere": {node("a", use(1, 0)), node("b", use(1, 0)), 4, map[sheaf.NodeID]int{"a": 2, "b": 2}},
+	} {
+		plan := scheduler.Schedule(scheduler.Request{Job: j, Ready: upTo(c.ready), Nodes: []scheduler.Node{c.a, c.b}})
+		if got := count(plan); !maps.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
 }

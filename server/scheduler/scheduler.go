@@ -166,10 +166,15 @@ func Schedule(r Request) Plan {
 		}
 	}
 	plan.Explanation.Reasons = append(plan.Explanation.Reasons, full.reasons()...)
-	if r.Local != nil && len(candidates) > 1 {
+	isPerNode := r.Job.Parallelism != nil && r.Job.Parallelism.Coefficient > 0
+	if r.Local != nil && len(candidates) > 1 && !isPerNode {
 		plan.Unplaced = fillLocal(&r, candidates)
 	} else {
-		fill(candidates, r.Ready.Len())
+		if isPerNode {
+			fillEvenly(candidates, r.Ready.Len())
+		} else {
+			fill(candidates, r.Ready.Len())
+		}
 		plan.Unplaced = assignRanges(candidates, r.Ready, r.Retries, r.Job.Retry.OtherNode).Len()
 	}
 	if plan.Unplaced == 0 {

@@ -14,6 +14,8 @@ import (
 const (
 	// minRateReportInterval is the minimum time between two heartbeats that a change of rate causes. Within it, a rate is noise.
 	minRateReportInterval = 200 * time.Millisecond
+	// fetchReportInterval is how often the progress of downloads is reported.
+	fetchReportInterval = time.Second
 	// rateChange is the relative change of a rate that is reported immediately.
 	rateChange = 0.25
 	// minHeartbeatInterval applies to very short leases.
@@ -26,11 +28,12 @@ const (
 
 // heartbeat is what a heartbeat has reported.
 type heartbeat struct {
-	sequence uint64
-	sent     time.Time
-	rates    map[sheaf.RunID]float64
-	problem  string
-	pauses   int // hosts that throttle this node
+	sequence   uint64
+	sent       time.Time
+	rates      map[sheaf.RunID]float64
+	problem    string
+	pauses     int // hosts that throttle this node
+	isFetching bool
 }
 
 // Heartbeat reports the node's state now, and requests the next lease.
@@ -44,6 +47,7 @@ func (l *Link) Heartbeat() {
 	if l.cfg.Preparing != nil {
 		m.Preparing = l.cfg.Preparing()
 	}
+	m.Fetching = l.fetching()
 	rates := map[sheaf.RunID]float64{}
 	for r := range core.Runs {
 		if hasRate(r) {
@@ -51,7 +55,8 @@ func (l *Link) Heartbeat() {
 			rates[r.ID] = r.Rate()
 		}
 	}
-	l.last = heartbeat{sequence: m.Sequence, sent: l.loop.Now, rates: rates, problem: m.Error, pauses: len(m.Pauses)}
+	l.last = heartbeat{sequence: m.Sequence, sent: l.loop.Now, rates: rates, problem: m.Error, pauses: len(m.Pauses),
+		isFetching: len(m.Fetching) > 0}
 	l.Send(&wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: m}})
 }
 
@@ -71,6 +76,8 @@ func (l *Link) heartbeatDue() bool {
 		return true
 	case age < minRateReportInterval:
 		return false
+	case age >= fetchReportInterval && (l.last.isFetching || len(l.fetching()) > 0):
+		return true
 	}
 	return l.last.pauses != len(l.pauses()) || l.ratesChanged()
 }
@@ -88,6 +95,13 @@ func (l *Link) ratesChanged() bool {
 		}
 	}
 	return false
+}
+
+func (l *Link) fetching() []*wire.Fetching {
+	if l.cfg.Fetching == nil {
+		return nil
+	}
+	return l.cfg.Fetching()
 }
 
 // cachedBytes lists the cached bytes by origin.

@@ -28,6 +28,8 @@ type Config struct {
 	WasReached func() bool
 	// Preparing lists the runs that are being prepared. It may be nil.
 	Preparing func() []*wire.Preparing
+	// Fetching lists the runs that wait for downloads. It may be nil.
+	Fetching func() []*wire.Fetching
 	// StopsOnFullDisk fails the loop if the disk stays full, although FreeDisk has removed what can be fetched again.
 	StopsOnFullDisk bool
 	FreeDisk        func()

@@ -39,9 +39,8 @@ type Builder struct {
 	files fileFlags
 	vars  variableFlags
 
-	dir         *specDir // of the jobspec, if its scripts are searched
-	unsentFiles []string // named by the job's arguments, but not sent with it
-	fileHints   []string // about the job's program
+	dir       *specDir // of the jobspec, if its scripts are searched
+	fileHints []string // about files that the job names, for when it fails
 }
 
 // Bind adds all flags that define or override a job.
@@ -55,6 +54,14 @@ func (b *Builder) Bind(c *cobra.Command) {
 
 // FromFlags reports whether flags and a command define the job, instead of a jobspec.
 func (b *Builder) FromFlags() bool { return b.flags.hasDriver() }
+
+// Jobspec returns the path of the jobspec that was loaded, or "" if the job has no regular file.
+func (b *Builder) Jobspec() string {
+	if src := b.flags.jobspec; src != nil && isRegular(src.Name) {
+		return src.Name
+	}
+	return ""
+}
 
 // Build returns the job that the arguments define: a jobspec that the flags override, or a command after "--".
 func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
@@ -93,7 +100,7 @@ func (b *Builder) Build(c *cobra.Command, args []string) (*sheaf.Job, error) {
 	if err := b.rows.apply(job); err != nil {
 		return nil, err
 	}
-	if err := b.applyUpload(job); err != nil {
+	if err := b.ApplyUpload(job); err != nil {
 		return nil, err
 	}
 	return job, b.addFiles(job)

@@ -53,14 +53,13 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 			return exit.Usagef("-file %s: %s", p, output.WithHint(err))
 		}
 	}
-	for _, file := range attached.Files { // these replace files of the jobspec
-		file = b.dated(&j.Task, file)
-		if index := fileIndex(j.Task.Files, file.Path); index >= 0 {
-			file.Template = j.Task.Files[index].Template
-			j.Task.Files[index] = file
-			continue
+	b.putFiles(&j.Task, attached.Files)
+	if r := j.Reduce; r != nil && len(attached.Files) > 0 {
+		own := slices.Clone(r.Task.Files)
+		b.putFiles(&r.Task, attached.Files)
+		if jobspec.CheckLocal(j, nil) != nil { // both tasks share the limits of a job
+			r.Task.Files = own
 		}
-		j.Task.Files = append(j.Task.Files, file)
 	}
 	if b.FromFlags() {
 		if err := checkCommandNotReplaced(&j.Task, dir); err != nil {
@@ -74,6 +73,7 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 		b.fileHints = append(b.fileHints, fmt.Sprintf("the rows name %q here, but tasks run in an empty directory; "+
 			"list absolute paths, or use `agent run`, which runs them in this one", path))
 	}
+	b.noteUnsentFiles(j, dir)
 	if name := missingProgram(j); name != "" && b.Local {
 		return exit.Usagef("command %q does not exist: there is neither such a file beside the job nor a program in PATH", name)
 	}
@@ -86,6 +86,19 @@ func (b *Builder) addFiles(j *sheaf.Job) error {
 		return FormatDiagnostics(err)
 	}
 	return nil
+}
+
+// putFiles adds files to a task. They replace those of the jobspec.
+func (b *Builder) putFiles(t *sheaf.Task, files []sheaf.JobFile) {
+	for _, file := range files {
+		file = b.dated(t, file)
+		if index := fileIndex(t.Files, file.Path); index >= 0 {
+			file.Template = t.Files[index].Template
+			t.Files[index] = file
+			continue
+		}
+		t.Files = append(t.Files, file)
+	}
 }
 
 // fileIndex returns the position of the file with a path, or -1.
@@ -137,8 +150,7 @@ func addTaskFile(t *sheaf.Task, f sheaf.JobFile) error {
 	return nil
 }
 
-// attachNamedFiles adds the files in dir that a job names: those of its file blocks, and relative programs of exec. It records other files
-// there that the arguments name.
+// attachNamedFiles adds the files in dir that a job names: those of its file blocks, and relative programs of exec.
 func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 	for _, t := range jobTasks(j) {
 		for i, f := range t.Files {
@@ -161,15 +173,15 @@ func (b *Builder) attachNamedFiles(j *sheaf.Job, dir string) error {
 				return err
 			}
 		}
-		b.unsentFiles = append(b.unsentFiles, findUnsentFiles(t, dir)...)
 	}
 	return nil
 }
 
 // findUnsentFiles returns the first files in dir that the arguments of a task name, but that are not sent with it. A word in a shell
 // command counts, too.
-func findUnsentFiles(t *sheaf.Task, dir string) (found []string) {
+func findUnsentFiles(j *sheaf.Job, t *sheaf.Task, dir string) (found []string) {
 	const maxNameBytes = 255
+	links := linkNames(j, t)
 	args, _ := t.Config["args"].([]any)
 	for _, a := range args {
 		template, _ := a.(string)
@@ -182,7 +194,7 @@ func findUnsentFiles(t *sheaf.Task, dir string) (found []string) {
 			if len(name) > maxNameBytes || !filepath.IsLocal(name) {
 				continue
 			}
-			isKnown := slices.Contains(found, name) || fileIndex(t.Files, name) >= 0
+			isKnown := slices.Contains(found, name) || fileIndex(t.Files, name) >= 0 || enclosing(links, name) != ""
 			if !isKnown && isRegular(filepath.Join(dir, name)) {
 				found = append(found, name)
 			}
@@ -194,17 +206,34 @@ func findUnsentFiles(t *sheaf.Task, dir string) (found []string) {
 	return found
 }
 
+// noteUnsentFiles prepares the hint about files that a job's tasks name, once all others are attached. cwd is the working directory.
+func (b *Builder) noteUnsentFiles(j *sheaf.Job, cwd string) {
+	dir := cwd
+	if src := b.flags.jobspec; src != nil {
+		dir = src.Dir
+	}
+	var remedies []string
+	for _, t := range jobTasks(j) {
+		for _, name := range findUnsentFiles(j, t, dir) {
+			remedy := "-file " + output.ShellQuote(name)
+			if dir != cwd { // -file would give it another path
+				remedy = fmt.Sprintf("file %q {} in task %q", name, t.Name)
+			}
+			if !slices.Contains(remedies, remedy) {
+				remedies = append(remedies, remedy)
+			}
+		}
+	}
+	if len(remedies) > 0 {
+		b.fileHints = append(b.fileHints,
+			"the job names files on this machine that do not travel with it; to send them along, add "+strings.Join(remedies, " "))
+	}
+}
+
 // HintUnsentFiles names the local files that a failed task may have needed.
 func (b *Builder) HintUnsentFiles() {
 	for _, hint := range b.fileHints {
 		b.UI.Notef("%s", hint)
-	}
-	if len(b.unsentFiles) > 0 {
-		flags := ""
-		for _, name := range b.unsentFiles {
-			flags += " -file " + output.ShellQuote(name)
-		}
-		b.UI.Notef("the job names files on this machine that do not travel with it; to send them along, add%s", flags)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 type limitFlags struct {
 	memory      string
 	maxMemory   string
+	disk        string
 	cores       int
 	parallelism int
 	timeout     time.Duration
@@ -22,6 +23,7 @@ type limitFlags struct {
 func (l *limitFlags) bind(f *pflag.FlagSet) {
 	f.StringVar(&l.memory, "memory", "", "`SIZE` of the memory for each task, for example 2G; default: 128MiB")
 	f.StringVar(&l.maxMemory, "max-memory", "", "double the memory up to this `SIZE` for partitions that are killed for memory")
+	f.StringVar(&l.disk, "disk", "", "`SIZE` of the disk space for each task, for example 10G; default: 256MiB")
 	f.IntVar(&l.cores, "cores", 0, "reserve `N` cores for each task, whatever their clock; default: a share of one")
 	f.IntVar(&l.parallelism, "j", 0, "run at most `N` tasks concurrently; default: as many as fit")
 	f.DurationVar(&l.timeout, "task-timeout", 0,
@@ -44,6 +46,13 @@ func (l *limitFlags) apply(j *sheaf.Job, flags *pflag.FlagSet) error {
 			return err
 		}
 		j.Retry.MaxMemory = size
+	}
+	if l.disk != "" {
+		size, err := ParseSize("disk", l.disk)
+		if err != nil {
+			return err
+		}
+		j.Task.Resources.Disk = size
 	}
 	if flags.Changed("cores") {
 		if l.cores < 1 {

@@ -101,6 +101,9 @@ func linkNames(j *sheaf.Job, t *sheaf.Task) (names []string) {
 	if !t.IsShell() {
 		return nil
 	}
+	if t != &j.Task {
+		j = j.Reducing()
+	}
 	for _, in := range j.Inputs {
 		names = append(names, in.Name)
 	}

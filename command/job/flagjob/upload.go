@@ -13,8 +13,8 @@ import (
 // Uploads reports whether -upload is set, so that the job's modules and image archives are on this machine, too.
 func (b *Builder) Uploads() bool { return b.flags.upload }
 
-// applyUpload applies -upload to the inputs. Without it, it rejects paths that only Windows has.
-func (b *Builder) applyUpload(job *sheaf.Job) error {
+// ApplyUpload applies -upload to the inputs. Without it, it rejects paths that only Windows has.
+func (b *Builder) ApplyUpload(job *sheaf.Job) error {
 	paths := upload.LocalPrograms(job)
 	for i := range job.Inputs {
 		if in := &job.Inputs[i]; strings.HasPrefix(in.Source, "file://") && !in.Upload {

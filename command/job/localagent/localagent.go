@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -77,10 +78,14 @@ type Agent struct {
 	// GotCheckpoints reports whether a transient client may have saved one at any time.
 	GotCheckpoints func() bool
 
-	busy      func(context.Context) bool
-	flush     func(context.Context)
-	saveGrace time.Duration
+	busy       func(context.Context) bool
+	flush      func(context.Context)
+	saveGrace  time.Duration
+	mustFinish atomic.Bool
 }
+
+// MustFinish lets the caller take as long as it needs after an interrupt, to save finished work. A second Ctrl-C still ends the process.
+func (a *Agent) MustFinish() { a.mustFinish.Store(true) }
 
 // Flush commits the results of the tasks that have exited, which stopping their run would discard. No task of any run starts afterwards.
 func (a *Agent) Flush(ctx context.Context) {
@@ -204,7 +209,7 @@ func useAgent(ctx context.Context, a *agent.Agent, job *sheaf.Job, use func(*Age
 		flush:          a.Flush,
 		saveGrace:      saveGrace(job),
 	}
-	return exit.WithGrace(ctx, interruptGrace+local.saveGrace, nil, func() error { return use(local) })
+	return exit.WithGrace(ctx, interruptGrace+local.saveGrace, local.mustFinish.Load, func() error { return use(local) })
 }
 
 // errStopped is the cause with which an agent ends without an error.

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/connection"
@@ -21,20 +19,15 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/internal/hostpath"
-	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/sheaf"
 )
-
-// unfinishedFile marks a state directory whose agent may have runs that have not ended. It stays behind if the command is killed.
-const unfinishedFile = "unfinished"
 
 // Local runs the jobs of a file on this machine, with an agent whose data stays in the state directory.
 type Local struct {
 	UI     *output.UI
 	Conn   *connection.Settings
 	Status *localrun.Writer // may be nil
-	// Start runs an agent while use runs.
-	Start func(ctx context.Context, job *sheaf.Job, opts localagent.Options, use func(*localagent.Agent) error) error
+	Start  StartFunc
 
 	Dir    string // -o, unless that is a bucket
 	Bucket *bucket.Prefix
@@ -81,9 +74,8 @@ func (l *Local) Run(ctx context.Context) error {
 	if err := cmp.Or(CheckDir(l.UI, l.jobs, l.Dir), CheckBucket(l.UI, l.jobs, l.Bucket)); err != nil {
 		return err
 	}
-	return l.open(ctx, func(p *Pipeline, state *statedir.Dir, agent *localagent.Agent) error {
-		marker := filepath.Join(state.Path, unfinishedFile)
-		if err := os.WriteFile(marker, nil, 0o600); err != nil {
+	return l.open(ctx, func(p *Pipeline, state State, agent *localagent.Agent) error {
+		if err := state.MarkUnfinished(); err != nil {
 			return err
 		}
 		variables := watchVariables(l.UI, l.jobs, state.Path)
@@ -95,7 +87,7 @@ func (l *Local) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		err = errors.Join(os.Remove(marker), p.Finish(ctx, l.Conn, runs, l.Dir), p.PruneEarlierRuns(ctx, l.all))
+		err = errors.Join(state.MarkFinished(), p.Finish(ctx, l.Conn, runs, l.Dir), p.PruneEarlierRuns(ctx, l.all))
 		if err != nil && ctx.Err() != nil {
 			return p.interrupted()
 		}
@@ -108,32 +100,28 @@ func (l *Local) Run(ctx context.Context) error {
 
 // Plan prints what Run would run.
 func (l *Local) Plan(ctx context.Context) error {
-	return l.open(ctx, func(p *Pipeline, _ *statedir.Dir, _ *localagent.Agent) error { return p.Plan(ctx) })
+	return l.open(ctx, func(p *Pipeline, _ State, _ *localagent.Agent) error { return p.Plan(ctx) })
 }
 
-// open locks the state of the file, and runs its agent while use runs. A corrupt state is discarded.
-func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *localagent.Agent) error) error {
+// open locks the state of the file, and runs its agent while use runs.
+func (l *Local) open(ctx context.Context, use func(*Pipeline, State, *localagent.Agent) error) error {
 	origin, err := statedir.Locate()
 	if err != nil {
 		return err
 	}
-	state, err := statedir.OpenPipeline(l.file)
+	dir, err := statedir.OpenPipeline(l.file)
 	if err != nil {
 		return err
 	}
+	state := State{Dir: dir, UI: l.UI, Start: l.Start}
 	defer state.Close()
 	state.Describe(l.UI, statedir.Description{Command: l.file, Out: l.Dir, IsLasting: true})
 	for _, job := range l.jobs {
 		job.Namespace = sheaf.DefaultNamespace // a local agent has no other
 	}
-	opts := l.agentOptions(state)
+	opts := l.agentOptions()
 	opts.Shell.OriginalPath, opts.Shell.FormerDirs = origin.Translate, origin.Former
-	_, err = os.Stat(opts.DataDir)
-	hadState := err == nil
-
-	var started atomic.Bool
-	run := func(agent *localagent.Agent) error {
-		started.Store(true)
+	return state.RunAgent(ctx, l.jobs[0], opts, func(agent *localagent.Agent) error {
 		for _, job := range l.jobs {
 			if err := upload.ResolveLocal(ctx, agent.Client, job); err != nil {
 				return err
@@ -142,27 +130,11 @@ func (l *Local) open(ctx context.Context, use func(*Pipeline, *statedir.Dir, *lo
 		p := &Pipeline{UI: l.UI, Client: agent.Client, Jobs: l.jobs, Rerun: l.Rerun, Local: true, Builder: l.builder, Status: l.Status,
 			StateDir: state.Path, Bucket: l.Bucket}
 		return use(p, state, agent)
-	}
-	err = l.stopUnfinished(ctx, state)
-	if err == nil {
-		err = l.Start(ctx, l.jobs[0], opts, run)
-	}
-	if errors.Is(err, level.ErrNewer) {
-		return statedir.NewerError(state.Path)
-	}
-	failedToStart := err != nil && !started.Load() && ctx.Err() == nil
-	if !failedToStart || !hadState || !l.startsWithoutState(ctx, opts) {
-		return err
-	}
-	l.UI.Warnf("the state of earlier runs is corrupt and was discarded, so everything runs: %v", err)
-	if err := statedir.RemoveAll(opts.DataDir); err != nil {
-		return err
-	}
-	return l.Start(ctx, l.jobs[0], opts, run)
+	})
 }
 
-func (l *Local) agentOptions(state *statedir.Dir) localagent.Options {
-	opts := localagent.Options{DataDir: state.AgentDir(), MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
+func (l *Local) agentOptions() localagent.Options {
+	opts := localagent.Options{MoreJobs: l.jobs[1:], Shell: localagent.PipelineShell(l.Cores)}
 	opts.Shell.Environments = l.builder.Environments()
 	// A pipeline prints its logs at the end, which never comes if a task waits for a background process for ever.
 	var once sync.Once
@@ -183,34 +155,13 @@ func (l *Local) agentOptions(state *statedir.Dir) localagent.Options {
 	return opts
 }
 
-// startsWithoutState reports whether an agent starts in an empty directory. If so, the state was the reason why it did not start.
-func (l *Local) startsWithoutState(ctx context.Context, opts localagent.Options) bool {
-	opts.DataDir = ""
-	return l.Start(ctx, l.jobs[0], opts, func(*localagent.Agent) error { return nil }) == nil
-}
-
-// stopUnfinished stops the runs that a killed command has left. An agent with drivers would continue them as soon as it starts.
-func (l *Local) stopUnfinished(ctx context.Context, state *statedir.Dir) error {
-	marker := filepath.Join(state.Path, unfinishedFile)
-	if _, err := os.Stat(marker); errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	return l.Start(ctx, l.jobs[0], localagent.Options{DataDir: state.AgentDir(), NoDrivers: true}, func(agent *localagent.Agent) error {
-		p := &Pipeline{Client: agent.Client}
-		if err := p.StopEarlierRuns(ctx); err != nil {
-			return err
-		}
-		return os.Remove(marker)
-	})
-}
-
 // runLocal submits the jobs to a local agent and follows them. An interrupt stops the runs. setLast receives the run that "last" should
 // name: at first that of the last job, and at the end the first one that failed, if any.
 func (p *Pipeline) runLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([]sheaf.RunSummary, error) {
 	submit := func(req api.SubmitRequest) (api.SubmitReply, error) { return p.Client.Submit(ctx, req) }
 	runs, err := p.runToEnd(ctx, submit, func() { setLast(p.Runs[len(p.Runs)-1]) })
 	if err != nil {
-		return nil, errors.Join(err, p.stopAll(context.WithoutCancel(ctx), p.Runs))
+		return nil, errors.Join(err, p.Stop(context.WithoutCancel(ctx)))
 	}
 	for _, s := range runs {
 		if s.Status != sheaf.RunSucceeded {
@@ -220,6 +171,9 @@ func (p *Pipeline) runLocal(ctx context.Context, setLast func(sheaf.RunStub)) ([
 	}
 	return runs, nil
 }
+
+// Stop cancels the runs that have not ended.
+func (p *Pipeline) Stop(ctx context.Context) error { return p.stopAll(ctx, p.Runs) }
 
 func (p *Pipeline) stopAll(ctx context.Context, runs []sheaf.RunStub) (err error) {
 	for _, run := range slices.Backward(runs) {

@@ -95,7 +95,7 @@ func outputNames(job *sheaf.Job) (names []string) {
 // Finish writes the outputs of the successful runs to dir, if that is set, and prints how each run ended. It returns the error of the
 // first run that did not succeed.
 func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) error {
-	err := p.writeOutputs(ctx, conn, runs, dir)
+	err := p.WriteOutputs(ctx, conn, runs, dir)
 	printsLogs := p.Local && !p.UI.JSON && p.UI.Template == ""
 	var outcome error
 	var ids []string // for -q, which does not replace the stdout of local tasks
@@ -124,8 +124,8 @@ func (p *Pipeline) Finish(ctx context.Context, conn *connection.Settings, runs [
 	return errors.Join(err, printErr, outcome)
 }
 
-// writeOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
-func (p *Pipeline) writeOutputs(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) (err error) {
+// WriteOutputs writes the outputs of each successful run to the subdirectory of dir, or of the bucket, that is named after its job.
+func (p *Pipeline) WriteOutputs(ctx context.Context, conn *connection.Settings, runs []sheaf.RunSummary, dir string) (err error) {
 	if dir == "" && p.Bucket == nil {
 		return nil
 	}

@@ -31,7 +31,7 @@ type Pipeline struct {
 	Bucket *bucket.Prefix // if set, it gets the outputs instead of a directory
 	// Local means that the runs belong to this command: it prints their logs, and does not wait for nodes to join.
 	Local    bool
-	Builder  *flagjob.Builder // has loaded the jobs; set only if Local
+	Builder  *flagjob.Builder // has loaded the jobs of `agent run FILE`
 	Status   *localrun.Writer // may be nil
 	StateDir string           // of the command, or ""; only if Local
 

@@ -38,7 +38,11 @@ func (r *traceReport) add(e api.Ended) error {
 	return nil
 }
 
+// print prints the warnings of a report, which may be nil.
 func (r *traceReport) print(ui *output.UI) {
+	if r == nil {
+		return
+	}
 	if warning := r.missed.Warning(); warning != "" {
 		ui.Warn(warning)
 	}

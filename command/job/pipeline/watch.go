@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/sheaf"
@@ -16,6 +17,18 @@ func (p *Pipeline) Watch(ctx context.Context) ([]sheaf.RunSummary, error) {
 	continuation := "agent " + output.ShellJoin(slices.DeleteFunc(slices.Clone(p.UI.Args), isRerunFlag))
 	p.Status.Submitted(p.Runs[len(p.Runs)-1].ID, sheaf.PartitionCounts{}, continuation)
 	return progress.WatchAll(ctx, p.UI, p.Client, p.Runs, p.Local, p.updateStatus)
+}
+
+// Summaries returns the present state of the runs.
+func (p *Pipeline) Summaries(ctx context.Context) ([]sheaf.RunSummary, error) {
+	runs := make([]sheaf.RunSummary, len(p.Runs))
+	for i, run := range p.Runs {
+		var err error
+		if runs[i], _, err = p.Client.Summary(ctx, string(run.ID), api.Read{}); err != nil {
+			return nil, err
+		}
+	}
+	return runs, nil
 }
 
 // updateStatus adds up the partitions of all runs. A job counts from the time at which it is split.

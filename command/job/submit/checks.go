@@ -44,13 +44,10 @@ func (r *Submitter) CheckFlags(c *cobra.Command) error {
 	return userfile.CheckWritable(r.Dir)
 }
 
-// warnLocal warns about settings that need a cluster, and about outputs that end with the temporary agent.
-func (r *Submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
-	ignored.Local.Warn(r.UI, c, "namespace", "rerun")
+// WarnLocal warns about settings that need a cluster, and about outputs that end with the temporary agent.
+func (r *Submitter) WarnLocal(c *cobra.Command, job *sheaf.Job) {
+	ignored.Local.Warn(r.UI, c, "namespace")
 	ignored.Local.Warn(r.UI, c, connection.AgentFlags...)
-	if job.Reuse {
-		ignored.LocalReuse.WarnOf(r.UI, "reuse")
-	}
 	var defaults sheaf.Job
 	jobspec.Defaults(&defaults)
 	warnIfSet := func(name string, set bool) {
@@ -72,7 +69,9 @@ func (r *Submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
 			names = append(names, o.Name)
 		}
 	}
-	if len(names) > 0 {
+	if len(names) > 0 && job.Reuse {
+		r.UI.Progressf("to get the outputs, run the command again with -o DIR: finished partitions are reused")
+	} else if len(names) > 0 {
 		r.UI.Warnf("-local discards the job's outputs (%s) when the run ends\nadd -o DIR to keep them", strings.Join(names, ", "))
 	}
 	if job.Failure.KeepOutput {
@@ -83,7 +82,7 @@ func (r *Submitter) warnLocal(c *cobra.Command, job *sheaf.Job) {
 // WarnJobFlags warns about flags that have no effect on this job.
 func (r *Submitter) WarnJobFlags(c *cobra.Command, job *sheaf.Job) {
 	if r.Local && !r.PrintOnly {
-		r.warnLocal(c, job)
+		r.WarnLocal(c, job)
 	}
 	switch {
 	case !job.Stands():

@@ -2,6 +2,7 @@ package submit
 
 import (
 	"context"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,11 +17,7 @@ import (
 
 // RunPipeline submits the jobs of a file, and follows their runs.
 func (r *Submitter) RunPipeline(ctx context.Context, p *pipeline.Pipeline) error {
-	p.Rerun = r.rerun
-	err := p.Submit(ctx, r.Hold, func(req api.SubmitRequest) (api.SubmitReply, error) {
-		return r.Send(ctx, p.Client, req)
-	})
-	if err != nil {
+	if err := r.submitPipeline(ctx, p); err != nil {
 		return err
 	}
 	r.Conn.SaveLastRun(p.Runs[len(p.Runs)-1])
@@ -28,6 +25,11 @@ func (r *Submitter) RunPipeline(ctx context.Context, p *pipeline.Pipeline) error
 		return r.printRuns(p.Runs)
 	}
 	return r.followPipeline(ctx, p)
+}
+
+func (r *Submitter) submitPipeline(ctx context.Context, p *pipeline.Pipeline) error {
+	p.Rerun = r.rerun
+	return p.Submit(ctx, r.Hold, func(req api.SubmitRequest) (api.SubmitReply, error) { return r.Send(ctx, p.Client, req) })
 }
 
 // StorePipeline stores the standing jobs of a file in order, after the cluster has checked all of them.
@@ -87,9 +89,12 @@ func (r *Submitter) followPipeline(ctx context.Context, p *pipeline.Pipeline) er
 	if err == nil {
 		return p.Finish(ctx, r.Conn, runs, r.Dir)
 	}
-	for _, s := range runs {
+	for i, s := range runs {
 		if !s.Status.Terminal() {
 			r.UI.Warnf("%s continues\nto stop it: agent job stop %s", s.ID, r.Conn.RunArgs(s.ID))
+		}
+		if job := p.Jobs[i]; r.Dir != "" && len(job.Results()) > 0 {
+			r.UI.Hintf("to get its outputs: %s", r.resultsCommand(s.ID, filepath.Join(r.Dir, job.Name)))
 		}
 	}
 	switch {

@@ -39,7 +39,7 @@ func (r *Submitter) SubmitStanding(c *cobra.Command, job *sheaf.Job) error {
 	if err != nil {
 		return err
 	}
-	if err := r.upload(c.Context(), client, job); err != nil {
+	if err := r.Upload(c.Context(), client, job); err != nil {
 		return err
 	}
 	if listsDirectory(job) {

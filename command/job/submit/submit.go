@@ -17,13 +17,12 @@ import (
 	"github.com/sheaf-run/agent/command/job/download"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/localagent"
-	"github.com/sheaf-run/agent/command/job/plan"
+	"github.com/sheaf-run/agent/command/job/pipeline"
 	"github.com/sheaf-run/agent/command/job/upload"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/command/term/progress"
 	"github.com/sheaf-run/agent/data/output/result"
-	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -33,6 +32,7 @@ type Submitter struct {
 	UI      *output.UI
 	Conn    *connection.Settings
 	Builder *flagjob.Builder
+	Start   pipeline.StartFunc // for -local
 
 	// The values of flags.
 	Dir                   string
@@ -43,8 +43,9 @@ type Submitter struct {
 	id                    string
 	rerun                 bool
 
-	agent  *localagent.Agent // of a local run; later commands cannot reach it
-	untune func()            // if set, it undoes the tuning of this process for short programs
+	agent     *localagent.Agent // of a local run; later commands cannot reach it
+	keepsRuns bool              // that agent has a state
+	untune    func()            // if set, it undoes the tuning of this process for short programs
 }
 
 // Bind adds the flags of all commands that start a run.
@@ -76,7 +77,7 @@ func (r *Submitter) RunOnCluster(ctx context.Context, job *sheaf.Job) error {
 	if err != nil {
 		return err
 	}
-	if err := r.upload(ctx, client, job); err != nil {
+	if err := r.Upload(ctx, client, job); err != nil {
 		return err
 	}
 	if r.needsPlan(job) {
@@ -104,8 +105,8 @@ func listsDirectory(job *sheaf.Job) bool {
 	return (job.Split != nil && job.Split.Columns() == nil || job.Trigger != nil) && slices.ContainsFunc(job.Inputs, isDirectory)
 }
 
-// upload sends the files that a job needs from this machine.
-func (r *Submitter) upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
+// Upload sends the files that a job needs from this machine.
+func (r *Submitter) Upload(ctx context.Context, client *api.Client, job *sheaf.Job) error {
 	if r.Builder.Uploads() {
 		if err := upload.ResolvePrograms(ctx, client, job, upload.Printers(r.UI.Stderr)); err != nil {
 			return err
@@ -145,8 +146,11 @@ func (r *Submitter) follow(ctx context.Context, client *api.Client, reply api.Su
 	defer cancel()
 	s, err := r.Watch(ctx, client, id)
 	if !s.Status.Terminal() && (ctx.Err() != nil || progress.IsClosedPipe(err)) {
-		fmt.Fprintf(r.UI.Stderr, "%s continues.\n%s\n", id,
-			r.UI.Rewrite("  follow it:  agent job status -watch "+runArgs+"\n  stop it:    agent job stop "+runArgs))
+		commands := "  follow it:  agent job status -watch " + runArgs + "\n  stop it:    agent job stop " + runArgs
+		if r.Dir != "" {
+			commands += "\n  get -o:     " + r.resultsCommand(reply.Run.ID, r.Dir)
+		}
+		fmt.Fprintf(r.UI.Stderr, "%s continues.\n%s\n", id, r.UI.Rewrite(commands))
 		if TimedOut(ctx) {
 			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", id, r.Timeout)
 		}
@@ -161,59 +165,14 @@ func (r *Submitter) follow(ctx context.Context, client *api.Client, reply api.Su
 	return r.Finish(ctx, client, s)
 }
 
-// RunLocal runs a job on an agent that exists only for it. An interrupt cancels the run.
-func (r *Submitter) RunLocal(ctx context.Context, agent *localagent.Agent, job *sheaf.Job) error {
-	client := agent.Client
-	r.agent = agent
-	r.UI.Rewriter = nil // hints need no -region
-	if job.Parallelism != nil && job.Parallelism.Constant > 0 {
-		// The agent's only client enforces this limit. That way it has further partitions queued, and starts the next immediately.
-		unlimited := *job
-		unlimited.Parallelism = nil
-		job = &unlimited
+// resultsCommand returns the command that writes the result of a run to a directory once the run has ended.
+func (r *Submitter) resultsCommand(id sheaf.RunID, dir string) string {
+	runArgs := r.Conn.RunArgs(id)
+	command := fmt.Sprintf("agent job wait %s && agent job results %[1]s -o %s", runArgs, output.ShellQuote(dir))
+	if r.Flat {
+		command += " -flat"
 	}
-	if err := upload.ResolveLocal(ctx, client, job); err != nil {
-		return err
-	}
-	placement, err := client.Plan(ctx, *job)
-	if err == nil {
-		err = plan.CheckPlacement(placement)
-	}
-	if err != nil {
-		return err
-	}
-	r.UI.WarnEscaped(placement.Warnings...)
-	r.untune = localexec.Tune() // before any task starts
-	reply, err := r.submit(ctx, client, job)
-	if err != nil {
-		return err
-	}
-	watchCtx, cancel := r.WithTimeout(ctx)
-	defer cancel()
-	s, err := r.Watch(watchCtx, client, string(reply.Run.ID))
-	ended := s.Status.Terminal()
-	if ended {
-		// The tuning is for starting programs. It slows down the writing of the result, which waits for the disk.
-		r.untune()
-	}
-	if err != nil && !ended {
-		if _, stopErr := client.Stop(context.WithoutCancel(ctx), string(reply.Run.ID)); stopErr != nil {
-			return errors.Join(err, stopErr)
-		}
-	}
-	switch {
-	case err == nil, ended && progress.IsClosedPipe(err):
-		return r.Finish(ctx, client, s)
-	case ended:
-		return err
-	case progress.IsClosedPipe(err):
-		return exit.Errorf(exit.Cancelled, "standard output was closed: the run was stopped")
-	case TimedOut(watchCtx):
-		return exit.Errorf(exit.TimedOut, "the run has not ended within %s and was stopped", r.Timeout)
-	case watchCtx.Err() != nil:
-		return exit.Errorf(exit.Cancelled, "interrupted: the run was stopped")
-	}
-	return err
+	return command
 }
 
 // printsTaskOutput reports whether the flags request the output of tasks on stdout.
@@ -241,7 +200,7 @@ func (r *Submitter) Finish(ctx context.Context, client *api.Client, s sheaf.RunS
 	d := download.Downloader{UI: r.UI, Conn: r.Conn, Client: client}
 	runArgs := r.Conn.RunArgs(s.ID)
 	if r.Local {
-		d.OpenLocal, runArgs = r.agent.OpenOutput, ""
+		d, runArgs = r.localDownloader(), ""
 	}
 	if r.Dir != "" && s.Status != sheaf.RunCancelled {
 		isMerged := s.Status != sheaf.RunFailed || s.ResultSHA != ""
@@ -264,7 +223,7 @@ func (r *Submitter) Finish(ctx context.Context, client *api.Client, s sheaf.RunS
 		return errors.Join(err, printErr, exit.ForRun(s.RunStub))
 	}
 	progress.PrintOutcome(r.UI, r.UI.Stderr, s, runArgs)
-	if len(s.Failures) > 0 {
+	if len(s.Failures) > 0 || s.Reduce != nil && s.Reduce.State == sheaf.PartitionFailed {
 		r.Builder.HintUnsentFiles()
 	}
 	if r.Dir == "" && s.Status == sheaf.RunSucceeded && !r.Local {

@@ -20,13 +20,12 @@ var (
 
 // Of `agent job run` and `agent job plan`.
 var (
-	Print      = rule("with -print", "o", "flat", "timeout", "id", "detach", "hold", "rerun", "unordered", "now", "local", "json", "t", "q")
-	Detach     = rule("with -detach", "o", "flat", "timeout", "unordered", "stale")
-	Hold       = rule("with -hold", "detach", "o", "flat", "timeout", "unordered", "stale")
-	Structured = rule("with -json, -t or -q", "unordered")
-	Local      = rule("with -local")
-	LocalReuse = rule("with -local, which keeps no earlier runs: all partitions run\n" +
-		"start `agent dev -data-dir DIR`, and run the job without -local")
+	Print             = rule("with -print", "o", "flat", "timeout", "id", "detach", "hold", "rerun", "unordered", "now", "local", "json", "t", "q")
+	Detach            = rule("with -detach", "o", "flat", "timeout", "unordered", "stale")
+	Hold              = rule("with -hold", "detach", "o", "flat", "timeout", "unordered", "stale")
+	Structured        = rule("with -json, -t or -q", "unordered")
+	Local             = rule("with -local")
+	NoState           = rule("this time, so all partitions run: %s")
 	LocalNoOutputDir  = rule("with -local and without -o", "collect")
 	NotStanding       = rule("without a schedule or trigger: the run starts now anyway", "now")
 	NoRun             = rule("without -now: no run starts", "unordered", "stale")

@@ -13,6 +13,7 @@ var settingFlags = map[string]string{
 	"name":                 "-name",
 	"parallelism.constant": "-j",
 	"resources.cores":      "-cores",
+	"resources.disk":       "-disk",
 	"resources.memory":     "-memory",
 	"retry.attempts":       "-retries",
 	"retry.max_memory":     "-max-memory",
@@ -46,6 +47,8 @@ func (ui *UI) NameFlags(message string) string {
 	if !ui.JobFromFlags {
 		return message
 	}
-	const memory = "resources.memory" // the others that nodes name have no flag
-	return strings.ReplaceAll(message, memory, settingFlags[memory])
+	for _, path := range []string{"resources.memory", "resources.disk"} { // the others that nodes name have no flag
+		message = strings.ReplaceAll(message, path, settingFlags[path])
+	}
+	return message
 }

@@ -67,6 +67,19 @@ func ownedNames(root *os.Root) (map[string]bool, error) {
 	return owned, old.each(true, func(name string, _ entry) error { owned[name] = true; return nil })
 }
 
+// HasComplete reports whether dir has the whole result of a successful run.
+func HasComplete(dir string) (bool, error) {
+	root, err := os.OpenRoot(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer func() { _ = root.Close() }()
+	old, err := findPrior(root, ".")
+	return old != nil && !old.Incomplete, err
+}
+
 // Walk calls fn for the files in dir that belong to results, with their slash-separated paths in dir. It stops at the
 // first error, and returns it.
 func Walk(dir string, fn func(name string) error) error {
@@ -89,7 +102,7 @@ func Walk(dir string, fn func(name string) error) error {
 			return err
 		}
 	}
-	for _, sub := range []string{PreviousDir, stagingDir} {
+	for _, sub := range []string{PreviousDir, InterruptedDir, stagingDir} {
 		if !isRealDir(root, sub) {
 			continue
 		}

@@ -21,6 +21,9 @@ const (
 	PreviousDir = ".sheaf-previous"
 	// FailedDir may have a result of its own, with the outputs of the run's failed attempts. It is removed with the run's result.
 	FailedDir = "failed"
+	// InterruptedDir may have a result of its own, with what a later run had finished when it was stopped. The next complete result
+	// removes it.
+	InterruptedDir = ".sheaf-interrupted"
 
 	// stagingDir is the directory in which a result is built. The name of its list records the progress of the commit. Its other
 	// files begin with a dot, which the name of an output cannot.
@@ -98,6 +101,11 @@ func (d *destination) clear(ctx context.Context, next header) error {
 	if err != nil {
 		return err
 	}
+	if !next.Incomplete {
+		if err := d.clearInterrupted(ctx); err != nil {
+			return err
+		}
+	}
 	switch {
 	case previous == nil:
 	case next.Incomplete && !keep:
@@ -120,6 +128,20 @@ func (d *destination) clear(ctx context.Context, next header) error {
 		d.sum.Replaced = current.Run
 	}
 	return d.retire(ctx, current, "", current.Run != next.Run)
+}
+
+// clearInterrupted removes the results in InterruptedDir.
+func (d *destination) clearInterrupted(ctx context.Context) error {
+	for _, dir := range []string{path.Join(InterruptedDir, PreviousDir), InterruptedDir} {
+		old, err := findPrior(d.root, dir)
+		if old != nil {
+			err = d.retire(ctx, old, "", false)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // install moves staged entries of a directory into place; nil means all. It merges directories that exist.

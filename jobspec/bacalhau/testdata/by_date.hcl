@@ -1,3 +1,4 @@
+# line 4, Tasks[0].Resources: no Memory: the task may use the memory that its node has free, but only 128MiB under a quota of memory
 # line 4, Tasks[0].Network.Type: no type means a bridge to the network there: the task gets the host's network; set `network = "none"` if it needs none
 # line 13, Tasks[0].InputSources[0].Source.Params.Partition.Type: each group is one partition here, however many there are; Count has no meaning then
 # line 13, Tasks[0].InputSources[0].Source.Params.Partition.StartIndex: has no equivalent here and was left out
@@ -20,7 +21,8 @@ job "by-date" {
     driver = "containerd"
 
     config {
-      image = "ghcr.io/acme/tool:1"
+      image         = "ghcr.io/acme/tool:1"
+      writable_root = true
     }
     network = "host"
   }

@@ -36,10 +36,11 @@ job "Thumbnails-of-2022" {
     driver = "containerd"
 
     config {
-      args       = ["mogrify", "-path", "/outputs/$${BACALHAU_PARTITION_INDEX}"]
-      cwd        = "/work"
-      entrypoint = ["magick"]
-      image      = "docker.io/dpokidov/imagemagick:7"
+      args          = ["mogrify", "-path", "/outputs/$${BACALHAU_PARTITION_INDEX}"]
+      cwd           = "/work"
+      entrypoint    = ["magick"]
+      image         = "docker.io/dpokidov/imagemagick:7"
+      writable_root = true
     }
     env = {
       MODE    = "fast"

@@ -1,3 +1,4 @@
+# line 1, Job.Tasks[0].Resources: no Memory: the task may use the memory that its node has free, but only 128MiB under a quota of memory
 job "hello" {
   count  = 2
   compat = ["bacalhau"]
@@ -6,8 +7,9 @@ job "hello" {
     driver = "containerd"
 
     config {
-      args  = ["echo", "hello"]
-      image = "docker.io/library/busybox"
+      args          = ["echo", "hello"]
+      image         = "docker.io/library/busybox"
+      writable_root = true
     }
   }
 }

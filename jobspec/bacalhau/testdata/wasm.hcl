@@ -1,4 +1,5 @@
 # line 3, count: an ops job runs once on every node that matches: left out
+# line 5, tasks[0].Resources: no Memory: the task may use the memory that its node has free, but only 128MiB under a quota of memory
 # line 12, tasks[0].engine.params.entryModule.source.params.sourcePath: the clients' configuration lists the directories that jobs may read: `client { file_root "/modules/count.wasm" { } }`
 # line 17, tasks[0].inputSources[0].target: a mount is always a directory here: if the source is a single file, the task finds it at /data/data
 # line 18, tasks[0].inputSources[0].source.params.readWrite: inputs are read-only here: write into an output

@@ -65,6 +65,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 	}
 	waits = slices.Concat(waits, e.throttleWaits(snap, r), e.pushWaits(snap, r), e.Lister.WaitReasons(snap, r),
 		e.Regions.WaitReasons(snap, r))
+	fetching := e.fetchingReason(snap, r)
 	if req, _, ok := e.request(snap, r, need, nowMs, sheaf.MaxPartitions, nil); ok {
 		plan := multiregion.Schedule(snap, r, req)
 		explanation = plan.Explanation
@@ -83,7 +84,7 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		case !explanation.Placeable() && poolSupplies: // the present nodes are not meant for it
 		case !explanation.Placeable():
 			waits = slices.Insert(waits, firstPassing, "no node can take it: "+explanation.Text())
-		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0:
+		case req.Kind == scheduler.Partitions && len(plan.Placements) == 0 && fetching == "":
 			addf(fullPrefix+"(%d of %d) are full: %s", explanation.Feasible, explanation.Nodes, explanation.Text())
 		}
 		waits = append(waits, poolWaits...)
@@ -95,6 +96,8 @@ func (e *Evaluator) Explain(snap *state.Snapshot, r *state.Run) (explanation sch
 		waits = append(waits, reason)
 	} else if reason := e.preparingReason(snap, r); reason != "" {
 		waits = append(waits, reason)
+	} else if fetching != "" {
+		waits = append(waits, fetching)
 	} else if n := r.InFlight(); n > 0 && nowMs-r.StartedMs > startupMs && !e.Tracker.HasRunning(r.ID) {
 		waits = append(waits, queuedReason(n)+e.describeQueues(snap, r))
 	}
@@ -126,13 +129,30 @@ func (e *Evaluator) preparingReason(snap *state.Snapshot, r *state.Run) string {
 	return fmt.Sprintf("%s%s on %s, for %v", preparingPrefix, cmp.Or(r.CurrentTask().Artifact(), "task"), nodes, elapsed.Round(time.Second))
 }
 
+// fetchingPrefix begins the reason of a run that waits for downloads.
+const fetchingPrefix = "fetching inputs on "
+
+// fetchingReason describes the downloads that a run waits for, or returns "".
+func (e *Evaluator) fetchingReason(snap *state.Snapshot, r *state.Run) string {
+	d := e.Tracker.Downloads(r.ID)
+	if len(d.Nodes) == 0 {
+		return ""
+	}
+	nodes := fmt.Sprintf("%d nodes", len(d.Nodes))
+	if n := snap.Node(d.Nodes[0]); n != nil && len(d.Nodes) == 1 {
+		nodes = n.Name
+	}
+	return fmt.Sprintf("%s%s: %d of %d files, %s", fetchingPrefix, nodes, d.Done, d.Files, sheaf.Size(d.Bytes).Rounded())
+}
+
 func queuedReason(executions int) string {
 	return fmt.Sprintf("its executions on nodes (%d) are queued, being prepared, or very short", executions)
 }
 
-// IsOnlyQueued reports whether, by the reasons from Explain, a run waits for nothing but its preparation or its turn on its nodes.
+// IsOnlyQueued reports whether, by the reasons from Explain, a run waits for nothing but its preparation, its inputs or its turn.
 func IsOnlyQueued(r *state.Run, waits []string) bool {
-	return len(waits) == 1 && (strings.HasPrefix(waits[0], queuedReason(r.InFlight())) || strings.HasPrefix(waits[0], preparingPrefix))
+	return len(waits) == 1 && slices.ContainsFunc([]string{queuedReason(r.InFlight()), preparingPrefix, fetchingPrefix},
+		func(prefix string) bool { return strings.HasPrefix(waits[0], prefix) })
 }
 
 // describeDependencies lists the runs that r waits for, with their statuses.

@@ -51,6 +51,26 @@ func (t *Tracker) Preparing(run sheaf.RunID) (count int, first sheaf.NodeID, sin
 	return count, first, since
 }
 
+// Downloads are those of the nodes on which a run waits for its inputs.
+type Downloads struct {
+	Nodes              []sheaf.NodeID
+	Files, Done, Bytes uint64
+}
+
+// Downloads adds up what the nodes last reported of a run.
+func (t *Tracker) Downloads(run sheaf.RunID) (sum Downloads) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for node, report := range t.nodes {
+		for _, x := range report.fetching {
+			if sheaf.RunID(x.Run) == run {
+				sum = Downloads{append(sum.Nodes, node), sum.Files + x.Files, sum.Done + x.Done, sum.Bytes + x.Bytes}
+			}
+		}
+	}
+	return sum
+}
+
 // HasRunning reports whether a client has reported a running execution of a run. Short ones are reported only when they end.
 func (t *Tracker) HasRunning(run sheaf.RunID) bool {
 	t.mu.Lock()

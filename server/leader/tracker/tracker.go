@@ -41,6 +41,7 @@ type nodeReport struct {
 	cachedBytes map[string]int64 // of fetched data, by origin
 	throttles   []Throttle
 	preparing   map[sheaf.RunID]time.Time // since when
+	fetching    []*wire.Fetching
 }
 
 // Throttle is a host that has asked a node to slow down. The node sends it no requests before Until.
@@ -177,7 +178,7 @@ func (t *Tracker) Ended(results *wire.Results, answers *wire.Answers, now time.T
 // Heartbeat records a client's own measurements. It reports whether the node has started or stopped taking work, and for which runs
 // its capacity has grown.
 func (t *Tracker) Heartbeat(node sheaf.NodeID, p *wire.Pulse, now time.Time) (changed bool, grown []sheaf.RunID) {
-	report := nodeReport{rejection: p.Error}
+	report := nodeReport{rejection: p.Error, fetching: p.Fetching}
 	for _, x := range p.Pauses {
 		report.throttles = append(report.throttles, Throttle{x.Host, x.Reason, now.Add(time.Duration(x.WaitMs) * time.Millisecond)})
 	}
