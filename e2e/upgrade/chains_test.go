@@ -56,8 +56,9 @@ func (c *cluster) waitChain(name, want string) map[string]int {
 	return counts
 }
 
-// TestChainsContinue: through a rolling upgrade, a healthy chain starts one run of each job for each change, and no other. One whose
-// lookup table the release has deleted starts again.
+// TestChainsContinue: through a rolling upgrade, a healthy chain starts one run of each job for each change, and no other. A chain whose
+// lookup table is deleted stops in 0.6.0, and starts again after the upgrade. Later releases repeat the table's run, so that chain is
+// healthy too.
 func TestChainsContinue(t *testing.T) {
 	eachReleaseSince(t, level.Hidden, func(t *testing.T, from *release) {
 		c := startCluster(t, from, 3, 1)
@@ -91,12 +92,24 @@ func TestChainsContinue(t *testing.T) {
 		}
 		put("orders", "second")
 		put("texts", "b")
+		repeatsDeleted := from.level >= level.Chains
+		if repeatsDeleted {
+			c.waitChain("priced", "ratesecond")
+		}
 		want := c.waitChain("join", "B1")
+		if repeatsDeleted && (want["rates"] != 1 || want["priced"] != 2 || want["expired"]+want["idle"] != 0) {
+			t.Fatalf("in the release: got the runs %v, want 1 of rates, 2 of priced, and none of expired and idle", want)
+		}
 		change := func(text string) {
 			t.Helper()
 			put("texts", text)
 			for _, name := range []string{"source", "upper", "size", "join"} {
 				want[name]++
+			}
+			if repeatsDeleted {
+				put("orders", text)
+				c.waitChain("priced", "rate"+text)
+				want["priced"]++
 			}
 			if got := c.waitChain("join", strings.ToUpper(text)+"1"); !maps.Equal(got, want) {
 				t.Fatalf("after the text %q: got the runs %v, want %v", text, got, want)
@@ -110,8 +123,10 @@ func TestChainsContinue(t *testing.T) {
 		change("d")
 		c.restart(c.Servers[2], harness.Binary)
 		c.waitLevel(level.Newest)
-		c.waitChain("priced", "ratesecond")
-		want["rates"], want["priced"] = 1, 2
+		if !repeatsDeleted {
+			c.waitChain("priced", "ratesecond")
+			want["rates"], want["priced"] = 1, 2
+		}
 		c.restart(c.Clients[0], harness.Binary)
 		change("e")
 	})

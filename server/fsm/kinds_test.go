@@ -15,7 +15,8 @@ import (
 // TestKindsAreComplete fails for a new command until it has a row in kinds, and so a level and effects.
 func TestKindsAreComplete(t *testing.T) {
 	// A kind that a release does not know must require a level that the release does not support.
-	const lastKindOf010, lastKindOf020, lastKindOf050, lastKindOf060 = 33, 52, 70, 71 // 0.3.0 and 0.4.0 have those of 0.5.0
+	// 0.3.0 and 0.4.0 have the kinds of 0.5.0, and 0.6.0 has those of 0.7.0.
+	const lastKindOf010, lastKindOf020, lastKindOf050, lastKindOf070 = 33, 52, 70, 71
 	fields := bodyOneof().Fields()
 	if got, want := len(kinds), fields.Len(); got != want {
 		t.Errorf("got %d rows in kinds, want %d: one for each field of Command.body", got, want)
@@ -33,8 +34,8 @@ func TestKindsAreComplete(t *testing.T) {
 		want := uint32(level.First)
 		switch {
 		case name == "RaiseLevel": // written only once all servers support the new level
-		case f.Number() > lastKindOf060:
-			want = level.Hidden + 1
+		case f.Number() > lastKindOf070:
+			want = level.Chains + 1
 		case f.Number() > lastKindOf050:
 			want = level.Listings + 1
 		case f.Number() > lastKindOf020:
