@@ -9,5 +9,6 @@
 // long form all. Run that after a change to any of these formats: `go test ./e2e/upgrade -long -run 'Resumable|Pipelines'`.
 //
 // Since 0.5.0, that state includes commands on buckets and the mirrors of -via. These releases must also continue from the journals of
-// this version. Since 0.6.0, it includes the records of -portable, and clusters have members.
+// this version. Since 0.6.0, it includes the records of -portable, and clusters have members. Since 0.7.0, it includes the
+// lists of -done, and clusters store what chains need: the lineages and parameters of results, and runs that repeat deleted ones.
 package upgrade

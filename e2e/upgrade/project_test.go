@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -171,6 +172,12 @@ func (p *project) checkFailure(line, task string, want outcome) {
 // The command must print marker once it has recorded the tasks before that one.
 func (p *project) killDuring(line, task, marker string) {
 	p.t.Helper()
+	p.interruptDuring(line, task, syscall.SIGKILL, func(log string) bool { return strings.Contains(log, marker) })
+}
+
+// interruptDuring is killDuring with any signal. hasRecorded gets the command's output, and takes the place of the marker.
+func (p *project) interruptDuring(line, task string, signal os.Signal, hasRecorded func(log string) bool) {
+	p.t.Helper()
 	p.shell(`touch "$CONTROL"/hang-` + task)
 	cmd := exec.Command("bash", "-c", "exec "+line)
 	cmd.Dir = p.dir
@@ -180,10 +187,12 @@ func (p *project) killDuring(line, task, marker string) {
 		if !process.Running() {
 			p.t.Fatalf("%s: got %s, want it to wait for task %s", line, process.State(), task)
 		}
-		return strings.Contains(process.Log(), marker) && slices.Contains(p.readCalls(), task)
+		return hasRecorded(process.Log()) && slices.Contains(p.readCalls(), task)
 	})
-	process.Kill()
-	harness.WaitFor(p.t, "the processes of the killed command have exited", func() bool { return !p.hasProcesses() })
+	if err := cmd.Process.Signal(signal); err != nil {
+		p.t.Fatal(err)
+	}
+	harness.WaitFor(p.t, "the processes of the command have exited", func() bool { return !process.Running() && !p.hasProcesses() })
 	p.shell(`rm "$CONTROL"/hang-` + task)
 }
 
