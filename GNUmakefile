@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: nfs-test bench-nfs
+.PHONY: ipfs-test nfs-test bench-nfs
 .PHONY: network-test safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -236,6 +236,9 @@ power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 a
 upload-test: system-packages ## upload 10 GiB and 200,000 files while the command and the leader are killed; takes minutes and 35 GB of disk
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upload -long -run TestKills
 
+ipfs-test: system-packages ## make thumbnails of 10,000 images from a real Kubo, and count the requests; takes minutes
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/jobs -long -run TestThumbnailsOfCID
+
 upgrade-test: system-packages $(TOOLS)/versitygw ## upgrade clusters of each release in every order, and resume their local runs; takes up to an hour
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upgrade -long
 
@@ -266,7 +269,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes one to two hours
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg -network-plot docs/network.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,fastlinks,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,fastlinks,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,chains,page,reuse

@@ -141,7 +141,7 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 	}
 	conf := client.Config{
 		Name: name, Region: a.conf.Region, Datacenter: a.conf.Datacenter, Class: cc.Class, Address: address,
-		Resources: resources, Reserve: reserve, Slots: cc.Slots, Attributes: a.attributes(cc),
+		Resources: resources, Reserve: reserve, Slots: cc.Slots, EnforceDefaults: cc.EnforceDefaults, Attributes: a.attributes(cc),
 		Discovery: discovery{a}, Dialer: dialer, Logger: a.log.With("part", "client"),
 	}
 	err = parseDurations("client", time.Millisecond,

@@ -136,6 +136,7 @@ type ClientConfig struct {
 	PluginDir  string            `hcl:"plugin_dir,optional"` // directory of the plugins' programs
 	Plugins    []PluginConfig    `hcl:"plugin,block"`
 
+	EnforceDefaults bool   `hcl:"enforce_defaults,optional"`  // unstated memory, disk and pids are limited to their defaults
 	DrainOnShutdown string `hcl:"drain_on_shutdown,optional"` // deadline of a drain before the client stops
 }
 

@@ -150,6 +150,9 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, body
 		send = c.doInRegion
 	}
 	resp, err := send(ctx, method, path, q, body, header)
+	if repeat, ok := withStatedResources(body, err); ok {
+		resp, err = send(ctx, method, path, q, repeat, header)
+	}
 	return resp, explainOldServers(body, err)
 }
 

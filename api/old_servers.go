@@ -3,6 +3,7 @@ package api
 import (
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -10,6 +11,34 @@ import (
 
 // unknownKey captures a key of a job that the servers have rejected.
 var unknownKey = regexp.MustCompile(`(?m)^` + sheaf.MsgUnknownKey + `("\w+")$`)
+
+// withStatedResources returns the request to repeat if servers up to 0.7.0 have rejected a job's unstated resources.
+func withStatedResources(body any, err error) (repeat any, ok bool) {
+	e, isAPIError := errors.AsType[*sheaf.Error](err)
+	if !isAPIError || !strings.Contains(e.Msg, sheaf.MsgUnknownKey+`"unstated"`) {
+		return nil, false
+	}
+	switch req := body.(type) {
+	case sheaf.Job:
+		return *req.Stated(), true
+	case SubmitRequest:
+		req.Job = *req.Job.Stated()
+		return req, true
+	case StandingRequest:
+		req.Job = *req.Job.Stated()
+		return req, true
+	case PreviewRequest:
+		req.Job = *req.Job.Stated()
+		return req, true
+	case StandingCheck:
+		req.Jobs = slices.Clone(req.Jobs)
+		for i, job := range req.Jobs {
+			req.Jobs[i] = job.Stated()
+		}
+		return req, true
+	}
+	return nil, false
+}
 
 // explainOldServers replaces the error of a request that servers of an earlier version cannot understand. The keys of a job come
 // from its Go type, so an unknown one is no error of the user.

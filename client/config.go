@@ -80,6 +80,8 @@ type Config struct {
 	// Slots, if positive, is the number of executions that the node runs concurrently, regardless of their
 	// resources. It is for benchmarks with drivers that use nothing.
 	Slots int
+	// EnforceDefaults keeps the defaults of memory, disk and processes as limits for tasks that state none.
+	EnforceDefaults bool
 	// MaxConcurrent, if positive, limits the number of concurrent executions besides their resources.
 	MaxConcurrent int
 

@@ -33,8 +33,9 @@ var flagSamples = map[string]string{
 	"var": "v=2", "var-file": "v.vars", "param": "p=2", "image": "alpine", "wasm": "m.wasm", "name": "other", "count": "7",
 	"input": "more:/more", "glob": "/*.md", "base-path": "/in/sub", "batch-size": "5", "output": "extra:/extra", "env": "A=1",
 	"group-by": "(.)", "sweep": "z=1,2", "records": "csv", "max-bytes": "1KiB", "header": "1", "rows": "other.csv",
-	"memory": "1GiB", "max-memory": "2G", "cores": "2", "j": "3", "task-timeout": "1m", "retries": "0", "file": "v.vars",
-	"o": "result", "id": "mine", "timeout": "1ns", "partitions": "1", "n": "1", "partition": "1", "provenance": "stdout",
+	"memory": "1GiB", "max-memory": "2G", "disk": "1G", "cores": "2", "j": "3", "task-timeout": "1m", "retries": "0",
+	"file": "v.vars",
+	"o":    "result", "id": "mine", "timeout": "1ns", "partitions": "1", "n": "1", "partition": "1", "provenance": "stdout",
 	"attempt": "2", "tail": "1", "filter": `name == "other"`, "per-page": "1", "page-token": "zzz", "priority": "9", "parallelism": "2",
 	"only": "other", "separator": ";", "quotes": "none", "state": "failed", "sort": "duration", "with": "more",
 }

@@ -11,7 +11,7 @@ func TestHelpIsGrouped(t *testing.T) {
 		"": {"\n  agent run ", "Main commands:\n", "  run ", "Everyday commands:\n", "Cluster commands:\n", "Administration commands:\n",
 			"  operator "},
 		"run":     {"Items:\n", "Resources:\n", "  -max-memory SIZE ", "Failures and timeouts:\n", "Global flags:\n"},
-		"job run": {"Program:\n", "Resources:\n", "default: 128MiB", "Jobspec:\n"},
+		"job run": {"Program:\n", "Resources:\n", "  -memory SIZE ", "Jobspec:\n"},
 	} {
 		out, _, err := execute(t, append([]string{"help"}, strings.Fields(command)...)...)
 		rest, found := out, false

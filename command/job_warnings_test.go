@@ -112,7 +112,6 @@ func TestWarnings(t *testing.T) {
 		{`-sweep n="a"_b,c -- echo`, "quotes"},
 		{"-local outputs.json", "add -o DIR"},
 		{"-local -o kept outputs.json", ""},
-		{"-local reuse.json", "reuse has no effect"},
 		{"-local reuse.json", "keep in the jobspec has no effect"},
 		{"-file a/conf -file ./a/conf -- true", ""},
 		{"-name a -name b -- true", "-name is set 2 times"},

@@ -92,6 +92,7 @@ func applyDefaults(j *sheaf.Job, isSet func(path string) bool) {
 	if t := j.Trigger; t != nil {
 		setDefault(isSet, "trigger.poll", &t.Poll, defaultPoll)
 	}
+	SettleUnstated(j)
 }
 
 func taskDefaults(path string, t *sheaf.Task, isSet func(string) bool) {
@@ -106,6 +107,7 @@ func taskDefaults(path string, t *sheaf.Task, isSet func(string) bool) {
 	}
 	secretDefaults(path+".secrets", t.Secrets, isSet)
 	path += ".resources"
+	markUnstated(&t.Resources)
 	setDefault(isSet, path+".cpu", &t.Resources.CPU, defaultCPU)
 	setDefault(isSet, path+".memory", &t.Resources.Memory, DefaultMemory)
 	setDefault(isSet, path+".disk", &t.Resources.Disk, defaultDisk)

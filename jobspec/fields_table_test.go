@@ -147,6 +147,7 @@ var fieldDecisions = map[string]decision{
 	"Task.Resources.Disk":           {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Pids":           {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Unlimited":      {level.Commands, placement, verbatim, inPoolKey, copied, printed},
+	"Task.Resources.Unstated":       {level.First, placement, verbatim, inPoolKey, copied, notPrinted}, // see unstated_test.go
 	"Task.Resources.Devices.Name":   {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Count":  {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Memory": {level.Items, placement, verbatim, inPoolKey, copied, printed},
@@ -248,6 +249,7 @@ var fieldDecisions = map[string]decision{
 	"Start.Worker.Stdout":     {poolKey: notInPoolKey}, // a worker's sandbox is not kept
 	"Start.Worker.Stderr":     {poolKey: notInPoolKey},
 	"Start.WorkDir":           {poolKey: notInPoolKey},
+	"Start.OomOffset":         {poolKey: notInPoolKey}, // follows from Share and MemoryBytes
 	"Start.SampleMemory":      {poolKey: notInPoolKey},
 	"Start.User":              {poolKey: notInPoolKey}, // only exec gets it, which keeps no sandbox
 	"Start.AwaitBackground":   {poolKey: notInPoolKey}, // applied per execution

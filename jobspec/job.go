@@ -248,7 +248,7 @@ func (w *writer) job(j *sheaf.Job) {
 	if j.Parallelism != nil {
 		w.parallelism(j.Parallelism)
 	}
-	w.task(&j.Task)
+	w.task(j, &j.Task)
 	for _, out := range j.Outputs {
 		w.output(out)
 	}

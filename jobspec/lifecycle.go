@@ -150,7 +150,7 @@ func (w *writer) lifecycleBlocks(j *sheaf.Job) {
 	}
 	if r := j.Reduce; r != nil {
 		w.open("reduce", r.Name)
-		w.task(&r.Task)
+		w.task(j, &r.Task)
 		for _, out := range r.Outputs {
 			w.output(out)
 		}

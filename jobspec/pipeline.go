@@ -199,6 +199,7 @@ func localDefaults(j *sheaf.Job, isSet func(path string) bool) {
 		awaitByDefault("reduce.task.", &j.Reduce.Task, isSet)
 		localResources("reduce.task.resources.", &j.Reduce.Task, isSet)
 	}
+	SettleUnstated(j)
 }
 
 func localResources(prefix string, t *sheaf.Task, isSet func(path string) bool) {

@@ -42,6 +42,9 @@ func (c *checker) resources(path string, r *sheaf.Resources) {
 	for i, name := range r.Unlimited {
 		c.oneOf(fmt.Sprintf("%s.unlimited[%d]", path, i), "unlimited", name, "memory", "disk", "pids")
 	}
+	for i, name := range r.Unstated {
+		c.oneOf(fmt.Sprintf("%s.unstated[%d]", path, i), "unstated", name, "cpu", "memory", "disk", "pids")
+	}
 	for i, d := range r.Devices {
 		c.device(fmt.Sprintf("%s.devices[%d]", path, i), d)
 		if slices.ContainsFunc(r.Devices[:i], func(x sheaf.Device) bool { return x.Kind() == d.Kind() }) {
@@ -72,13 +75,14 @@ func (c *checker) device(path string, d sheaf.Device) {
 	c.noNUL(path+".model", "model", d.Model)
 }
 
-func (w *writer) resources(r sheaf.Resources) {
+func (w *writer) resources(j *sheaf.Job, t *sheaf.Task) {
+	r := t.Resources
 	w.open("resources", "")
-	w.intArg("cpu", r.CPU, defaultCPU)
+	w.intArg("cpu", r.CPU, int(omittedAmount(j, t, "cpu", defaultCPU)))
 	w.intArg("cores", r.Cores, 0)
-	w.sizeArg("memory", r.Memory, DefaultMemory)
-	w.sizeArg("disk", r.Disk, defaultDisk)
-	w.intArg("pids", r.Pids, defaultPids)
+	w.sizeArg("memory", r.Memory, sheaf.Size(omittedAmount(j, t, "memory", DefaultMemory)))
+	w.sizeArg("disk", r.Disk, sheaf.Size(omittedAmount(j, t, "disk", defaultDisk)))
+	w.intArg("pids", r.Pids, int(omittedAmount(j, t, "pids", defaultPids)))
 	w.stringListArg("unlimited", r.Unlimited)
 	for _, d := range r.Devices {
 		w.open("device", d.Name)

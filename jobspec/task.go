@@ -167,7 +167,7 @@ func (c *checker) envName(path, name string) {
 	}
 }
 
-func (w *writer) task(t *sheaf.Task) {
+func (w *writer) task(j *sheaf.Job, t *sheaf.Task) {
 	w.open("task", t.Name)
 	w.stringArg("driver", t.Driver, "")
 	if len(t.Config) > 0 {
@@ -192,6 +192,6 @@ func (w *writer) task(t *sheaf.Task) {
 	w.boolArg("await_background", t.AwaitBackground, false)
 	w.boolArg("trace", t.IsTraced(), true)
 	w.stringArg("network", t.Network, sheaf.NetworkNone)
-	w.resources(t.Resources)
+	w.resources(j, t)
 	w.close()
 }

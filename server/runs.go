@@ -138,6 +138,7 @@ func (s *Server) SubmitWith(ctx context.Context, id sheaf.RunID, job sheaf.Job, 
 			return RunResult{}, err
 		}
 	}
+	b = state.JobJSONAt(s.Snapshot().Level(), b)
 	c := &fsm.RegisterJob{Run: string(id), JobJson: b, Held: opts.Paused, Rerun: opts.Rerun, Submitter: s.submitter(ctx)}
 	if job.Multiregion != nil {
 		c.Home = s.federationName()

@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/standing/periodic"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -59,6 +60,7 @@ func (s *Server) putCommand(ctx context.Context, job *sheaf.Job) (*fsm.WriteStan
 	if err != nil {
 		return nil, fmt.Errorf("encode the job: %w", err)
 	}
+	b = state.JobJSONAt(s.Snapshot().Level(), b)
 	return &fsm.WriteStanding{
 		What: fsm.WriteStanding_WHAT_PUT, Namespace: job.Namespace, Name: job.Name, JobJson: b, NextMs: next, Submitter: s.submitter(ctx),
 	}, nil

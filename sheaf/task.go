@@ -63,6 +63,9 @@ type Resources struct {
 	Devices []Device `json:"devices,omitempty"` // such as GPUs
 	// Unlimited names the resources that are only reserved, and that a task may exceed: "memory", "disk" or "pids".
 	Unlimited []string `json:"unlimited,omitempty"`
+	// Unstated names the amounts that are only defaults: "cpu", "memory", "disk" or "pids". They are reserved like others, but the node
+	// measures what the tasks need. An amount that differs from its default is stated, whatever this list says.
+	Unstated []string `json:"unstated,omitempty"`
 }
 
 // Limits returns the resources with 0 for those that are unlimited.

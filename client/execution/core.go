@@ -45,6 +45,11 @@ type Core struct {
 	builtins   int       // splits and merges under way
 	storing    int       // executions of partitions in phase Storing
 
+	throttled       []*Run // runs with staged executions that wait for a core
+	large           []*Run // runs whose tasks use more memory than they reserve, without having stated it
+	availableMemory int64  // of the machine, by the latest sample
+	lastBegun       *Execution
+
 	prefetchBytes, maxPrefetchBytes int64 // bytes fetched or staged for waiting partitions, and their limit
 
 	lease           time.Time // nothing begins after this time
@@ -96,7 +101,7 @@ func (c *Core) Live() int { return len(c.live) }
 
 // Slots returns how many executions of r can run concurrently.
 func (c *Core) Slots(r *Run) int {
-	return c.devices.slots(r.Limits.Devices, r.DeviceRule, c.account.Slots(r.Need))
+	return c.devices.slots(r.Limits.Devices, r.DeviceRule, min(c.account.Slots(r.Need), r.maxHolding(), c.memorySlots(r)))
 }
 
 // Rate returns the recent rate of ended executions per second.
@@ -301,6 +306,7 @@ func (c *Core) forget(r *Run) {
 		return
 	}
 	delete(c.runs, r.ID)
+	c.large = slices.DeleteFunc(c.large, func(other *Run) bool { return other == r })
 	c.fx.Forget = append(c.fx.Forget, r)
 	if base := c.runs[r.BaseID()]; base != nil {
 		c.forget(base)

@@ -34,6 +34,10 @@ func (c *Core) EvictExecution(e *Execution, now time.Time) {
 
 // evict makes r the result of e's graceful stop. The servers recognize it as a loss by a signal, or by preemption.
 func (r *Result) evict(e *Execution) {
+	if e.isShed {
+		r.shedResult(e)
+		return
+	}
 	if e.preempted {
 		r.fail(sheaf.OutcomeLost, sheaf.FailPreempted, "its capacity is guaranteed to other work")
 		return

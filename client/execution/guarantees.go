@@ -46,7 +46,7 @@ func (c *Core) Guarantee(g *wire.Guarantees, now time.Time) {
 	}
 	slices.Reverse(borrowed)
 	for _, r := range owners {
-		for range min(covered[r]-running[r], r.waiting()) {
+		for range min(covered[r]-running[r], c.Slots(r)-running[r], r.waiting()) {
 			if r.gate != gateOpen || c.yieldsToStarving(r, now) {
 				break
 			}
@@ -133,7 +133,7 @@ func (f *capacity) admit(r *Run, need Need, borrowed []*Execution) (victims []*E
 
 // hasGuarantee reports whether the next execution of r goes before those of other runs.
 func (c *Core) hasGuarantee(r *Run, now time.Time) bool {
-	return r.guaranteed > r.holding && r.gate == gateOpen && r.waiting() > 0 && now.Before(c.guaranteedUntil) && !c.yieldsToStarving(r, now)
+	return r.guaranteed > r.holding && r.wantsToBegin() && now.Before(c.guaranteedUntil) && !c.yieldsToStarving(r, now)
 }
 
 // starves reports whether the next execution of r has waited for capacity for longer than starvationTimeout.
@@ -146,8 +146,7 @@ func (r *Run) starves(now time.Time) bool {
 func (c *Core) yieldsToStarving(r *Run, now time.Time) bool {
 	return slices.ContainsFunc(c.active, func(other *Run) bool {
 		hasOwnGuarantee := other.guaranteed > other.holding
-		if other == r || other.Namespace != r.Namespace || other.gate != gateOpen || other.waiting() == 0 || hasOwnGuarantee ||
-			!other.starves(now) {
+		if other == r || other.Namespace != r.Namespace || !other.wantsToBegin() || hasOwnGuarantee || !other.starves(now) {
 			return false
 		}
 		free, staying := c.projectCapacity()
@@ -167,14 +166,15 @@ func (c *Core) chooseGuaranteed(now time.Time) (next *Run, waits bool) {
 		if !c.hasGuarantee(r, now) {
 			continue
 		}
-		waits = true
 		need := c.nextNeed(r)
-		if !r.nextIsReady() {
-			continue
-		}
 		hasWorker := c.idleWorker(r) != nil && c.account.fitsDisk(need)
 		hasSpace := c.account.Fits(need) && c.devices.hasFree(r)
-		if hasWorker || hasSpace {
+		if !hasWorker && hasSpace && !c.hasMemory(r) {
+			waits = c.claimMemory(r, true, now) || waits // a guarantee covers no more memory than is reserved
+			continue
+		}
+		waits = true
+		if r.nextIsReady() && (hasWorker || hasSpace) {
 			return r, true
 		}
 	}

@@ -115,6 +115,7 @@ func (c *Core) Adopt(r *Run, partition, attempt, generation uint32, started time
 	r.add(e)
 	c.live[e] = struct{}{}
 	c.reserve(e)
+	e.takeCore()
 	return e
 }
 

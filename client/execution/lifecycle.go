@@ -74,6 +74,12 @@ func (c *Core) Exited(x *driverpb.Exited) *Execution {
 	}
 	e.Result = newResult(e)
 	fillResult(e, x, e.Result)
+	if e.Run.Measured.Memory {
+		c.exitedWithSharedMemory(e, x)
+	}
+	if e.Run.IsMeasured() && e.Stop == StopNone {
+		c.observeExit(e.Run, time.Duration(x.GetDurationMs())*time.Millisecond)
+	}
 	e.Run.brief = x.GetDurationMs() < briefTask.Milliseconds()
 	c.finish(e)
 	return e

@@ -71,7 +71,12 @@ type Execution struct {
 	stdoutErr    string // why its stdout cannot be kept
 	busy         bool   // the split or merge is running
 	reported     bool   // reported to the servers as running
-	preempted    bool   // evicted for a guarantee
+	preempted    bool   // evicted for a guarantee, or for memory
+	isShed       bool   // evicted for memory
+	isStaged     bool   // it has only waited for its turn since
+	beganAlone   bool   // nothing else had a reservation
+	ownUsage     usage  // unless it has a worker
+	holdsCore    bool   // it counts in Run.running
 	hadStarved   bool   // its run was starving when it began
 	slot         int    // see [Run.TakeSlot]
 	holdsDisk    bool

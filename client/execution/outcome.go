@@ -59,12 +59,16 @@ func failureCause(e *Execution, x *driverpb.Exited) (sheaf.FailureKind, string) 
 		return sheaf.FailPrepare, x.Error
 	case x.NotStarted:
 		return sheaf.FailDriver, "could not be started: " + cmp.Or(x.Error, "the driver gives no reason")
+	case exitedCleanly && x.OutOfMemory && l.Memory == 0:
+		return sheaf.FailMemory, "exit code 0, but one of its processes was killed: the node ran out of memory"
 	case exitedCleanly && x.OutOfMemory:
 		// For example one step of a pipeline, so that the rest of its output is missing.
 		return sheaf.FailMemory,
 			fmt.Sprintf("exit code 0, but one of its processes was killed over the memory limit of %v (raise resources.memory)", l.Memory)
 	case exitedCleanly:
 		return sheaf.FailNone, ""
+	case x.OutOfMemory && l.Memory == 0:
+		return sheaf.FailMemory, "killed: the node ran out of memory"
 	case x.OutOfMemory:
 		return sheaf.FailMemory, fmt.Sprintf("killed: over its memory limit of %v (raise resources.memory)", l.Memory)
 	case x.OutOfPids:

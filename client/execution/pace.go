@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"slices"
 	"time"
 )
 
@@ -15,18 +16,27 @@ func (c *Core) NextStart(now time.Time) (at time.Time, ok bool) {
 	return c.nextStart, c.startInterval > 0 && c.mayBegin(now) && c.firstPaced() != nil
 }
 
-// start hands e to its driver, or lets it wait for its turn. Its directories exist.
+// start hands e to its driver, or lets it wait for its turn or a core. Its directories exist.
 func (c *Core) start(e *Execution, now time.Time) {
-	if c.startInterval > 0 {
-		e.Run.ready = append(e.Run.ready, e)
-		return
+	r := e.Run
+	e.isStaged = true
+	switch {
+	case c.startInterval > 0:
+		r.ready = append(r.ready, e)
+	case r.hasCore(e):
+		c.startNow(e, now)
+	default:
+		r.ready = append(r.ready, e)
+		if !slices.Contains(c.throttled, r) {
+			c.throttled = append(c.throttled, r)
+		}
 	}
-	c.startNow(e, now)
 }
 
 func (c *Core) startNow(e *Execution, now time.Time) {
 	e.transition(Running)
 	e.Started = now
+	e.takeCore()
 	c.fx.Start = append(c.fx.Start, e)
 }
 

@@ -28,6 +28,7 @@ type Spec struct {
 	Slots       bool          // its tasks get the number of their slot
 	SameProgram bool          // all its tasks start one program, and other nodes may have it
 	Limits      sheaf.Resources
+	Measured    Measured
 	DeviceRule  sheaf.DeviceRule
 	OnExit      []int // exit codes that the job's on_exit names
 	Ignore      []int // exit codes of OnExit that the servers count as succeeded
@@ -58,14 +59,17 @@ type Run struct {
 
 	live            map[uint64]*Execution     // begun, not durable
 	liveByPartition map[uint32]int            // executions of live at a partition: 1, except for re-attached ones
-	ready           []*Execution              // staged executions of live that wait for the gate, or for their turn
+	ready           []*Execution              // staged executions of live that wait for the gate, their turn or a core
 	unacked         map[uint64]*Result        // durable, not acked
 	unsent          []*Result                 // results of ended that were not sent yet
 	lastSent        time.Time                 // when results were last sent
 	builtins        map[builtinKey]*Execution // splits and merges, from assignment to ack
 
-	used           float64   // the sum of its live executions' dominant shares
-	holding        int       // its live executions that reserve more than disk
+	used           float64 // the sum of its live executions' dominant shares
+	holding        int     // its live executions that reserve more than disk
+	running        int     // those of them that count against its width; see [Run.maxRunning]
+	width          width
+	memory         runMemory
 	guaranteed     int       // it goes first while holding is less; see [Core.Guarantee]
 	pass           float64   // executions begun, divided by the weight: breaks ties between runs of equal use
 	blockedSince   time.Time // since when its next partition has not fitted
@@ -95,6 +99,11 @@ func key(partition, attempt uint32) uint64 { return uint64(partition)<<32 | uint
 
 // waiting returns how many partitions have not begun.
 func (r *Run) waiting() int { return r.queue.count + len(r.window) }
+
+// wantsToBegin reports whether the run has a partition that begins once the node has capacity for it.
+func (r *Run) wantsToBegin() bool {
+	return r.gate == gateOpen && r.waiting() > 0 && r.holding < r.maxHolding()
+}
 
 // add adds e to live.
 func (r *Run) add(e *Execution) {

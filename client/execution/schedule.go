@@ -12,6 +12,7 @@ func (c *Core) schedule(now time.Time) {
 	if !c.mayBegin(now) {
 		return
 	}
+	c.startThrottled(now)
 	for _, r := range c.active {
 		c.openGate(r)
 		c.fillWindow(r, now)
@@ -61,7 +62,7 @@ func (c *Core) choose(now time.Time) *Run {
 	var best *Run
 	starved := false
 	for _, r := range c.active {
-		if r.gate != gateOpen || r.waiting() == 0 || !r.nextIsReady() {
+		if !r.wantsToBegin() || !r.nextIsReady() {
 			continue
 		}
 		need := c.nextNeed(r)
@@ -71,15 +72,28 @@ func (c *Core) choose(now time.Time) *Run {
 		if c.account.CanEverFit(need) && !c.devicesAvailable(r, now) {
 			continue
 		}
-		if !c.account.Fits(need) && c.account.CanEverFit(need) {
+		fits := c.account.Fits(need)
+		if fits && !c.hasMemory(r) {
+			if c.claimMemory(r, false, now) {
+				return nil // nobody else may take it
+			}
+			if r.Measured.Memory && r.holding > 0 { // it is as wide as it can be
+				continue
+			}
+			fits = false
+		}
+		if !fits && c.account.CanEverFit(need) {
 			if r.blockedSince.IsZero() {
 				r.blockedSince = now
 			}
 			starved = starved || isStarving(r.blockedSince, now)
 			continue
 		}
-		if c.account.Fits(need) && !c.leavesKeptSpace(r, need, now) {
+		if fits && !c.leavesKeptSpace(r, need, now) {
 			continue
+		}
+		if r.memory.hasShed {
+			return r
 		}
 		if best == nil || hasPrecedence(r, best) {
 			best = r
@@ -126,7 +140,7 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 		w = candidate{partition: s.first, attempt: s.attempt, generation: s.generation}
 	}
 	hadStarved := r.starves(now)
-	r.blockedSince, r.noDevicesSince = time.Time{}, time.Time{}
+	r.blockedSince, r.noDevicesSince, r.memory.hasShed = time.Time{}, time.Time{}, false
 	c.minPass = max(c.minPass, r.pass)
 	r.pass += 1 / float64(r.Weight)
 	e := &Execution{
@@ -146,6 +160,7 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 		c.store(e)
 		return
 	}
+	e.beganAlone, e.ownUsage.granted, c.lastBegun = c.account.reservations == 0, r.memory.estimate, e
 	c.reserve(e)
 	if r.Stages {
 		c.fx.Stage = append(c.fx.Stage, e)
@@ -180,6 +195,7 @@ func (c *Core) dominantShare(r *Run, need Need) float64 {
 func (c *Core) release(e *Execution, disk bool) {
 	if e.holdsCompute {
 		e.holdsCompute = false
+		e.releaseCore()
 		part := e.Need
 		if e.holdsDisk {
 			part.Disk = 0

@@ -23,6 +23,7 @@ type Worker struct {
 	key       string
 	need      Need
 	devices   []string
+	usage     usage
 	busy      bool
 	stopping  bool
 	idleSince time.Time // zero until the first tick without an execution
@@ -47,13 +48,14 @@ func (c *Core) bindWorker(e *Execution) {
 	w := c.idleWorker(r)
 	if w == nil {
 		w = &Worker{key: r.WorkerKey, need: e.Need, devices: c.devices.pick(r.Limits.Devices, r.DeviceRule, false)}
-		w.need.Disk = 0
+		w.need.Disk, w.usage.granted = 0, r.memory.estimate
 		c.account.Reserve(w.need)
 		c.devices.reserve(w.devices)
 		c.workers = append(c.workers, w)
 	}
 	w.run, w.busy, w.idleSince = r, true, time.Time{}
 	e.Worker, e.Devices = w, w.devices
+	e.takeCore() // loading computes too
 	c.account.used.Disk += e.Need.Disk
 }
 
@@ -111,13 +113,13 @@ func (c *Core) evictWorker(now time.Time) {
 	}
 	for _, r := range c.active {
 		need := c.nextNeed(r)
-		if r.gate != gateOpen || r.waiting() == 0 || c.idleWorker(r) != nil || !c.account.CanEverFit(need) {
+		if !r.wantsToBegin() || c.idleWorker(r) != nil || !c.account.CanEverFit(need) {
 			continue
 		}
 		needsDevices := !c.devices.hasFree(r)
 		for _, w := range c.workers {
 			holdsNeededDevices := needsDevices && len(w.devices) > 0
-			isInTheWay := !c.account.Fits(need) || holdsNeededDevices
+			isInTheWay := !c.account.Fits(need) || holdsNeededDevices || w.run != r && !c.hasMemory(r)
 			if w.idle() && isInTheWay && c.isOwed(r, w, now) {
 				c.stopWorker(w)
 				return

@@ -27,7 +27,7 @@ type builtins struct {
 
 // start runs a split or merge off the loop.
 func (b *builtins) start(x *execution.Execution) {
-	ctx, cancel := context.WithCancel(cache.WithProgress(b.loop.Context(), &runState(x.Run).downloads))
+	ctx, cancel := context.WithCancel(cache.WithProgress(b.loop.Context(), runState(x.Run).downloads))
 	x.Data = cancel
 	if !b.needsDigest(x) {
 		b.run(ctx, x)

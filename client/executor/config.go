@@ -26,21 +26,25 @@ type Config struct {
 	Node          sandbox.Node
 	Resources     sheaf.Resources
 	Slots         int
-	MaxConcurrent int                // concurrent executions, whatever resources are free; 0: no limit
-	Devices       *devices.Inventory // until SetDevices
-	Drivers       driverpool.Config
-	Link          uplink.Config
-	Dir           string // the client's
-	TempDir       string // for spools
-	Store         *store.Store
-	State         *statedb.DB
-	Spaces        *sandbox.Root
-	Secrets       *secret.Files
-	Environments  *setup.Store
-	SetupHost     setup.Host
-	Isolation     Isolation
-	Sources       source.Config
-	Destinations  publish.Config
+	MaxConcurrent int // concurrent executions, whatever resources are free; 0: no limit
+	// EnforceDefaults keeps the defaults of memory, disk and processes as limits.
+	EnforceDefaults bool
+	// HasShell means that the exec driver has a localexec.Shell, and so enforces memory without cgroups too.
+	HasShell     bool
+	Devices      *devices.Inventory // until SetDevices
+	Drivers      driverpool.Config
+	Link         uplink.Config
+	Dir          string // the client's
+	TempDir      string // for spools
+	Store        *store.Store
+	State        *statedb.DB
+	Spaces       *sandbox.Root
+	Secrets      *secret.Files
+	Environments *setup.Store
+	SetupHost    setup.Host
+	Isolation    Isolation
+	Sources      source.Config
+	Destinations publish.Config
 	// PrefetchBytes limits the bytes that are fetched or staged for partitions before they begin.
 	PrefetchBytes int64
 	// Peer connects to the service of another node.

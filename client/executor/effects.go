@@ -22,6 +22,8 @@ func (e *Executor) apply(fx *execution.Effects) {
 	each(fx.Stage, e.stager.stage)
 	each(fx.Unstage, func(x *execution.Execution) { ensureTask(x).unstage() })
 	each(fx.Start, e.starter.start)
+	each(fx.Stage, e.sampler.begin)
+	each(fx.Start, e.sampler.begin)
 	each(fx.Stop, e.starter.stop)
 	each(fx.StopWorker, e.workers.free)
 	if len(fx.Start)+len(fx.Stop) > 0 {

@@ -20,6 +20,8 @@ func (e *Executor) handleEvent(ev *driverpb.Event) {
 		e.logs.handle(b.Log)
 	case *driverpb.Event_Exited:
 		e.exits.handle(b.Exited)
+	case *driverpb.Event_Samples:
+		e.sampler.deliver(e.drivers.Get(b.Samples.GetTag()), b.Samples)
 	}
 }
 
@@ -34,6 +36,7 @@ func (h driverHandler) Closed(d *driverpool.Driver) {
 	h.e.preparer.unprepare(d)
 	h.e.builder.driverClosed(d)
 	h.e.workers.driverClosed(d)
+	h.e.sampler.deliver(d, nil)
 }
 
 func (h driverHandler) Reattached(x *execution.Execution) {

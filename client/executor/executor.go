@@ -58,6 +58,7 @@ type Executor struct {
 	exits     *exitHandler
 	collector *collector
 	diskWatch *diskWatch
+	sampler   *sampler
 	records   *recordWriter
 	state     *stateWriter
 	builtins  *builtins
@@ -103,6 +104,7 @@ func New(config Config) *Executor {
 	e.starter.setDevices(cfg.Devices)
 	e.collector = &collector{loop: l, spaces: cfg.Spaces, logs: e.logs, workers: e.workers}
 	e.diskWatch = &diskWatch{loop: l, workers: e.workers}
+	e.sampler = &sampler{loop: l, link: link, workers: e.workers, series: map[*driverpool.Driver]*sampleSeries{}}
 	e.state = &stateWriter{loop: l, db: cfg.State, logs: e.logs, queue: loop.NewSerialQueue()}
 	e.records = newRecordWriter(cfg, l, link, e.state)
 	e.unknown = retention.NewUnknownRuns(e.Deleter, e.state)
@@ -132,6 +134,9 @@ func (e *Executor) Run(ctx context.Context, announce func([]sheaf.NodeDriver)) e
 		err = e.recovery.run()
 	}
 	if err == nil {
+		for x := range e.loop.Core.Executions {
+			e.sampler.begin(x)
+		}
 		e.drivers.Announce(announce)
 		err = e.serve(ctx)
 	}

@@ -20,7 +20,7 @@ func (s *stager) prefetch(p *execution.Prefetch) {
 	d := runState(p.Run)
 	in, job := d.ensureInputs(), d.job
 	workspace := s.request(p.Run, p.Partition, p.Attempt, p.Shard).Workspace
-	ctx, cancel := context.WithCancel(cache.WithProgress(s.loop.Context(), &d.downloads))
+	ctx, cancel := context.WithCancel(cache.WithProgress(s.loop.Context(), d.downloads))
 	p.Stop = cancel
 	s.loop.GoLimited(in.prefetches, func() {
 		defer cancel()

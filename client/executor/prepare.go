@@ -165,7 +165,7 @@ func (p *preparer) gather(ctx context.Context, r *execution.Run, d *runData) (a 
 		Run:                 string(r.BaseID()),
 		ConfigJson:          d.task.Raw(),
 		PinnedDigest:        d.spec.GetImageDigest(),
-		MemoryBytes:         int64(job.Task.Resources.Memory),
+		MemoryBytes:         int64(max(job.Task.Resources.Memory, d.limits.Memory)),
 		Network:             job.Task.Network,
 		RegistryCredentials: a.secrets.set.Registry(&job.Task),
 		ReportsWarning:      d.spec.GetLevel() >= level.Recovery && !d.spec.GetShare(), // a share's warning stays in its region

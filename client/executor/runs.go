@@ -11,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/driverpool"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/client/secret"
+	"github.com/sheaf-run/agent/data/cache"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/localexec"
 	"github.com/sheaf-run/agent/internal/shareddir"
@@ -42,7 +43,7 @@ func (t *runTable) ensure(id sheaf.RunID) (*execution.Run, error) {
 		return nil, fmt.Errorf("open the store of run %s: %w", id, err)
 	}
 	r := t.core.AddRun(execution.Spec{ID: id}, false)
-	r.Data = &runData{store: st, job: &sheaf.Job{}}
+	r.Data = &runData{store: st, job: &sheaf.Job{}, downloads: &cache.Progress{}}
 	return r, nil
 }
 
@@ -96,7 +97,7 @@ func (t *runTable) addReduce(id sheaf.RunID) *execution.Run {
 	spec.ImageDigest = spec.GetReduceDigest()
 	key := execution.RunKey(id, wire.Kind_KIND_REDUCE)
 
-	d := &runData{store: runState(base).store, reduce: true}
+	d := &runData{store: runState(base).store, reduce: true, downloads: &cache.Progress{}}
 	if known := t.core.Run(key); known != nil {
 		d = runState(known)
 		if proto.Equal(d.spec, spec) {
@@ -131,6 +132,7 @@ func (t *runTable) resolveCores(job *sheaf.Job) {
 // compile fills in the fields of d that follow from its spec.
 func (t *runTable) compile(d *runData, spec *wire.RunSpec, job *sheaf.Job, partitions int) {
 	d.spec, d.job, d.driver = spec, job, t.drivers.Get(job.Task.Driver)
+	d.limits = t.limits(d)
 	d.task, d.taskErr = sandbox.Compile(sheaf.RunID(spec.GetRun()), job, partitions, t.cfg.Node)
 	if d.driver == nil {
 		d.taskErr = sheaf.Unavailable.Errorf("this node has no driver %q", job.Task.Driver)
@@ -160,7 +162,8 @@ func (d *runData) coreSpec() execution.Spec {
 		Namespace:  job.Namespace,
 		Driver:     job.Task.Driver,
 		Need:       execution.NewNeed(job.Task.Resources),
-		Limits:     job.Task.Resources,
+		Limits:     d.limits.Resources,
+		Measured:   d.limits.measured,
 		Weight:     weightFloor + priority,
 		Timeout:    time.Duration(job.Task.Timeout),
 		WorkerKey:  sandbox.WorkerKey(job),

@@ -73,7 +73,7 @@ func (s *stager) stage(x *execution.Execution) {
 			return gatherOutputs(ctx, m, job.Inputs, dir)
 		}
 	}
-	ctx, cancel := context.WithCancel(cache.WithProgress(s.loop.Context(), &runState(x.Run).downloads))
+	ctx, cancel := context.WithCancel(cache.WithProgress(s.loop.Context(), runState(x.Run).downloads))
 	ensureTask(x).unstage = cancel
 	if x.Prefetch != nil { // the staging now waits for it, and nobody does afterwards
 		context.AfterFunc(ctx, x.Prefetch.Stop)

@@ -86,9 +86,9 @@ func (s *starter) describe(x *execution.Execution, start *driverpb.Start) (err e
 	if d.environment != nil {
 		d.environment.Apply(start, s.cfg.SetupHost.TaskPath)
 	}
-	limits := t.Resources.Limits()
+	limits := d.limits
 	start.CpuMhz, start.MemoryBytes, start.Pids = int64(limits.CPU), int64(limits.Memory), int64(limits.Pids)
-	start.DiskBytes, start.Network = int64(limits.Disk), t.Network
+	start.DiskBytes, start.Network, start.OomOffset = int64(limits.Disk), t.Network, limits.oomOffset
 	start.SampleMemory = limits.Memory > 0 && samplesMemory(t)
 	start.AwaitBackground = t.AwaitBackground || isShellCommand(t)
 	start.Tracing = d.tracing.request(x, s.cfg.Dir)

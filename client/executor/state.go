@@ -27,9 +27,10 @@ type runData struct {
 	task     *sandbox.Task
 	taskErr  error              // why the task cannot run here
 	driver   *driverpool.Driver // nil if the node lacks it
-	poolKey  string             // executions with the same value may run in one sandbox in turn; "" if each has its own
-	isolated bool               // see [Isolation.Enabled]
-	user     uint32             // of its tasks; 0 is the client's
+	limits   taskLimits
+	poolKey  string // executions with the same value may run in one sandbox in turn; "" if each has its own
+	isolated bool   // see [Isolation.Enabled]
+	user     uint32 // of its tasks; 0 is the client's
 
 	// From the last preparation; see [preparer].
 	handle      string
@@ -42,8 +43,8 @@ type runData struct {
 	tracing     tracing
 
 	preparation    preparation
-	inputs         *inputs        // nil before the first staging
-	downloads      cache.Progress // of its split, its stagings and its prefetches
+	inputs         *inputs         // nil before the first staging
+	downloads      *cache.Progress // of its split, its stagings and its prefetches
 	workers        workerHistory
 	specSaved      bool // in the state database
 	readingSecrets bool // to mask the logs of re-attached executions
@@ -61,7 +62,7 @@ func (d *runData) grace() time.Duration {
 }
 
 // diskLimit returns the bytes that an execution may use, or 0 if there is no limit.
-func (d *runData) diskLimit() int64 { return int64(d.job.Task.Resources.Limits().Disk) }
+func (d *runData) diskLimit() int64 { return int64(d.limits.Disk) }
 
 // task is the executor's data of an execution with directories or logs. Most executions have neither, and no task.
 type task struct {

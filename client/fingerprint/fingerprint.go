@@ -5,6 +5,7 @@ package fingerprint
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -144,10 +145,18 @@ func usableCPUs(quota float64) float64 {
 }
 
 // memoryBytes returns the machine's memory, from /proc/meminfo.
-func memoryBytes(meminfo []byte) sheaf.Size {
+func memoryBytes(meminfo []byte) sheaf.Size { return meminfoField(meminfo, "MemTotal:") }
+
+// AvailableMemory returns the memory that programs can still take without swapping. If the kernel does not report it, it is unlimited.
+func AvailableMemory() sheaf.Size {
+	const unlimited = math.MaxInt64 / 2 // sums must not overflow
+	return cmp.Or(meminfoField(readFile("/proc/meminfo"), "MemAvailable:"), unlimited)
+}
+
+func meminfoField(meminfo []byte, name string) sheaf.Size {
 	for line := range strings.Lines(string(meminfo)) {
 		f := strings.Fields(line)
-		if len(f) >= 2 && f[0] == "MemTotal:" {
+		if len(f) >= 2 && f[0] == name {
 			if kib, err := strconv.ParseInt(f[1], 10, 64); err == nil {
 				return sheaf.Size(kib << 10)
 			}

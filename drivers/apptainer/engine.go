@@ -73,7 +73,7 @@ func (c *container) engineCommand(d *Driver) (*exec.Command, error) {
 		finish(&driverpb.Exited{NotStarted: true})
 		return nil, fmt.Errorf("create the container's socket: %w", err)
 	}
-	return &exec.Command{Argv: argv, Env: os.Environ(), Files: []uintptr{messages, messages, messages}, Signal: r.signal,
+	return &exec.Command{Argv: argv, Env: os.Environ(), Files: []uintptr{messages, messages, messages}, Signal: r.signal, Probe: r.probe,
 		Finish: func(x *driverpb.Exited) {
 			r.finish(x, d.Engine.Program)
 			finish(x)

@@ -54,9 +54,14 @@ func connectToDriver(path string) (*driverConn, descriptors, error) {
 
 // runSignals passes the driver's signals to all processes of the task, and to stopped. It ends the container when the socket closes.
 func (c *driverConn) runSignals(stopped chan<- os.Signal) {
+	var meter procmem.Meter
 	for b := make([]byte, 1); ; {
 		if _, err := c.socket.Read(b); err != nil {
 			os.Exit(1)
+		}
+		if b[0] == sampleRequest {
+			c.sendSample(&meter)
+			continue
 		}
 		signal := syscall.Signal(b[0])
 		c.mu.Lock()
@@ -68,6 +73,14 @@ func (c *driverConn) runSignals(stopped chan<- os.Signal) {
 		}
 		_ = unix.Kill(-1, signal) // they may have exited
 	}
+}
+
+func (c *driverConn) sendSample(meter *procmem.Meter) {
+	pids := proctree.List(1)[1:]
+	s := sample{Busy: proctree.IsBusy(pids), Memory: meter.Measure(pids)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = json.NewEncoder(c.socket).Encode(report{Sample: &s}) // if the driver is gone, the next read says so
 }
 
 // runMeter measures the task's memory, and kills it over a limit other than 0. A rootless engine may have no cgroups for that.

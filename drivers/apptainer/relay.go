@@ -19,8 +19,11 @@ import (
 )
 
 // The protocol between the driver and the init of an engine's container. The driver sends one byte with the descriptors of the control
-// file, stderr, stdin and stdout, and then one byte for each signal. Init sends a report in JSON when no other process is left.
+// file, stderr, stdin and stdout, and then one byte for each signal or sampleRequest. Init sends reports in JSON: one for each request,
+// and the last when no other process is left.
 const (
+	sampleRequest = 0 // no signal has this number
+
 	// socketVariable tells init where the socket is mounted.
 	socketVariable = "SHEAF_INIT_SOCKET"
 	socketPath     = "/run/sheaf-socket"
@@ -32,6 +35,14 @@ type report struct {
 	Killed, OutOfMemory bool
 	CPU                 time.Duration
 	PeakMemory          int64
+
+	Sample *sample `json:",omitempty"` // if it is set, the task still runs, and nothing else is
+}
+
+// sample is the result of a [drivers.Probe].
+type sample struct {
+	Busy   bool
+	Memory int64
 }
 
 // Timeouts for an engine that hangs. Tests shorten them.
@@ -58,6 +69,9 @@ type relay struct {
 	stopped  syscall.Signal // the signal that came before that
 	removal  *time.Timer
 	finished bool
+
+	latest       sample
+	awaitsSample bool
 }
 
 // startRelay creates the socket, and passes copies of files to the init that connects. lastStart is shared by all containers of an engine.
@@ -68,7 +82,7 @@ func startRelay(socket string, files []uintptr, killCommand func(), lastStart *a
 	}
 	defer dir.Close()
 	address := &net.UnixAddr{Name: fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(socket))}
-	r := &relay{killCommand: killCommand, done: make(chan struct{})}
+	r := &relay{killCommand: killCommand, done: make(chan struct{}), latest: sample{Busy: true}}
 	if r.listener, err = net.ListenUnix("unix", address); err != nil {
 		return nil, err
 	}
@@ -106,12 +120,39 @@ func (r *relay) run(lastStart *atomic.Pointer[time.Time]) {
 		return
 	}
 	defer conn.Close()
-	if result := new(report); json.NewDecoder(conn).Decode(result) == nil {
-		r.report = result
-	}
+	r.report = r.readReports(conn)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.limitRemoval()
+}
+
+// readReports stores samples, and returns the task's result, or nil.
+func (r *relay) readReports(conn *net.UnixConn) *report {
+	for decoder := json.NewDecoder(conn); ; {
+		next := new(report)
+		if decoder.Decode(next) != nil {
+			return nil
+		}
+		if next.Sample == nil {
+			return next
+		}
+		r.mu.Lock()
+		r.latest, r.awaitsSample = *next.Sample, false
+		r.mu.Unlock()
+	}
+}
+
+// probe returns the latest sample, and requests the next. A task counts as busy until init has replied.
+func (r *relay) probe() (busy bool, memory int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	latest := r.latest
+	if r.conn != nil && !r.awaitsSample {
+		_, _ = r.conn.Write([]byte{sampleRequest}) // init may have exited
+		r.awaitsSample = true
+	}
+	r.latest.Busy = true
+	return latest.Busy, latest.Memory
 }
 
 // accept waits for init, as long as the engine starts other containers.

@@ -27,6 +27,9 @@ const (
 	rootParent = "/sheaf-containers"
 )
 
+// cgroupTree finds the tree in which the driver samples containers.
+var cgroupTree = sync.OnceValues(cgroup.Find)
+
 // parentGroup returns the parent of new containers' cgroups, absolute below each controller's mount.
 func parentGroup() (string, error) {
 	tree, err := cgroup.Find()

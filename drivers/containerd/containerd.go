@@ -120,6 +120,9 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 	out.Healthy = true
 	out.Attributes = map[string]string{"version": v.Version, "driver.containerd.snapshotter": snapshotter,
 		"driver.containerd.workers": "true"}
+	if _, err := cgroupTree(); err == nil {
+		out.Attributes["driver.containerd.samples"] = "true"
+	}
 	return out, nil
 }
 

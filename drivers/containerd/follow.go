@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/containerd/errdefs/pkg/errgrpc"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/wait"
 )
@@ -31,6 +32,9 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 	if err != nil { // it was created or recovered over this connection
 		p.close()
 		return &driverpb.Exited{ExitCode: -1, Error: err.Error(), StartedUnixMs: e.startTime.UnixMilli()}
+	}
+	if tree, err := cgroupTree(); err == nil {
+		e.probe.Store(new(drivers.Probe(func() (bool, int64) { return tree.Sample(e.group) })))
 	}
 	readCtx, detach := context.WithCancel(s.clientCtx)
 	defer detach()

@@ -82,6 +82,7 @@ func (w *worker) runProgram(j *job) {
 		j.failStart(err)
 		return
 	}
+	e.probe.Store(new(drivers.Probe(w.group.Sample)))
 	f := &runningProgram{w: w, e: e, pipes: [2]int{out[0], errs[0]}}
 	if err == nil {
 		err = f.follow()

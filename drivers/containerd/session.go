@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/drivers"
@@ -40,6 +41,7 @@ type execution struct {
 	pid       uint32              // its container's PID 1, as seen by the host
 	startTime time.Time
 	stop      *stopRequest
+	probe     atomic.Pointer[drivers.Probe] // nil until its program has started
 }
 
 // recoveryState is the state in Started that the client stores for Recover.
@@ -100,6 +102,8 @@ func (s *session) handleCommand(c *driverpb.Command) {
 		if e := s.find(body.Stop.GetExecution()); e != nil {
 			e.stop.record(body.Stop, time.Now())
 		}
+	case *driverpb.Command_Measure:
+		s.wg.Go(func() { s.emit(drivers.Samples(body.Measure, s.findProbe)) })
 	case *driverpb.Command_Flow:
 		if e := s.find(body.Flow.GetExecution()); e != nil {
 			e.window.Ack(body.Flow.GetBytes())
@@ -111,6 +115,18 @@ func (s *session) find(id string) *execution {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.running[id]
+}
+
+// findProbe is for [drivers.Samples].
+func (s *session) findProbe(id string) (drivers.Probe, bool) {
+	e := s.find(id)
+	if e == nil {
+		return nil, false
+	}
+	if probe := e.probe.Load(); probe != nil {
+		return *probe, true
+	}
+	return nil, true
 }
 
 // run runs an execution's work. The result is its Exited, or nil if the execution continues without this

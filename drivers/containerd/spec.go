@@ -65,7 +65,7 @@ func (t *template) baseSpec(start *driverpb.Start, conf config, group, dir strin
 	}
 	linux.CgroupsPath = group
 	linux.Resources = kernelFeatures().limits(*linux.Resources, start)
-	score := oomscore.Task() // otherwise containerd's, which may be below the agent's
+	score := oomscore.Above(start.GetOomOffset()) // otherwise containerd's, which may be below the agent's
 	process.OOMScoreAdj = &score
 	names, err := newHostFiles(start)
 	if err != nil {

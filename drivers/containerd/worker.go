@@ -235,7 +235,7 @@ func (t *template) pooledSpec(e *execution, detached []detachedMount,
 		}
 	}
 	slices.SortStableFunc(mounts, func(a, b specs.Mount) int { return strings.Compare(a.Destination, b.Destination) })
-	padded := &driverpb.Start{Network: start.GetNetwork(), CpuMhz: start.GetCpuMhz()}
+	padded := &driverpb.Start{Network: start.GetNetwork(), CpuMhz: start.GetCpuMhz(), OomOffset: start.GetOomOffset()}
 	if n := start.GetMemoryBytes(); n > 0 {
 		padded.MemoryBytes = n + startMemory
 	}

@@ -628,6 +628,7 @@ type Start struct {
 	AwaitBackground bool     `protobuf:"varint,24,opt,name=await_background,json=awaitBackground,proto3" json:"await_background,omitempty"`
 	Tracing         *Tracing `protobuf:"bytes,25,opt,name=tracing,proto3" json:"tracing,omitempty"`                       // absent: the execution is not traced. Only the exec driver gets it
 	DiskBytes       int64    `protobuf:"varint,26,opt,name=disk_bytes,json=diskBytes,proto3" json:"disk_bytes,omitempty"` // for a driver that gives the task space outside of work_dir and its mounts; 0: no limit
+	OomOffset       int32    `protobuf:"varint,27,opt,name=oom_offset,json=oomOffset,proto3" json:"oom_offset,omitempty"` // how far above the agent its processes score when the kernel runs out of memory; 0: the driver's default
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -798,6 +799,13 @@ func (x *Start) GetTracing() *Tracing {
 func (x *Start) GetDiskBytes() int64 {
 	if x != nil {
 		return x.DiskBytes
+	}
+	return 0
+}
+
+func (x *Start) GetOomOffset() int32 {
+	if x != nil {
+		return x.OomOffset
 	}
 	return 0
 }
@@ -1177,6 +1185,7 @@ type Command struct {
 	//	*Command_Stop
 	//	*Command_Flow
 	//	*Command_Cut
+	//	*Command_Measure
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1255,6 +1264,15 @@ func (x *Command) GetCut() *Cut {
 	return nil
 }
 
+func (x *Command) GetMeasure() *Measure {
+	if x != nil {
+		if x, ok := x.Body.(*Command_Measure); ok {
+			return x.Measure
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -1275,6 +1293,10 @@ type Command_Cut struct {
 	Cut *Cut `protobuf:"bytes,4,opt,name=cut,proto3,oneof"`
 }
 
+type Command_Measure struct {
+	Measure *Measure `protobuf:"bytes,5,opt,name=measure,proto3,oneof"`
+}
+
 func (*Command_Start) isCommand_Body() {}
 
 func (*Command_Stop) isCommand_Body() {}
@@ -1282,6 +1304,175 @@ func (*Command_Stop) isCommand_Body() {}
 func (*Command_Flow) isCommand_Body() {}
 
 func (*Command_Cut) isCommand_Body() {}
+
+func (*Command_Measure) isCommand_Body() {}
+
+// Measure requests the present state of executions, only from a driver with the attribute driver.NAME.samples. The driver replies with
+// one Samples, and does not delay other commands meanwhile.
+type Measure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Executions    []string               `protobuf:"bytes,1,rep,name=executions,proto3" json:"executions,omitempty"`
+	Tag           string                 `protobuf:"bytes,2,opt,name=tag,proto3" json:"tag,omitempty"` // to be repeated in the reply
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Measure) Reset() {
+	*x = Measure{}
+	mi := &file_driver_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Measure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Measure) ProtoMessage() {}
+
+func (x *Measure) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Measure.ProtoReflect.Descriptor instead.
+func (*Measure) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *Measure) GetExecutions() []string {
+	if x != nil {
+		return x.Executions
+	}
+	return nil
+}
+
+func (x *Measure) GetTag() string {
+	if x != nil {
+		return x.Tag
+	}
+	return ""
+}
+
+// Samples has a Sample for each execution of a Measure that has not ended.
+type Samples struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	List          []*Sample              `protobuf:"bytes,1,rep,name=list,proto3" json:"list,omitempty"`
+	Tag           string                 `protobuf:"bytes,2,opt,name=tag,proto3" json:"tag,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Samples) Reset() {
+	*x = Samples{}
+	mi := &file_driver_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Samples) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Samples) ProtoMessage() {}
+
+func (x *Samples) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Samples.ProtoReflect.Descriptor instead.
+func (*Samples) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Samples) GetList() []*Sample {
+	if x != nil {
+		return x.List
+	}
+	return nil
+}
+
+func (x *Samples) GetTag() string {
+	if x != nil {
+		return x.Tag
+	}
+	return ""
+}
+
+type Sample struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Execution     string                 `protobuf:"bytes,1,opt,name=execution,proto3" json:"execution,omitempty"`
+	Busy          bool                   `protobuf:"varint,2,opt,name=busy,proto3" json:"busy,omitempty"`                                  // one of its threads runs or waits for a CPU, or the driver is still starting it
+	MemoryBytes   int64                  `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // without cached files
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Sample) Reset() {
+	*x = Sample{}
+	mi := &file_driver_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Sample) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Sample) ProtoMessage() {}
+
+func (x *Sample) ProtoReflect() protoreflect.Message {
+	mi := &file_driver_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Sample.ProtoReflect.Descriptor instead.
+func (*Sample) Descriptor() ([]byte, []int) {
+	return file_driver_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Sample) GetExecution() string {
+	if x != nil {
+		return x.Execution
+	}
+	return ""
+}
+
+func (x *Sample) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
+}
+
+func (x *Sample) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
+}
 
 // Flow acknowledges this many more log bytes. A driver may have at most 1 MiB unacknowledged for an execution, so that
 // a task that prints endlessly uses bounded memory.
@@ -1295,7 +1486,7 @@ type Flow struct {
 
 func (x *Flow) Reset() {
 	*x = Flow{}
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1307,7 +1498,7 @@ func (x *Flow) String() string {
 func (*Flow) ProtoMessage() {}
 
 func (x *Flow) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[18]
+	mi := &file_driver_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1320,7 +1511,7 @@ func (x *Flow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flow.ProtoReflect.Descriptor instead.
 func (*Flow) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{18}
+	return file_driver_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Flow) GetExecution() string {
@@ -1348,7 +1539,7 @@ type Started struct {
 
 func (x *Started) Reset() {
 	*x = Started{}
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1360,7 +1551,7 @@ func (x *Started) String() string {
 func (*Started) ProtoMessage() {}
 
 func (x *Started) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[19]
+	mi := &file_driver_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1373,7 +1564,7 @@ func (x *Started) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Started.ProtoReflect.Descriptor instead.
 func (*Started) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{19}
+	return file_driver_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Started) GetExecution() string {
@@ -1408,7 +1599,7 @@ type Log struct {
 
 func (x *Log) Reset() {
 	*x = Log{}
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1420,7 +1611,7 @@ func (x *Log) String() string {
 func (*Log) ProtoMessage() {}
 
 func (x *Log) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[20]
+	mi := &file_driver_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1433,7 +1624,7 @@ func (x *Log) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Log.ProtoReflect.Descriptor instead.
 func (*Log) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{20}
+	return file_driver_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Log) GetExecution() string {
@@ -1483,7 +1674,7 @@ type Exited struct {
 
 func (x *Exited) Reset() {
 	*x = Exited{}
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1495,7 +1686,7 @@ func (x *Exited) String() string {
 func (*Exited) ProtoMessage() {}
 
 func (x *Exited) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[21]
+	mi := &file_driver_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1508,7 +1699,7 @@ func (x *Exited) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Exited.ProtoReflect.Descriptor instead.
 func (*Exited) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{21}
+	return file_driver_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Exited) GetExecution() string {
@@ -1624,6 +1815,7 @@ type Event struct {
 	//	*Event_Log
 	//	*Event_Exited
 	//	*Event_Traced
+	//	*Event_Samples
 	Body          isEvent_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1631,7 +1823,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1835,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[22]
+	mi := &file_driver_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1848,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{22}
+	return file_driver_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Event) GetBody() isEvent_Body {
@@ -1702,6 +1894,15 @@ func (x *Event) GetTraced() *Traced {
 	return nil
 }
 
+func (x *Event) GetSamples() *Samples {
+	if x != nil {
+		if x, ok := x.Body.(*Event_Samples); ok {
+			return x.Samples
+		}
+	}
+	return nil
+}
+
 type isEvent_Body interface {
 	isEvent_Body()
 }
@@ -1722,6 +1923,10 @@ type Event_Traced struct {
 	Traced *Traced `protobuf:"bytes,4,opt,name=traced,proto3,oneof"`
 }
 
+type Event_Samples struct {
+	Samples *Samples `protobuf:"bytes,5,opt,name=samples,proto3,oneof"`
+}
+
 func (*Event_Started) isEvent_Body() {}
 
 func (*Event_Log) isEvent_Body() {}
@@ -1729,6 +1934,8 @@ func (*Event_Log) isEvent_Body() {}
 func (*Event_Exited) isEvent_Body() {}
 
 func (*Event_Traced) isEvent_Body() {}
+
+func (*Event_Samples) isEvent_Body() {}
 
 // Commands is the client's message on the Execute stream. It carries many commands, so that a thousand short executions
 // do not need a thousand messages.
@@ -1742,7 +1949,7 @@ type Commands struct {
 
 func (x *Commands) Reset() {
 	*x = Commands{}
-	mi := &file_driver_proto_msgTypes[23]
+	mi := &file_driver_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1754,7 +1961,7 @@ func (x *Commands) String() string {
 func (*Commands) ProtoMessage() {}
 
 func (x *Commands) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[23]
+	mi := &file_driver_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1767,7 +1974,7 @@ func (x *Commands) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Commands.ProtoReflect.Descriptor instead.
 func (*Commands) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{23}
+	return file_driver_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Commands) GetCommands() []*Command {
@@ -1794,7 +2001,7 @@ type Events struct {
 
 func (x *Events) Reset() {
 	*x = Events{}
-	mi := &file_driver_proto_msgTypes[24]
+	mi := &file_driver_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1806,7 +2013,7 @@ func (x *Events) String() string {
 func (*Events) ProtoMessage() {}
 
 func (x *Events) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[24]
+	mi := &file_driver_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1819,7 +2026,7 @@ func (x *Events) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Events.ProtoReflect.Descriptor instead.
 func (*Events) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{24}
+	return file_driver_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Events) GetEvents() []*Event {
@@ -1844,7 +2051,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_driver_proto_msgTypes[25]
+	mi := &file_driver_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +2063,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[25]
+	mi := &file_driver_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +2076,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{25}
+	return file_driver_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Fault) GetClass() string {
@@ -1927,7 +2134,7 @@ type Stdin struct {
 
 func (x *Stdin) Reset() {
 	*x = Stdin{}
-	mi := &file_driver_proto_msgTypes[26]
+	mi := &file_driver_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +2146,7 @@ func (x *Stdin) String() string {
 func (*Stdin) ProtoMessage() {}
 
 func (x *Stdin) ProtoReflect() protoreflect.Message {
-	mi := &file_driver_proto_msgTypes[26]
+	mi := &file_driver_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +2159,7 @@ func (x *Stdin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stdin.ProtoReflect.Descriptor instead.
 func (*Stdin) Descriptor() ([]byte, []int) {
-	return file_driver_proto_rawDescGZIP(), []int{26}
+	return file_driver_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Stdin) GetPath() []byte {
@@ -2030,7 +2237,7 @@ const file_driver_proto_rawDesc = "" +
 	"\tread_only\x18\x03 \x01(\bR\breadOnly\x12\x16\n" +
 	"\x06secret\x18\x04 \x01(\bR\x06secret\x12\x1f\n" +
 	"\vno_symlinks\x18\x05 \x01(\bR\n" +
-	"noSymlinks\"\xa2\x05\n" +
+	"noSymlinks\"\xc1\x05\n" +
 	"\x05Start\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06handle\x18\x02 \x01(\tR\x06handle\x12\x1f\n" +
@@ -2054,7 +2261,9 @@ const file_driver_proto_rawDesc = "" +
 	"\x10await_background\x18\x18 \x01(\bR\x0fawaitBackground\x122\n" +
 	"\atracing\x18\x19 \x01(\v2\x18.sheaf.driver.v1.TracingR\atracing\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\x1a \x01(\x03R\tdiskBytes\"o\n" +
+	"disk_bytes\x18\x1a \x01(\x03R\tdiskBytes\x12\x1d\n" +
+	"\n" +
+	"oom_offset\x18\x1b \x01(\x05R\toomOffset\"o\n" +
 	"\aTracing\x12\x14\n" +
 	"\x05roots\x18\x01 \x03(\fR\x05roots\x12\x10\n" +
 	"\x03own\x18\x02 \x03(\fR\x03own\x12\x12\n" +
@@ -2079,13 +2288,26 @@ const file_driver_proto_rawDesc = "" +
 	"\x04Stop\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x16\n" +
 	"\x06signal\x18\x02 \x01(\tR\x06signal\x12\x19\n" +
-	"\bgrace_ms\x18\x03 \x01(\x03R\agraceMs\"\xc5\x01\n" +
+	"\bgrace_ms\x18\x03 \x01(\x03R\agraceMs\"\xfb\x01\n" +
 	"\aCommand\x12.\n" +
 	"\x05start\x18\x01 \x01(\v2\x16.sheaf.driver.v1.StartH\x00R\x05start\x12+\n" +
 	"\x04stop\x18\x02 \x01(\v2\x15.sheaf.driver.v1.StopH\x00R\x04stop\x12+\n" +
 	"\x04flow\x18\x03 \x01(\v2\x15.sheaf.driver.v1.FlowH\x00R\x04flow\x12(\n" +
-	"\x03cut\x18\x04 \x01(\v2\x14.sheaf.driver.v1.CutH\x00R\x03cutB\x06\n" +
-	"\x04body\":\n" +
+	"\x03cut\x18\x04 \x01(\v2\x14.sheaf.driver.v1.CutH\x00R\x03cut\x124\n" +
+	"\ameasure\x18\x05 \x01(\v2\x18.sheaf.driver.v1.MeasureH\x00R\ameasureB\x06\n" +
+	"\x04body\";\n" +
+	"\aMeasure\x12\x1e\n" +
+	"\n" +
+	"executions\x18\x01 \x03(\tR\n" +
+	"executions\x12\x10\n" +
+	"\x03tag\x18\x02 \x01(\tR\x03tag\"H\n" +
+	"\aSamples\x12+\n" +
+	"\x04list\x18\x01 \x03(\v2\x17.sheaf.driver.v1.SampleR\x04list\x12\x10\n" +
+	"\x03tag\x18\x02 \x01(\tR\x03tag\"]\n" +
+	"\x06Sample\x12\x1c\n" +
+	"\texecution\x18\x01 \x01(\tR\texecution\x12\x12\n" +
+	"\x04busy\x18\x02 \x01(\bR\x04busy\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x03R\vmemoryBytes\":\n" +
 	"\x04Flow\x12\x1c\n" +
 	"\texecution\x18\x01 \x01(\tR\texecution\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"U\n" +
@@ -2118,12 +2340,13 @@ const file_driver_proto_rawDesc = "" +
 	"\vtrace_abort\x18\x0e \x01(\tR\n" +
 	"traceAbort\x12\x1f\n" +
 	"\vbad_program\x18\x0f \x01(\bR\n" +
-	"badProgram\"\xd5\x01\n" +
+	"badProgram\"\x8b\x02\n" +
 	"\x05Event\x124\n" +
 	"\astarted\x18\x01 \x01(\v2\x18.sheaf.driver.v1.StartedH\x00R\astarted\x12(\n" +
 	"\x03log\x18\x02 \x01(\v2\x14.sheaf.driver.v1.LogH\x00R\x03log\x121\n" +
 	"\x06exited\x18\x03 \x01(\v2\x17.sheaf.driver.v1.ExitedH\x00R\x06exited\x121\n" +
-	"\x06traced\x18\x04 \x01(\v2\x17.sheaf.driver.v1.TracedH\x00R\x06tracedB\x06\n" +
+	"\x06traced\x18\x04 \x01(\v2\x17.sheaf.driver.v1.TracedH\x00R\x06traced\x124\n" +
+	"\asamples\x18\x05 \x01(\v2\x18.sheaf.driver.v1.SamplesH\x00R\asamplesB\x06\n" +
 	"\x04body\"X\n" +
 	"\bCommands\x124\n" +
 	"\bcommands\x18\x01 \x03(\v2\x18.sheaf.driver.v1.CommandR\bcommands\x12\x16\n" +
@@ -2161,7 +2384,7 @@ func file_driver_proto_rawDescGZIP() []byte {
 	return file_driver_proto_rawDescData
 }
 
-var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_driver_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_driver_proto_goTypes = []any{
 	(*FingerprintRequest)(nil),  // 0: sheaf.driver.v1.FingerprintRequest
 	(*FingerprintResponse)(nil), // 1: sheaf.driver.v1.FingerprintResponse
@@ -2181,50 +2404,56 @@ var file_driver_proto_goTypes = []any{
 	(*Devices)(nil),             // 15: sheaf.driver.v1.Devices
 	(*Stop)(nil),                // 16: sheaf.driver.v1.Stop
 	(*Command)(nil),             // 17: sheaf.driver.v1.Command
-	(*Flow)(nil),                // 18: sheaf.driver.v1.Flow
-	(*Started)(nil),             // 19: sheaf.driver.v1.Started
-	(*Log)(nil),                 // 20: sheaf.driver.v1.Log
-	(*Exited)(nil),              // 21: sheaf.driver.v1.Exited
-	(*Event)(nil),               // 22: sheaf.driver.v1.Event
-	(*Commands)(nil),            // 23: sheaf.driver.v1.Commands
-	(*Events)(nil),              // 24: sheaf.driver.v1.Events
-	(*Fault)(nil),               // 25: sheaf.driver.v1.Fault
-	(*Stdin)(nil),               // 26: sheaf.driver.v1.Stdin
-	nil,                         // 27: sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	(*Measure)(nil),             // 18: sheaf.driver.v1.Measure
+	(*Samples)(nil),             // 19: sheaf.driver.v1.Samples
+	(*Sample)(nil),              // 20: sheaf.driver.v1.Sample
+	(*Flow)(nil),                // 21: sheaf.driver.v1.Flow
+	(*Started)(nil),             // 22: sheaf.driver.v1.Started
+	(*Log)(nil),                 // 23: sheaf.driver.v1.Log
+	(*Exited)(nil),              // 24: sheaf.driver.v1.Exited
+	(*Event)(nil),               // 25: sheaf.driver.v1.Event
+	(*Commands)(nil),            // 26: sheaf.driver.v1.Commands
+	(*Events)(nil),              // 27: sheaf.driver.v1.Events
+	(*Fault)(nil),               // 28: sheaf.driver.v1.Fault
+	(*Stdin)(nil),               // 29: sheaf.driver.v1.Stdin
+	nil,                         // 30: sheaf.driver.v1.FingerprintResponse.AttributesEntry
 }
 var file_driver_proto_depIdxs = []int32{
-	27, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
+	30, // 0: sheaf.driver.v1.FingerprintResponse.attributes:type_name -> sheaf.driver.v1.FingerprintResponse.AttributesEntry
 	7,  // 1: sheaf.driver.v1.RecoverRequest.known:type_name -> sheaf.driver.v1.Known
 	9,  // 2: sheaf.driver.v1.Start.mounts:type_name -> sheaf.driver.v1.Mount
 	15, // 3: sheaf.driver.v1.Start.devices:type_name -> sheaf.driver.v1.Devices
-	26, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
+	29, // 4: sheaf.driver.v1.Start.stdin:type_name -> sheaf.driver.v1.Stdin
 	14, // 5: sheaf.driver.v1.Start.worker:type_name -> sheaf.driver.v1.Worker
 	11, // 6: sheaf.driver.v1.Start.tracing:type_name -> sheaf.driver.v1.Tracing
 	10, // 7: sheaf.driver.v1.Command.start:type_name -> sheaf.driver.v1.Start
 	16, // 8: sheaf.driver.v1.Command.stop:type_name -> sheaf.driver.v1.Stop
-	18, // 9: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
+	21, // 9: sheaf.driver.v1.Command.flow:type_name -> sheaf.driver.v1.Flow
 	12, // 10: sheaf.driver.v1.Command.cut:type_name -> sheaf.driver.v1.Cut
-	19, // 11: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
-	20, // 12: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
-	21, // 13: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
-	13, // 14: sheaf.driver.v1.Event.traced:type_name -> sheaf.driver.v1.Traced
-	17, // 15: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
-	22, // 16: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
-	0,  // 17: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
-	2,  // 18: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
-	4,  // 19: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
-	6,  // 20: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
-	23, // 21: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
-	1,  // 22: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
-	3,  // 23: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
-	5,  // 24: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
-	8,  // 25: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
-	24, // 26: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
-	22, // [22:27] is the sub-list for method output_type
-	17, // [17:22] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	18, // 11: sheaf.driver.v1.Command.measure:type_name -> sheaf.driver.v1.Measure
+	20, // 12: sheaf.driver.v1.Samples.list:type_name -> sheaf.driver.v1.Sample
+	22, // 13: sheaf.driver.v1.Event.started:type_name -> sheaf.driver.v1.Started
+	23, // 14: sheaf.driver.v1.Event.log:type_name -> sheaf.driver.v1.Log
+	24, // 15: sheaf.driver.v1.Event.exited:type_name -> sheaf.driver.v1.Exited
+	13, // 16: sheaf.driver.v1.Event.traced:type_name -> sheaf.driver.v1.Traced
+	19, // 17: sheaf.driver.v1.Event.samples:type_name -> sheaf.driver.v1.Samples
+	17, // 18: sheaf.driver.v1.Commands.commands:type_name -> sheaf.driver.v1.Command
+	25, // 19: sheaf.driver.v1.Events.events:type_name -> sheaf.driver.v1.Event
+	0,  // 20: sheaf.driver.v1.Driver.Fingerprint:input_type -> sheaf.driver.v1.FingerprintRequest
+	2,  // 21: sheaf.driver.v1.Driver.Prepare:input_type -> sheaf.driver.v1.PrepareRequest
+	4,  // 22: sheaf.driver.v1.Driver.Release:input_type -> sheaf.driver.v1.ReleaseRequest
+	6,  // 23: sheaf.driver.v1.Driver.Recover:input_type -> sheaf.driver.v1.RecoverRequest
+	26, // 24: sheaf.driver.v1.Driver.Execute:input_type -> sheaf.driver.v1.Commands
+	1,  // 25: sheaf.driver.v1.Driver.Fingerprint:output_type -> sheaf.driver.v1.FingerprintResponse
+	3,  // 26: sheaf.driver.v1.Driver.Prepare:output_type -> sheaf.driver.v1.PrepareResponse
+	5,  // 27: sheaf.driver.v1.Driver.Release:output_type -> sheaf.driver.v1.ReleaseResponse
+	8,  // 28: sheaf.driver.v1.Driver.Recover:output_type -> sheaf.driver.v1.RecoverResponse
+	27, // 29: sheaf.driver.v1.Driver.Execute:output_type -> sheaf.driver.v1.Events
+	25, // [25:30] is the sub-list for method output_type
+	20, // [20:25] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_driver_proto_init() }
@@ -2237,12 +2466,14 @@ func file_driver_proto_init() {
 		(*Command_Stop)(nil),
 		(*Command_Flow)(nil),
 		(*Command_Cut)(nil),
+		(*Command_Measure)(nil),
 	}
-	file_driver_proto_msgTypes[22].OneofWrappers = []any{
+	file_driver_proto_msgTypes[25].OneofWrappers = []any{
 		(*Event_Started)(nil),
 		(*Event_Log)(nil),
 		(*Event_Exited)(nil),
 		(*Event_Traced)(nil),
+		(*Event_Samples)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2250,7 +2481,7 @@ func file_driver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_driver_proto_rawDesc), len(file_driver_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

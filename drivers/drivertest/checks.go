@@ -58,6 +58,7 @@ func checks() []check {
 		{"an OOM kill of a child is reported although the task succeeds", needsMemoryAndSignals, testChildOOMKill},
 		{"pids limit", needsPids, testPidsLimit},
 		{"memory and cpu time are measured", needsPeak, testUsage},
+		{"samples show which tasks are busy", needsProgram, testSamples},
 	}
 }
 

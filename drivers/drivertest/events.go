@@ -9,6 +9,10 @@ import (
 func (s *Session) recordEvent(ev *driverpb.Event) (ack *driverpb.Command) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if samples := ev.GetSamples(); samples != nil {
+		s.samples <- samples
+		return nil
+	}
 	id := executionID(ev)
 	r := s.runs[id]
 	if r == nil {

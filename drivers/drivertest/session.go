@@ -27,6 +27,7 @@ type Result struct {
 // their events: at most one Started, first, and one Exited, last.
 type Session struct {
 	commands chan *driverpb.Command
+	samples  chan *driverpb.Samples // the reply to the only request under way
 	cancel   context.CancelFunc
 	returned chan struct{} // closed when Execute has returned
 	drained  chan struct{} // closed when the last event after that was seen
@@ -55,7 +56,7 @@ func Open(t testing.TB, d drivers.Driver, adopted ...string) *Session {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Session{t: t, commands: make(chan *driverpb.Command), cancel: cancel, returned: make(chan struct{}), drained: make(chan struct{}),
-		runs: map[string]*executionState{}}
+		runs: map[string]*executionState{}, samples: make(chan *driverpb.Samples, 1)}
 	for _, id := range adopted {
 		s.runs[id] = &executionState{change: make(chan struct{}), done: make(chan struct{})}
 	}

@@ -161,7 +161,8 @@ func (d *Driver) cleanup() {
 
 // Fingerprint always reports a healthy driver; its attributes list which limits are enforced.
 func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, error) {
-	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none", "driver.exec.workers": "true"}
+	attrs := map[string]string{"driver.exec.cgroup": "none", "driver.exec.mounts": "none", "driver.exec.workers": "true",
+		"driver.exec.samples": "true"}
 	var missing []string
 	if tree, err := d.findCgroups(); err == nil {
 		attrs["driver.exec.cgroup"] = fmt.Sprintf("v%d", tree.Version())

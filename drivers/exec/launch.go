@@ -235,6 +235,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	}
 	c.session = c.pid
 	e.tracing = t.tracing
+	e.probe.Store(new(t.newProbe(c)))
 	if hasDaemon {
 		c.session = 0 // what is left of it is not killed
 		e.setChild(c)
@@ -245,7 +246,7 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if t.group == nil && (t.session.driver.Local != nil || e.start.GetSampleMemory()) {
 		c.sampler = startSampler(e, t.orphans, c.pid, t.sampledLimit(e))
 	} else {
-		t.raiseOOMScores(c.pid)
+		t.raiseOOMScores(c.pid, e.start.GetOomOffset())
 	}
 	return c, nil
 }
@@ -349,9 +350,9 @@ func (t *slot) config(configJSON []byte) (_ *config, err error) {
 
 // raiseOOMScores makes the kernel kill the started program, rather than the agent, when memory runs out. The program may
 // have started others before, which inherited the driver's score.
-func (t *slot) raiseOOMScores(pid int) {
-	const rounds = 10       // a program that forks all the time stays in the lead
-	_ = oomscore.Raise(pid) // fails if it has exited
+func (t *slot) raiseOOMScores(pid int, offset int32) {
+	const rounds = 10             // a program that forks all the time stays in the lead
+	_ = oomscore.Set(pid, offset) // fails if it has exited
 	if t.group == nil || t.group.Threads() <= 1 {
 		return
 	}
@@ -363,7 +364,7 @@ func (t *slot) raiseOOMScores(pid int) {
 		}
 		for _, p := range list {
 			if _, done := slices.BinarySearch(last, p); !done {
-				_ = oomscore.Raise(p)
+				_ = oomscore.Set(p, offset)
 			}
 		}
 		last = list

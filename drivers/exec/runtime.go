@@ -3,6 +3,7 @@ package exec
 import (
 	"syscall"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 )
 
@@ -32,6 +33,8 @@ type Command struct {
 	Files     []uintptr
 	// Signal passes a signal to the task, if the runtime has a daemon. It must not block.
 	Signal func(syscall.Signal)
+	// Probe measures the task, if the runtime has a daemon.
+	Probe drivers.Probe
 	// Finish is called once, with the result. It may correct that, and releases Files.
 	Finish func(*driverpb.Exited)
 }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sheaf-run/agent/drivers"
 	"github.com/sheaf-run/agent/drivers/internal/procmem"
 	"github.com/sheaf-run/agent/drivers/oomscore"
 	"github.com/sheaf-run/agent/drivers/proctree"
@@ -58,15 +59,52 @@ func (s *sampler) sample() {
 
 // listAndRaise returns the execution's processes, and raises the OOM scores of the new ones.
 func (s *sampler) listAndRaise() []int {
-	pids := proctree.List(s.pid)
-	for _, orphan := range s.orphans.inSession(s.pid) {
-		pids = append(pids, proctree.List(orphan)...)
-	}
+	pids := listProcesses(s.orphans, s.pid)
 	for _, pid := range pids {
 		if !slices.Contains(s.raised, pid) {
-			_ = oomscore.Raise(pid) // fails if it has exited
+			_ = oomscore.Set(pid, s.execution.start.GetOomOffset()) // fails if it has exited
 		}
 	}
 	s.raised = slices.Clone(pids)
 	return pids
+}
+
+// listProcesses returns the processes of a program without a cgroup. orphans may be nil.
+func listProcesses(orphans *orphanReaper, pid int) []int {
+	pids := proctree.List(pid)
+	for _, orphan := range orphans.inSession(pid) {
+		pids = append(pids, proctree.List(orphan)...)
+	}
+	return pids
+}
+
+// newProbe returns the probe of a program that the slot has started.
+func (t *slot) newProbe(c *child) drivers.Probe {
+	switch {
+	case c.command != nil && c.command.Probe != nil:
+		return c.command.Probe
+	case t.group != nil:
+		return t.group.Sample
+	}
+	var mu sync.Mutex
+	var meter procmem.Meter
+	orphans, pid := t.orphans, c.pid
+	return func() (bool, int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		pids := listProcesses(orphans, pid)
+		return proctree.IsBusy(pids), meter.Measure(pids)
+	}
+}
+
+// findProbe is for [drivers.Samples].
+func (s *session) findProbe(id string) (drivers.Probe, bool) {
+	e := s.find(id)
+	if e == nil {
+		return nil, false
+	}
+	if probe := e.probe.Load(); probe != nil {
+		return *probe, true
+	}
+	return nil, true
 }

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -45,7 +46,8 @@ type execution struct {
 	start  *driverpb.Start
 	window drivers.Window
 
-	tracing *tracing // of its slot; set before pid
+	tracing *tracing                      // of its slot; set before pid
+	probe   atomic.Pointer[drivers.Probe] // nil until the program has started
 
 	mu         sync.Mutex
 	foreground bool           // the program is in this process's group, and has none of its own
@@ -82,6 +84,8 @@ func (d *Driver) Execute(ctx context.Context, commands <-chan *driverpb.Command,
 				s.stop(body.Stop)
 			case *driverpb.Command_Cut:
 				s.cut(body.Cut)
+			case *driverpb.Command_Measure:
+				s.slots.Go(func() { s.send(drivers.Samples(body.Measure, s.findProbe)) })
 			case *driverpb.Command_Flow:
 				if e := s.find(body.Flow.GetExecution()); e != nil {
 					e.window.Ack(body.Flow.GetBytes())

@@ -26,16 +26,31 @@ const selfScorePath = "/proc/self/oom_score_adj"
 
 // Task returns the score for a task of this process, as in oom_score_adj of proc(5). It is never below distance: a
 // container runtime without the capability CAP_SYS_RESOURCE can only raise scores.
-func Task() int { return min(max(selfScore(), 0)+taskOffset, maxScore) }
+func Task() int { return Above(0) }
+
+// Above is [Task] for a task that scores so much above this process; 0 is the default.
+func Above(offset int32) int {
+	return min(max(selfScore(), 0)+cmp.Or(int(offset), taskOffset), maxScore)
+}
+
+// Unstated is the offset of a task that has stated no memory. The kernel kills such tasks before all others.
+const Unstated = maxScore
+
+// Stated returns the offset of a task that may use a share of the machine's memory. The kernel adds the share in use, in thousandths, to
+// the score, and the sum must stay below that of an [Unstated] task.
+func Stated(share float64) int32 { return int32(max(min(taskOffset, maxScore*(1-share)), 1)) }
 
 // Raise gives a task that this process has started its score. It fails if the task has exited, or became another user's.
-func Raise(pid int) error {
+func Raise(pid int) error { return Set(pid, 0) }
+
+// Set is [Raise] with an offset for [Above].
+func Set(pid int, offset int32) error {
 	// An os.File would take six more system calls, for each task.
 	fd, err := syscall.Open("/proc/"+strconv.Itoa(pid)+"/oom_score_adj", syscall.O_WRONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
-	_, err = syscall.Write(fd, []byte(strconv.Itoa(Task())))
+	_, err = syscall.Write(fd, []byte(strconv.Itoa(Above(offset))))
 	return cmp.Or(err, syscall.Close(fd))
 }
 

@@ -48,7 +48,9 @@ func tieToDriver(fd uintptr) error {
 
 // restrict limits this process permanently.
 func restrict(s setupMessage) error {
-	_ = oomscore.Raise(os.Getpid()) // without /proc the driver's score stays
+	if s.compiler { // other workers get the scores of their executions
+		_ = oomscore.Raise(os.Getpid()) // without /proc the driver's score stays
+	}
 	for _, l := range []struct {
 		resource int
 		limit    uint64

@@ -19,6 +19,7 @@ type execution struct {
 	session        *session
 	run            runMessage
 	cpuMHz         int64
+	oomOffset      int32
 	requiredMounts []mount // the mounts that its worker must be able to access
 	window         drivers.Window
 	attempts       int // how often it was given to a worker; owned by the pool
@@ -98,6 +99,7 @@ func (e *execution) runOn(c *workerProcess) outcome {
 	e.startedSent = true
 	e.mu.Unlock()
 
+	c.setOOMOffset(e.oomOffset)
 	if !sent {
 		if err := c.send(kindRun, e.run.append); err != nil {
 			return e.handleSendFailure(c, err)

@@ -26,7 +26,7 @@ type session struct {
 
 	mu      sync.Mutex
 	running map[string]*execution // from Start until just before its Exited
-	pending sync.WaitGroup        // executions whose Exited is still to be sent
+	pending sync.WaitGroup        // executions whose Exited is still to be sent, and replies
 }
 
 func newSession(ctx context.Context, d *Driver, events chan<- *driverpb.Event) *session {
@@ -57,6 +57,8 @@ func (s *session) handleCommand(c *driverpb.Command) {
 		if e := s.find(body.Stop.Execution); e != nil {
 			e.stop(time.Duration(body.Stop.GraceMs) * time.Millisecond)
 		}
+	case *driverpb.Command_Measure:
+		s.pending.Go(func() { s.emit(drivers.Samples(body.Measure, s.findProbe)) })
 	case *driverpb.Command_Flow:
 		if e := s.find(body.Flow.Execution); e != nil {
 			e.window.Ack(body.Flow.Bytes)
@@ -71,7 +73,7 @@ func (s *session) find(id string) *execution {
 }
 
 func (s *session) start(start *driverpb.Start) {
-	e := &execution{id: start.Execution, session: s, cpuMHz: start.CpuMhz,
+	e := &execution{id: start.Execution, session: s, cpuMHz: start.CpuMhz, oomOffset: start.OomOffset,
 		run: runMessage{memory: memoryLimit(start.MemoryBytes), disk: uint64(max(start.DiskBytes, 0)), env: start.Env}}
 	s.mu.Lock()
 	if s.running[e.id] != nil {

@@ -73,6 +73,7 @@ func (d *Driver) Fingerprint(context.Context) (*driverpb.FingerprintResponse, er
 		"driver.wasm.runtime": "wazero " + wazeroVersion(),
 		"driver.wasm.wasi":    "preview1",
 		"driver.wasm.signals": "none",
+		"driver.wasm.samples": "true",
 	}
 	if !canConfine() {
 		attrs["driver.wasm.missing"] = "Landlock around the runtime (needs Linux 5.13)"

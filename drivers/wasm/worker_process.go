@@ -65,6 +65,7 @@ type workerProcess struct {
 	ownDir          string       // see setupMessage
 	scope           *accessScope // its access to files; nil: not confined
 	loadedModules   []string     // digests of its compiled modules, in the worker's order
+	oomOffset       *int32       // nil before its first execution
 	oomKillsAtStart uint64       // OOM kills of the machine when it started
 	cpuNs           uint64       // sum of its executions
 	idleSince       time.Time    // idle since then; owned by the pool

@@ -28,6 +28,7 @@ func TestUnit(t *testing.T) {
 		{"the node offers what the unit may use", offersTheUnitsLimits},
 		{"the main job runs with each driver", mainJob},
 		{"limits hold with each driver", limitsHold},
+		{"unstated memory is shared with each driver", memoryIsShared},
 		{"a container lives through a restart and a crash of the agent", containerOutlivesAgent},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(&node{t, n.m}) })
@@ -146,6 +147,34 @@ job "limits" {
 		if f := n.status(id).Failures; len(f) != 1 || !strings.Contains(f[0].Message, c.says) {
 			n.t.Errorf("%s: got failures %+v, want one with %q", id, f, c.says)
 		}
+	}
+}
+
+// memoryIsShared runs tasks that state no memory. Each takes more than its reservation, and together they take more than the unit has.
+func memoryIsShared(n *node) {
+	pid := n.mainPID()
+	for driver, config := range n.copyProgram("drivers/drivertest/program", drivers...) {
+		for _, c := range []struct{ name, settings string }{{"alone", "retry { attempts = 1 }"}, {"together", "count = 5"}} {
+			n.write("/root/shared.hcl", fmt.Sprintf(`
+job "shared" {
+  %s
+  task "large" {
+    driver = %q
+    config {
+      %s
+      args = ["hold", "300", "2"]
+    }
+  }
+}`, c.settings, driver, config))
+			id := driver + "-" + c.name
+			n.sh("agent job run -id %s /root/shared.hcl", id)
+			if f := n.status(id).Failures; len(f) > 0 {
+				n.t.Errorf("%s: got failures %+v, want none", id, f)
+			}
+		}
+	}
+	if got := n.mainPID(); got != pid {
+		n.t.Errorf("got the agent's process %s, want still %s", got, pid)
 	}
 }
 

@@ -54,7 +54,7 @@ var mayImport = map[string][]string{
 	"drivers/oomscore":   {},
 	"drivers/plugin":     {"sheaf", "drivers", "drivers/driverpb", "drivers/proctree"},
 	"drivers/drivertest": {"sheaf", "drivers", "drivers/driverpb", "drivers/plugin"},
-	"drivers/cgroup":     {"sheaf"},
+	"drivers/cgroup":     {"sheaf", "drivers/proctree"},
 	"drivers/internal":   {"drivers/driverpb", "drivers/proctree"},
 	"drivers/mount":      {"drivers/driverpb", "data/beneath"},
 	"drivers/reaper":     {},

@@ -20,7 +20,8 @@ const (
 	Members  = 12 // the members of a cluster that signs its own certificates, and the tokens that admit them
 	Hidden   = 13 // splits whose ** skips hidden names
 	Chains   = 14 // lineages of joins, starts on unchanged data, parameters in notifications, and the job settings that [ForJob] lists
+	Measured = 15 // jobs that record which resources they have left unstated
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Chains
+const Newest = Measured

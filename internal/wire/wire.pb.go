@@ -190,7 +190,7 @@ func (x DrainSelfRequest_Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DrainSelfRequest_Step.Descriptor instead.
 func (DrainSelfRequest_Step) EnumDescriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55, 0}
+	return file_wire_proto_rawDescGZIP(), []int{56, 0}
 }
 
 // Executions lists executions of one run as ranges: element i of the columns stands for the partitions first[i] ..
@@ -2001,6 +2001,7 @@ type RunRate struct {
 	Rate          float64                `protobuf:"fixed64,2,opt,name=rate,proto3" json:"rate,omitempty"`
 	Slots         uint32                 `protobuf:"varint,3,opt,name=slots,proto3" json:"slots,omitempty"`    // number of its executions that fit concurrently, measured or computed
 	Blocked       string                 `protobuf:"bytes,4,opt,name=blocked,proto3" json:"blocked,omitempty"` // from a region: why none of its nodes can take partitions of the run at present, or empty
+	Width         *Width                 `protobuf:"bytes,5,opt,name=width,proto3" json:"width,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2063,6 +2064,74 @@ func (x *RunRate) GetBlocked() string {
 	return ""
 }
 
+func (x *RunRate) GetWidth() *Width {
+	if x != nil {
+		return x.Width
+	}
+	return nil
+}
+
+// Width says what limits the slots of a run with unstated resources.
+type Width struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cores         uint32                 `protobuf:"varint,1,opt,name=cores,proto3" json:"cores,omitempty"`     // of the node, if its tasks compute too much for more of them
+	Memory        int64                  `protobuf:"varint,2,opt,name=memory,proto3" json:"memory,omitempty"`   // bytes that a task is expected to use, if no more of them fit
+	Settled       bool                   `protobuf:"varint,3,opt,name=settled,proto3" json:"settled,omitempty"` // the slots have not grown for a while
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Width) Reset() {
+	*x = Width{}
+	mi := &file_wire_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Width) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Width) ProtoMessage() {}
+
+func (x *Width) ProtoReflect() protoreflect.Message {
+	mi := &file_wire_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Width.ProtoReflect.Descriptor instead.
+func (*Width) Descriptor() ([]byte, []int) {
+	return file_wire_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Width) GetCores() uint32 {
+	if x != nil {
+		return x.Cores
+	}
+	return 0
+}
+
+func (x *Width) GetMemory() int64 {
+	if x != nil {
+		return x.Memory
+	}
+	return 0
+}
+
+func (x *Width) GetSettled() bool {
+	if x != nil {
+		return x.Settled
+	}
+	return false
+}
+
 // PrepareResult is the result of preparing a run on this node.
 type PrepareResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2079,7 +2148,7 @@ type PrepareResult struct {
 
 func (x *PrepareResult) Reset() {
 	*x = PrepareResult{}
-	mi := &file_wire_proto_msgTypes[23]
+	mi := &file_wire_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2160,7 @@ func (x *PrepareResult) String() string {
 func (*PrepareResult) ProtoMessage() {}
 
 func (x *PrepareResult) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[23]
+	mi := &file_wire_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2173,7 @@ func (x *PrepareResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareResult.ProtoReflect.Descriptor instead.
 func (*PrepareResult) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{23}
+	return file_wire_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PrepareResult) GetRun() string {
@@ -2181,7 +2250,7 @@ type FromServer struct {
 
 func (x *FromServer) Reset() {
 	*x = FromServer{}
-	mi := &file_wire_proto_msgTypes[24]
+	mi := &file_wire_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2193,7 +2262,7 @@ func (x *FromServer) String() string {
 func (*FromServer) ProtoMessage() {}
 
 func (x *FromServer) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[24]
+	mi := &file_wire_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2206,7 +2275,7 @@ func (x *FromServer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromServer.ProtoReflect.Descriptor instead.
 func (*FromServer) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{24}
+	return file_wire_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FromServer) GetBody() isFromServer_Body {
@@ -2426,7 +2495,7 @@ type Guarantees struct {
 
 func (x *Guarantees) Reset() {
 	*x = Guarantees{}
-	mi := &file_wire_proto_msgTypes[25]
+	mi := &file_wire_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2507,7 @@ func (x *Guarantees) String() string {
 func (*Guarantees) ProtoMessage() {}
 
 func (x *Guarantees) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[25]
+	mi := &file_wire_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2520,7 @@ func (x *Guarantees) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guarantees.ProtoReflect.Descriptor instead.
 func (*Guarantees) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{25}
+	return file_wire_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Guarantees) GetRuns() []*Guarantees_Run {
@@ -2471,7 +2540,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_wire_proto_msgTypes[26]
+	mi := &file_wire_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2483,7 +2552,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[26]
+	mi := &file_wire_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2496,7 +2565,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{26}
+	return file_wire_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Evict) GetRun() string {
@@ -2520,7 +2589,7 @@ type Expected struct {
 
 func (x *Expected) Reset() {
 	*x = Expected{}
-	mi := &file_wire_proto_msgTypes[27]
+	mi := &file_wire_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2532,7 +2601,7 @@ func (x *Expected) String() string {
 func (*Expected) ProtoMessage() {}
 
 func (x *Expected) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[27]
+	mi := &file_wire_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2545,7 +2614,7 @@ func (x *Expected) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expected.ProtoReflect.Descriptor instead.
 func (*Expected) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{27}
+	return file_wire_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Expected) GetOutputs() *Executions {
@@ -2594,7 +2663,7 @@ type Fetch struct {
 
 func (x *Fetch) Reset() {
 	*x = Fetch{}
-	mi := &file_wire_proto_msgTypes[28]
+	mi := &file_wire_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2675,7 @@ func (x *Fetch) String() string {
 func (*Fetch) ProtoMessage() {}
 
 func (x *Fetch) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[28]
+	mi := &file_wire_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2688,7 @@ func (x *Fetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fetch.ProtoReflect.Descriptor instead.
 func (*Fetch) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{28}
+	return file_wire_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Fetch) GetId() uint64 {
@@ -2695,7 +2764,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_wire_proto_msgTypes[29]
+	mi := &file_wire_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2776,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[29]
+	mi := &file_wire_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2789,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{29}
+	return file_wire_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Welcome) GetTerm() uint64 {
@@ -2787,7 +2856,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_wire_proto_msgTypes[30]
+	mi := &file_wire_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2799,7 +2868,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[30]
+	mi := &file_wire_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2812,7 +2881,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{30}
+	return file_wire_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Lease) GetSequence() uint64 {
@@ -2848,7 +2917,7 @@ type TakeBack struct {
 
 func (x *TakeBack) Reset() {
 	*x = TakeBack{}
-	mi := &file_wire_proto_msgTypes[31]
+	mi := &file_wire_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +2929,7 @@ func (x *TakeBack) String() string {
 func (*TakeBack) ProtoMessage() {}
 
 func (x *TakeBack) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[31]
+	mi := &file_wire_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2942,7 @@ func (x *TakeBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeBack.ProtoReflect.Descriptor instead.
 func (*TakeBack) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{31}
+	return file_wire_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TakeBack) GetId() uint64 {
@@ -2921,17 +2990,18 @@ type RunSpec struct {
 	Epoch   uint32 `protobuf:"varint,11,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// The run is a share of another region's run: the number of an attempt, as its task sees it, is in the upper 24 bits.
 	Share          bool   `protobuf:"varint,12,opt,name=share,proto3" json:"share,omitempty"`
-	FirstPartition uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"` // number of the first partition that the split makes: it continues a manifest
-	Level          uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                         // of the cluster's log; 0 from servers that support less than level 4
-	Paused         bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                       // for a region: it must start nothing more of the run
-	Rerun          bool   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"`                                         // it was submitted with -rerun, so workers of earlier runs must not serve it
+	FirstPartition uint32 `protobuf:"varint,13,opt,name=first_partition,json=firstPartition,proto3" json:"first_partition,omitempty"`   // number of the first partition that the split makes: it continues a manifest
+	Level          uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`                                           // of the cluster's log; 0 from servers that support less than level 4
+	Paused         bool   `protobuf:"varint,15,opt,name=paused,proto3" json:"paused,omitempty"`                                         // for a region: it must start nothing more of the run
+	Rerun          bool   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"`                                           // it was submitted with -rerun, so workers of earlier runs must not serve it
+	HasMemoryQuota bool   `protobuf:"varint,17,opt,name=has_memory_quota,json=hasMemoryQuota,proto3" json:"has_memory_quota,omitempty"` // its namespace has one, so that the default memory stays a limit
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RunSpec) Reset() {
 	*x = RunSpec{}
-	mi := &file_wire_proto_msgTypes[32]
+	mi := &file_wire_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2943,7 +3013,7 @@ func (x *RunSpec) String() string {
 func (*RunSpec) ProtoMessage() {}
 
 func (x *RunSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[32]
+	mi := &file_wire_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2956,7 +3026,7 @@ func (x *RunSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunSpec.ProtoReflect.Descriptor instead.
 func (*RunSpec) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{32}
+	return file_wire_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RunSpec) GetRun() string {
@@ -3071,6 +3141,13 @@ func (x *RunSpec) GetRerun() bool {
 	return false
 }
 
+func (x *RunSpec) GetHasMemoryQuota() bool {
+	if x != nil {
+		return x.HasMemoryQuota
+	}
+	return false
+}
+
 // RunEnd reports that a run has ended or was deleted, and whether to delete its outputs.
 type RunEnd struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -3087,7 +3164,7 @@ type RunEnd struct {
 
 func (x *RunEnd) Reset() {
 	*x = RunEnd{}
-	mi := &file_wire_proto_msgTypes[33]
+	mi := &file_wire_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3176,7 @@ func (x *RunEnd) String() string {
 func (*RunEnd) ProtoMessage() {}
 
 func (x *RunEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[33]
+	mi := &file_wire_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3189,7 @@ func (x *RunEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunEnd.ProtoReflect.Descriptor instead.
 func (*RunEnd) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{33}
+	return file_wire_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RunEnd) GetRun() string {
@@ -3167,7 +3244,7 @@ type ManifestChunk struct {
 
 func (x *ManifestChunk) Reset() {
 	*x = ManifestChunk{}
-	mi := &file_wire_proto_msgTypes[34]
+	mi := &file_wire_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3256,7 @@ func (x *ManifestChunk) String() string {
 func (*ManifestChunk) ProtoMessage() {}
 
 func (x *ManifestChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[34]
+	mi := &file_wire_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3269,7 @@ func (x *ManifestChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestChunk.ProtoReflect.Descriptor instead.
 func (*ManifestChunk) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{34}
+	return file_wire_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ManifestChunk) GetRun() string {
@@ -3271,7 +3348,7 @@ type ManifestSeal struct {
 
 func (x *ManifestSeal) Reset() {
 	*x = ManifestSeal{}
-	mi := &file_wire_proto_msgTypes[35]
+	mi := &file_wire_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3360,7 @@ func (x *ManifestSeal) String() string {
 func (*ManifestSeal) ProtoMessage() {}
 
 func (x *ManifestSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[35]
+	mi := &file_wire_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3373,7 @@ func (x *ManifestSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManifestSeal.ProtoReflect.Descriptor instead.
 func (*ManifestSeal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{35}
+	return file_wire_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ManifestSeal) GetRun() string {
@@ -3390,7 +3467,7 @@ type PutManifestRequest struct {
 
 func (x *PutManifestRequest) Reset() {
 	*x = PutManifestRequest{}
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3479,7 @@ func (x *PutManifestRequest) String() string {
 func (*PutManifestRequest) ProtoMessage() {}
 
 func (x *PutManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[36]
+	mi := &file_wire_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3492,7 @@ func (x *PutManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestRequest.ProtoReflect.Descriptor instead.
 func (*PutManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{36}
+	return file_wire_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *PutManifestRequest) GetBody() isPutManifestRequest_Body {
@@ -3477,7 +3554,7 @@ type Locality struct {
 
 func (x *Locality) Reset() {
 	*x = Locality{}
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3489,7 +3566,7 @@ func (x *Locality) String() string {
 func (*Locality) ProtoMessage() {}
 
 func (x *Locality) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[37]
+	mi := &file_wire_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3502,7 +3579,7 @@ func (x *Locality) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Locality.ProtoReflect.Descriptor instead.
 func (*Locality) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{37}
+	return file_wire_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Locality) GetNodes() []string {
@@ -3530,7 +3607,7 @@ type PutManifestResponse struct {
 
 func (x *PutManifestResponse) Reset() {
 	*x = PutManifestResponse{}
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3619,7 @@ func (x *PutManifestResponse) String() string {
 func (*PutManifestResponse) ProtoMessage() {}
 
 func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[38]
+	mi := &file_wire_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3632,7 @@ func (x *PutManifestResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutManifestResponse.ProtoReflect.Descriptor instead.
 func (*PutManifestResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{38}
+	return file_wire_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PutManifestResponse) GetContiguous() uint32 {
@@ -3584,7 +3661,7 @@ type ReadManifestRequest struct {
 
 func (x *ReadManifestRequest) Reset() {
 	*x = ReadManifestRequest{}
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3673,7 @@ func (x *ReadManifestRequest) String() string {
 func (*ReadManifestRequest) ProtoMessage() {}
 
 func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[39]
+	mi := &file_wire_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3686,7 @@ func (x *ReadManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadManifestRequest.ProtoReflect.Descriptor instead.
 func (*ReadManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{39}
+	return file_wire_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ReadManifestRequest) GetRun() string {
@@ -3661,7 +3738,7 @@ type DataClaims struct {
 
 func (x *DataClaims) Reset() {
 	*x = DataClaims{}
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3750,7 @@ func (x *DataClaims) String() string {
 func (*DataClaims) ProtoMessage() {}
 
 func (x *DataClaims) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[40]
+	mi := &file_wire_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3763,7 @@ func (x *DataClaims) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataClaims.ProtoReflect.Descriptor instead.
 func (*DataClaims) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{40}
+	return file_wire_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DataClaims) GetRun() string {
@@ -3775,7 +3852,7 @@ type ReadOutputsRequest struct {
 
 func (x *ReadOutputsRequest) Reset() {
 	*x = ReadOutputsRequest{}
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3864,7 @@ func (x *ReadOutputsRequest) String() string {
 func (*ReadOutputsRequest) ProtoMessage() {}
 
 func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[41]
+	mi := &file_wire_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3877,7 @@ func (x *ReadOutputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutputsRequest.ProtoReflect.Descriptor instead.
 func (*ReadOutputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{41}
+	return file_wire_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReadOutputsRequest) GetRun() string {
@@ -3896,7 +3973,7 @@ type Outputs struct {
 
 func (x *Outputs) Reset() {
 	*x = Outputs{}
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +3985,7 @@ func (x *Outputs) String() string {
 func (*Outputs) ProtoMessage() {}
 
 func (x *Outputs) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[42]
+	mi := &file_wire_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +3998,7 @@ func (x *Outputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outputs.ProtoReflect.Descriptor instead.
 func (*Outputs) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{42}
+	return file_wire_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Outputs) GetPartition() []uint32 {
@@ -4083,7 +4160,7 @@ type MergeReport struct {
 
 func (x *MergeReport) Reset() {
 	*x = MergeReport{}
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4095,7 +4172,7 @@ func (x *MergeReport) String() string {
 func (*MergeReport) ProtoMessage() {}
 
 func (x *MergeReport) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[43]
+	mi := &file_wire_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4108,7 +4185,7 @@ func (x *MergeReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReport.ProtoReflect.Descriptor instead.
 func (*MergeReport) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{43}
+	return file_wire_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MergeReport) GetAttempt() *ReadOutputsRequest {
@@ -4142,7 +4219,7 @@ type NodeError struct {
 
 func (x *NodeError) Reset() {
 	*x = NodeError{}
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4231,7 @@ func (x *NodeError) String() string {
 func (*NodeError) ProtoMessage() {}
 
 func (x *NodeError) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[44]
+	mi := &file_wire_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4244,7 @@ func (x *NodeError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeError.ProtoReflect.Descriptor instead.
 func (*NodeError) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{44}
+	return file_wire_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *NodeError) GetNode() string {
@@ -4192,7 +4269,7 @@ type MergeReportReply struct {
 
 func (x *MergeReportReply) Reset() {
 	*x = MergeReportReply{}
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4204,7 +4281,7 @@ func (x *MergeReportReply) String() string {
 func (*MergeReportReply) ProtoMessage() {}
 
 func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[45]
+	mi := &file_wire_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4217,7 +4294,7 @@ func (x *MergeReportReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MergeReportReply.ProtoReflect.Descriptor instead.
 func (*MergeReportReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{45}
+	return file_wire_proto_rawDescGZIP(), []int{46}
 }
 
 type SealResultRequest struct {
@@ -4238,7 +4315,7 @@ type SealResultRequest struct {
 
 func (x *SealResultRequest) Reset() {
 	*x = SealResultRequest{}
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4327,7 @@ func (x *SealResultRequest) String() string {
 func (*SealResultRequest) ProtoMessage() {}
 
 func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[46]
+	mi := &file_wire_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4340,7 @@ func (x *SealResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultRequest.ProtoReflect.Descriptor instead.
 func (*SealResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{46}
+	return file_wire_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SealResultRequest) GetRun() string {
@@ -4345,7 +4422,7 @@ type SealResultResponse struct {
 
 func (x *SealResultResponse) Reset() {
 	*x = SealResultResponse{}
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4357,7 +4434,7 @@ func (x *SealResultResponse) String() string {
 func (*SealResultResponse) ProtoMessage() {}
 
 func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[47]
+	mi := &file_wire_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4370,7 +4447,7 @@ func (x *SealResultResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealResultResponse.ProtoReflect.Descriptor instead.
 func (*SealResultResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{47}
+	return file_wire_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SealResultResponse) GetVerdict() Verdict {
@@ -4392,7 +4469,7 @@ type ReadSecretsRequest struct {
 
 func (x *ReadSecretsRequest) Reset() {
 	*x = ReadSecretsRequest{}
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4404,7 +4481,7 @@ func (x *ReadSecretsRequest) String() string {
 func (*ReadSecretsRequest) ProtoMessage() {}
 
 func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[48]
+	mi := &file_wire_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4417,7 +4494,7 @@ func (x *ReadSecretsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsRequest.ProtoReflect.Descriptor instead.
 func (*ReadSecretsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{48}
+	return file_wire_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReadSecretsRequest) GetRun() string {
@@ -4450,7 +4527,7 @@ type ReadSecretsResponse struct {
 
 func (x *ReadSecretsResponse) Reset() {
 	*x = ReadSecretsResponse{}
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4462,7 +4539,7 @@ func (x *ReadSecretsResponse) String() string {
 func (*ReadSecretsResponse) ProtoMessage() {}
 
 func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[49]
+	mi := &file_wire_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4475,7 +4552,7 @@ func (x *ReadSecretsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSecretsResponse.ProtoReflect.Descriptor instead.
 func (*ReadSecretsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{49}
+	return file_wire_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReadSecretsResponse) GetSecrets() []*SecretValue {
@@ -4497,7 +4574,7 @@ type SecretValue struct {
 
 func (x *SecretValue) Reset() {
 	*x = SecretValue{}
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4586,7 @@ func (x *SecretValue) String() string {
 func (*SecretValue) ProtoMessage() {}
 
 func (x *SecretValue) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[50]
+	mi := &file_wire_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4599,7 @@ func (x *SecretValue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretValue.ProtoReflect.Descriptor instead.
 func (*SecretValue) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{50}
+	return file_wire_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SecretValue) GetName() string {
@@ -4559,7 +4636,7 @@ type FindHolderRequest struct {
 
 func (x *FindHolderRequest) Reset() {
 	*x = FindHolderRequest{}
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4571,7 +4648,7 @@ func (x *FindHolderRequest) String() string {
 func (*FindHolderRequest) ProtoMessage() {}
 
 func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[51]
+	mi := &file_wire_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4584,7 +4661,7 @@ func (x *FindHolderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderRequest.ProtoReflect.Descriptor instead.
 func (*FindHolderRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{51}
+	return file_wire_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FindHolderRequest) GetNode() string {
@@ -4626,7 +4703,7 @@ type FindHolderResponse struct {
 
 func (x *FindHolderResponse) Reset() {
 	*x = FindHolderResponse{}
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4638,7 +4715,7 @@ func (x *FindHolderResponse) String() string {
 func (*FindHolderResponse) ProtoMessage() {}
 
 func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[52]
+	mi := &file_wire_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4651,7 +4728,7 @@ func (x *FindHolderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindHolderResponse.ProtoReflect.Descriptor instead.
 func (*FindHolderResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{52}
+	return file_wire_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FindHolderResponse) GetValid() *Executions {
@@ -4688,7 +4765,7 @@ type FindCheckpointRequest struct {
 
 func (x *FindCheckpointRequest) Reset() {
 	*x = FindCheckpointRequest{}
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4700,7 +4777,7 @@ func (x *FindCheckpointRequest) String() string {
 func (*FindCheckpointRequest) ProtoMessage() {}
 
 func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[53]
+	mi := &file_wire_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4713,7 +4790,7 @@ func (x *FindCheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointRequest.ProtoReflect.Descriptor instead.
 func (*FindCheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{53}
+	return file_wire_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FindCheckpointRequest) GetRun() string {
@@ -4756,7 +4833,7 @@ type FindCheckpointResponse struct {
 
 func (x *FindCheckpointResponse) Reset() {
 	*x = FindCheckpointResponse{}
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4768,7 +4845,7 @@ func (x *FindCheckpointResponse) String() string {
 func (*FindCheckpointResponse) ProtoMessage() {}
 
 func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[54]
+	mi := &file_wire_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4781,7 +4858,7 @@ func (x *FindCheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindCheckpointResponse.ProtoReflect.Descriptor instead.
 func (*FindCheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{54}
+	return file_wire_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FindCheckpointResponse) GetAttempt() uint32 {
@@ -4824,7 +4901,7 @@ type DrainSelfRequest struct {
 
 func (x *DrainSelfRequest) Reset() {
 	*x = DrainSelfRequest{}
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4913,7 @@ func (x *DrainSelfRequest) String() string {
 func (*DrainSelfRequest) ProtoMessage() {}
 
 func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[55]
+	mi := &file_wire_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4926,7 @@ func (x *DrainSelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfRequest.ProtoReflect.Descriptor instead.
 func (*DrainSelfRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{55}
+	return file_wire_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DrainSelfRequest) GetNode() string {
@@ -4886,7 +4963,7 @@ type DrainSelfResponse struct {
 
 func (x *DrainSelfResponse) Reset() {
 	*x = DrainSelfResponse{}
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4898,7 +4975,7 @@ func (x *DrainSelfResponse) String() string {
 func (*DrainSelfResponse) ProtoMessage() {}
 
 func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[56]
+	mi := &file_wire_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4911,7 +4988,7 @@ func (x *DrainSelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainSelfResponse.ProtoReflect.Descriptor instead.
 func (*DrainSelfResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{56}
+	return file_wire_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DrainSelfResponse) GetDraining() bool {
@@ -4957,7 +5034,7 @@ type LeaderTermRequest struct {
 
 func (x *LeaderTermRequest) Reset() {
 	*x = LeaderTermRequest{}
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4969,7 +5046,7 @@ func (x *LeaderTermRequest) String() string {
 func (*LeaderTermRequest) ProtoMessage() {}
 
 func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[57]
+	mi := &file_wire_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4982,7 +5059,7 @@ func (x *LeaderTermRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermRequest.ProtoReflect.Descriptor instead.
 func (*LeaderTermRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{57}
+	return file_wire_proto_rawDescGZIP(), []int{58}
 }
 
 // LeaderTermResponse has the term of the leader that a server knows, or 0 if it knows none.
@@ -4995,7 +5072,7 @@ type LeaderTermResponse struct {
 
 func (x *LeaderTermResponse) Reset() {
 	*x = LeaderTermResponse{}
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5084,7 @@ func (x *LeaderTermResponse) String() string {
 func (*LeaderTermResponse) ProtoMessage() {}
 
 func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[58]
+	mi := &file_wire_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5020,7 +5097,7 @@ func (x *LeaderTermResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderTermResponse.ProtoReflect.Descriptor instead.
 func (*LeaderTermResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{58}
+	return file_wire_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LeaderTermResponse) GetTerm() uint64 {
@@ -5046,7 +5123,7 @@ type PreviewRequest struct {
 
 func (x *PreviewRequest) Reset() {
 	*x = PreviewRequest{}
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5058,7 +5135,7 @@ func (x *PreviewRequest) String() string {
 func (*PreviewRequest) ProtoMessage() {}
 
 func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[59]
+	mi := &file_wire_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5148,7 @@ func (x *PreviewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewRequest.ProtoReflect.Descriptor instead.
 func (*PreviewRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{59}
+	return file_wire_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *PreviewRequest) GetJobJson() []byte {
@@ -5146,7 +5223,7 @@ type PreviewReply struct {
 
 func (x *PreviewReply) Reset() {
 	*x = PreviewReply{}
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5158,7 +5235,7 @@ func (x *PreviewReply) String() string {
 func (*PreviewReply) ProtoMessage() {}
 
 func (x *PreviewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[60]
+	mi := &file_wire_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5171,7 +5248,7 @@ func (x *PreviewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewReply.ProtoReflect.Descriptor instead.
 func (*PreviewReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{60}
+	return file_wire_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *PreviewReply) GetBody() isPreviewReply_Body {
@@ -5260,7 +5337,7 @@ type PreviewTotal struct {
 
 func (x *PreviewTotal) Reset() {
 	*x = PreviewTotal{}
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5272,7 +5349,7 @@ func (x *PreviewTotal) String() string {
 func (*PreviewTotal) ProtoMessage() {}
 
 func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[61]
+	mi := &file_wire_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5285,7 +5362,7 @@ func (x *PreviewTotal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewTotal.ProtoReflect.Descriptor instead.
 func (*PreviewTotal) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{61}
+	return file_wire_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PreviewTotal) GetPartitions() uint32 {
@@ -5350,7 +5427,7 @@ type CheckoutRequest struct {
 
 func (x *CheckoutRequest) Reset() {
 	*x = CheckoutRequest{}
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5362,7 +5439,7 @@ func (x *CheckoutRequest) String() string {
 func (*CheckoutRequest) ProtoMessage() {}
 
 func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[62]
+	mi := &file_wire_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5375,7 +5452,7 @@ func (x *CheckoutRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckoutRequest.ProtoReflect.Descriptor instead.
 func (*CheckoutRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{62}
+	return file_wire_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CheckoutRequest) GetPartitionJson() []byte {
@@ -5419,7 +5496,7 @@ type SurveyRequest struct {
 
 func (x *SurveyRequest) Reset() {
 	*x = SurveyRequest{}
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5508,7 @@ func (x *SurveyRequest) String() string {
 func (*SurveyRequest) ProtoMessage() {}
 
 func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[63]
+	mi := &file_wire_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5521,7 @@ func (x *SurveyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyRequest.ProtoReflect.Descriptor instead.
 func (*SurveyRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{63}
+	return file_wire_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SurveyRequest) GetJobJson() []byte {
@@ -5487,7 +5564,7 @@ type SurveyReply struct {
 
 func (x *SurveyReply) Reset() {
 	*x = SurveyReply{}
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5499,7 +5576,7 @@ func (x *SurveyReply) String() string {
 func (*SurveyReply) ProtoMessage() {}
 
 func (x *SurveyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[64]
+	mi := &file_wire_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5512,7 +5589,7 @@ func (x *SurveyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SurveyReply.ProtoReflect.Descriptor instead.
 func (*SurveyReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{64}
+	return file_wire_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SurveyReply) GetDigest() [][]byte {
@@ -5551,7 +5628,7 @@ type ReadLogRequest struct {
 
 func (x *ReadLogRequest) Reset() {
 	*x = ReadLogRequest{}
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5563,7 +5640,7 @@ func (x *ReadLogRequest) String() string {
 func (*ReadLogRequest) ProtoMessage() {}
 
 func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[65]
+	mi := &file_wire_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5576,7 +5653,7 @@ func (x *ReadLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadLogRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{65}
+	return file_wire_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReadLogRequest) GetRun() string {
@@ -5641,7 +5718,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5653,7 +5730,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[66]
+	mi := &file_wire_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5666,7 +5743,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{66}
+	return file_wire_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LogPiece) GetOffset() uint64 {
@@ -5713,7 +5790,7 @@ type ReadRecordsRequest struct {
 
 func (x *ReadRecordsRequest) Reset() {
 	*x = ReadRecordsRequest{}
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5725,7 +5802,7 @@ func (x *ReadRecordsRequest) String() string {
 func (*ReadRecordsRequest) ProtoMessage() {}
 
 func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[67]
+	mi := &file_wire_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5738,7 +5815,7 @@ func (x *ReadRecordsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRecordsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{67}
+	return file_wire_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ReadRecordsRequest) GetRun() string {
@@ -5822,7 +5899,7 @@ type ReadRecordsReply struct {
 
 func (x *ReadRecordsReply) Reset() {
 	*x = ReadRecordsReply{}
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5834,7 +5911,7 @@ func (x *ReadRecordsReply) String() string {
 func (*ReadRecordsReply) ProtoMessage() {}
 
 func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[68]
+	mi := &file_wire_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5847,7 +5924,7 @@ func (x *ReadRecordsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRecordsReply.ProtoReflect.Descriptor instead.
 func (*ReadRecordsReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{68}
+	return file_wire_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReadRecordsReply) GetPartition() uint32 {
@@ -6008,7 +6085,7 @@ type ReadTriesRequest struct {
 
 func (x *ReadTriesRequest) Reset() {
 	*x = ReadTriesRequest{}
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6097,7 @@ func (x *ReadTriesRequest) String() string {
 func (*ReadTriesRequest) ProtoMessage() {}
 
 func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[69]
+	mi := &file_wire_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6110,7 @@ func (x *ReadTriesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesRequest.ProtoReflect.Descriptor instead.
 func (*ReadTriesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{69}
+	return file_wire_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReadTriesRequest) GetRun() string {
@@ -6059,7 +6136,7 @@ type ReadTriesReply struct {
 
 func (x *ReadTriesReply) Reset() {
 	*x = ReadTriesReply{}
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6071,7 +6148,7 @@ func (x *ReadTriesReply) String() string {
 func (*ReadTriesReply) ProtoMessage() {}
 
 func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[70]
+	mi := &file_wire_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6084,7 +6161,7 @@ func (x *ReadTriesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadTriesReply.ProtoReflect.Descriptor instead.
 func (*ReadTriesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{70}
+	return file_wire_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ReadTriesReply) GetTries() []*Try {
@@ -6114,7 +6191,7 @@ type Try struct {
 
 func (x *Try) Reset() {
 	*x = Try{}
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6126,7 +6203,7 @@ func (x *Try) String() string {
 func (*Try) ProtoMessage() {}
 
 func (x *Try) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[71]
+	mi := &file_wire_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6139,7 +6216,7 @@ func (x *Try) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Try.ProtoReflect.Descriptor instead.
 func (*Try) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{71}
+	return file_wire_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Try) GetAttempt() uint32 {
@@ -6231,7 +6308,7 @@ type ReadFailedRequest struct {
 
 func (x *ReadFailedRequest) Reset() {
 	*x = ReadFailedRequest{}
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6243,7 +6320,7 @@ func (x *ReadFailedRequest) String() string {
 func (*ReadFailedRequest) ProtoMessage() {}
 
 func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[72]
+	mi := &file_wire_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6256,7 +6333,7 @@ func (x *ReadFailedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFailedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFailedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{72}
+	return file_wire_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ReadFailedRequest) GetRun() string {
@@ -6292,7 +6369,7 @@ type FailedOutput struct {
 
 func (x *FailedOutput) Reset() {
 	*x = FailedOutput{}
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6304,7 +6381,7 @@ func (x *FailedOutput) String() string {
 func (*FailedOutput) ProtoMessage() {}
 
 func (x *FailedOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[73]
+	mi := &file_wire_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6317,7 +6394,7 @@ func (x *FailedOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedOutput.ProtoReflect.Descriptor instead.
 func (*FailedOutput) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{73}
+	return file_wire_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *FailedOutput) GetPartition() uint32 {
@@ -6351,7 +6428,7 @@ type ReadGapsRequest struct {
 
 func (x *ReadGapsRequest) Reset() {
 	*x = ReadGapsRequest{}
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6363,7 +6440,7 @@ func (x *ReadGapsRequest) String() string {
 func (*ReadGapsRequest) ProtoMessage() {}
 
 func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[74]
+	mi := &file_wire_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6376,7 +6453,7 @@ func (x *ReadGapsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadGapsRequest.ProtoReflect.Descriptor instead.
 func (*ReadGapsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{74}
+	return file_wire_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ReadGapsRequest) GetRun() string {
@@ -6400,7 +6477,7 @@ type Gaps struct {
 
 func (x *Gaps) Reset() {
 	*x = Gaps{}
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6412,7 +6489,7 @@ func (x *Gaps) String() string {
 func (*Gaps) ProtoMessage() {}
 
 func (x *Gaps) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[75]
+	mi := &file_wire_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6425,7 +6502,7 @@ func (x *Gaps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Gaps.ProtoReflect.Descriptor instead.
 func (*Gaps) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{75}
+	return file_wire_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Gaps) GetPartition() []uint32 {
@@ -6476,7 +6553,7 @@ type CheckTracesRequest struct {
 
 func (x *CheckTracesRequest) Reset() {
 	*x = CheckTracesRequest{}
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6488,7 +6565,7 @@ func (x *CheckTracesRequest) String() string {
 func (*CheckTracesRequest) ProtoMessage() {}
 
 func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[76]
+	mi := &file_wire_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6501,7 +6578,7 @@ func (x *CheckTracesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesRequest.ProtoReflect.Descriptor instead.
 func (*CheckTracesRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{76}
+	return file_wire_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *CheckTracesRequest) GetRuns() []string {
@@ -6543,7 +6620,7 @@ type HostTrace struct {
 
 func (x *HostTrace) Reset() {
 	*x = HostTrace{}
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6555,7 +6632,7 @@ func (x *HostTrace) String() string {
 func (*HostTrace) ProtoMessage() {}
 
 func (x *HostTrace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[77]
+	mi := &file_wire_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6568,7 +6645,7 @@ func (x *HostTrace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostTrace.ProtoReflect.Descriptor instead.
 func (*HostTrace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{77}
+	return file_wire_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *HostTrace) GetHost() string {
@@ -6596,7 +6673,7 @@ type CheckTracesReply struct {
 
 func (x *CheckTracesReply) Reset() {
 	*x = CheckTracesReply{}
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6608,7 +6685,7 @@ func (x *CheckTracesReply) String() string {
 func (*CheckTracesReply) ProtoMessage() {}
 
 func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[78]
+	mi := &file_wire_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6621,7 +6698,7 @@ func (x *CheckTracesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckTracesReply.ProtoReflect.Descriptor instead.
 func (*CheckTracesReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{78}
+	return file_wire_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *CheckTracesReply) GetDifference() string {
@@ -6662,7 +6739,7 @@ type ReadFileRequest struct {
 
 func (x *ReadFileRequest) Reset() {
 	*x = ReadFileRequest{}
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6674,7 +6751,7 @@ func (x *ReadFileRequest) String() string {
 func (*ReadFileRequest) ProtoMessage() {}
 
 func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[79]
+	mi := &file_wire_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6687,7 +6764,7 @@ func (x *ReadFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFileRequest.ProtoReflect.Descriptor instead.
 func (*ReadFileRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{79}
+	return file_wire_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReadFileRequest) GetRun() string {
@@ -6765,7 +6842,7 @@ type FilePiece struct {
 
 func (x *FilePiece) Reset() {
 	*x = FilePiece{}
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6777,7 +6854,7 @@ func (x *FilePiece) String() string {
 func (*FilePiece) ProtoMessage() {}
 
 func (x *FilePiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[80]
+	mi := &file_wire_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6790,7 +6867,7 @@ func (x *FilePiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FilePiece.ProtoReflect.Descriptor instead.
 func (*FilePiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{80}
+	return file_wire_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *FilePiece) GetData() []byte {
@@ -6825,7 +6902,7 @@ type ReadResultRequest struct {
 
 func (x *ReadResultRequest) Reset() {
 	*x = ReadResultRequest{}
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6837,7 +6914,7 @@ func (x *ReadResultRequest) String() string {
 func (*ReadResultRequest) ProtoMessage() {}
 
 func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[81]
+	mi := &file_wire_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6850,7 +6927,7 @@ func (x *ReadResultRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResultRequest.ProtoReflect.Descriptor instead.
 func (*ReadResultRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{81}
+	return file_wire_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ReadResultRequest) GetRun() string {
@@ -6886,7 +6963,7 @@ type ResultPaths struct {
 
 func (x *ResultPaths) Reset() {
 	*x = ResultPaths{}
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6898,7 +6975,7 @@ func (x *ResultPaths) String() string {
 func (*ResultPaths) ProtoMessage() {}
 
 func (x *ResultPaths) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[82]
+	mi := &file_wire_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6911,7 +6988,7 @@ func (x *ResultPaths) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPaths.ProtoReflect.Descriptor instead.
 func (*ResultPaths) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{82}
+	return file_wire_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ResultPaths) GetOutput() string {
@@ -6945,7 +7022,7 @@ type ResultPiece struct {
 
 func (x *ResultPiece) Reset() {
 	*x = ResultPiece{}
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6957,7 +7034,7 @@ func (x *ResultPiece) String() string {
 func (*ResultPiece) ProtoMessage() {}
 
 func (x *ResultPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[83]
+	mi := &file_wire_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6970,7 +7047,7 @@ func (x *ResultPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultPiece.ProtoReflect.Descriptor instead.
 func (*ResultPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{83}
+	return file_wire_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ResultPiece) GetData() []byte {
@@ -6994,7 +7071,7 @@ type PackPiece struct {
 
 func (x *PackPiece) Reset() {
 	*x = PackPiece{}
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7006,7 +7083,7 @@ func (x *PackPiece) String() string {
 func (*PackPiece) ProtoMessage() {}
 
 func (x *PackPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[84]
+	mi := &file_wire_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7019,7 +7096,7 @@ func (x *PackPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackPiece.ProtoReflect.Descriptor instead.
 func (*PackPiece) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{84}
+	return file_wire_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PackPiece) GetData() []byte {
@@ -7060,7 +7137,7 @@ type PutPackReply struct {
 
 func (x *PutPackReply) Reset() {
 	*x = PutPackReply{}
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7072,7 +7149,7 @@ func (x *PutPackReply) String() string {
 func (*PutPackReply) ProtoMessage() {}
 
 func (x *PutPackReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[85]
+	mi := &file_wire_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7085,7 +7162,7 @@ func (x *PutPackReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPackReply.ProtoReflect.Descriptor instead.
 func (*PutPackReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{85}
+	return file_wire_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *PutPackReply) GetOutputDigest() []byte {
@@ -7103,7 +7180,7 @@ type SpaceRequest struct {
 
 func (x *SpaceRequest) Reset() {
 	*x = SpaceRequest{}
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7115,7 +7192,7 @@ func (x *SpaceRequest) String() string {
 func (*SpaceRequest) ProtoMessage() {}
 
 func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[86]
+	mi := &file_wire_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7128,7 +7205,7 @@ func (x *SpaceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceRequest.ProtoReflect.Descriptor instead.
 func (*SpaceRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{86}
+	return file_wire_proto_rawDescGZIP(), []int{87}
 }
 
 type SpaceReply struct {
@@ -7140,7 +7217,7 @@ type SpaceReply struct {
 
 func (x *SpaceReply) Reset() {
 	*x = SpaceReply{}
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7152,7 +7229,7 @@ func (x *SpaceReply) String() string {
 func (*SpaceReply) ProtoMessage() {}
 
 func (x *SpaceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[87]
+	mi := &file_wire_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7165,7 +7242,7 @@ func (x *SpaceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpaceReply.ProtoReflect.Descriptor instead.
 func (*SpaceReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{87}
+	return file_wire_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SpaceReply) GetBytes() uint64 {
@@ -7191,7 +7268,7 @@ type PushRequest struct {
 
 func (x *PushRequest) Reset() {
 	*x = PushRequest{}
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7203,7 +7280,7 @@ func (x *PushRequest) String() string {
 func (*PushRequest) ProtoMessage() {}
 
 func (x *PushRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[88]
+	mi := &file_wire_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7216,7 +7293,7 @@ func (x *PushRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushRequest.ProtoReflect.Descriptor instead.
 func (*PushRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{88}
+	return file_wire_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PushRequest) GetRun() string {
@@ -7266,7 +7343,7 @@ type PushReply struct {
 
 func (x *PushReply) Reset() {
 	*x = PushReply{}
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7278,7 +7355,7 @@ func (x *PushReply) String() string {
 func (*PushReply) ProtoMessage() {}
 
 func (x *PushReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[89]
+	mi := &file_wire_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7291,7 +7368,7 @@ func (x *PushReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PushReply.ProtoReflect.Descriptor instead.
 func (*PushReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{89}
+	return file_wire_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PushReply) GetAnswers() *Answers {
@@ -7332,7 +7409,7 @@ type PublishRequest struct {
 
 func (x *PublishRequest) Reset() {
 	*x = PublishRequest{}
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7344,7 +7421,7 @@ func (x *PublishRequest) String() string {
 func (*PublishRequest) ProtoMessage() {}
 
 func (x *PublishRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[90]
+	mi := &file_wire_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7357,7 +7434,7 @@ func (x *PublishRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishRequest.ProtoReflect.Descriptor instead.
 func (*PublishRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{90}
+	return file_wire_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PublishRequest) GetProbe() string {
@@ -7419,7 +7496,7 @@ type PublishReply struct {
 
 func (x *PublishReply) Reset() {
 	*x = PublishReply{}
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7431,7 +7508,7 @@ func (x *PublishReply) String() string {
 func (*PublishReply) ProtoMessage() {}
 
 func (x *PublishReply) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[91]
+	mi := &file_wire_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7444,7 +7521,7 @@ func (x *PublishReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PublishReply.ProtoReflect.Descriptor instead.
 func (*PublishReply) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{91}
+	return file_wire_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *PublishReply) GetId() uint32 {
@@ -7469,7 +7546,7 @@ type SwarmRequest struct {
 
 func (x *SwarmRequest) Reset() {
 	*x = SwarmRequest{}
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7481,7 +7558,7 @@ func (x *SwarmRequest) String() string {
 func (*SwarmRequest) ProtoMessage() {}
 
 func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[92]
+	mi := &file_wire_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7494,7 +7571,7 @@ func (x *SwarmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmRequest.ProtoReflect.Descriptor instead.
 func (*SwarmRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{92}
+	return file_wire_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SwarmRequest) GetBody() isSwarmRequest_Body {
@@ -7564,7 +7641,7 @@ type SwarmFile struct {
 
 func (x *SwarmFile) Reset() {
 	*x = SwarmFile{}
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7576,7 +7653,7 @@ func (x *SwarmFile) String() string {
 func (*SwarmFile) ProtoMessage() {}
 
 func (x *SwarmFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[93]
+	mi := &file_wire_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7589,7 +7666,7 @@ func (x *SwarmFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmFile.ProtoReflect.Descriptor instead.
 func (*SwarmFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{93}
+	return file_wire_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *SwarmFile) GetRun() string {
@@ -7623,7 +7700,7 @@ type SwarmJoin struct {
 
 func (x *SwarmJoin) Reset() {
 	*x = SwarmJoin{}
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7635,7 +7712,7 @@ func (x *SwarmJoin) String() string {
 func (*SwarmJoin) ProtoMessage() {}
 
 func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[94]
+	mi := &file_wire_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7648,7 +7725,7 @@ func (x *SwarmJoin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmJoin.ProtoReflect.Descriptor instead.
 func (*SwarmJoin) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{94}
+	return file_wire_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *SwarmJoin) GetStored() []uint32 {
@@ -7676,7 +7753,7 @@ type SwarmDone struct {
 
 func (x *SwarmDone) Reset() {
 	*x = SwarmDone{}
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7688,7 +7765,7 @@ func (x *SwarmDone) String() string {
 func (*SwarmDone) ProtoMessage() {}
 
 func (x *SwarmDone) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[95]
+	mi := &file_wire_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7701,7 +7778,7 @@ func (x *SwarmDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmDone.ProtoReflect.Descriptor instead.
 func (*SwarmDone) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{95}
+	return file_wire_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SwarmDone) GetFirst() uint32 {
@@ -7731,7 +7808,7 @@ type SwarmOrder struct {
 
 func (x *SwarmOrder) Reset() {
 	*x = SwarmOrder{}
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7743,7 +7820,7 @@ func (x *SwarmOrder) String() string {
 func (*SwarmOrder) ProtoMessage() {}
 
 func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[96]
+	mi := &file_wire_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7756,7 +7833,7 @@ func (x *SwarmOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwarmOrder.ProtoReflect.Descriptor instead.
 func (*SwarmOrder) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{96}
+	return file_wire_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SwarmOrder) GetFirst() uint32 {
@@ -7800,7 +7877,7 @@ type ReadSharedRequest struct {
 
 func (x *ReadSharedRequest) Reset() {
 	*x = ReadSharedRequest{}
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +7889,7 @@ func (x *ReadSharedRequest) String() string {
 func (*ReadSharedRequest) ProtoMessage() {}
 
 func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[97]
+	mi := &file_wire_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +7902,7 @@ func (x *ReadSharedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSharedRequest.ProtoReflect.Descriptor instead.
 func (*ReadSharedRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{97}
+	return file_wire_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ReadSharedRequest) GetKey() []byte {
@@ -7869,7 +7946,7 @@ type KeyringRequest struct {
 
 func (x *KeyringRequest) Reset() {
 	*x = KeyringRequest{}
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7881,7 +7958,7 @@ func (x *KeyringRequest) String() string {
 func (*KeyringRequest) ProtoMessage() {}
 
 func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[98]
+	mi := &file_wire_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7894,7 +7971,7 @@ func (x *KeyringRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringRequest.ProtoReflect.Descriptor instead.
 func (*KeyringRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{98}
+	return file_wire_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *KeyringRequest) GetOperation() string {
@@ -7929,7 +8006,7 @@ type KeyringResponse struct {
 
 func (x *KeyringResponse) Reset() {
 	*x = KeyringResponse{}
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7941,7 +8018,7 @@ func (x *KeyringResponse) String() string {
 func (*KeyringResponse) ProtoMessage() {}
 
 func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[99]
+	mi := &file_wire_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7954,7 +8031,7 @@ func (x *KeyringResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyringResponse.ProtoReflect.Descriptor instead.
 func (*KeyringResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{99}
+	return file_wire_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *KeyringResponse) GetIds() []string {
@@ -7980,7 +8057,7 @@ type StatsRequest struct {
 
 func (x *StatsRequest) Reset() {
 	*x = StatsRequest{}
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7992,7 +8069,7 @@ func (x *StatsRequest) String() string {
 func (*StatsRequest) ProtoMessage() {}
 
 func (x *StatsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[100]
+	mi := &file_wire_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8005,7 +8082,7 @@ func (x *StatsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsRequest.ProtoReflect.Descriptor instead.
 func (*StatsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{100}
+	return file_wire_proto_rawDescGZIP(), []int{101}
 }
 
 // StatsResponse is the state of a server's log.
@@ -8023,7 +8100,7 @@ type StatsResponse struct {
 
 func (x *StatsResponse) Reset() {
 	*x = StatsResponse{}
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8035,7 +8112,7 @@ func (x *StatsResponse) String() string {
 func (*StatsResponse) ProtoMessage() {}
 
 func (x *StatsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[101]
+	mi := &file_wire_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8048,7 +8125,7 @@ func (x *StatsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatsResponse.ProtoReflect.Descriptor instead.
 func (*StatsResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{101}
+	return file_wire_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *StatsResponse) GetLastContactMs() int64 {
@@ -8103,7 +8180,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8115,7 +8192,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[102]
+	mi := &file_wire_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8128,7 +8205,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{102}
+	return file_wire_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *LeaveRequest) GetServer() string {
@@ -8146,7 +8223,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8158,7 +8235,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[103]
+	mi := &file_wire_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8171,7 +8248,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{103}
+	return file_wire_proto_rawDescGZIP(), []int{104}
 }
 
 // SharedPolicy, SharedNamespace and SharedToken are access rules that the regions of a federation share.
@@ -8186,7 +8263,7 @@ type SharedPolicy struct {
 
 func (x *SharedPolicy) Reset() {
 	*x = SharedPolicy{}
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8198,7 +8275,7 @@ func (x *SharedPolicy) String() string {
 func (*SharedPolicy) ProtoMessage() {}
 
 func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[104]
+	mi := &file_wire_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8211,7 +8288,7 @@ func (x *SharedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedPolicy.ProtoReflect.Descriptor instead.
 func (*SharedPolicy) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{104}
+	return file_wire_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SharedPolicy) GetName() string {
@@ -8245,7 +8322,7 @@ type SharedNamespace struct {
 
 func (x *SharedNamespace) Reset() {
 	*x = SharedNamespace{}
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8257,7 +8334,7 @@ func (x *SharedNamespace) String() string {
 func (*SharedNamespace) ProtoMessage() {}
 
 func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[105]
+	mi := &file_wire_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8270,7 +8347,7 @@ func (x *SharedNamespace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedNamespace.ProtoReflect.Descriptor instead.
 func (*SharedNamespace) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{105}
+	return file_wire_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *SharedNamespace) GetName() string {
@@ -8302,7 +8379,7 @@ type SharedToken struct {
 
 func (x *SharedToken) Reset() {
 	*x = SharedToken{}
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8314,7 +8391,7 @@ func (x *SharedToken) String() string {
 func (*SharedToken) ProtoMessage() {}
 
 func (x *SharedToken) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[106]
+	mi := &file_wire_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8327,7 +8404,7 @@ func (x *SharedToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedToken.ProtoReflect.Descriptor instead.
 func (*SharedToken) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{106}
+	return file_wire_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *SharedToken) GetAccessor() string {
@@ -8395,7 +8472,7 @@ type AccessChanges struct {
 
 func (x *AccessChanges) Reset() {
 	*x = AccessChanges{}
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8407,7 +8484,7 @@ func (x *AccessChanges) String() string {
 func (*AccessChanges) ProtoMessage() {}
 
 func (x *AccessChanges) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[107]
+	mi := &file_wire_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8420,7 +8497,7 @@ func (x *AccessChanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessChanges.ProtoReflect.Descriptor instead.
 func (*AccessChanges) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{107}
+	return file_wire_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *AccessChanges) GetDeleteTokens() []string {
@@ -8481,7 +8558,7 @@ type AccessFollower struct {
 
 func (x *AccessFollower) Reset() {
 	*x = AccessFollower{}
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8493,7 +8570,7 @@ func (x *AccessFollower) String() string {
 func (*AccessFollower) ProtoMessage() {}
 
 func (x *AccessFollower) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[108]
+	mi := &file_wire_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8506,7 +8583,7 @@ func (x *AccessFollower) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessFollower.ProtoReflect.Descriptor instead.
 func (*AccessFollower) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{108}
+	return file_wire_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *AccessFollower) GetNames() []string {
@@ -8551,7 +8628,7 @@ type AccessUpdate struct {
 
 func (x *AccessUpdate) Reset() {
 	*x = AccessUpdate{}
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8563,7 +8640,7 @@ func (x *AccessUpdate) String() string {
 func (*AccessUpdate) ProtoMessage() {}
 
 func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[109]
+	mi := &file_wire_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8576,7 +8653,7 @@ func (x *AccessUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessUpdate.ProtoReflect.Descriptor instead.
 func (*AccessUpdate) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{109}
+	return file_wire_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *AccessUpdate) GetCluster() string {
@@ -8625,7 +8702,7 @@ type CopyManifestRequest struct {
 
 func (x *CopyManifestRequest) Reset() {
 	*x = CopyManifestRequest{}
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8637,7 +8714,7 @@ func (x *CopyManifestRequest) String() string {
 func (*CopyManifestRequest) ProtoMessage() {}
 
 func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[110]
+	mi := &file_wire_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8650,7 +8727,7 @@ func (x *CopyManifestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyManifestRequest.ProtoReflect.Descriptor instead.
 func (*CopyManifestRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{110}
+	return file_wire_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *CopyManifestRequest) GetRun() string {
@@ -8689,7 +8766,7 @@ type ListInputsRequest struct {
 
 func (x *ListInputsRequest) Reset() {
 	*x = ListInputsRequest{}
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8701,7 +8778,7 @@ func (x *ListInputsRequest) String() string {
 func (*ListInputsRequest) ProtoMessage() {}
 
 func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[111]
+	mi := &file_wire_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8714,7 +8791,7 @@ func (x *ListInputsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInputsRequest.ProtoReflect.Descriptor instead.
 func (*ListInputsRequest) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{111}
+	return file_wire_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *ListInputsRequest) GetRun() string {
@@ -8777,7 +8854,7 @@ type RelayedRecords struct {
 
 func (x *RelayedRecords) Reset() {
 	*x = RelayedRecords{}
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8789,7 +8866,7 @@ func (x *RelayedRecords) String() string {
 func (*RelayedRecords) ProtoMessage() {}
 
 func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[112]
+	mi := &file_wire_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8802,7 +8879,7 @@ func (x *RelayedRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedRecords.ProtoReflect.Descriptor instead.
 func (*RelayedRecords) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{112}
+	return file_wire_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RelayedRecords) GetRegion() string {
@@ -8829,7 +8906,7 @@ type RelayedFile struct {
 
 func (x *RelayedFile) Reset() {
 	*x = RelayedFile{}
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8841,7 +8918,7 @@ func (x *RelayedFile) String() string {
 func (*RelayedFile) ProtoMessage() {}
 
 func (x *RelayedFile) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[113]
+	mi := &file_wire_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8854,7 +8931,7 @@ func (x *RelayedFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayedFile.ProtoReflect.Descriptor instead.
 func (*RelayedFile) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{113}
+	return file_wire_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RelayedFile) GetRegion() string {
@@ -8883,7 +8960,7 @@ type Guarantees_Run struct {
 
 func (x *Guarantees_Run) Reset() {
 	*x = Guarantees_Run{}
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8895,7 +8972,7 @@ func (x *Guarantees_Run) String() string {
 func (*Guarantees_Run) ProtoMessage() {}
 
 func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
-	mi := &file_wire_proto_msgTypes[114]
+	mi := &file_wire_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8908,7 +8985,7 @@ func (x *Guarantees_Run) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Guarantees_Run.ProtoReflect.Descriptor instead.
 func (*Guarantees_Run) Descriptor() ([]byte, []int) {
-	return file_wire_proto_rawDescGZIP(), []int{25, 0}
+	return file_wire_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *Guarantees_Run) GetRun() string {
@@ -9097,12 +9174,17 @@ const file_wire_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"4\n" +
 	"\x04Held\x12\x16\n" +
 	"\x06origin\x18\x01 \x01(\tR\x06origin\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"_\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"\x8b\x01\n" +
 	"\aRunRate\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x12\n" +
 	"\x04rate\x18\x02 \x01(\x01R\x04rate\x12\x14\n" +
 	"\x05slots\x18\x03 \x01(\rR\x05slots\x12\x18\n" +
-	"\ablocked\x18\x04 \x01(\tR\ablocked\"\xd2\x01\n" +
+	"\ablocked\x18\x04 \x01(\tR\ablocked\x12*\n" +
+	"\x05width\x18\x05 \x01(\v2\x14.sheaf.wire.v1.WidthR\x05width\"O\n" +
+	"\x05Width\x12\x14\n" +
+	"\x05cores\x18\x01 \x01(\rR\x05cores\x12\x16\n" +
+	"\x06memory\x18\x02 \x01(\x03R\x06memory\x12\x18\n" +
+	"\asettled\x18\x03 \x01(\bR\asettled\"\xd2\x01\n" +
 	"\rPrepareResult\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
@@ -9175,7 +9257,7 @@ const file_wire_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
 	"generation\x12\x12\n" +
-	"\x04most\x18\x04 \x01(\rR\x04most\"\xdb\x03\n" +
+	"\x04most\x18\x04 \x01(\rR\x04most\"\x85\x04\n" +
 	"\aRunSpec\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x1e\n" +
 	"\n" +
@@ -9197,7 +9279,8 @@ const file_wire_proto_rawDesc = "" +
 	"\x0ffirst_partition\x18\r \x01(\rR\x0efirstPartition\x12\x14\n" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x16\n" +
 	"\x06paused\x18\x0f \x01(\bR\x06paused\x12\x14\n" +
-	"\x05rerun\x18\x10 \x01(\bR\x05rerun\"\x86\x01\n" +
+	"\x05rerun\x18\x10 \x01(\bR\x05rerun\x12(\n" +
+	"\x10has_memory_quota\x18\x11 \x01(\bR\x0ehasMemoryQuota\"\x86\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +
@@ -9755,7 +9838,7 @@ func file_wire_proto_rawDescGZIP() []byte {
 }
 
 var file_wire_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 115)
+var file_wire_proto_msgTypes = make([]protoimpl.MessageInfo, 116)
 var file_wire_proto_goTypes = []any{
 	(Kind)(0),                      // 0: sheaf.wire.v1.Kind
 	(Verdict)(0),                   // 1: sheaf.wire.v1.Verdict
@@ -9783,98 +9866,99 @@ var file_wire_proto_goTypes = []any{
 	(*Pause)(nil),                  // 23: sheaf.wire.v1.Pause
 	(*Held)(nil),                   // 24: sheaf.wire.v1.Held
 	(*RunRate)(nil),                // 25: sheaf.wire.v1.RunRate
-	(*PrepareResult)(nil),          // 26: sheaf.wire.v1.PrepareResult
-	(*FromServer)(nil),             // 27: sheaf.wire.v1.FromServer
-	(*Guarantees)(nil),             // 28: sheaf.wire.v1.Guarantees
-	(*Evict)(nil),                  // 29: sheaf.wire.v1.Evict
-	(*Expected)(nil),               // 30: sheaf.wire.v1.Expected
-	(*Fetch)(nil),                  // 31: sheaf.wire.v1.Fetch
-	(*Welcome)(nil),                // 32: sheaf.wire.v1.Welcome
-	(*Lease)(nil),                  // 33: sheaf.wire.v1.Lease
-	(*TakeBack)(nil),               // 34: sheaf.wire.v1.TakeBack
-	(*RunSpec)(nil),                // 35: sheaf.wire.v1.RunSpec
-	(*RunEnd)(nil),                 // 36: sheaf.wire.v1.RunEnd
-	(*ManifestChunk)(nil),          // 37: sheaf.wire.v1.ManifestChunk
-	(*ManifestSeal)(nil),           // 38: sheaf.wire.v1.ManifestSeal
-	(*PutManifestRequest)(nil),     // 39: sheaf.wire.v1.PutManifestRequest
-	(*Locality)(nil),               // 40: sheaf.wire.v1.Locality
-	(*PutManifestResponse)(nil),    // 41: sheaf.wire.v1.PutManifestResponse
-	(*ReadManifestRequest)(nil),    // 42: sheaf.wire.v1.ReadManifestRequest
-	(*DataClaims)(nil),             // 43: sheaf.wire.v1.DataClaims
-	(*ReadOutputsRequest)(nil),     // 44: sheaf.wire.v1.ReadOutputsRequest
-	(*Outputs)(nil),                // 45: sheaf.wire.v1.Outputs
-	(*MergeReport)(nil),            // 46: sheaf.wire.v1.MergeReport
-	(*NodeError)(nil),              // 47: sheaf.wire.v1.NodeError
-	(*MergeReportReply)(nil),       // 48: sheaf.wire.v1.MergeReportReply
-	(*SealResultRequest)(nil),      // 49: sheaf.wire.v1.SealResultRequest
-	(*SealResultResponse)(nil),     // 50: sheaf.wire.v1.SealResultResponse
-	(*ReadSecretsRequest)(nil),     // 51: sheaf.wire.v1.ReadSecretsRequest
-	(*ReadSecretsResponse)(nil),    // 52: sheaf.wire.v1.ReadSecretsResponse
-	(*SecretValue)(nil),            // 53: sheaf.wire.v1.SecretValue
-	(*FindHolderRequest)(nil),      // 54: sheaf.wire.v1.FindHolderRequest
-	(*FindHolderResponse)(nil),     // 55: sheaf.wire.v1.FindHolderResponse
-	(*FindCheckpointRequest)(nil),  // 56: sheaf.wire.v1.FindCheckpointRequest
-	(*FindCheckpointResponse)(nil), // 57: sheaf.wire.v1.FindCheckpointResponse
-	(*DrainSelfRequest)(nil),       // 58: sheaf.wire.v1.DrainSelfRequest
-	(*DrainSelfResponse)(nil),      // 59: sheaf.wire.v1.DrainSelfResponse
-	(*LeaderTermRequest)(nil),      // 60: sheaf.wire.v1.LeaderTermRequest
-	(*LeaderTermResponse)(nil),     // 61: sheaf.wire.v1.LeaderTermResponse
-	(*PreviewRequest)(nil),         // 62: sheaf.wire.v1.PreviewRequest
-	(*PreviewReply)(nil),           // 63: sheaf.wire.v1.PreviewReply
-	(*PreviewTotal)(nil),           // 64: sheaf.wire.v1.PreviewTotal
-	(*CheckoutRequest)(nil),        // 65: sheaf.wire.v1.CheckoutRequest
-	(*SurveyRequest)(nil),          // 66: sheaf.wire.v1.SurveyRequest
-	(*SurveyReply)(nil),            // 67: sheaf.wire.v1.SurveyReply
-	(*ReadLogRequest)(nil),         // 68: sheaf.wire.v1.ReadLogRequest
-	(*LogPiece)(nil),               // 69: sheaf.wire.v1.LogPiece
-	(*ReadRecordsRequest)(nil),     // 70: sheaf.wire.v1.ReadRecordsRequest
-	(*ReadRecordsReply)(nil),       // 71: sheaf.wire.v1.ReadRecordsReply
-	(*ReadTriesRequest)(nil),       // 72: sheaf.wire.v1.ReadTriesRequest
-	(*ReadTriesReply)(nil),         // 73: sheaf.wire.v1.ReadTriesReply
-	(*Try)(nil),                    // 74: sheaf.wire.v1.Try
-	(*ReadFailedRequest)(nil),      // 75: sheaf.wire.v1.ReadFailedRequest
-	(*FailedOutput)(nil),           // 76: sheaf.wire.v1.FailedOutput
-	(*ReadGapsRequest)(nil),        // 77: sheaf.wire.v1.ReadGapsRequest
-	(*Gaps)(nil),                   // 78: sheaf.wire.v1.Gaps
-	(*CheckTracesRequest)(nil),     // 79: sheaf.wire.v1.CheckTracesRequest
-	(*HostTrace)(nil),              // 80: sheaf.wire.v1.HostTrace
-	(*CheckTracesReply)(nil),       // 81: sheaf.wire.v1.CheckTracesReply
-	(*ReadFileRequest)(nil),        // 82: sheaf.wire.v1.ReadFileRequest
-	(*FilePiece)(nil),              // 83: sheaf.wire.v1.FilePiece
-	(*ReadResultRequest)(nil),      // 84: sheaf.wire.v1.ReadResultRequest
-	(*ResultPaths)(nil),            // 85: sheaf.wire.v1.ResultPaths
-	(*ResultPiece)(nil),            // 86: sheaf.wire.v1.ResultPiece
-	(*PackPiece)(nil),              // 87: sheaf.wire.v1.PackPiece
-	(*PutPackReply)(nil),           // 88: sheaf.wire.v1.PutPackReply
-	(*SpaceRequest)(nil),           // 89: sheaf.wire.v1.SpaceRequest
-	(*SpaceReply)(nil),             // 90: sheaf.wire.v1.SpaceReply
-	(*PushRequest)(nil),            // 91: sheaf.wire.v1.PushRequest
-	(*PushReply)(nil),              // 92: sheaf.wire.v1.PushReply
-	(*PublishRequest)(nil),         // 93: sheaf.wire.v1.PublishRequest
-	(*PublishReply)(nil),           // 94: sheaf.wire.v1.PublishReply
-	(*SwarmRequest)(nil),           // 95: sheaf.wire.v1.SwarmRequest
-	(*SwarmFile)(nil),              // 96: sheaf.wire.v1.SwarmFile
-	(*SwarmJoin)(nil),              // 97: sheaf.wire.v1.SwarmJoin
-	(*SwarmDone)(nil),              // 98: sheaf.wire.v1.SwarmDone
-	(*SwarmOrder)(nil),             // 99: sheaf.wire.v1.SwarmOrder
-	(*ReadSharedRequest)(nil),      // 100: sheaf.wire.v1.ReadSharedRequest
-	(*KeyringRequest)(nil),         // 101: sheaf.wire.v1.KeyringRequest
-	(*KeyringResponse)(nil),        // 102: sheaf.wire.v1.KeyringResponse
-	(*StatsRequest)(nil),           // 103: sheaf.wire.v1.StatsRequest
-	(*StatsResponse)(nil),          // 104: sheaf.wire.v1.StatsResponse
-	(*LeaveRequest)(nil),           // 105: sheaf.wire.v1.LeaveRequest
-	(*LeaveResponse)(nil),          // 106: sheaf.wire.v1.LeaveResponse
-	(*SharedPolicy)(nil),           // 107: sheaf.wire.v1.SharedPolicy
-	(*SharedNamespace)(nil),        // 108: sheaf.wire.v1.SharedNamespace
-	(*SharedToken)(nil),            // 109: sheaf.wire.v1.SharedToken
-	(*AccessChanges)(nil),          // 110: sheaf.wire.v1.AccessChanges
-	(*AccessFollower)(nil),         // 111: sheaf.wire.v1.AccessFollower
-	(*AccessUpdate)(nil),           // 112: sheaf.wire.v1.AccessUpdate
-	(*CopyManifestRequest)(nil),    // 113: sheaf.wire.v1.CopyManifestRequest
-	(*ListInputsRequest)(nil),      // 114: sheaf.wire.v1.ListInputsRequest
-	(*RelayedRecords)(nil),         // 115: sheaf.wire.v1.RelayedRecords
-	(*RelayedFile)(nil),            // 116: sheaf.wire.v1.RelayedFile
-	(*Guarantees_Run)(nil),         // 117: sheaf.wire.v1.Guarantees.Run
+	(*Width)(nil),                  // 26: sheaf.wire.v1.Width
+	(*PrepareResult)(nil),          // 27: sheaf.wire.v1.PrepareResult
+	(*FromServer)(nil),             // 28: sheaf.wire.v1.FromServer
+	(*Guarantees)(nil),             // 29: sheaf.wire.v1.Guarantees
+	(*Evict)(nil),                  // 30: sheaf.wire.v1.Evict
+	(*Expected)(nil),               // 31: sheaf.wire.v1.Expected
+	(*Fetch)(nil),                  // 32: sheaf.wire.v1.Fetch
+	(*Welcome)(nil),                // 33: sheaf.wire.v1.Welcome
+	(*Lease)(nil),                  // 34: sheaf.wire.v1.Lease
+	(*TakeBack)(nil),               // 35: sheaf.wire.v1.TakeBack
+	(*RunSpec)(nil),                // 36: sheaf.wire.v1.RunSpec
+	(*RunEnd)(nil),                 // 37: sheaf.wire.v1.RunEnd
+	(*ManifestChunk)(nil),          // 38: sheaf.wire.v1.ManifestChunk
+	(*ManifestSeal)(nil),           // 39: sheaf.wire.v1.ManifestSeal
+	(*PutManifestRequest)(nil),     // 40: sheaf.wire.v1.PutManifestRequest
+	(*Locality)(nil),               // 41: sheaf.wire.v1.Locality
+	(*PutManifestResponse)(nil),    // 42: sheaf.wire.v1.PutManifestResponse
+	(*ReadManifestRequest)(nil),    // 43: sheaf.wire.v1.ReadManifestRequest
+	(*DataClaims)(nil),             // 44: sheaf.wire.v1.DataClaims
+	(*ReadOutputsRequest)(nil),     // 45: sheaf.wire.v1.ReadOutputsRequest
+	(*Outputs)(nil),                // 46: sheaf.wire.v1.Outputs
+	(*MergeReport)(nil),            // 47: sheaf.wire.v1.MergeReport
+	(*NodeError)(nil),              // 48: sheaf.wire.v1.NodeError
+	(*MergeReportReply)(nil),       // 49: sheaf.wire.v1.MergeReportReply
+	(*SealResultRequest)(nil),      // 50: sheaf.wire.v1.SealResultRequest
+	(*SealResultResponse)(nil),     // 51: sheaf.wire.v1.SealResultResponse
+	(*ReadSecretsRequest)(nil),     // 52: sheaf.wire.v1.ReadSecretsRequest
+	(*ReadSecretsResponse)(nil),    // 53: sheaf.wire.v1.ReadSecretsResponse
+	(*SecretValue)(nil),            // 54: sheaf.wire.v1.SecretValue
+	(*FindHolderRequest)(nil),      // 55: sheaf.wire.v1.FindHolderRequest
+	(*FindHolderResponse)(nil),     // 56: sheaf.wire.v1.FindHolderResponse
+	(*FindCheckpointRequest)(nil),  // 57: sheaf.wire.v1.FindCheckpointRequest
+	(*FindCheckpointResponse)(nil), // 58: sheaf.wire.v1.FindCheckpointResponse
+	(*DrainSelfRequest)(nil),       // 59: sheaf.wire.v1.DrainSelfRequest
+	(*DrainSelfResponse)(nil),      // 60: sheaf.wire.v1.DrainSelfResponse
+	(*LeaderTermRequest)(nil),      // 61: sheaf.wire.v1.LeaderTermRequest
+	(*LeaderTermResponse)(nil),     // 62: sheaf.wire.v1.LeaderTermResponse
+	(*PreviewRequest)(nil),         // 63: sheaf.wire.v1.PreviewRequest
+	(*PreviewReply)(nil),           // 64: sheaf.wire.v1.PreviewReply
+	(*PreviewTotal)(nil),           // 65: sheaf.wire.v1.PreviewTotal
+	(*CheckoutRequest)(nil),        // 66: sheaf.wire.v1.CheckoutRequest
+	(*SurveyRequest)(nil),          // 67: sheaf.wire.v1.SurveyRequest
+	(*SurveyReply)(nil),            // 68: sheaf.wire.v1.SurveyReply
+	(*ReadLogRequest)(nil),         // 69: sheaf.wire.v1.ReadLogRequest
+	(*LogPiece)(nil),               // 70: sheaf.wire.v1.LogPiece
+	(*ReadRecordsRequest)(nil),     // 71: sheaf.wire.v1.ReadRecordsRequest
+	(*ReadRecordsReply)(nil),       // 72: sheaf.wire.v1.ReadRecordsReply
+	(*ReadTriesRequest)(nil),       // 73: sheaf.wire.v1.ReadTriesRequest
+	(*ReadTriesReply)(nil),         // 74: sheaf.wire.v1.ReadTriesReply
+	(*Try)(nil),                    // 75: sheaf.wire.v1.Try
+	(*ReadFailedRequest)(nil),      // 76: sheaf.wire.v1.ReadFailedRequest
+	(*FailedOutput)(nil),           // 77: sheaf.wire.v1.FailedOutput
+	(*ReadGapsRequest)(nil),        // 78: sheaf.wire.v1.ReadGapsRequest
+	(*Gaps)(nil),                   // 79: sheaf.wire.v1.Gaps
+	(*CheckTracesRequest)(nil),     // 80: sheaf.wire.v1.CheckTracesRequest
+	(*HostTrace)(nil),              // 81: sheaf.wire.v1.HostTrace
+	(*CheckTracesReply)(nil),       // 82: sheaf.wire.v1.CheckTracesReply
+	(*ReadFileRequest)(nil),        // 83: sheaf.wire.v1.ReadFileRequest
+	(*FilePiece)(nil),              // 84: sheaf.wire.v1.FilePiece
+	(*ReadResultRequest)(nil),      // 85: sheaf.wire.v1.ReadResultRequest
+	(*ResultPaths)(nil),            // 86: sheaf.wire.v1.ResultPaths
+	(*ResultPiece)(nil),            // 87: sheaf.wire.v1.ResultPiece
+	(*PackPiece)(nil),              // 88: sheaf.wire.v1.PackPiece
+	(*PutPackReply)(nil),           // 89: sheaf.wire.v1.PutPackReply
+	(*SpaceRequest)(nil),           // 90: sheaf.wire.v1.SpaceRequest
+	(*SpaceReply)(nil),             // 91: sheaf.wire.v1.SpaceReply
+	(*PushRequest)(nil),            // 92: sheaf.wire.v1.PushRequest
+	(*PushReply)(nil),              // 93: sheaf.wire.v1.PushReply
+	(*PublishRequest)(nil),         // 94: sheaf.wire.v1.PublishRequest
+	(*PublishReply)(nil),           // 95: sheaf.wire.v1.PublishReply
+	(*SwarmRequest)(nil),           // 96: sheaf.wire.v1.SwarmRequest
+	(*SwarmFile)(nil),              // 97: sheaf.wire.v1.SwarmFile
+	(*SwarmJoin)(nil),              // 98: sheaf.wire.v1.SwarmJoin
+	(*SwarmDone)(nil),              // 99: sheaf.wire.v1.SwarmDone
+	(*SwarmOrder)(nil),             // 100: sheaf.wire.v1.SwarmOrder
+	(*ReadSharedRequest)(nil),      // 101: sheaf.wire.v1.ReadSharedRequest
+	(*KeyringRequest)(nil),         // 102: sheaf.wire.v1.KeyringRequest
+	(*KeyringResponse)(nil),        // 103: sheaf.wire.v1.KeyringResponse
+	(*StatsRequest)(nil),           // 104: sheaf.wire.v1.StatsRequest
+	(*StatsResponse)(nil),          // 105: sheaf.wire.v1.StatsResponse
+	(*LeaveRequest)(nil),           // 106: sheaf.wire.v1.LeaveRequest
+	(*LeaveResponse)(nil),          // 107: sheaf.wire.v1.LeaveResponse
+	(*SharedPolicy)(nil),           // 108: sheaf.wire.v1.SharedPolicy
+	(*SharedNamespace)(nil),        // 109: sheaf.wire.v1.SharedNamespace
+	(*SharedToken)(nil),            // 110: sheaf.wire.v1.SharedToken
+	(*AccessChanges)(nil),          // 111: sheaf.wire.v1.AccessChanges
+	(*AccessFollower)(nil),         // 112: sheaf.wire.v1.AccessFollower
+	(*AccessUpdate)(nil),           // 113: sheaf.wire.v1.AccessUpdate
+	(*CopyManifestRequest)(nil),    // 114: sheaf.wire.v1.CopyManifestRequest
+	(*ListInputsRequest)(nil),      // 115: sheaf.wire.v1.ListInputsRequest
+	(*RelayedRecords)(nil),         // 116: sheaf.wire.v1.RelayedRecords
+	(*RelayedFile)(nil),            // 117: sheaf.wire.v1.RelayedFile
+	(*Guarantees_Run)(nil),         // 118: sheaf.wire.v1.Guarantees.Run
 }
 var file_wire_proto_depIdxs = []int32{
 	0,   // 0: sheaf.wire.v1.Executions.kind:type_name -> sheaf.wire.v1.Kind
@@ -9887,7 +9971,7 @@ var file_wire_proto_depIdxs = []int32{
 	3,   // 7: sheaf.wire.v1.FromClient.running:type_name -> sheaf.wire.v1.Executions
 	17,  // 8: sheaf.wire.v1.FromClient.taken_back:type_name -> sheaf.wire.v1.TakenBack
 	18,  // 9: sheaf.wire.v1.FromClient.pulse:type_name -> sheaf.wire.v1.Pulse
-	26,  // 10: sheaf.wire.v1.FromClient.prepared:type_name -> sheaf.wire.v1.PrepareResult
+	27,  // 10: sheaf.wire.v1.FromClient.prepared:type_name -> sheaf.wire.v1.PrepareResult
 	11,  // 11: sheaf.wire.v1.FromClient.lacking:type_name -> sheaf.wire.v1.Lacking
 	12,  // 12: sheaf.wire.v1.FromClient.fetched:type_name -> sheaf.wire.v1.Fetched
 	15,  // 13: sheaf.wire.v1.FromClient.deleted:type_name -> sheaf.wire.v1.Deleted
@@ -9907,140 +9991,141 @@ var file_wire_proto_depIdxs = []int32{
 	19,  // 27: sheaf.wire.v1.Pulse.fetching:type_name -> sheaf.wire.v1.Fetching
 	22,  // 28: sheaf.wire.v1.Outages.list:type_name -> sheaf.wire.v1.Outage
 	3,   // 29: sheaf.wire.v1.Outage.outputs:type_name -> sheaf.wire.v1.Executions
-	0,   // 30: sheaf.wire.v1.PrepareResult.kind:type_name -> sheaf.wire.v1.Kind
-	32,  // 31: sheaf.wire.v1.FromServer.welcome:type_name -> sheaf.wire.v1.Welcome
-	35,  // 32: sheaf.wire.v1.FromServer.run:type_name -> sheaf.wire.v1.RunSpec
-	3,   // 33: sheaf.wire.v1.FromServer.assign:type_name -> sheaf.wire.v1.Executions
-	3,   // 34: sheaf.wire.v1.FromServer.kill:type_name -> sheaf.wire.v1.Executions
-	34,  // 35: sheaf.wire.v1.FromServer.take_back:type_name -> sheaf.wire.v1.TakeBack
-	7,   // 36: sheaf.wire.v1.FromServer.answers:type_name -> sheaf.wire.v1.Answers
-	33,  // 37: sheaf.wire.v1.FromServer.lease:type_name -> sheaf.wire.v1.Lease
-	36,  // 38: sheaf.wire.v1.FromServer.end:type_name -> sheaf.wire.v1.RunEnd
-	31,  // 39: sheaf.wire.v1.FromServer.fetch:type_name -> sheaf.wire.v1.Fetch
-	30,  // 40: sheaf.wire.v1.FromServer.expected:type_name -> sheaf.wire.v1.Expected
-	3,   // 41: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
-	29,  // 42: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
-	28,  // 43: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
-	117, // 44: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
-	3,   // 45: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
-	3,   // 46: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
-	3,   // 47: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
-	3,   // 48: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
-	3,   // 49: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
-	37,  // 50: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	38,  // 51: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	40,  // 52: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
-	3,   // 53: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
-	44,  // 54: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
-	47,  // 55: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
-	47,  // 56: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
-	1,   // 57: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
-	53,  // 58: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
-	3,   // 59: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
-	3,   // 60: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
-	2,   // 61: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
-	64,  // 62: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
-	74,  // 63: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
-	80,  // 64: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
-	85,  // 65: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
-	4,   // 66: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
-	7,   // 67: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
-	82,  // 68: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
-	96,  // 69: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
-	97,  // 70: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
-	98,  // 71: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
-	107, // 72: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
-	108, // 73: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
-	109, // 74: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
-	110, // 75: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
-	70,  // 76: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
-	82,  // 77: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
-	0,   // 78: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
-	8,   // 79: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 80: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
-	39,  // 81: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
-	42,  // 82: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
-	44,  // 83: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
-	49,  // 84: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
-	51,  // 85: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
-	54,  // 86: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
-	56,  // 87: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
-	58,  // 88: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
-	60,  // 89: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
-	46,  // 90: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
-	62,  // 91: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
-	68,  // 92: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
-	70,  // 93: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
-	72,  // 94: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
-	77,  // 95: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
-	75,  // 96: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
-	82,  // 97: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
-	84,  // 98: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
-	66,  // 99: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
-	65,  // 100: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
-	91,  // 101: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
-	87,  // 102: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
-	89,  // 103: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
-	79,  // 104: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
-	93,  // 105: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
-	95,  // 106: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
-	100, // 107: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
-	101, // 108: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
-	103, // 109: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
-	105, // 110: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
-	111, // 111: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
-	8,   // 112: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
-	10,  // 113: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
-	113, // 114: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
-	114, // 115: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
-	66,  // 116: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
-	115, // 117: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
-	116, // 118: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
-	9,   // 119: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	27,  // 120: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
-	41,  // 121: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
-	37,  // 122: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
-	45,  // 123: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
-	50,  // 124: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
-	52,  // 125: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
-	55,  // 126: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
-	57,  // 127: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
-	59,  // 128: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
-	61,  // 129: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
-	48,  // 130: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
-	63,  // 131: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
-	69,  // 132: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
-	71,  // 133: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	73,  // 134: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
-	78,  // 135: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
-	76,  // 136: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
-	83,  // 137: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	86,  // 138: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
-	67,  // 139: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
-	86,  // 140: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
-	92,  // 141: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
-	88,  // 142: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
-	90,  // 143: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
-	81,  // 144: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
-	94,  // 145: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
-	99,  // 146: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
-	83,  // 147: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
-	102, // 148: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
-	104, // 149: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
-	106, // 150: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
-	112, // 151: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
-	9,   // 152: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
-	27,  // 153: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
-	39,  // 154: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
-	39,  // 155: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
-	67,  // 156: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
-	71,  // 157: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
-	83,  // 158: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
-	119, // [119:159] is the sub-list for method output_type
-	79,  // [79:119] is the sub-list for method input_type
-	79,  // [79:79] is the sub-list for extension type_name
-	79,  // [79:79] is the sub-list for extension extendee
-	0,   // [0:79] is the sub-list for field type_name
+	26,  // 30: sheaf.wire.v1.RunRate.width:type_name -> sheaf.wire.v1.Width
+	0,   // 31: sheaf.wire.v1.PrepareResult.kind:type_name -> sheaf.wire.v1.Kind
+	33,  // 32: sheaf.wire.v1.FromServer.welcome:type_name -> sheaf.wire.v1.Welcome
+	36,  // 33: sheaf.wire.v1.FromServer.run:type_name -> sheaf.wire.v1.RunSpec
+	3,   // 34: sheaf.wire.v1.FromServer.assign:type_name -> sheaf.wire.v1.Executions
+	3,   // 35: sheaf.wire.v1.FromServer.kill:type_name -> sheaf.wire.v1.Executions
+	35,  // 36: sheaf.wire.v1.FromServer.take_back:type_name -> sheaf.wire.v1.TakeBack
+	7,   // 37: sheaf.wire.v1.FromServer.answers:type_name -> sheaf.wire.v1.Answers
+	34,  // 38: sheaf.wire.v1.FromServer.lease:type_name -> sheaf.wire.v1.Lease
+	37,  // 39: sheaf.wire.v1.FromServer.end:type_name -> sheaf.wire.v1.RunEnd
+	32,  // 40: sheaf.wire.v1.FromServer.fetch:type_name -> sheaf.wire.v1.Fetch
+	31,  // 41: sheaf.wire.v1.FromServer.expected:type_name -> sheaf.wire.v1.Expected
+	3,   // 42: sheaf.wire.v1.FromServer.discard:type_name -> sheaf.wire.v1.Executions
+	30,  // 43: sheaf.wire.v1.FromServer.evict:type_name -> sheaf.wire.v1.Evict
+	29,  // 44: sheaf.wire.v1.FromServer.guarantees:type_name -> sheaf.wire.v1.Guarantees
+	118, // 45: sheaf.wire.v1.Guarantees.runs:type_name -> sheaf.wire.v1.Guarantees.Run
+	3,   // 46: sheaf.wire.v1.Expected.outputs:type_name -> sheaf.wire.v1.Executions
+	3,   // 47: sheaf.wire.v1.Fetch.outputs:type_name -> sheaf.wire.v1.Executions
+	3,   // 48: sheaf.wire.v1.Welcome.kill:type_name -> sheaf.wire.v1.Executions
+	3,   // 49: sheaf.wire.v1.Welcome.start:type_name -> sheaf.wire.v1.Executions
+	3,   // 50: sheaf.wire.v1.Welcome.report:type_name -> sheaf.wire.v1.Executions
+	38,  // 51: sheaf.wire.v1.PutManifestRequest.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	39,  // 52: sheaf.wire.v1.PutManifestRequest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	41,  // 53: sheaf.wire.v1.PutManifestRequest.locality:type_name -> sheaf.wire.v1.Locality
+	3,   // 54: sheaf.wire.v1.DataClaims.outputs:type_name -> sheaf.wire.v1.Executions
+	45,  // 55: sheaf.wire.v1.MergeReport.attempt:type_name -> sheaf.wire.v1.ReadOutputsRequest
+	48,  // 56: sheaf.wire.v1.MergeReport.relayed:type_name -> sheaf.wire.v1.NodeError
+	48,  // 57: sheaf.wire.v1.MergeReport.unreachable:type_name -> sheaf.wire.v1.NodeError
+	1,   // 58: sheaf.wire.v1.SealResultResponse.verdict:type_name -> sheaf.wire.v1.Verdict
+	54,  // 59: sheaf.wire.v1.ReadSecretsResponse.secrets:type_name -> sheaf.wire.v1.SecretValue
+	3,   // 60: sheaf.wire.v1.FindHolderRequest.ended:type_name -> sheaf.wire.v1.Executions
+	3,   // 61: sheaf.wire.v1.FindHolderResponse.valid:type_name -> sheaf.wire.v1.Executions
+	2,   // 62: sheaf.wire.v1.DrainSelfRequest.step:type_name -> sheaf.wire.v1.DrainSelfRequest.Step
+	65,  // 63: sheaf.wire.v1.PreviewReply.total:type_name -> sheaf.wire.v1.PreviewTotal
+	75,  // 64: sheaf.wire.v1.ReadTriesReply.tries:type_name -> sheaf.wire.v1.Try
+	81,  // 65: sheaf.wire.v1.CheckTracesReply.returned:type_name -> sheaf.wire.v1.HostTrace
+	86,  // 66: sheaf.wire.v1.ReadResultRequest.paths:type_name -> sheaf.wire.v1.ResultPaths
+	4,   // 67: sheaf.wire.v1.PushRequest.results:type_name -> sheaf.wire.v1.Results
+	7,   // 68: sheaf.wire.v1.PushReply.answers:type_name -> sheaf.wire.v1.Answers
+	83,  // 69: sheaf.wire.v1.PublishRequest.file:type_name -> sheaf.wire.v1.ReadFileRequest
+	97,  // 70: sheaf.wire.v1.SwarmRequest.file:type_name -> sheaf.wire.v1.SwarmFile
+	98,  // 71: sheaf.wire.v1.SwarmRequest.join:type_name -> sheaf.wire.v1.SwarmJoin
+	99,  // 72: sheaf.wire.v1.SwarmRequest.done:type_name -> sheaf.wire.v1.SwarmDone
+	108, // 73: sheaf.wire.v1.AccessChanges.put_policies:type_name -> sheaf.wire.v1.SharedPolicy
+	109, // 74: sheaf.wire.v1.AccessChanges.put_namespaces:type_name -> sheaf.wire.v1.SharedNamespace
+	110, // 75: sheaf.wire.v1.AccessChanges.put_tokens:type_name -> sheaf.wire.v1.SharedToken
+	111, // 76: sheaf.wire.v1.AccessUpdate.changes:type_name -> sheaf.wire.v1.AccessChanges
+	71,  // 77: sheaf.wire.v1.RelayedRecords.request:type_name -> sheaf.wire.v1.ReadRecordsRequest
+	83,  // 78: sheaf.wire.v1.RelayedFile.request:type_name -> sheaf.wire.v1.ReadFileRequest
+	0,   // 79: sheaf.wire.v1.Guarantees.Run.kind:type_name -> sheaf.wire.v1.Kind
+	8,   // 80: sheaf.wire.v1.Servers.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 81: sheaf.wire.v1.Servers.Session:input_type -> sheaf.wire.v1.FromClient
+	40,  // 82: sheaf.wire.v1.Servers.PutManifest:input_type -> sheaf.wire.v1.PutManifestRequest
+	43,  // 83: sheaf.wire.v1.Servers.ReadManifest:input_type -> sheaf.wire.v1.ReadManifestRequest
+	45,  // 84: sheaf.wire.v1.Servers.ReadOutputs:input_type -> sheaf.wire.v1.ReadOutputsRequest
+	50,  // 85: sheaf.wire.v1.Servers.SealResult:input_type -> sheaf.wire.v1.SealResultRequest
+	52,  // 86: sheaf.wire.v1.Servers.ReadSecrets:input_type -> sheaf.wire.v1.ReadSecretsRequest
+	55,  // 87: sheaf.wire.v1.Servers.FindHolder:input_type -> sheaf.wire.v1.FindHolderRequest
+	57,  // 88: sheaf.wire.v1.Servers.FindCheckpoint:input_type -> sheaf.wire.v1.FindCheckpointRequest
+	59,  // 89: sheaf.wire.v1.Servers.DrainSelf:input_type -> sheaf.wire.v1.DrainSelfRequest
+	61,  // 90: sheaf.wire.v1.Servers.LeaderTerm:input_type -> sheaf.wire.v1.LeaderTermRequest
+	47,  // 91: sheaf.wire.v1.Servers.ReportMerge:input_type -> sheaf.wire.v1.MergeReport
+	63,  // 92: sheaf.wire.v1.Nodes.Preview:input_type -> sheaf.wire.v1.PreviewRequest
+	69,  // 93: sheaf.wire.v1.Nodes.ReadLog:input_type -> sheaf.wire.v1.ReadLogRequest
+	71,  // 94: sheaf.wire.v1.Nodes.ReadRecords:input_type -> sheaf.wire.v1.ReadRecordsRequest
+	73,  // 95: sheaf.wire.v1.Nodes.ReadTries:input_type -> sheaf.wire.v1.ReadTriesRequest
+	78,  // 96: sheaf.wire.v1.Nodes.ReadGaps:input_type -> sheaf.wire.v1.ReadGapsRequest
+	76,  // 97: sheaf.wire.v1.Nodes.ReadFailed:input_type -> sheaf.wire.v1.ReadFailedRequest
+	83,  // 98: sheaf.wire.v1.Nodes.ReadFile:input_type -> sheaf.wire.v1.ReadFileRequest
+	85,  // 99: sheaf.wire.v1.Nodes.ReadResult:input_type -> sheaf.wire.v1.ReadResultRequest
+	67,  // 100: sheaf.wire.v1.Nodes.Survey:input_type -> sheaf.wire.v1.SurveyRequest
+	66,  // 101: sheaf.wire.v1.Nodes.Checkout:input_type -> sheaf.wire.v1.CheckoutRequest
+	92,  // 102: sheaf.wire.v1.Nodes.Push:input_type -> sheaf.wire.v1.PushRequest
+	88,  // 103: sheaf.wire.v1.Nodes.PutPack:input_type -> sheaf.wire.v1.PackPiece
+	90,  // 104: sheaf.wire.v1.Nodes.Space:input_type -> sheaf.wire.v1.SpaceRequest
+	80,  // 105: sheaf.wire.v1.Nodes.CheckTraces:input_type -> sheaf.wire.v1.CheckTracesRequest
+	94,  // 106: sheaf.wire.v1.Nodes.Publish:input_type -> sheaf.wire.v1.PublishRequest
+	96,  // 107: sheaf.wire.v1.Nodes.Swarm:input_type -> sheaf.wire.v1.SwarmRequest
+	101, // 108: sheaf.wire.v1.Nodes.ReadShared:input_type -> sheaf.wire.v1.ReadSharedRequest
+	102, // 109: sheaf.wire.v1.Agents.Keyring:input_type -> sheaf.wire.v1.KeyringRequest
+	104, // 110: sheaf.wire.v1.Peers.Stats:input_type -> sheaf.wire.v1.StatsRequest
+	106, // 111: sheaf.wire.v1.Peers.Leave:input_type -> sheaf.wire.v1.LeaveRequest
+	112, // 112: sheaf.wire.v1.Regions.FollowAccess:input_type -> sheaf.wire.v1.AccessFollower
+	8,   // 113: sheaf.wire.v1.Regions.Register:input_type -> sheaf.wire.v1.RegisterRequest
+	10,  // 114: sheaf.wire.v1.Regions.Session:input_type -> sheaf.wire.v1.FromClient
+	114, // 115: sheaf.wire.v1.Regions.CopyManifest:input_type -> sheaf.wire.v1.CopyManifestRequest
+	115, // 116: sheaf.wire.v1.Regions.ListInputs:input_type -> sheaf.wire.v1.ListInputsRequest
+	67,  // 117: sheaf.wire.v1.Regions.SurveyInputs:input_type -> sheaf.wire.v1.SurveyRequest
+	116, // 118: sheaf.wire.v1.Relays.ReadRecords:input_type -> sheaf.wire.v1.RelayedRecords
+	117, // 119: sheaf.wire.v1.Relays.ReadFile:input_type -> sheaf.wire.v1.RelayedFile
+	9,   // 120: sheaf.wire.v1.Servers.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	28,  // 121: sheaf.wire.v1.Servers.Session:output_type -> sheaf.wire.v1.FromServer
+	42,  // 122: sheaf.wire.v1.Servers.PutManifest:output_type -> sheaf.wire.v1.PutManifestResponse
+	38,  // 123: sheaf.wire.v1.Servers.ReadManifest:output_type -> sheaf.wire.v1.ManifestChunk
+	46,  // 124: sheaf.wire.v1.Servers.ReadOutputs:output_type -> sheaf.wire.v1.Outputs
+	51,  // 125: sheaf.wire.v1.Servers.SealResult:output_type -> sheaf.wire.v1.SealResultResponse
+	53,  // 126: sheaf.wire.v1.Servers.ReadSecrets:output_type -> sheaf.wire.v1.ReadSecretsResponse
+	56,  // 127: sheaf.wire.v1.Servers.FindHolder:output_type -> sheaf.wire.v1.FindHolderResponse
+	58,  // 128: sheaf.wire.v1.Servers.FindCheckpoint:output_type -> sheaf.wire.v1.FindCheckpointResponse
+	60,  // 129: sheaf.wire.v1.Servers.DrainSelf:output_type -> sheaf.wire.v1.DrainSelfResponse
+	62,  // 130: sheaf.wire.v1.Servers.LeaderTerm:output_type -> sheaf.wire.v1.LeaderTermResponse
+	49,  // 131: sheaf.wire.v1.Servers.ReportMerge:output_type -> sheaf.wire.v1.MergeReportReply
+	64,  // 132: sheaf.wire.v1.Nodes.Preview:output_type -> sheaf.wire.v1.PreviewReply
+	70,  // 133: sheaf.wire.v1.Nodes.ReadLog:output_type -> sheaf.wire.v1.LogPiece
+	72,  // 134: sheaf.wire.v1.Nodes.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	74,  // 135: sheaf.wire.v1.Nodes.ReadTries:output_type -> sheaf.wire.v1.ReadTriesReply
+	79,  // 136: sheaf.wire.v1.Nodes.ReadGaps:output_type -> sheaf.wire.v1.Gaps
+	77,  // 137: sheaf.wire.v1.Nodes.ReadFailed:output_type -> sheaf.wire.v1.FailedOutput
+	84,  // 138: sheaf.wire.v1.Nodes.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	87,  // 139: sheaf.wire.v1.Nodes.ReadResult:output_type -> sheaf.wire.v1.ResultPiece
+	68,  // 140: sheaf.wire.v1.Nodes.Survey:output_type -> sheaf.wire.v1.SurveyReply
+	87,  // 141: sheaf.wire.v1.Nodes.Checkout:output_type -> sheaf.wire.v1.ResultPiece
+	93,  // 142: sheaf.wire.v1.Nodes.Push:output_type -> sheaf.wire.v1.PushReply
+	89,  // 143: sheaf.wire.v1.Nodes.PutPack:output_type -> sheaf.wire.v1.PutPackReply
+	91,  // 144: sheaf.wire.v1.Nodes.Space:output_type -> sheaf.wire.v1.SpaceReply
+	82,  // 145: sheaf.wire.v1.Nodes.CheckTraces:output_type -> sheaf.wire.v1.CheckTracesReply
+	95,  // 146: sheaf.wire.v1.Nodes.Publish:output_type -> sheaf.wire.v1.PublishReply
+	100, // 147: sheaf.wire.v1.Nodes.Swarm:output_type -> sheaf.wire.v1.SwarmOrder
+	84,  // 148: sheaf.wire.v1.Nodes.ReadShared:output_type -> sheaf.wire.v1.FilePiece
+	103, // 149: sheaf.wire.v1.Agents.Keyring:output_type -> sheaf.wire.v1.KeyringResponse
+	105, // 150: sheaf.wire.v1.Peers.Stats:output_type -> sheaf.wire.v1.StatsResponse
+	107, // 151: sheaf.wire.v1.Peers.Leave:output_type -> sheaf.wire.v1.LeaveResponse
+	113, // 152: sheaf.wire.v1.Regions.FollowAccess:output_type -> sheaf.wire.v1.AccessUpdate
+	9,   // 153: sheaf.wire.v1.Regions.Register:output_type -> sheaf.wire.v1.RegisterResponse
+	28,  // 154: sheaf.wire.v1.Regions.Session:output_type -> sheaf.wire.v1.FromServer
+	40,  // 155: sheaf.wire.v1.Regions.CopyManifest:output_type -> sheaf.wire.v1.PutManifestRequest
+	40,  // 156: sheaf.wire.v1.Regions.ListInputs:output_type -> sheaf.wire.v1.PutManifestRequest
+	68,  // 157: sheaf.wire.v1.Regions.SurveyInputs:output_type -> sheaf.wire.v1.SurveyReply
+	72,  // 158: sheaf.wire.v1.Relays.ReadRecords:output_type -> sheaf.wire.v1.ReadRecordsReply
+	84,  // 159: sheaf.wire.v1.Relays.ReadFile:output_type -> sheaf.wire.v1.FilePiece
+	120, // [120:160] is the sub-list for method output_type
+	80,  // [80:120] is the sub-list for method input_type
+	80,  // [80:80] is the sub-list for extension type_name
+	80,  // [80:80] is the sub-list for extension extendee
+	0,   // [0:80] is the sub-list for field type_name
 }
 
 func init() { file_wire_proto_init() }
@@ -10060,7 +10145,7 @@ func file_wire_proto_init() {
 		(*FromClient_Deleted)(nil),
 		(*FromClient_Crowded)(nil),
 	}
-	file_wire_proto_msgTypes[24].OneofWrappers = []any{
+	file_wire_proto_msgTypes[25].OneofWrappers = []any{
 		(*FromServer_Welcome)(nil),
 		(*FromServer_Run)(nil),
 		(*FromServer_Assign)(nil),
@@ -10075,17 +10160,17 @@ func file_wire_proto_init() {
 		(*FromServer_Evict)(nil),
 		(*FromServer_Guarantees)(nil),
 	}
-	file_wire_proto_msgTypes[36].OneofWrappers = []any{
+	file_wire_proto_msgTypes[37].OneofWrappers = []any{
 		(*PutManifestRequest_Chunk)(nil),
 		(*PutManifestRequest_Seal)(nil),
 	}
-	file_wire_proto_msgTypes[60].OneofWrappers = []any{
+	file_wire_proto_msgTypes[61].OneofWrappers = []any{
 		(*PreviewReply_PartitionJson)(nil),
 		(*PreviewReply_Total)(nil),
 		(*PreviewReply_Chunk)(nil),
 		(*PreviewReply_Piece)(nil),
 	}
-	file_wire_proto_msgTypes[92].OneofWrappers = []any{
+	file_wire_proto_msgTypes[93].OneofWrappers = []any{
 		(*SwarmRequest_File)(nil),
 		(*SwarmRequest_Join)(nil),
 		(*SwarmRequest_Done)(nil),
@@ -10096,7 +10181,7 @@ func file_wire_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_wire_proto_rawDesc), len(file_wire_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   115,
+			NumMessages:   116,
 			NumExtensions: 0,
 			NumServices:   6,
 		},

@@ -22,7 +22,8 @@ func (s *step) registerJob(c *RegisterJob) error {
 		if c.Share != nil || old.Share != nil {
 			return s.sameShare(old, c.Share)
 		}
-		if !bytes.Equal(old.JobJSON, c.JobJson) {
+		// The first submission may have come before the level rose.
+		if !bytes.Equal(old.JobJSON, c.JobJson) && !bytes.Equal(old.JobJSON, state.JobJSONAt(level.Chains, c.JobJson)) {
 			return sheaf.Conflict.New("run " + c.Run + " exists with another job").WithField("id").WithHint("choose another ID")
 		}
 		s.reply.Existing, s.reply.Status = true, old.Status

@@ -74,7 +74,7 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 	}
 	return &wire.FindHolderResponse{Valid: valid, Holder: string(holder.ID), Token: h.tokens.Sign(&wire.DataClaims{
 		Run: e.Run, Holder: string(n.ID), HolderName: n.Name, Outputs: valid, ExpiresMs: h.NowMs() + datatoken.Lifetime.Milliseconds(),
-		Push: true, PushBytes: int64(task.Resources.Limits().Disk),
+		Push: true, PushBytes: int64(task.Resources.LimitsOn(n.Resources).Disk),
 	})}, nil
 }
 

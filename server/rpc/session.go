@@ -71,9 +71,10 @@ type session struct {
 
 // specVersion identifies a version of a run's RunSpec.
 type specVersion struct {
-	generation uint32
-	priority   int
-	paused     bool // only for regions
+	generation     uint32
+	priority       int
+	paused         bool // only for regions
+	hasMemoryQuota bool
 }
 
 // stream is the part of a gRPC stream that a session uses.
@@ -484,18 +485,19 @@ func (s *session) sendSpec(st stream, snap *state.Snapshot, run sheaf.RunID) err
 	if r == nil {
 		return nil
 	}
-	version := specVersion{r.Generation, r.Priority(), s.region != "" && r.Paused()}
+	_, hasMemoryQuota := snap.Quota(r.Job.Namespace).Limit[state.Memory]
+	version := specVersion{r.Generation, r.Priority(), s.region != "" && r.Paused(), hasMemoryQuota}
 	if s.specs[run] == version {
 		return nil
 	}
 	s.knownRuns[run] = true
 	spec := &wire.RunSpec{
 		Run: string(run), Generation: r.Generation, JobJson: r.SpecJSON(), Partitions: uint32(r.Counts().Total), ImageDigest: r.Image,
-		Priority: uint32(r.Priority()), Rerun: r.Rerun,
+		Priority: uint32(r.Priority()), Rerun: r.Rerun, HasMemoryQuota: hasMemoryQuota,
 		ReduceDigest: r.Reduce.Image, Share: r.Share != nil, FirstPartition: r.FirstListed(), Level: snap.Level(),
 	}
 	if s.region != "" {
-		spec.JobJson, spec.Created, spec.Epoch = r.ShareJSON(s.region), r.Created, snap.Epoch()
+		spec.JobJson, spec.Created, spec.Epoch = state.JobJSONAt(s.level, r.ShareJSON(s.region)), r.Created, snap.Epoch()
 		spec.Paused = r.Paused()
 	}
 	if r.Manifest.Sealed {

@@ -30,6 +30,9 @@ func budget(c *candidate) int {
 		return max(1, int(float64(c.slots)*(1-rate)))
 	}
 	ahead := int(math.Ceil(min(c.Rate*lookaheadSeconds, maxLookahead)))
+	if c.Slots == 0 && !c.Region { // it may widen faster than it can report that
+		ahead = max(ahead, 2*c.fit-c.slots)
+	}
 	return c.slots + max(c.slots, ahead)
 }
 
@@ -98,7 +101,7 @@ func fill(candidates []candidate, n int) {
 func fillEvenly(candidates []candidate, n int) {
 	hasSlot := func(c *candidate) bool {
 		const rounding = 1e-9
-		return c.spare() > 0 && occupancy(c)+c.preference+1/float64(c.slots) <= 1+rounding
+		return c.spare() > 0 && c.Assigned+c.planned < c.slots && c.Load+float64(c.planned+1)/float64(c.slots) <= 1+rounding
 	}
 	var open []*candidate
 	for i := range candidates {
@@ -129,7 +132,7 @@ func fillEvenly(candidates []candidate, n int) {
 // occupancy returns how full a node is with the work of all runs, in units of slots. A node that meets all of the
 // job's affinities counts as emptier by all its slots. So it is filled before a node that meets none gets anything.
 func occupancy(c *candidate) float64 {
-	return max(c.Load, float64(c.Assigned)/float64(c.slots)) + float64(c.planned)/float64(c.slots) - c.preference
+	return max(c.Load, c.Busy, float64(c.Assigned)/float64(c.slots)) + float64(c.planned)/float64(c.slots) - c.preference
 }
 
 // countAtLevel returns how many executions bring a node to a level.

@@ -58,9 +58,10 @@ func filter(r *Request) ([]candidate, Explanation) {
 			continue
 		}
 		c := candidate{Node: n, preference: required.Preference(n.Node)}
-		c.slots, c.limit = slots(n, r.Job)
+		c.fit, c.limit = match.Slots(n.Node, r.Job.Task.Resources)
+		c.slots, c.limit = slots(n, r.Job, c.limit)
 		if n.Claimed {
-			c.preference += n.Load + claimWeight
+			c.preference += max(n.Load, n.Busy) + claimWeight
 		}
 		candidates = append(candidates, c)
 	}
@@ -71,7 +72,8 @@ func filter(r *Request) ([]candidate, Explanation) {
 	}
 	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Compare(a.ID, b.ID) })
 	return candidates, Explanation{Nodes: len(r.Nodes), Feasible: len(candidates), Reasons: rejected.reasons(),
-		Preferred: slices.Concat(penalizeFailing(candidates), penalizeBusyDevices(r, candidates), preferLocal(r, candidates))}
+		Preferred: slices.Concat(penalizeFailing(candidates), penalizeBusyDevices(r, candidates), preferLocal(r, candidates),
+			describeWidths(candidates))}
 }
 
 // claimWeight puts a claimed node before all others: it outweighs their affinities, its own penalties and its lookahead.
@@ -231,15 +233,18 @@ func applyLocalPin(r *Request, candidates []candidate, inputs []match.Input, rej
 // initialRegionSlots is how many executions a region gets before it has reported its capacity.
 const initialRegionSlots = 16
 
-// slots returns how many executions of the job a node runs concurrently, as measured there or else as its resources allow, and the resource
-// that limits them.
-func slots(n *Node, j *sheaf.Job) (int, string) {
-	fit, resource := match.Slots(n.Node, j.Task.Resources)
+// slots returns how many executions of the job a node runs concurrently, as measured there or else at first, and the resource that limits
+// them. The given one limits its reservations.
+func slots(n *Node, j *sheaf.Job, resource string) (int, string) {
 	switch {
+	case n.Width.Memory > 0:
+		return n.Slots, "memory"
+	case n.Width.Cores > 0:
+		return n.Slots, "cores"
 	case n.Slots > 0:
 		return n.Slots, resource
 	case n.Region:
 		return initialRegionSlots, "room"
 	}
-	return fit, resource
+	return InitialSlots(n.Node, &j.Task), resource
 }

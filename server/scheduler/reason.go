@@ -38,6 +38,7 @@ const (
 	Unreachable   Code = "unreachable"    // nobody could read its outputs, and another node can take the work
 	Full          Code = "full"           // suitable, but has its share of this run already
 	Failing       Code = "failing"        // executions of other runs fail there, so that other nodes come first
+	Narrow        Code = "narrow"         // runs fewer executions than fit, by what it has measured of them
 	DataLocality  Code = "near"           // has data of the run: a reason for the node, not against it
 )
 
@@ -53,7 +54,7 @@ type Explanation struct {
 	Nodes    int      `json:"nodes"`    // all known nodes
 	Feasible int      `json:"feasible"` // could take the work, now or once they have capacity
 	Reasons  []Reason `json:"reasons,omitempty"`
-	// Preferred lists nodes that get work before or after others, and why.
+	// Preferred lists nodes that get work before or after others, or less of it, and why.
 	Preferred []Reason `json:"preferred,omitempty"`
 }
 

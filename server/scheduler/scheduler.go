@@ -40,6 +40,8 @@ type Node struct {
 
 	Assigned    int     // valid executions of this run there
 	Load        float64 // executions of all runs there, as a share of its capacity
+	Busy        float64 // the same by the widths of runs with unstated resources; 0 if that is not higher
+	Width       Width
 	Slots       int     // how many of this run's executions it runs concurrently, as measured; 0 if not measured
 	Rate        float64 // executions of this run that end there per second, recently
 	Succeeded   int     // executions of this run that succeeded there recently
@@ -107,6 +109,7 @@ type Plan struct {
 type candidate struct {
 	*Node
 	slots int
+	fit   int    // by the reservations alone
 	limit string // the resource that limits slots: cpu, memory, disk or pids
 	// preference scores how well the node meets the job's affinities, from -1 to 1, plus a little for data that it already has.
 	preference float64
@@ -191,11 +194,25 @@ func Schedule(r Request) Plan {
 // BackupCandidates returns the nodes that can take a backup of the run, however busy they are, with their slots. It leaves out nodes on
 // which most executions fail.
 func BackupCandidates(r Request) map[sheaf.NodeID]int {
+	return reliableNodes(r, func(c *candidate) int { return c.slots })
+}
+
+// ReservableSlots is [BackupCandidates] without the widths of unstated resources. Those limit one run, and not the node.
+func ReservableSlots(r Request) map[sheaf.NodeID]int {
+	return reliableNodes(r, func(c *candidate) int {
+		if !c.Region && (c.Slots == 0 || c.Width.IsMeasured) {
+			return c.fit
+		}
+		return c.slots
+	})
+}
+
+func reliableNodes(r Request, slots func(*candidate) int) map[sheaf.NodeID]int {
 	candidates, _ := filter(&r)
 	feasible := make(map[sheaf.NodeID]int, len(candidates))
 	for i := range candidates {
 		if c := &candidates[i]; !c.unreliable() {
-			feasible[c.ID] = c.slots
+			feasible[c.ID] = slots(c)
 		}
 	}
 	return feasible

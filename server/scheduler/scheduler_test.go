@@ -363,3 +363,26 @@ func BenchmarkMillionOverThousand(b *testing.B) {
 		}
 	}
 }
+
+func TestWidthsAreSlots(t *testing.T) {
+	measures := func(n *scheduler.Node) {
+		n.Attributes = map[string]string{"cpu.cores": "2"}
+		n.Drivers[0].Attributes = map[string]string{"driver.wasm.samples": "true"}
+	}
+	narrow := func(n *scheduler.Node) {
+		n.Assigned, n.Slots, n.Width = 4, 2, scheduler.Width{IsMeasured: true, Cores: 2}
+	}
+	unstated := job(func(j *sheaf.Job) { j.Task.Resources.Unstated = []string{"cpu"} })
+	if old, current := node("a"), node("b", measures); scheduler.InitialSlots(old.Node, &unstated.Task) != 10 ||
+		scheduler.InitialSlots(current.Node, &unstated.Task) != current.Cores() || scheduler.InitialSlots(current.Node, &job().Task) != 10 {
+		t.Error("want one slot for each core only if the node measures, and the CPU is unstated")
+	}
+	request := scheduler.Request{Job: unstated, Ready: upTo(6), Nodes: []scheduler.Node{node("a", measures, narrow), node("b", measures)}}
+	plan := scheduler.Schedule(request)
+	if got := fmt.Sprint(count(plan)); got != "map[b:6]" {
+		t.Errorf("got %s, want all on the node that has joined", got)
+	}
+	if got := scheduler.ReservableSlots(request); got["a"] != 10 {
+		t.Errorf("got the reservable slots %v, want 10", got)
+	}
+}

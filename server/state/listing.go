@@ -81,7 +81,7 @@ func (r *Run) envIn(region string) map[string]string {
 
 // ListingJSON returns the job for another region that lists its inputs.
 func (r *Run) ListingJSON(region string) []byte {
-	clone, lists := r.Job.ShareOf(region, 0), shard.ListingJob(r.Job, region)
+	clone, lists := r.Job.ShareOf(region, 0).Stated(), shard.ListingJob(r.Job, region)
 	clone.Split, clone.Inputs, clone.Retry = lists.Split, lists.Inputs, lists.Retry
 	b, err := json.Marshal(clone)
 	must(err) // the job was decoded from JSON

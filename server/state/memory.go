@@ -11,6 +11,7 @@ import (
 func (r *Run) SetMemory(size sheaf.Size) {
 	job := *r.Job // earlier snapshots share it
 	job.Task.Resources.Memory = size
+	job.Task.Resources.State("memory")
 	r.Job, r.Memory = &job, size
 }
 
@@ -51,6 +52,11 @@ func (r *Run) Usage() *sheaf.Usage {
 	}
 	if u.Partitions == 0 {
 		return nil
+	}
+	// Quotas, operators and earlier versions keep the default as a limit. Only a partition that was killed at that size shows it.
+	wasLimited := u.Killed > 0 && u.PeakMem < 2*int64(resources.Memory)
+	if resources.IsUnstated("memory") && !wasLimited {
+		u.Memory = 0
 	}
 	return &u
 }

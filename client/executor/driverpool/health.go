@@ -36,6 +36,12 @@ func (d *Driver) LacksWorkers() bool {
 	return d.health.fingerprint.Healthy && d.attribute("workers") == ""
 }
 
+// SendsSamples reports whether the driver measures its tasks on request.
+func (d *Driver) SendsSamples() bool { return d.attribute("samples") != "" }
+
+// EnforcesMemory reports whether a driver that sends samples always enforces the memory limits of its tasks.
+func (d *Driver) EnforcesMemory() bool { return d.attribute("cgroup") != "none" }
+
 func (d *Driver) attribute(name string) string {
 	return d.health.fingerprint.Attributes["driver."+d.Name+"."+name]
 }

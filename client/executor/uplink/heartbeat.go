@@ -31,9 +31,33 @@ type heartbeat struct {
 	sequence   uint64
 	sent       time.Time
 	rates      map[sheaf.RunID]float64
+	slots      map[sheaf.RunID]slotReport
 	problem    string
 	pauses     int // hosts that throttle this node
 	isFetching bool
+}
+
+// slotReport is what a heartbeat has reported of a run's width.
+type slotReport struct {
+	slots     int
+	isSettled bool
+}
+
+// ReportSlots sends a heartbeat if the measured slots of a run have changed much. If they have doubled, that is urgent: the node has only
+// so much of the run queued.
+func (l *Link) ReportSlots() {
+	core, mayReport := l.loop.Core, l.loop.Now.Sub(l.last.sent) >= minRateReportInterval
+	for r := range core.Runs {
+		if !hasRate(r) || !r.IsMeasured() {
+			continue
+		}
+		slots, last := core.Slots(r), l.last.slots[r.ID]
+		hasChanged := math.Abs(float64(slots-last.slots)) > rateChange*float64(last.slots) || core.Width(r).GetSettled() != last.isSettled
+		if slots >= 2*last.slots || hasChanged && mayReport {
+			l.Heartbeat()
+			return
+		}
+	}
 }
 
 // Heartbeat reports the node's state now, and requests the next lease.
@@ -48,15 +72,16 @@ func (l *Link) Heartbeat() {
 		m.Preparing = l.cfg.Preparing()
 	}
 	m.Fetching = l.fetching()
-	rates := map[sheaf.RunID]float64{}
+	rates, slots := map[sheaf.RunID]float64{}, map[sheaf.RunID]slotReport{}
 	for r := range core.Runs {
 		if hasRate(r) {
-			m.Runs = append(m.Runs, &wire.RunRate{Run: string(r.ID), Rate: r.Rate(), Slots: uint32(core.Slots(r))})
-			rates[r.ID] = r.Rate()
+			x := &wire.RunRate{Run: string(r.ID), Rate: r.Rate(), Slots: uint32(core.Slots(r)), Width: core.Width(r)}
+			m.Runs = append(m.Runs, x)
+			rates[r.ID], slots[r.ID] = x.Rate, slotReport{int(x.Slots), x.Width.GetSettled()}
 		}
 	}
-	l.last = heartbeat{sequence: m.Sequence, sent: l.loop.Now, rates: rates, problem: m.Error, pauses: len(m.Pauses),
-		isFetching: len(m.Fetching) > 0}
+	l.last = heartbeat{sequence: m.Sequence, sent: l.loop.Now, rates: rates, slots: slots, problem: m.Error,
+		pauses: len(m.Pauses), isFetching: len(m.Fetching) > 0}
 	l.Send(&wire.FromClient{Body: &wire.FromClient_Pulse{Pulse: m}})
 }
 

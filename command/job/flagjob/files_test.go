@@ -100,10 +100,11 @@ func TestAttachNamedFiles(t *testing.T) {
 		if tt.wantProgram == "" {
 			tt.wantProgram = tt.command
 		}
+		unsent := findUnsentFiles(job, &job.Task, dir+tt.dir)
 		if got := describeFiles(job.Task.Files); err != nil || got != tt.want || job.Task.Config["command"] != tt.wantProgram ||
-			!slices.Equal(b.unsentFiles, tt.unsent) {
+			!slices.Equal(unsent, tt.unsent) {
 			t.Errorf("%s: got files %q, program %v, unsent %q, %v; want %+v",
-				tt.command, got, job.Task.Config["command"], b.unsentFiles, err, tt)
+				tt.command, got, job.Task.Config["command"], unsent, err, tt)
 		}
 	}
 }

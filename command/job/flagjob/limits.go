@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/jobspec"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -21,11 +22,11 @@ type limitFlags struct {
 }
 
 func (l *limitFlags) bind(f *pflag.FlagSet) {
-	f.StringVar(&l.memory, "memory", "", "`SIZE` of the memory for each task, for example 2G; default: 128MiB")
+	f.StringVar(&l.memory, "memory", "", "`SIZE` of the memory for each task, for example 2G; default: what the node has free")
 	f.StringVar(&l.maxMemory, "max-memory", "", "double the memory up to this `SIZE` for partitions that are killed for memory")
-	f.StringVar(&l.disk, "disk", "", "`SIZE` of the disk space for each task, for example 10G; default: 256MiB")
-	f.IntVar(&l.cores, "cores", 0, "reserve `N` cores for each task, whatever their clock; default: a share of one")
-	f.IntVar(&l.parallelism, "j", 0, "run at most `N` tasks concurrently; default: as many as fit")
+	f.StringVar(&l.disk, "disk", "", "`SIZE` of the disk space for each task, for example 10G; default: half of the node's")
+	f.IntVar(&l.cores, "cores", 0, "reserve `N` cores for each task, whatever their clock; default: one for each task that computes")
+	f.IntVar(&l.parallelism, "j", 0, "run at most `N` tasks concurrently; default: one for each core, and more if they wait")
 	f.DurationVar(&l.timeout, "task-timeout", 0,
 		"kill a task that runs longer than this `DURATION`; it counts as failed; default: no limit")
 	f.IntVar(&l.retries, "retries", 0, "run a failed partition up to `N` more times; default: 2")
@@ -39,6 +40,7 @@ func (l *limitFlags) apply(j *sheaf.Job, flags *pflag.FlagSet) error {
 			return err
 		}
 		j.Task.Resources.Memory = size
+		j.Task.Resources.State("memory")
 	}
 	if l.maxMemory != "" {
 		size, err := ParseMemory("max-memory", l.maxMemory)
@@ -53,6 +55,7 @@ func (l *limitFlags) apply(j *sheaf.Job, flags *pflag.FlagSet) error {
 			return err
 		}
 		j.Task.Resources.Disk = size
+		j.Task.Resources.State("disk")
 	}
 	if flags.Changed("cores") {
 		if l.cores < 1 {
@@ -78,5 +81,6 @@ func (l *limitFlags) apply(j *sheaf.Job, flags *pflag.FlagSet) error {
 		}
 		j.Retry.Attempts = l.retries + 1
 	}
+	jobspec.SettleUnstated(j)
 	return nil
 }

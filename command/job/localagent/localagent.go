@@ -89,6 +89,9 @@ func (a *Agent) MustFinish() { a.mustFinish.Store(true) }
 
 // Flush commits the results of the tasks that have exited, which stopping their run would discard. No task of any run starts afterwards.
 func (a *Agent) Flush(ctx context.Context) {
+	if a.flush == nil { // it has no client that runs tasks
+		return
+	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
 	a.flush(ctx)

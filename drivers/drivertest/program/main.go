@@ -161,15 +161,25 @@ var verbs = map[string]func(args []string){
 	},
 	// grow MIB allocates that much memory and touches all of it.
 	"grow": func(args []string) {
-		for range mustAtoi(args[0]) {
-			b := make([]byte, 1<<20)
-			for i := 0; i < len(b); i += 4096 {
-				b[i] = 1
-			}
-			allocations = append(allocations, b)
-		}
+		grow(mustAtoi(args[0]))
 		fmt.Println("grown")
 	},
+	// hold MIB SECONDS grows, prints "ready", then sleeps.
+	"hold": func(args []string) {
+		grow(mustAtoi(args[0]))
+		fmt.Println("ready")
+		time.Sleep(time.Duration(mustAtoi(args[1])) * time.Second)
+	},
+}
+
+func grow(mebibytes int) {
+	for range mebibytes {
+		b := make([]byte, 1<<20)
+		for i := 0; i < len(b); i += 4096 {
+			b[i] = 1
+		}
+		allocations = append(allocations, b)
+	}
 }
 
 var (

@@ -33,20 +33,26 @@ type Meter struct {
 // Sample measures the processes that list returns, and returns the time until the next sample.
 func (m *Meter) Sample(list func() []int) time.Duration {
 	begin := time.Now()
-	pids := list()
-	used := sumFields(pids, "status", "RssAnon:", "RssShmem:") << 10
-	if used > m.Peak && len(pids) > 1 { // forks share pages; counting them once is slow
-		if exact := sumFields(slices.DeleteFunc(pids, sharesParentMemory), "smaps_rollup", "Pss_Anon:", "Pss_Shmem:") << 10; exact > 0 {
-			used = min(used, exact)
-		}
-	}
-	m.Peak, m.interval = max(m.Peak, used), max(m.interval, FirstInterval)
+	used := m.Measure(list())
+	m.interval = max(m.interval, FirstInterval)
 	if m.Limit == 0 {
 		m.interval = min(2*m.interval, maxInterval)
 	} else if used > m.Limit {
 		m.Exceeded = true
 	}
 	return max(m.interval, min(duty*time.Since(begin), maxInterval))
+}
+
+// Measure returns the memory of some processes, and updates Peak. It may change pids.
+func (m *Meter) Measure(pids []int) int64 {
+	used := sumFields(pids, "status", "RssAnon:", "RssShmem:") << 10
+	if used > m.Peak && len(pids) > 1 { // forks share pages; counting them once is slow
+		if exact := sumFields(slices.DeleteFunc(pids, sharesParentMemory), "smaps_rollup", "Pss_Anon:", "Pss_Shmem:") << 10; exact > 0 {
+			used = min(used, exact)
+		}
+	}
+	m.Peak = max(m.Peak, used)
+	return used
 }
 
 // sumFields adds up the numbers of fields in a file of /proc/PID. Sizes there are in KiB.

@@ -35,6 +35,32 @@ type Work struct {
 	PrepareError func(pool string) string
 	// Nodes describes the real nodes for this run.
 	Nodes func() []scheduler.Node
+
+	usable float64 // the share of the executions that fit which the nodes have settled on; 0 until one has
+}
+
+// measure sets usable. A width that still grows would launch nodes that are idle when they arrive.
+func (w *Work) measure() {
+	if w.Kind != scheduler.Partitions || len(w.Job.Task.Resources.Unstated) == 0 {
+		return
+	}
+	var settled, fitting int
+	for _, n := range w.Nodes() {
+		if n.Width.IsSettled {
+			fit, _ := match.Slots(n.Node, w.Job.Task.Resources)
+			settled, fitting = settled+n.Slots, fitting+fit
+		}
+	}
+	w.usable = float64(settled) / float64(max(fitting, 1))
+}
+
+// slots returns how many executions run on a node concurrently.
+func (w *Work) slots(n *sheaf.Node) int {
+	fit, _ := match.Slots(n, w.Job.Task.Resources)
+	if w.usable == 0 || fit == 0 {
+		return fit
+	}
+	return max(int(math.Round(float64(fit)*w.usable)), 1)
 }
 
 // Cluster is the input of [Compute].
@@ -87,6 +113,9 @@ func Compute(cluster Cluster) map[string]*Pool {
 		c.pools[p.Name] = &Pool{Counted: map[sheaf.RunID]bool{}, Excluded: map[sheaf.RunID]string{}, Mismatch: map[sheaf.NodeID]string{},
 			spec: p, template: Template(p, c.LogLevel), useful: map[sheaf.NodeID]bool{}}
 	}
+	for i := range c.Work {
+		c.Work[i].measure()
+	}
 	running := make([]int, len(c.Work))
 	for i, w := range c.Work { // first, since only what it leaves is free
 		running[i] = c.addRunning(w)
@@ -122,7 +151,7 @@ func (c *calculator) addRunning(w Work) (running int) {
 			running += assigned
 			continue
 		}
-		slots, _ := match.Slots(n, w.Job.Task.Resources)
+		slots := w.slots(n)
 		count := min(assigned, slots)
 		if p := c.poolOf(n); p != nil {
 			p.load += float64(count) / float64(p.slots(w))
@@ -161,7 +190,7 @@ func (c *calculator) take(id sheaf.NodeID, slots, count int) int {
 
 // slots returns how many executions run on a new node of the pool.
 func (p *Pool) slots(w Work) int {
-	slots, _ := match.Slots(p.template.Node, w.Job.Task.Resources)
+	slots := w.slots(p.template.Node)
 	if one := w.Limit(1); one > 0 && w.Limit(sheaf.MaxPoolNodes) > one { // the parallelism is per node
 		return min(slots, one)
 	}
@@ -209,8 +238,7 @@ func (c *calculator) addWaiting(w Work, running int) {
 		if w.Kind == scheduler.Split {
 			waiting = 0
 		}
-		fit, _ := match.Slots(c.Nodes[id], w.Job.Task.Resources)
-		waiting -= c.take(id, fit, waiting)
+		waiting -= c.take(id, w.slots(c.Nodes[id]), waiting)
 	}
 	if waiting == 0 {
 		c.exclude(w, "other nodes have room for it")

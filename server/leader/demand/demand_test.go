@@ -107,3 +107,21 @@ func TestCompute(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlySettledWidthsCount(t *testing.T) {
+	pool := sheaf.Pool{Name: "a", Max: 100, Node: sheaf.PoolNode{Cores: 4, Memory: 1 << 34}}.WithDefaults()
+	lasting := pool.Template()
+	lasting.ID, lasting.Transient = "l", nil
+	job := &sheaf.Job{Namespace: sheaf.DefaultNamespace,
+		Task: sheaf.Task{Driver: "exec", Resources: sheaf.Resources{CPU: lasting.Resources.CPU / 40, Unstated: []string{"cpu"}}}}
+	for isSettled, want := range map[bool]int{false: 0, true: 5} {
+		nodes := []scheduler.Node{{Node: lasting, Joined: true, Slots: 4, Width: scheduler.Width{IsMeasured: true, IsSettled: isSettled}}}
+		work := Work{Run: "r", Job: job, Ready: 16, Assigned: map[sheaf.NodeID]int{"l": 8}, Limit: func(int) int { return 0 },
+			Nodes: func() []scheduler.Node { return nodes }, PrepareError: func(string) string { return "" }}
+		got := Compute(Cluster{Pools: []sheaf.Pool{pool}, Nodes: map[sheaf.NodeID]*sheaf.Node{"l": lasting}, HasHolder: true,
+			LogLevel: level.Newest, Work: []Work{work}})
+		if got["a"].Needed != want {
+			t.Errorf("settled %v: got %d nodes, want %d", isSettled, got["a"].Needed, want)
+		}
+	}
+}

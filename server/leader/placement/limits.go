@@ -158,7 +158,7 @@ func (l *Limiter) startable(snap *state.Snapshot, r *state.Run, space quota.Spac
 	x.Slots = func() map[sheaf.NodeID]int {
 		job := r.LocalJob()
 		nodes := l.evaluator.describeNodes(snap, job, r, l.Clock.NowMs())
-		return scheduler.BackupCandidates(scheduler.Request{Job: job, Pin: pinnedNode(snap, r), Nodes: nodes})
+		return scheduler.ReservableSlots(scheduler.Request{Job: job, Pin: pinnedNode(snap, r), Nodes: nodes})
 	}
 	return space.Startable(x)
 }

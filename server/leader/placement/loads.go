@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/leader/tracker"
 	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -24,19 +25,20 @@ const (
 type loadCache struct {
 	mu      sync.Mutex
 	byNode  map[uint32]float64 // see Loads
+	busy    map[uint32]float64 // see widthLoads
 	expires time.Time
 }
 
 // fill sets the loads of nodes. index maps a node's number to its index in nodes.
-func (c *loadCache) fill(snap *state.Snapshot, nodes []scheduler.Node, index map[uint32]int) {
+func (c *loadCache) fill(snap *state.Snapshot, t *tracker.Tracker, nodes []scheduler.Node, index map[uint32]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if start := time.Now(); !start.Before(c.expires) {
-		c.byNode = Loads(snap)
+		c.byNode, c.busy = Loads(snap), widthLoads(snap, t)
 		c.expires = time.Now().Add(loadTTLFactor * time.Since(start))
 	}
 	for number, i := range index {
-		nodes[i].Load = c.byNode[number]
+		nodes[i].Load, nodes[i].Busy = c.byNode[number], c.busy[number]
 	}
 }
 
@@ -57,10 +59,27 @@ func (e *Evaluator) AddLoad(n *state.Node, job *sheaf.Job, placed *wire.Executio
 		total += count
 	}
 	c.byNode[n.Number] += float64(total) / float64(slotCount(&n.Node, job.Task.Resources))
+	c.busy[n.Number] += float64(total) / float64(max(scheduler.InitialSlots(&n.Node, &job.Task), 1))
 }
 
-// Loads returns the work that is assigned to each node, by node number, as a fraction of its capacity.
+// Loads returns the work that is assigned to each node, by node number, as a fraction of what it can reserve.
 func Loads(snap *state.Snapshot) map[uint32]float64 {
+	return loadsBy(snap, func(r *state.Run, n *sheaf.Node) int { return slotCount(n, r.Job.Task.Resources) })
+}
+
+// widthLoads is [Loads] as a fraction of what each node runs concurrently. Tasks that compute fill its cores long before its reservations.
+func widthLoads(snap *state.Snapshot, t *tracker.Tracker) map[uint32]float64 {
+	return loadsBy(snap, func(r *state.Run, n *sheaf.Node) int {
+		if len(r.Job.Task.Resources.Unstated) > 0 {
+			if slots, _ := t.Width(r.ID, n.ID); slots > 0 {
+				return slots
+			}
+		}
+		return max(scheduler.InitialSlots(n, &r.Job.Task), 1)
+	})
+}
+
+func loadsBy(snap *state.Snapshot, slots func(*state.Run, *sheaf.Node) int) map[uint32]float64 {
 	nodes := map[uint32]*sheaf.Node{}
 	for n := range snap.Nodes() {
 		nodes[n.Number] = &n.Node
@@ -77,7 +96,7 @@ func Loads(snap *state.Snapshot) map[uint32]float64 {
 		}
 		for _, c := range r.NodeCounts() {
 			if n := nodes[c.Node]; n != nil && c.Assigned > 0 {
-				loads[c.Node] += float64(c.Assigned) / float64(slotCount(n, r.Job.Task.Resources))
+				loads[c.Node] += float64(c.Assigned) / float64(slots(r, n))
 			}
 		}
 	}

@@ -25,7 +25,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 		})
 	}
 	if len(nodes) > 1 {
-		e.loads.fill(snap, nodes, index)
+		e.loads.fill(snap, e.Tracker, nodes, index)
 	}
 	countDevices(snap, job, r, nodes, index)
 	var run sheaf.RunID

@@ -150,6 +150,8 @@ func (p *Preemptor) describe(snap *state.Snapshot, r *state.Run) *quota.Run {
 		} else if !p.hub.Connected(node) { // its work may run unreported, as after an election
 			x.Running = append(x.Running, slices.Repeat([]quota.Execution{{Node: node}}, min(queued, slotCount(&n.Node, x.Resources)))...)
 			delete(x.Queued, node)
+		} else if width, _ := p.evaluator.Tracker.Width(r.ID, node); width > 0 && !x.Reduce { // it would start no more
+			x.Queued[node] = min(queued, max(width-(snap.AssignedOn(r, n.Number)-queued), 0))
 		}
 	}
 	x.Slots = func() map[sheaf.NodeID]int {
@@ -164,7 +166,7 @@ func (p *Preemptor) describe(snap *state.Snapshot, r *state.Run) *quota.Run {
 				req.Nodes[i].Slots = 0 // measured for the partitions
 			}
 		}
-		slots := scheduler.BackupCandidates(req)
+		slots := scheduler.ReservableSlots(req)
 		maps.DeleteFunc(slots, func(id sheaf.NodeID, _ int) bool {
 			n := snap.Node(id)
 			return n == nil || level.ForNode(n.Attributes) < level.Teams || !p.hub.Connected(id) || r.Paused() ||

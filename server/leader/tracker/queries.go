@@ -99,9 +99,22 @@ func (t *Tracker) Annotate(nodes []scheduler.Node, run sheaf.RunID, origins []st
 		}
 		if x := r.nodes[n.ID]; x != nil {
 			n.Slots, n.Succeeded, n.Failed = x.slots, x.succeeded, x.failed
+			n.Width = scheduler.Width{IsMeasured: x.width != nil, Cores: int(x.width.GetCores()), Memory: sheaf.Size(x.width.GetMemory()),
+				IsSettled: x.width.GetSettled()}
 			n.Rate = max(x.reportedRate, x.rate.perSecond(now, 2))
 		}
 	}
+}
+
+// Width returns the slots that a node has measured for a run with unstated resources, and whether they have settled. They are 0 if it has
+// reported none.
+func (t *Tracker) Width(run sheaf.RunID, node sheaf.NodeID) (slots int, isSettled bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.runs[run]; r != nil && r.nodes[node] != nil && r.nodes[node].width != nil {
+		return r.nodes[node].slots, r.nodes[node].width.GetSettled()
+	}
+	return 0, false
 }
 
 // Progress holds the measurements of a run at one moment.
@@ -211,6 +224,9 @@ func (t *Tracker) Unstarted(node sheaf.NodeID, e *wire.Executions) *wire.Executi
 	}
 	running, slots := t.runningOn(run.ID, node)
 	maps.DeleteFunc(running, func(p, attempt uint32) bool { return !snap.Valid(run, e.Kind, int(p), attempt, n.Number) })
+	if width, isSettled := t.Width(run.ID, node); width > 0 && !isSettled { // it may have grown since the last report
+		slots, _ = match.Slots(&n.Node, run.Job.Task.Resources)
+	}
 	if slots == 0 || len(running) < slots {
 		return queued
 	}

@@ -71,11 +71,12 @@ type runStats struct {
 // nodeStats holds the progress of one run on one node.
 type nodeStats struct {
 	rate              window
-	reportedRate      float64 // as measured by the client
-	slots             int     // as measured by the client; 0 if unknown
-	succeeded, failed int     // recently
-	totalMs           float64 // duration of the committed partitions
-	samples           int     // their number
+	reportedRate      float64     // as measured by the client
+	slots             int         // as measured by the client; 0 if unknown
+	width             *wire.Width // what limits them, if the run has unstated resources
+	succeeded, failed int         // recently
+	totalMs           float64     // duration of the committed partitions
+	samples           int         // their number
 }
 
 // execution is an attempt on a node. For a backup, since is zero until the backup is known to run.
@@ -203,7 +204,7 @@ func (t *Tracker) Heartbeat(node sheaf.NodeID, p *wire.Pulse, now time.Time) (ch
 		if int(x.Slots) > n.slots || x.Rate > n.reportedRate*1.25 {
 			grown = append(grown, sheaf.RunID(x.Run))
 		}
-		n.slots, n.reportedRate = int(x.Slots), x.Rate
+		n.slots, n.width, n.reportedRate = int(x.Slots), x.Width, x.Rate
 	}
 	return changed, grown
 }

@@ -208,6 +208,7 @@ func (s *session) open(ctx context.Context, home state.Home, spec *wire.RunSpec)
 	if spec.SplitAttempt > 0 {
 		origin.Partitions, origin.Manifest = spec.Partitions, spec.ManifestDigest
 	}
+	spec.JobJson = state.JobJSONAt(s.Store.Snapshot().Level(), spec.JobJson)
 	s.mu.Lock()
 	c := s.ledger.Open(spec, origin)
 	s.mu.Unlock()
