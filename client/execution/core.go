@@ -306,7 +306,6 @@ func (c *Core) forget(r *Run) {
 		return
 	}
 	delete(c.runs, r.ID)
-	c.large = slices.DeleteFunc(c.large, func(other *Run) bool { return other == r })
 	c.fx.Forget = append(c.fx.Forget, r)
 	if base := c.runs[r.BaseID()]; base != nil {
 		c.forget(base)

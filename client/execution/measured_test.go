@@ -1,7 +1,6 @@
 package execution
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -111,121 +110,31 @@ func (n *measuredNode) count(r *Run, kind sheaf.FailureKind) (count int) {
 	return count
 }
 
-func TestWidth(t *testing.T) {
-	halfOfTheTime := func(age time.Duration) bool { return age/(100*time.Millisecond)%2 == 0 }
-	pausesOnce := func(age time.Duration) bool { return age < 20*time.Second || age > 21*time.Second }
-	for name, tt := range map[string]struct {
-		behavior
-		change   func(*Spec)
-		min, max int
-	}{
-		"computing":            {behavior{duration: time.Second, isBusy: computes}, nil, 2, 2},
-		"waiting":              {behavior{duration: time.Second, isBusy: waits}, nil, 40, 40},
-		"very short":           {behavior{duration: time.Millisecond, isBusy: computes}, nil, 0, 0},
-		"a pause of long ones": {behavior{duration: time.Hour, isBusy: pausesOnce}, nil, 2, 2},
-		"half of the time":     {behavior{duration: 5 * time.Second, isBusy: halfOfTheTime}, nil, 4, 12},
-		"stated":               {behavior{duration: time.Second, isBusy: computes}, func(s *Spec) { s.Measured.Cores = 0 }, 40, 40},
-		"spinning for peers":   {behavior{duration: time.Hour, isBusy: computes}, func(s *Spec) { s.Measured.HasPeers = true }, 4, 4},
-		"waiting and large":    {behavior{time.Second, waits, holds(500 * mib)}, nil, 7, 7},
-	} {
-		t.Run(name, func(t *testing.T) {
-			n, s := newMeasuredNode(), spec("r", unstated)
-			if tt.change != nil {
-				tt.change(&s)
-			}
-			r := n.add(s, 100_000, tt.behavior)
-			n.advance(70 * time.Second)
-			if tt.max == 0 { // no sample sees them
-				tt.min, tt.max, n.widest[r] = 40, 40, n.Slots(r)
-			}
-			if got := n.widest[r]; got < tt.min || got > tt.max || n.count(r, sheaf.FailPreempted) > 0 {
-				t.Errorf("got %d concurrent tasks and %d preempted, want %d to %d and none", got, n.count(r, sheaf.FailPreempted), tt.min, tt.max)
-			}
-		})
-	}
-}
-
-func TestWidthAtMostDoubles(t *testing.T) {
-	n := newMeasuredNode()
-	r := n.add(spec("r", unstated), 100, behavior{duration: time.Hour, isBusy: waits})
-	for _, want := range []int{2, 4, 8, 16, 32, 40} {
-		if n.advance(time.Millisecond); n.widest[r] != want || n.Width(r).Settled {
-			t.Fatalf("got %d tasks and %v, want %d and no settled width", n.widest[r], n.Width(r), want)
+// requeue assigns preempted partitions again, as the servers do. seen counts the results that it has handled.
+func (n *measuredNode) requeue(r *Run, seen *int) {
+	for ; *seen < len(n.results[r]); *seen++ {
+		if x := n.results[r][*seen]; x.Failure == sheaf.FailPreempted {
+			a := assign(string(r.ID), x.Partition, 1)
+			a.Attempt[0] = x.Attempt + 1
+			n.Assign(a, n.now)
 		}
 	}
-	if n.advance(settleTime + time.Second); !n.Width(r).Settled {
-		t.Error("got a width that has not settled")
-	}
 }
 
-// growsLate is a task that the node takes for small and idle.
-var growsLate = behavior{10 * time.Second, waits, func(age time.Duration) int64 {
-	return min(max(int64((age-time.Second)/(10*time.Millisecond))*mib, mib), 1000*mib)
-}}
-
-func TestYoungestArePreemptedForMemory(t *testing.T) {
-	n := newMeasuredNode()
-	stated := n.add(spec("stated", func(s *Spec) { s.Need = Need{CPU: 100, Memory: 1000 * mib} }), 1,
-		behavior{time.Minute, waits, holds(1000 * mib)})
-	small := n.add(spec("small", unstated), 2, behavior{time.Minute, waits, holds(60 * mib)})
-	r := n.add(spec("r", unstated), 30, growsLate)
-	n.advance(70 * time.Second)
-	if n.peak > 4096*mib || n.count(stated, sheaf.FailNone) != 1 || n.count(small, sheaf.FailNone) != 2 {
-		t.Errorf("got a peak of %d MiB, %v and %v, want at most the node, and the other runs untouched", n.peak/mib, n.results[stated],
-			n.results[small])
-	}
-	for _, result := range n.results[r] {
-		want := sheaf.OutcomeLost
-		if result.Partition < 3 {
-			want = sheaf.OutcomeSucceeded
-		}
-		if result.Outcome != want {
-			t.Errorf("partition %d: got %v, want %v", result.Partition, result.Outcome, want)
+// finish runs until a run has some successes, and returns its preemptions.
+func (n *measuredNode) finish(t *testing.T, r *Run, successes int) int {
+	t.Helper()
+	for seen := 0; n.count(r, sheaf.FailNone) < successes; n.requeue(r, &seen) {
+		if n.advance(time.Second); n.now.Sub(t0) > 50*time.Minute {
+			t.Fatalf("got %d successes and %d preemptions, want %d successes", n.count(r, sheaf.FailNone), n.count(r, sheaf.FailPreempted),
+				successes)
 		}
 	}
-	if got := n.Slots(r); got != 4 {
-		t.Errorf("got %d slots, want 4", got)
-	}
+	return n.count(r, sheaf.FailPreempted)
 }
 
-func TestTasksThatMustNotRepeat(t *testing.T) {
-	n := newMeasuredNode()
-	r := n.add(spec("r", unstated, func(s *Spec) { s.Measured.OneAttempt = true }), 30, growsLate)
-	if n.advance(20 * time.Second); n.count(r, sheaf.FailPreempted) > 0 || n.count(r, sheaf.FailMemory) == 0 {
-		t.Errorf("one attempt: got %d preempted and %d failed, want only failures", n.count(r, sheaf.FailPreempted), n.count(r, sheaf.FailMemory))
-	}
-	n = newMeasuredNode()
-	r = n.add(spec("r", unstated, func(s *Spec) { s.Measured.Preemptible = false }), 30, growsLate)
-	if n.advance(20 * time.Second); n.count(r, sheaf.FailNone) != 30 {
-		t.Errorf("without enforced limits: got %d successes, want all 30", n.count(r, sheaf.FailNone))
-	}
-}
+func withPeers(s *Spec) { s.Measured.HasPeers = true }
 
-func TestStatedMemoryIsTakenBack(t *testing.T) {
-	n := newMeasuredNode()
-	large := n.add(spec("large", unstated), 3, behavior{time.Hour, computes, holds(1800 * mib)})
-	n.advance(time.Second)
-	stated := n.add(spec("stated", func(s *Spec) { s.Need = Need{CPU: 100, Memory: 1500 * mib} }), 1,
-		behavior{time.Second, waits, holds(1500 * mib)})
-	n.advance(2 * time.Second)
-	if n.count(stated, sheaf.FailNone) != 1 || n.count(large, sheaf.FailPreempted) != 1 || n.peak > 4096*mib {
-		t.Errorf("got %v, %v and a peak of %d MiB, want one task preempted before the stated one starts", n.results[stated], n.results[large],
-			n.peak/mib)
-	}
-}
-
-// TestKernelIsFasterThanSamples: such a task costs no attempt until it has had the node to itself.
-func TestKernelIsFasterThanSamples(t *testing.T) {
-	n := newMeasuredNode()
-	r := n.add(spec("r", unstated), 100, behavior{duration: time.Hour, isBusy: computes})
-	for len(n.results[r]) < 20 && n.count(r, sheaf.FailMemory) == 0 {
-		n.advance(time.Millisecond)
-		for e := range n.running {
-			n.end(e, &driverpb.Exited{Signal: "SIGKILL", OutOfMemory: true, PeakMemoryBytes: 300 * mib})
-		}
-	}
-	first, last := n.results[r][0], n.results[r][len(n.results[r])-1]
-	if first.Failure != sheaf.FailPreempted || last.Failure != sheaf.FailMemory || !strings.Contains(last.Text.Message, "the node has 4GiB") {
-		t.Errorf("got %v first and %v last, want a preemption and a failure with the node's size", first.Text, last.Text)
-	}
+func reserves(memory int64) func(*Spec) {
+	return func(s *Spec) { s.Need = Need{CPU: 100, Memory: memory} }
 }

@@ -32,10 +32,25 @@ func headroom(total int64) int64 {
 
 // runMemory is what a node has learned about the memory of a run's tasks.
 type runMemory struct {
-	recent   int64 // the peak of tasks that have ended
+	seen     int64 // the recent peak of tasks that have ended
+	recent   int64 // the same, but more for tasks that were stopped before their peak
 	estimate int64 // for the next task
 	hasShed  bool  // other tasks were stopped for its next one
+
+	wasShort   bool // one of its tasks was stopped for memory
+	stallsUsed int  // [Run.stalls] when its last task began
 }
+
+// learn records the peak of a task that has ended, and what that may have needed.
+func (m *runMemory) learn(peak, needed int64, wasStopped bool) {
+	if !wasStopped {
+		m.seen, m.recent = m.seen-m.seen/estimateDecay, m.recent-m.recent/estimateDecay
+	}
+	m.seen, m.recent, m.wasShort = max(m.seen, peak), max(m.recent, needed), m.wasShort || wasStopped
+}
+
+// mayAddPeer reports whether one more task may begin beyond the estimate: those that run may be waiting for it, and most may be small.
+func (r *Run) mayAddPeer() bool { return !r.memory.wasShort && r.stalls() > r.memory.stallsUsed }
 
 // memoryUser is a task or a worker of a large run.
 type memoryUser struct {
@@ -75,22 +90,16 @@ func (c *Core) memoryUsers(runs ...*Run) (users []memoryUser) {
 
 // estimateMemory updates the estimate of a run, and whether it is large.
 func (c *Core) estimateMemory(r *Run) {
+	c.large = slices.DeleteFunc(c.large, func(other *Run) bool { return other == r })
 	if !r.Measured.Memory {
+		r.memory = runMemory{} // its namespace may have got a quota
 		return
 	}
-	users := c.memoryUsers(r)
-	peak, sum := r.memory.recent, int64(0)
-	for _, u := range users {
-		peak, sum = max(peak, u.peak), sum+u.peak
+	peak := r.memory.recent
+	for _, u := range c.memoryUsers(r) {
+		peak = max(peak, u.peak)
 	}
 	r.memory.estimate = min(peak, SharedMemory(c.account.total.Memory))
-	if r.stalls() > 0 && len(users) > 1 { // many small tasks may be waiting for their peers beside one large one
-		r.memory.estimate = min(r.memory.estimate, sum/int64(len(users)))
-		for _, u := range users {
-			u.granted = 0
-		}
-	}
-	c.large = slices.DeleteFunc(c.large, func(other *Run) bool { return other == r })
 	if peak > r.Need.Memory {
 		c.large = append(c.large, r)
 	}
@@ -101,7 +110,11 @@ func (c *Core) memorySlots(r *Run) int {
 	if r.memory.estimate <= r.Need.Memory {
 		return noWidth
 	}
-	return int(max(SharedMemory(c.account.total.Memory)/r.memory.estimate, 1))
+	slots := int(max(SharedMemory(c.account.total.Memory)/r.memory.estimate, 1))
+	if r.mayAddPeer() {
+		return max(slots, r.holding+1)
+	}
+	return slots
 }
 
 // hasMemory reports whether the memory that large runs use leaves enough for the next task of r, whose reservation fits.
@@ -112,15 +125,22 @@ func (c *Core) hasMemory(r *Run) bool {
 	if r.memory.estimate <= r.Need.Memory {
 		return c.shortfall(r, func(u memoryUser) int64 { return max(u.memory, u.granted) }) <= 0
 	}
-	users := c.memoryUsers(c.large...)
-	claimed, growth := c.account.used.Memory+r.memory.estimate, r.memory.estimate
-	for _, u := range users {
-		expected := max(u.memory, u.run.memory.estimate)
-		claimed, growth = claimed+u.excess(expected), growth+expected-u.memory
+	users, total := c.memoryUsers(c.large...), c.account.total.Memory
+	needs, expected := r.memory.estimate, func(u memoryUser) int64 { return max(u.memory, u.run.memory.estimate) }
+	switch {
+	case len(users) == 0: // a guess does not wait for tasks with stated memory, which may run for days
+		return c.account.used.Memory+min(r.memory.seen, needs) <= SharedMemory(total)
+	case r.mayAddPeer():
+		expected = func(u memoryUser) int64 { return u.memory }
+		if !r.Measured.OneAttempt { // if it is large after all, it is preempted once
+			needs = r.Need.Memory
+		}
 	}
-	total := c.account.total.Memory
-	machineHasIt := len(users) == 0 || growth <= c.availableMemory-headroom(total) // other programs may use it
-	return claimed <= SharedMemory(total) && machineHasIt
+	claimed, growth := c.account.used.Memory+needs, needs
+	for _, u := range users {
+		claimed, growth = claimed+u.excess(expected(u)), growth+expected(u)-u.memory
+	}
+	return claimed <= SharedMemory(total) && growth <= c.availableMemory-headroom(total) // other programs may use the machine too
 }
 
 // shortfall returns the bytes that a reservation of r lacks, if each preemptible task uses so much. Other tasks may always exceed their
@@ -144,6 +164,11 @@ func (c *Core) claimMemory(r *Run, isGuaranteed bool, now time.Time) bool {
 	case !isGuaranteed && (r.Measured.Memory || c.shortfall(r, func(u memoryUser) int64 { return u.granted }) > 0):
 		return false
 	}
+	if isGuaranteed {
+		for _, u := range c.memoryUsers(c.large...) {
+			u.granted = 0
+		}
+	}
 	r.memory.hasShed = true
 	claim := func(u memoryUser) int64 { return max(u.memory, u.granted) }
 	c.shed(c.shortfall(r, claim), func(u memoryUser) int64 { return u.excess(claim(u)) }, false, now)
@@ -152,6 +177,7 @@ func (c *Core) claimMemory(r *Run, isGuaranteed bool, now time.Time) bool {
 
 // relieveMemory stops tasks if they have outgrown the node together.
 func (c *Core) relieveMemory(now time.Time) {
+	c.large = slices.DeleteFunc(c.large, func(r *Run) bool { return c.runs[r.ID] != r && len(c.memoryUsers(r)) == 0 })
 	if len(c.large) == 0 || c.account.reservations < 2 { // the kernel decides for a task that is alone
 		return
 	}
@@ -208,6 +234,7 @@ func (c *Core) shed(bytes int64, frees func(memoryUser) int64, spareOldest bool,
 			c.stopWorker(u.worker)
 		} else {
 			u.execution.isShed, u.execution.preempted = true, true
+			u.run.memory.learn(u.peak, 2*u.peak, true)
 			c.EvictExecution(u.execution, now)
 		}
 	}
@@ -216,40 +243,45 @@ func (c *Core) shed(bytes int64, frees func(memoryUser) int64, spareOldest bool,
 // exitedWithSharedMemory learns from the end of a task that shares memory, and corrects its result if the kernel has killed it.
 func (c *Core) exitedWithSharedMemory(e *Execution, x *driverpb.Exited) {
 	r, u := e.Run, e.usage()
-	limit, peak := int64(r.Limits.Memory), u.peak
-	wasKilled := e.Result.Failure == sheaf.FailMemory && !e.isShed && (!r.Measured.RejectsGrowth || x.Signal == "SIGKILL")
-	if wasKilled {
-		peak = max(peak, x.PeakMemoryBytes)
-		wasAlone := e.beganAlone && c.lastBegun == e || u.granted >= SharedMemory(c.account.total.Memory)
-		if wasAlone || u.peak > limit-limit/maxHeadroomShare {
-			e.Result.fail(sheaf.OutcomeFailed, sheaf.FailMemory, fmt.Sprintf("killed: it outgrew the node at %s of memory (the node has %s)",
-				sheaf.Size(peak).Rounded(), sheaf.Size(c.account.total.Memory).Rounded()))
-			peak = 0 // it says little about the others
-		} else if peak > r.Need.Memory { // it was faster than the samples, or other programs use the memory
-			e.isShed = true
-			e.Result.evict(e)
-			peak = 2 * max(peak, u.granted) // until it runs alone
-		}
-	}
 	wasLarge := r.memory.recent > r.Need.Memory || u.peak > r.Need.Memory
-	if e.isShed {
-		r.memory.recent = max(r.memory.recent, peak)
-	} else {
-		r.memory.recent = max(r.memory.recent-r.memory.recent/estimateDecay, peak)
+	wasKilled := e.Result.Failure == sheaf.FailMemory && !e.isShed && (!r.Measured.RejectsGrowth || x.Signal == "SIGKILL")
+	switch {
+	case wasKilled:
+		c.killedByKernel(e, max(u.peak, x.PeakMemoryBytes))
+	case e.isShed:
+		r.memory.learn(u.peak, u.peak, true)
+	default:
+		r.memory.learn(u.peak, u.peak, false)
 	}
 	if e.Worker == nil || wasKilled || e.isShed { // its process is gone
 		c.availableMemory += u.memory
-		*u = usage{}
+		u.sampledUsage = sampledUsage{}
 	}
 	if wasLarge || e.isShed {
 		c.estimateMemory(r)
 	}
 }
 
+// killedByKernel decides whether a task has outgrown the node alone.
+func (c *Core) killedByKernel(e *Execution, peak int64) {
+	r, u := e.Run, e.usage()
+	limit, total := int64(r.Limits.Memory), c.account.total.Memory
+	wasAlone := e.beganAlone && c.lastBegun == e || u.granted >= SharedMemory(total)
+	switch {
+	case wasAlone || u.peak > limit-limit/maxHeadroomShare: // that says little about the others
+		e.Result.fail(sheaf.OutcomeFailed, sheaf.FailMemory, fmt.Sprintf("killed: it outgrew the node at %s of memory (the node has %s)",
+			sheaf.Size(peak).Rounded(), sheaf.Size(total).Rounded()))
+	case peak > r.Need.Memory && r.Measured.Preemptible: // it was faster than the samples, or other programs use the memory
+		e.isShed = true
+		e.Result.evict(e)
+		r.memory.learn(peak, 2*max(peak, u.granted), true) // until it runs alone
+	}
+}
+
 // shedResult makes r the result of a task that was stopped because the node ran short of memory.
 func (r *Result) shedResult(e *Execution) {
 	const reason = "the node ran short of memory, and the task had stated none"
-	if e.Run.Measured.OneAttempt {
+	if e.Run.Measured.OneAttempt && !e.Started.IsZero() { // otherwise its worker was still loading
 		r.fail(sheaf.OutcomeFailed, sheaf.FailMemory, "killed: "+reason+" (set resources.memory, or allow more attempts)")
 		return
 	}

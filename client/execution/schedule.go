@@ -141,6 +141,7 @@ func (c *Core) beginOne(r *Run, now time.Time) {
 	}
 	hadStarved := r.starves(now)
 	r.blockedSince, r.noDevicesSince, r.memory.hasShed = time.Time{}, time.Time{}, false
+	r.memory.stallsUsed = r.stalls()
 	c.minPass = max(c.minPass, r.pass)
 	r.pass += 1 / float64(r.Weight)
 	e := &Execution{
@@ -202,6 +203,9 @@ func (c *Core) release(e *Execution, disk bool) {
 		}
 		if e.Worker != nil {
 			e.Worker.busy = false
+			if e.isShed && !e.Worker.stopping { // its process is gone, and the next one must find memory anew
+				c.stopWorker(e.Worker)
+			}
 		} else {
 			c.account.Release(part)
 			c.devices.release(e.Devices)

@@ -80,6 +80,9 @@ func (e *Execution) releaseCore() {
 // startThrottled starts the staged executions that have waited for a core.
 func (c *Core) startThrottled(now time.Time) {
 	c.throttled = slices.DeleteFunc(c.throttled, func(r *Run) bool {
+		if len(r.ready) > 0 {
+			c.openGate(r) // its queue may be empty
+		}
 		for r.gate == gateOpen && len(r.ready) > 0 && r.hasCore(r.ready[0]) {
 			e := r.ready[0]
 			r.ready = r.ready[1:]
@@ -119,6 +122,7 @@ func (c *Core) observe(r *Run, s runSample, elapsed time.Duration) {
 func (c *Core) observeExit(r *Run, took time.Duration) {
 	const smoothing = 4
 	w := &r.width
+	r.memory.stallsUsed = 0
 	w.stalled, took = 0, max(took, time.Microsecond)
 	if w.duration == 0 {
 		w.duration = took

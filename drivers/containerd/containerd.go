@@ -20,6 +20,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -100,6 +101,10 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 		out.Reason = "containerd's containers need Linux 5.6, and this kernel has no openat2"
 		return out, nil
 	}
+	out.Attributes = map[string]string{}
+	if _, err := cgroupTree(); err == nil { // also while the daemon is down: a restarted client decides the limits of its runs only once
+		out.Attributes["driver.containerd.samples"] = "true"
+	}
 	ctx, stop := context.WithTimeout(ctx, fingerprintTimeout)
 	defer stop()
 	conn, ctx, err := d.daemon.connect(ctx)
@@ -118,11 +123,8 @@ func (d *Driver) Fingerprint(ctx context.Context) (*driverpb.FingerprintResponse
 		return out, nil
 	}
 	out.Healthy = true
-	out.Attributes = map[string]string{"version": v.Version, "driver.containerd.snapshotter": snapshotter,
-		"driver.containerd.workers": "true"}
-	if _, err := cgroupTree(); err == nil {
-		out.Attributes["driver.containerd.samples"] = "true"
-	}
+	maps.Copy(out.Attributes, map[string]string{"version": v.Version, "driver.containerd.snapshotter": snapshotter,
+		"driver.containerd.workers": "true"})
 	return out, nil
 }
 

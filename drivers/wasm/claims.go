@@ -3,6 +3,7 @@ package wasm
 import (
 	"fmt"
 	"os"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -12,15 +13,19 @@ import (
 // claimTable is memory that a driver and a worker share. It decides who owns an execution that was sent to the busy worker:
 // the worker when it starts the execution, or the driver when it retracts it. Whoever changes the slot first owns it. A slot holds the
 // execution's number until then. Numbers begin at 1.
+//
+// After the slots, the worker stores the size of its guest's memory.
 type claimTable struct {
-	memory []byte
-	last   uint64 // the driver's last number
+	mu       sync.Mutex // orders guestBytes and close
+	isClosed bool
+	memory   []byte
+	last     uint64 // the driver's last number
 }
 
 // claimSlots is more than maxPipelined, so that no slot is used again before it was decided.
 const claimSlots = 64
 
-const claimBytes = claimSlots * 8
+const claimBytes = (claimSlots + 1) * 8
 
 // newClaimTable returns the driver's claims, and the file through which the worker gets them.
 func newClaimTable() (*claimTable, *os.File, error) {
@@ -54,7 +59,26 @@ func openClaimTable(fd int) (*claimTable, error) {
 	return &claimTable{memory: memory}, nil
 }
 
-func (c *claimTable) close() { _ = unix.Munmap(c.memory) }
+func (c *claimTable) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = unix.Munmap(c.memory)
+	c.isClosed = true
+}
+
+func (c *claimTable) guestSize() *atomic.Uint64 {
+	return (*atomic.Uint64)(unsafe.Pointer(&c.memory[claimSlots*8]))
+}
+
+// guestBytes returns the size of the guest's memory. It may be called at any time.
+func (c *claimTable) guestBytes() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.isClosed {
+		return 0
+	}
+	return int64(min(c.guestSize().Load(), addressSpace))
+}
 
 func (c *claimTable) slot(number uint64) *atomic.Uint64 {
 	return (*atomic.Uint64)(unsafe.Pointer(&c.memory[number%claimSlots*8]))

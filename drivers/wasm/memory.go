@@ -2,6 +2,7 @@ package wasm
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"github.com/tetratelabs/wazero/experimental"
 	"golang.org/x/sys/unix"
@@ -30,7 +31,8 @@ type guestMemory struct {
 	size       uint64
 	limit      uint64
 	peak       uint64
-	growFailed bool // a growth was rejected since reset
+	growFailed bool           // a growth was rejected since reset
+	sharedSize *atomic.Uint64 // a copy of size, for the driver
 }
 
 var (
@@ -43,7 +45,7 @@ func newGuestMemory() (*guestMemory, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reserve address space for guests: %w", err)
 	}
-	return &guestMemory{region: region}, nil
+	return &guestMemory{region: region, sharedSize: new(atomic.Uint64)}, nil
 }
 
 // reset prepares the memory for a guest with the given limit in bytes.
@@ -69,6 +71,7 @@ func (m *guestMemory) Reallocate(size uint64) []byte {
 		m.mapped = size
 	}
 	m.size = size
+	m.sharedSize.Store(size)
 	m.peak = max(m.peak, size)
 	return m.region[:size:size]
 }
@@ -85,6 +88,7 @@ func (m *guestMemory) Free() {
 		}
 	}
 	m.size = 0
+	m.sharedSize.Store(0)
 	if m.mapped > retainedMapping {
 		if unix.Mprotect(m.region[retainedMapping:m.mapped], unix.PROT_NONE) == nil {
 			m.mapped = retainedMapping

@@ -18,8 +18,10 @@ func (s *session) findProbe(id string) (drivers.Probe, bool) {
 	if e.worker == nil {
 		return nil, true
 	}
-	pids := []int{e.worker.cmd.Process.Pid}
-	return func() (bool, int64) { return proctree.IsBusy(pids), new(procmem.Meter).Measure(pids) }, true
+	pids, claims := []int{e.worker.cmd.Process.Pid}, e.worker.claims
+	return func() (bool, int64) { // limits and reservations are about the guest's memory, without the runtime's
+		return proctree.IsBusy(pids), min(new(procmem.Meter).Measure(pids), claims.guestBytes())
+	}, true
 }
 
 // setOOMOffset gives a worker the score of its next execution.

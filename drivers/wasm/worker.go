@@ -67,7 +67,7 @@ func runWorker() error {
 	if err != nil {
 		return err
 	}
-	h.claims = claims
+	h.claims, h.memory.sharedSize = claims, claims.guestSize()
 	runtime.LockOSThread() // the driver measures this thread
 	r := readyMessage{thread: uint64(unix.Gettid())}
 	if err := h.out.frame(kindReady, r.append); err != nil {

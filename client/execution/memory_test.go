@@ -1,0 +1,164 @@
+package execution
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/drivers/driverpb"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// growsLate is a task that the node takes for small and idle.
+var growsLate = behavior{10 * time.Second, waits, func(age time.Duration) int64 {
+	return min(max(int64((age-time.Second)/(10*time.Millisecond))*mib, mib), 1000*mib)
+}}
+
+func TestYoungestArePreemptedForMemory(t *testing.T) {
+	n := newMeasuredNode()
+	stated := n.add(spec("stated", func(s *Spec) { s.Need = Need{CPU: 100, Memory: 1000 * mib} }), 1,
+		behavior{time.Minute, waits, holds(1000 * mib)})
+	small := n.add(spec("small", unstated), 2, behavior{time.Minute, waits, holds(60 * mib)})
+	r := n.add(spec("r", unstated), 30, growsLate)
+	n.advance(70 * time.Second)
+	if n.peak > 4096*mib || n.count(stated, sheaf.FailNone) != 1 || n.count(small, sheaf.FailNone) != 2 {
+		t.Errorf("got a peak of %d MiB, %v and %v, want at most the node, and the other runs untouched", n.peak/mib, n.results[stated],
+			n.results[small])
+	}
+	for _, result := range n.results[r] {
+		want := sheaf.OutcomeLost
+		if result.Partition < 3 {
+			want = sheaf.OutcomeSucceeded
+		}
+		if result.Outcome != want {
+			t.Errorf("partition %d: got %v, want %v", result.Partition, result.Outcome, want)
+		}
+	}
+	if got := n.Slots(r); got != 4 {
+		t.Errorf("got %d slots, want 4", got)
+	}
+}
+
+func TestTasksThatMustNotRepeat(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated, func(s *Spec) { s.Measured.OneAttempt = true }), 30, growsLate)
+	if n.advance(20 * time.Second); n.count(r, sheaf.FailPreempted) > 0 || n.count(r, sheaf.FailMemory) == 0 {
+		t.Errorf("one attempt: got %d preempted and %d failed, want only failures", n.count(r, sheaf.FailPreempted), n.count(r, sheaf.FailMemory))
+	}
+	n = newMeasuredNode()
+	r = n.add(spec("r", unstated, func(s *Spec) { s.Measured.Preemptible = false }), 30, growsLate)
+	if n.advance(20 * time.Second); n.count(r, sheaf.FailNone) != 30 {
+		t.Errorf("without enforced limits: got %d successes, want all 30", n.count(r, sheaf.FailNone))
+	}
+}
+
+func TestStatedMemoryIsTakenBack(t *testing.T) {
+	n := newMeasuredNode()
+	large := n.add(spec("large", unstated), 3, behavior{time.Hour, computes, holds(1800 * mib)})
+	n.advance(time.Second)
+	stated := n.add(spec("stated", func(s *Spec) { s.Need = Need{CPU: 100, Memory: 1500 * mib} }), 1,
+		behavior{time.Second, waits, holds(1500 * mib)})
+	n.advance(2 * time.Second)
+	if n.count(stated, sheaf.FailNone) != 1 || n.count(large, sheaf.FailPreempted) != 1 || n.peak > 4096*mib {
+		t.Errorf("got %v, %v and a peak of %d MiB, want one task preempted before the stated one starts", n.results[stated], n.results[large],
+			n.peak/mib)
+	}
+}
+
+// TestKernelIsFasterThanSamples: such a task costs no attempt until it has had the node to itself.
+func TestKernelIsFasterThanSamples(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated), 100, behavior{duration: time.Hour, isBusy: computes})
+	for len(n.results[r]) < 20 && n.count(r, sheaf.FailMemory) == 0 {
+		n.advance(time.Millisecond)
+		for e := range n.running {
+			n.end(e, &driverpb.Exited{Signal: "SIGKILL", OutOfMemory: true, PeakMemoryBytes: 300 * mib})
+		}
+	}
+	first, last := n.results[r][0], n.results[r][len(n.results[r])-1]
+	if first.Failure != sheaf.FailPreempted || last.Failure != sheaf.FailMemory || !strings.Contains(last.Text.Message, "the node has 4GiB") {
+		t.Errorf("got %v first and %v last, want a preemption and a failure with the node's size", first.Text, last.Text)
+	}
+}
+
+func TestKilledWorkerIsNotRepeatedForever(t *testing.T) {
+	n, seen := newMeasuredNode(), 0
+	r := addPreparedRun(n.Core, spec("r", unstated, func(s *Spec) { s.WorkerKey = "w" }), 2, t0)
+	for range 20 {
+		fx := effects(n.Core, t0)
+		for _, w := range fx.StopWorker {
+			n.WorkerStopped(w)
+		}
+		for _, e := range fx.Start {
+			n.Sampled("mock", []Sample{{Worker: e.Worker, Busy: true, Memory: 1500 * mib}}, 1024*mib, time.Second, t0)
+			n.end(e, &driverpb.Exited{Signal: "SIGKILL", OutOfMemory: true, PeakMemoryBytes: 2000 * mib})
+			n.Stored(e)
+		}
+		n.requeue(r, &seen)
+	}
+	if got := n.count(r, sheaf.FailMemory); got != 2 {
+		t.Errorf("got %d failures and %d preemptions, want 2 failures", got, n.count(r, sheaf.FailPreempted))
+	}
+}
+
+func TestGuaranteeTakesUnusedGrants(t *testing.T) {
+	n := newMeasuredNode()
+	large := n.add(spec("large", unstated), 1, behavior{time.Second, computes, holds(3000 * mib)})
+	n.advance(2 * time.Second)
+	n.behaviors[large] = behavior{time.Hour, computes, holds(10 * mib)}
+	n.Assign(assign("large", 1, 1), n.now)
+	n.advance(time.Second)
+	owner := n.add(spec("owner", reserves(2000*mib)), 1, behavior{time.Second, waits, holds(mib)})
+	n.Guarantee(&wire.Guarantees{Runs: []*wire.Guarantees_Run{{Run: "owner", Executions: 1}}}, n.now)
+	if n.advance(time.Second); n.widest[owner] != 1 || n.count(large, sheaf.FailPreempted) > 0 {
+		t.Errorf("got %d guaranteed tasks and %v, want 1 without a preemption", n.widest[owner], n.results[large])
+	}
+}
+
+func TestPeersStartDespiteTheEstimate(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated, withPeers), 5, behavior{time.Hour, waits, func(age time.Duration) int64 {
+		if age < time.Second {
+			return 1500 * mib
+		}
+		return mib
+	}})
+	if n.advance(4 * stallTimeout); n.widest[r] != 5 || len(n.results[r]) > 0 {
+		t.Errorf("got %d concurrent tasks and %v, want all 5", n.widest[r], n.results[r])
+	}
+}
+
+func TestLongTasksKeepTheEstimate(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated, withPeers), 60, behavior{time.Minute, waits, func(age time.Duration) int64 {
+		return growsLate.memory(age - 40*time.Second)
+	}})
+	if got := n.finish(t, r, 60); got > 40 {
+		t.Errorf("got %d preemptions, want only those of the first 40 tasks", got)
+	}
+}
+
+func TestSlowGrowthIsPreemptedRarely(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated), 1, behavior{100 * time.Second, computes, func(age time.Duration) int64 {
+		return int64(age/(50*time.Millisecond)) * mib
+	}})
+	n.add(spec("stated", reserves(128*mib)), 1_000_000, behavior{5 * time.Second, waits, holds(mib)})
+	if got := n.finish(t, r, 1); got > 5 {
+		t.Errorf("got %d preemptions, want at most 5", got)
+	}
+}
+
+func TestOutlierDoesNotIdleTheNode(t *testing.T) {
+	n := newMeasuredNode()
+	n.add(spec("long", reserves(1000*mib)), 1, behavior{24 * time.Hour, waits, holds(mib)})
+	r := n.add(spec("r", unstated), 100, behavior{time.Second, computes, holds(10 * mib)})
+	n.advance(200 * time.Millisecond)
+	for e := range n.running {
+		if e.Run == r && e.Partition == 0 {
+			n.end(e, &driverpb.Exited{Signal: "SIGKILL", OutOfMemory: true, PeakMemoryBytes: 2800 * mib})
+		}
+	}
+	n.finish(t, r, 100)
+}

@@ -1,0 +1,73 @@
+package execution
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func TestWidth(t *testing.T) {
+	halfOfTheTime := func(age time.Duration) bool { return age/(100*time.Millisecond)%2 == 0 }
+	pausesOnce := func(age time.Duration) bool { return age < 20*time.Second || age > 21*time.Second }
+	for name, tt := range map[string]struct {
+		behavior
+		change   func(*Spec)
+		min, max int
+	}{
+		"computing":            {behavior{duration: time.Second, isBusy: computes}, nil, 2, 2},
+		"waiting":              {behavior{duration: time.Second, isBusy: waits}, nil, 40, 40},
+		"very short":           {behavior{duration: time.Millisecond, isBusy: computes}, nil, 0, 0},
+		"a pause of long ones": {behavior{duration: time.Hour, isBusy: pausesOnce}, nil, 2, 2},
+		"half of the time":     {behavior{duration: 5 * time.Second, isBusy: halfOfTheTime}, nil, 4, 12},
+		"stated":               {behavior{duration: time.Second, isBusy: computes}, func(s *Spec) { s.Measured.Cores = 0 }, 40, 40},
+		"spinning for peers":   {behavior{duration: time.Hour, isBusy: computes}, func(s *Spec) { s.Measured.HasPeers = true }, 4, 4},
+		"waiting and large":    {behavior{time.Second, waits, holds(500 * mib)}, nil, 7, 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, s := newMeasuredNode(), spec("r", unstated)
+			if tt.change != nil {
+				tt.change(&s)
+			}
+			r := n.add(s, 100_000, tt.behavior)
+			n.advance(70 * time.Second)
+			if tt.max == 0 { // no sample sees them
+				tt.min, tt.max, n.widest[r] = 40, 40, n.Slots(r)
+			}
+			if got := n.widest[r]; got < tt.min || got > tt.max || n.count(r, sheaf.FailPreempted) > 0 {
+				t.Errorf("got %d concurrent tasks and %d preempted, want %d to %d and none", got, n.count(r, sheaf.FailPreempted), tt.min, tt.max)
+			}
+		})
+	}
+}
+
+func TestWidthAtMostDoubles(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated), 100, behavior{duration: time.Hour, isBusy: waits})
+	for _, want := range []int{2, 4, 8, 16, 32, 40} {
+		if n.advance(time.Millisecond); n.widest[r] != want || n.Width(r).Settled {
+			t.Fatalf("got %d tasks and %v, want %d and no settled width", n.widest[r], n.Width(r), want)
+		}
+	}
+	if n.advance(settleTime + time.Second); !n.Width(r).Settled {
+		t.Error("got a width that has not settled")
+	}
+}
+
+func TestThrottledStartAfterDriverHasEnded(t *testing.T) {
+	n := newMeasuredNode()
+	addPreparedRun(n.Core, spec("r", unstated, func(s *Spec) { s.Stages = true }), 4, t0)
+	staging, now := effects(n.Core, t0).Stage, t0.Add(2*slowStaging)
+	n.Sampled("mock", nil, 4096*mib, 2*slowStaging, now)
+	for _, e := range append(staging, effects(n.Core, now).Stage...) {
+		n.Staged(e, now)
+	}
+	started := effects(n.Core, now).Start
+	n.Unprepare("mock")
+	for _, e := range started {
+		exit(n.Core, e)
+	}
+	if fx := effects(n.Core, now); len(started) != 2 || len(fx.Prepare) != 1 {
+		t.Errorf("got %d starts and then %d preparations, want 2, and 1 for the staged executions", len(started), len(fx.Prepare))
+	}
+}
