@@ -35,6 +35,9 @@ func (s *session) follow(e *execution, p pipes) *driverpb.Exited {
 	}
 	if tree, err := cgroupTree(); err == nil {
 		e.probe.Store(new(drivers.Probe(func() (bool, int64) { return tree.Sample(e.group) })))
+		if e.logs == nil { // a worker may serve requests after such a kill
+			defer tree.WatchOOM(e.group, 0, e.kill)()
+		}
 	}
 	readCtx, detach := context.WithCancel(s.clientCtx)
 	defer detach()

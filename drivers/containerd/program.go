@@ -84,6 +84,9 @@ func (w *worker) runProgram(j *job) {
 	}
 	e.probe.Store(new(drivers.Probe(w.group.Sample)))
 	f := &runningProgram{w: w, e: e, pipes: [2]int{out[0], errs[0]}}
+	if e.logs == nil {
+		defer w.group.WatchOOM(w.lastEvents, e.kill)()
+	}
 	if err == nil {
 		err = f.follow()
 	}

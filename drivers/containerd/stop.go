@@ -159,3 +159,6 @@ func isUnhandled(pid uint32, s syscall.Signal) bool {
 	}
 	return masks == 3
 }
+
+// kill stops an execution as if the client had requested SIGKILL.
+func (e *execution) kill() { e.stop.record(&driverpb.Stop{}, time.Now()) }

@@ -56,6 +56,7 @@ func checks() []check {
 		{"its working directory can be an output", needsWorkDir, testWorkingDirOutput},
 		{"memory limit", needsMemory, testMemoryLimit},
 		{"an OOM kill of a child is reported although the task succeeds", needsMemoryAndSignals, testChildOOMKill},
+		{"a task ends after an OOM kill of its child", needsMemoryAndSignals, testWaitForKilledChild},
 		{"pids limit", needsPids, testPidsLimit},
 		{"memory and cpu time are measured", needsPeak, testUsage},
 		{"samples show which tasks are busy", needsProgram, testSamples},

@@ -116,6 +116,20 @@ func testChildOOMKill(t *testing.T, b *fixture) {
 	wantExit(t, b.session.Run(b.start(t, "exit", "0")), 0)
 }
 
+// testWaitForKilledChild: Python's multiprocessing waits forever for a process that the kernel has killed.
+func testWaitForKilledChild(t *testing.T, b *fixture) {
+	fp, err := b.driver.Fingerprint(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fp.GetAttributes()["driver."+fp.GetName()+".samples"] == "" { // earlier plugins need not notice it
+		return
+	}
+	if x := b.session.Run(b.start(t, "spill", fmt.Sprint(b.Memory>>20*4), "wait")).Exited; !x.GetOutOfMemory() {
+		t.Errorf("exited = %v, want out of memory", x)
+	}
+}
+
 func testPidsLimit(t *testing.T, b *fixture) {
 	next := startNeighbor(t, b)
 	r := b.session.Run(b.start(t, "fork", fmt.Sprint(2*defaultPids)))

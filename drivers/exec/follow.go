@@ -24,6 +24,9 @@ func (t *slot) follow(e *execution, c *child, x *driverpb.Exited) {
 	ended := t.followInline(e, c)
 	if !ended {
 		t.sendStarted(e, c)
+		if t.group != nil && e.start.GetWorker() == nil {
+			defer t.group.WatchOOM(t.lastEvents, e.killChild)()
+		}
 	}
 	watched := !ended && t.waiter != nil && t.waiter.watch(c)
 	for !ended {

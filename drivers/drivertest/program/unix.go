@@ -104,6 +104,9 @@ func init() {
 	verbs["spill"] = func(args []string) {
 		child := exec.Command("/proc/self/exe", "grow", args[0])
 		fmt.Println("the child:", child.Run())
+		if len(args) > 1 { // it waits forever for what the child should have done
+			time.Sleep(time.Hour)
+		}
 	}
 	// leave WHAT creates something that outlives its process.
 	verbs["leave"] = func(args []string) { check(residues[args[0]]()) }
