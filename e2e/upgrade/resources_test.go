@@ -12,7 +12,8 @@ import (
 // measured once both are upgraded.
 func TestUnstatedResources(t *testing.T) {
 	eachReleaseSince(t, level.Chains, func(t *testing.T, from *release) {
-		c := &cluster{harness.NewCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, Binary: from.agent}), from}
+		c := &cluster{harness.NewCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, Binary: from.agent,
+			ClientSettings: `drivers = ["exec"]`}), from}
 		c.Start()
 		server, client := c.Servers[0], c.Clients[0]
 		check := func(when string, isLimited bool) {
