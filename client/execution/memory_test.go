@@ -44,7 +44,8 @@ func TestTasksThatMustNotRepeat(t *testing.T) {
 	n := newMeasuredNode()
 	r := n.add(spec("r", unstated, func(s *Spec) { s.Measured.OneAttempt = true }), 30, growsLate)
 	if n.advance(20 * time.Second); n.count(r, sheaf.FailPreempted) > 0 || n.count(r, sheaf.FailMemory) == 0 {
-		t.Errorf("one attempt: got %d preempted and %d failed, want only failures", n.count(r, sheaf.FailPreempted), n.count(r, sheaf.FailMemory))
+		t.Errorf("one attempt: got %d preempted and %d failed, want only failures", n.count(r, sheaf.FailPreempted),
+			n.count(r, sheaf.FailMemory))
 	}
 	n = newMeasuredNode()
 	r = n.add(spec("r", unstated, func(s *Spec) { s.Measured.Preemptible = false }), 30, growsLate)
@@ -61,8 +62,8 @@ func TestStatedMemoryIsTakenBack(t *testing.T) {
 		behavior{time.Second, waits, holds(1500 * mib)})
 	n.advance(2 * time.Second)
 	if n.count(stated, sheaf.FailNone) != 1 || n.count(large, sheaf.FailPreempted) != 1 || n.peak > 4096*mib {
-		t.Errorf("got %v, %v and a peak of %d MiB, want one task preempted before the stated one starts", n.results[stated], n.results[large],
-			n.peak/mib)
+		t.Errorf("got %v, %v and a peak of %d MiB, want one task preempted before the stated one starts", n.results[stated],
+			n.results[large], n.peak/mib)
 	}
 }
 
@@ -77,7 +78,8 @@ func TestKernelIsFasterThanSamples(t *testing.T) {
 		}
 	}
 	first, last := n.results[r][0], n.results[r][len(n.results[r])-1]
-	if first.Failure != sheaf.FailPreempted || last.Failure != sheaf.FailMemory || !strings.Contains(last.Text.Message, "the node has 4GiB") {
+	if first.Failure != sheaf.FailPreempted || last.Failure != sheaf.FailMemory ||
+		!strings.Contains(last.Text.Message, "the node has 4GiB") {
 		t.Errorf("got %v first and %v last, want a preemption and a failure with the node's size", first.Text, last.Text)
 	}
 }

@@ -35,7 +35,8 @@ func TestWidth(t *testing.T) {
 				tt.min, tt.max, n.widest[r] = 40, 40, n.Slots(r)
 			}
 			if got := n.widest[r]; got < tt.min || got > tt.max || n.count(r, sheaf.FailPreempted) > 0 {
-				t.Errorf("got %d concurrent tasks and %d preempted, want %d to %d and none", got, n.count(r, sheaf.FailPreempted), tt.min, tt.max)
+				t.Errorf("got %d concurrent tasks and %d preempted, want %d to %d and none", got, n.count(r, sheaf.FailPreempted),
+					tt.min, tt.max)
 			}
 		})
 	}

@@ -126,7 +126,8 @@ func TestLateNodeGetsWork(t *testing.T) {
 	for i := range 2 * cores {
 		harness.WriteFile(t, filepath.Join(c.Shared, "in", fmt.Sprint(i)), "")
 	}
-	c.Submit("r", shellJob(fmt.Sprintf("touch %[1]s-$SHEAF_NODE_NAME-$SHEAF_PARTITION_INDEX; exec nice bash -c 'until [ -e %[1]s ]; do :; done'", gate),
+	const spin = "touch %[1]s-$SHEAF_NODE_NAME-$SHEAF_PARTITION_INDEX; exec nice bash -c 'until [ -e %[1]s ]; do :; done'"
+	c.Submit("r", shellJob(fmt.Sprintf(spin, gate),
 		fmt.Sprintf("input \"in\" { source = \"file://%s/in\" }\nsplit { glob = \"*\" }", c.Shared)))
 	started := func(node string) int {
 		files, _ := filepath.Glob(gate + "-" + node + "-*")

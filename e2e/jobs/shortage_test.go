@@ -44,7 +44,8 @@ func TestShortageOfMemory(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, harness.ClusterConfig{Servers: 1, ClientSettings: `drivers = ["exec"]`})
 	client, gate := startConfined(t, c, 2<<30), filepath.Join(c.Shared, "gate")
-	const keep = `/usr/bin/python3 -c 'import os; b = b"x" * (450 << 20); os.system("touch %[1]s.full; until [ -e %[1]s ]; do sleep 0.2; done")'`
+	const keep = `/usr/bin/python3 -c 'import os; b = b"x" * (450 << 20); ` +
+		`os.system("touch %[1]s.full; until [ -e %[1]s ]; do sleep 0.2; done")'`
 	c.Submit("stated", shellJob(fmt.Sprintf(keep, gate), `resources { memory = "512MiB" }`))
 	harness.WaitFor(t, "the stated task has its memory", func() bool {
 		files, _ := filepath.Glob(gate + ".full")

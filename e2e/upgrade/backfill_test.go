@@ -93,6 +93,7 @@ func TestBackfillsContinue(t *testing.T) {
 func (c *cluster) waitSucceeded(job string, count int) {
 	c.T.Helper()
 	harness.WaitFor(c.T, fmt.Sprintf("%d runs of %s have succeeded", count, job), func() bool {
-		return len(slices.DeleteFunc(c.Runs(), func(r sheaf.RunStub) bool { return r.Name != job || r.Status != sheaf.RunSucceeded })) >= count
+		isOther := func(r sheaf.RunStub) bool { return r.Name != job || r.Status != sheaf.RunSucceeded }
+		return len(slices.DeleteFunc(c.Runs(), isOther)) >= count
 	})
 }

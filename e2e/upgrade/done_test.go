@@ -31,7 +31,8 @@ var doneKinds = []doneKind{
 		tasks: []string{"a", "b", "c", "d"}, add: `echo d >in/4.txt`, secondItem: "in/2.txt",
 	},
 	{
-		name: "quoted names", files: map[string]string{"in/1\n\t\"\xff": "a\n", "in/2.txt ": "b\n", `in/3\é`: "c\n"}, args: `'in/*' -- ./task {}`,
+		name: "quoted names", files: map[string]string{"in/1\n\t\"\xff": "a\n", "in/2.txt ": "b\n", `in/3\é`: "c\n"},
+		args:  `'in/*' -- ./task {}`,
 		tasks: []string{"a", "b", "c", "d"}, add: `echo d >in/4.txt`, secondItem: "in/2.txt",
 	},
 	{
@@ -47,7 +48,8 @@ var doneKinds = []doneKind{
 		tasks: []string{"aA", "bB", "cC", "dD"}, add: `echo d >in/4_1.txt; echo D >in/4_2.txt`, secondItem: "in/2_1.txt",
 	},
 	{
-		name: "rows", files: map[string]string{"rows.csv": "word,note\na,\nb,x=y\nc,\"x\ty\"\n"}, args: `-rows rows.csv -o out -- ./task {word}`,
+		name: "rows", files: map[string]string{"rows.csv": "word,note\na,\nb,x=y\nc,\"x\ty\"\n"},
+		args:  `-rows rows.csv -o out -- ./task {word}`,
 		tasks: []string{"a", "b", "c", "d"}, add: `echo d,z >>rows.csv`, secondItem: "word=b", hasTable: true,
 	},
 	{

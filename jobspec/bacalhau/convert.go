@@ -91,7 +91,8 @@ var template = regexp.MustCompile(`(?s)\{\{.*?\}\}`)
 // noteTemplates notes every value with a template.
 func (c *converter) noteTemplates(v *yamlValue) {
 	if found := template.FindString(v.scalar("")); found != "" {
-		c.note(v, "the template %s is not filled in here, and stays text: declare a variable, write ${var.NAME}, and set it with -var", found)
+		c.note(v, "the template %s is not filled in here, and stays text: declare a variable, write ${var.NAME}, and set it with -var",
+			found)
 	}
 	for _, key := range v.order {
 		c.noteTemplates(v.fields[key])
