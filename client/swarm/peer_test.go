@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -162,5 +163,30 @@ func TestPeers(t *testing.T) {
 				t.Errorf("%s: got %d offers and %d groups when idle, want none", fault, len(offers), len(s.groups))
 			}
 		})
+	}
+}
+
+// TestOfferLimit: at the limit a new file replaces the oldest complete one, and is rejected if all are still being fetched.
+func TestOfferLimit(t *testing.T) {
+	var p Peer
+	var left []int
+	add := func(id int) error {
+		return p.add(newDownload(&File{Parts: []Part{{Size: 1}}}, nil, nil, func(error) { left = append(left, id) }))
+	}
+	for id := range maxOffers {
+		if err := add(id); err != nil {
+			t.Fatalf("offer %d: got %v, want no error", id, err)
+		}
+	}
+	if err := add(maxOffers); err == nil || len(p.offers) != maxOffers {
+		t.Fatalf("no complete file: got %d offers and error %v, want %d and an error", len(p.offers), err, maxOffers)
+	}
+	oldest, newer := p.offers[3], p.offers[7]
+	oldest.has, newer.has = oldest.all, newer.all
+	if err := add(maxOffers); err != nil || len(p.offers) != maxOffers {
+		t.Fatalf("two complete files: got %d offers and error %v, want %d and no error", len(p.offers), err, maxOffers)
+	}
+	if isOffered := slices.Contains(p.offers, oldest); isOffered || !slices.Equal(left, []int{3}) {
+		t.Errorf("got swarms %v left and file 3 offered: %t, want [3] and false", left, isOffered)
 	}
 }
