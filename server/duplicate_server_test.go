@@ -41,6 +41,8 @@ func TestCopiedServer(t *testing.T) {
 	}
 	second, _ = startMember(t, serverSpec{name: "moved", id: "b", join: join, dir: dir})
 	await(t, "the server is followed to its new address", servesAt(second.address))
+	// A copy looks for the original at this address if gossip does not list the original yet.
+	await(t, "the server has recorded its new address", func() bool { return consensus.LastAddress(dir, "b") == second.address })
 
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
