@@ -32,6 +32,12 @@ func TestDoneItems(t *testing.T) {
 			stdout: "ann\nann\nbob\n3\n"},
 		"edited or new row": {line: pay + `pay 'id,to 1,ann'; exits 2 pay 'id,to 2,ann'; pay 'id,to 1,bob 2,ann' -done-by id`,
 			stdout: "ann\nann\n", want: "cannot tell"},
+		"spelling of a spreadsheet": {line: pay + `pay 'id,to 1,10.50 2,2026-03-04'; exits 2 pay 'id,to 1,10.5 2,2026-03-04'; ` +
+			`exits 2 pay 'id,to 1,10.50 2,3/4/2026'; pay 'id,to 1,10.5 2,3/4/2026 3,7' -done-by id`, stdout: "10.50\n2026-03-04\n7\n",
+			want: "-done-by"},
+		"other directory": {line: once + `here=$PWD; load() { agent run -done $here/L -j 1 "$here/c/*" -- echo {/}; }; load; ` +
+			`cd c; exits 2 load; cd /; exits 2 load; cd $here; load`, stdout: "a\nb\n", want: "cd /"},
+		"CR as line end":        {line: once + `printf 'c/a\rc/b\r' >L; once c/* c -- echo; once c/* c -- echo`, stdout: "c\n"},
 		"two rows with one key": {line: pay + `exits 2 pay 'id,to 1,ann 1,bob' -done-by id`, want: "two rows"},
 
 		"other flags": {line: once + `for f in resume only-failed prune portable accept rerun checkpoint pipe records=lines; do ` +
@@ -58,7 +64,7 @@ func TestDoneInterruptions(t *testing.T) {
 	)
 	runScripts(t, map[string]script{
 		"Ctrl-C": {line: draining + `touch go; exits 130 wait $!; diff <(sort L) <(sort began); exits 1 grep 999 L; cat err >&2`,
-			absent: "may have"},
+			absent: "effect"},
 		"second Ctrl-C": {line: draining + `kill -INT -$!; exits 130 wait $!; cat L; cat err >&2`, stdout: "n=1\n", want: stopped},
 		"edit and second command": {line: draining + "exits 2 " + again + `sed -i 's/1/0/' L; touch go; exits 130 wait $!; head -2 L`,
 			stdout: "n=0\nn=2\n", want: "another command"},

@@ -34,6 +34,7 @@ func (c *Collector) drain(ctx context.Context, s target.Submission) {
 			_, _ = s.Client.Change(ctx, s.ID, api.ChangeRequest{Held: new(true)}) // the next round repeats it
 			c.noteHeld()
 		case now.Partitions.Assigned+now.Partitions.Running == 0 && !c.isBehind(now.Partitions):
+			c.wasDrained.Store(true)
 			return
 		}
 		if wait.Sleep(ctx, holdPoll) != nil {

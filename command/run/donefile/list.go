@@ -50,7 +50,10 @@ func readLines(r io.Reader, visit func(line string) error) (isUnended bool, err 
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, maxLineBytes)
 	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		isUnended = isUnended || atEOF && len(data) > 0 && !bytes.HasSuffix(data, []byte("\n"))
+		if end := bytes.IndexAny(data, "\r\n"); end >= 0 { // CRLF is a line and a blank one; values have both characters only as escapes
+			return end + 1, data[:end], nil
+		}
+		isUnended = isUnended || atEOF && len(data) > 0
 		return bufio.ScanLines(data, atEOF)
 	})
 	for lines.Scan() {

@@ -77,7 +77,7 @@ func (m *matcher) match(member int) (s status, _ error) {
 
 // checkEdits returns an error if the task of a pending row would get the same values as that of a finished row which is gone.
 func (m *matcher) checkEdits(l *list, states []status) error {
-	if len(m.needed) == len(m.written) || !slices.Contains(states, pending) {
+	if len(m.needed) == len(m.written) {
 		return nil
 	}
 	byTask := map[xxh3.Uint128]int32{}
@@ -86,18 +86,34 @@ func (m *matcher) checkEdits(l *list, states []status) error {
 			byTask[m.key(m.items.Cells(member), m.needed)] = int32(member)
 		}
 	}
-	_, err := l.read(func(line string) error {
-		values, columns, ok := m.parse(line)
-		if !ok || m.owners[m.key(values, columns)] != unclaimed {
-			return nil
-		}
+	return m.eachUnclaimed(l, func(line string, values []string, _ []int) error {
 		if member, found := byTask[m.key(values, m.needed)]; found {
 			return fmt.Errorf("cannot tell whether %.200q is a new row, or an edit of the finished %.200q\n%s",
 				m.line(m.items.Cells(int(member)), m.written), line, keyHint)
 		}
 		return nil
 	})
+}
+
+// eachUnclaimed calls visit with each line that stands for no member.
+func (m *matcher) eachUnclaimed(l *list, visit func(line string, values []string, columns []int) error) error {
+	_, err := l.read(func(line string) error {
+		if values, columns, ok := m.parse(line); ok && m.owners[m.key(values, columns)] == unclaimed {
+			return visit(line, values, columns)
+		}
+		return nil
+	})
 	return err
+}
+
+// hasUnclaimed reports whether a line stands for no member.
+func (m *matcher) hasUnclaimed() bool {
+	for _, owner := range m.owners {
+		if owner == unclaimed {
+			return true
+		}
+	}
+	return false
 }
 
 // matchVanished finds the lines that were written while their items were paths, and so are clean: "dir" for "dir/".

@@ -24,6 +24,8 @@ type Tally struct {
 	Counts sheaf.PartitionCounts
 	// Summary is the agent's, once the run has ended.
 	Summary sheaf.RunSummary
+	// WasDrained reports that the run has ended early without stopping a task.
+	WasDrained bool
 
 	work     *workload.Work
 	failures failures

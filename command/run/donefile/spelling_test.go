@@ -1,0 +1,29 @@
+package donefile
+
+import "testing"
+
+func TestSpellings(t *testing.T) {
+	for _, tt := range []struct {
+		before, after string
+		isSame        bool
+	}{
+		{"10.50", "10.5", true}, {"20.00", "20", true}, {"007", "7", true}, {"+4917012345", "4917012345", true}, {"10.50", "10,5", true},
+		{"1000", "1,000.00", true}, {"0.5", "50%", true}, {"1e3", "1000", true}, {"1234567890123456", "1.23457E+15", true},
+		{"123456789012345678", "123456789012345000", true}, {"2026-03-04", "3/4/2026", true}, {"2026-03-04", "04/03/26", true},
+		{"2026-03-04", "04.03.2026", true}, {"2026-03-04", "4-Mar-26", true}, {"2026-03-04", "March 4, 2026", true},
+		{"2026-03-04T14:05:09", "3/4/2026 14:05", true}, {"2026-03-04 14:05:00", "3/4/2026 2:05 PM", true}, {"09:30:00", "9:30", true},
+		{"10.5", "10.6", false}, {"5", "-5", false}, {"1234567890123456", "1234567890123457", false}, {"2026-03-04", "2026-04-03", false},
+		{"3/4/2026", "4/3/2026", false}, {"2026-03-04 14:05:09", "2026-03-04 14:05:10", false}, {"a1", "a01", false},
+		{"1.2.3", "1.2.03", false},
+	} {
+		isSame := false
+		for _, r := range readings {
+			after, isRounded := r.normalize(tt.after)
+			before, _ := r.normalize(tt.before)
+			isSame = isSame || before == after && (isRounded || !r.rounds)
+		}
+		if isSame != tt.isSame {
+			t.Errorf("%q and %q: got the same value: %v, want %v", tt.before, tt.after, isSame, tt.isSame)
+		}
+	}
+}
