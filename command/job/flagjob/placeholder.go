@@ -138,7 +138,8 @@ func (p *placeholders) template(s string) string {
 
 // checkSpelling records a name in braces that looks like a misspelled column.
 func (p *placeholders) checkSpelling(name string) {
-	if jobspec.Nearest(name, p.columns) != "" && !strings.ContainsAny(name, "{ ") && !slices.Contains(p.misspelled, name) {
+	nearest := jobspec.Nearest(name, p.columns)
+	if nearest != "" && (!strings.ContainsAny(name, "{ ") || strings.EqualFold(name, nearest)) && !slices.Contains(p.misspelled, name) {
 		p.misspelled = append(p.misspelled, name)
 	}
 }
