@@ -2,8 +2,10 @@ package trace
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/subpath"
@@ -94,13 +96,15 @@ func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
 		if l.isOld {
 			continue
 		}
-		l.isOld = true
 		if found := r.findValues(values, dir); found.pattern != "" {
 			listings[dir] = l
 			m.addListing(found.pattern, dir, l)
-			delete(r.listings, dir)
 		}
 	}
+	maps.DeleteFunc(r.listings, func(dir string, l *listing) bool {
+		l.isOld = true
+		return listings[dir] != nil
+	})
 	m.evict(r.listings)
 	maps.Copy(listings, r.listings)
 	p.sets = slices.Clone(m.common.flush())
@@ -117,8 +121,34 @@ func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
 	p.listings = r.describeListings(listings)
 }
 
-// findValues returns how a path is named after some items. The name of the working directory does not count.
+// findValues returns how a path is named after some items. If the call has found it by listing a directory with such a name, only its
+// extension tells it from the other files there.
 func (r *recorder) findValues(values itemValues, path string) match {
+	found, below := r.findInName(values, path), ""
+	if found.pattern == "" {
+		return found
+	}
+	for dir := filepath.Dir(path); dir != "/" && r.listings[dir] != nil && !r.listings[dir].isOld; dir = filepath.Dir(dir) {
+		inDir := r.findInName(values, dir)
+		if inDir.pattern == "" {
+			break
+		}
+		below += "/*"
+		found = match{inDir.pattern + below + wordExtension(path), inDir.values}
+	}
+	return found
+}
+
+// wordExtension returns the extension of a path, unless that is a number.
+func wordExtension(path string) string {
+	if extension := filepath.Ext(path); strings.ContainsFunc(extension, unicode.IsLetter) {
+		return extension
+	}
+	return ""
+}
+
+// findInName searches a path for the values of some items. The name of the working directory does not count.
+func (r *recorder) findInName(values itemValues, path string) match {
 	switch {
 	case len(values.all) == 0:
 		return match{}

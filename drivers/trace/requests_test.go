@@ -38,11 +38,15 @@ func TestCallsOfRequests(t *testing.T) {
 			[]string{"", "append:log truncate:result", "", ""}},
 		"a file that stays open": {[]string{"exec 3>db; end a; end b; echo x >&3; end c"}, []string{"temp:db", "", "write:db", ""}},
 		"a file of the start":    {[]string{"echo >x; test -e " + deps.StartMark + "; echo >y; end a"}, []string{"temp:x truncate:y", ""}},
+		"unique names in listed directories": {[]string{"cat p1/*; end p1; cat p2/*; end p2"},
+			[]string{"list:p1 probe:p1 read:p1/17.dcm read:p1/setup.json", "list:p2 probe:p2 read:p1/setup.json read:p2/42.dcm", ""}},
+		"unique names without a listing": {[]string{"cat p1/17.dcm; end p1; cat p2/42.dcm; end p2"},
+			[]string{"read:p1/17.dcm", "read:p1/17.dcm read:p2/42.dcm", ""}},
 		"listings": {[]string{"echo d/*; end d; echo e/*; end e; end a"},
 			[]string{"list:d probe:d", "list:e probe:e", "list:d list:e probe:d probe:e", ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSlot(t, "mkdir d e; touch model a.txt b.txt d/a.meta")
+			s := newSlot(t, "mkdir d e p1 p2; touch model a.txt b.txt d/a.meta p1/17.dcm p1/setup.json p2/42.dcm")
 			var trace *deps.Trace
 			for _, script := range tc.requests {
 				_, _, trace = s.run("end() { test -e "+deps.CallMark+"${1:+/$1}; }; "+script, Ending{Continues: true})
