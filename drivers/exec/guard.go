@@ -24,7 +24,7 @@ import (
 // A nil guard does nothing.
 type guard struct {
 	pipe  *os.File
-	table *os.File // an entry for each slot: the program's pid and its identifying variables, each followed by a NUL
+	table *os.File // an entry for each slot: the program's pid, its pipes and its identifying variables, each followed by a NUL
 	wait  func() error
 }
 
@@ -64,13 +64,21 @@ func startGuard(command []string) (*guard, error) {
 	return g, nil
 }
 
-// record sets the entry of a slot. A pid of 0 is not known yet, and no variables clear the entry.
-func (g *guard) record(slot, pid int, env []string) {
+// record sets the entry of a slot. A pid of 0 is not known yet, and no variables clear the entry. A program may start others before its
+// pid is recorded, so its session is then found through any process with its variables, or with one of its pipes as stdout or stderr.
+func (g *guard) record(slot, pid int, env []string, pipes ...int) {
 	if g == nil {
 		return
 	}
 	var entry [guardEntrySize]byte
 	b := append(strconv.AppendInt(entry[:0], int64(pid), 10), 0)
+	for _, fd := range pipes {
+		var pipe unix.Stat_t
+		if unix.Fstat(fd, &pipe) == nil {
+			b = fmt.Appendf(b, "pipe:[%d] ", pipe.Ino)
+		}
+	}
+	b = append(b, 0)
 	for _, v := range env {
 		if strings.HasPrefix(v, "SHEAF_EXECUTION_ID=") || strings.HasPrefix(v, "SHEAF_NODE_ID=") {
 			b = append(append(b, v...), 0)
@@ -97,40 +105,73 @@ func GuardMain() int {
 	if err != nil {
 		return 1
 	}
-	sessions, marks := map[int]bool{}, [][]string(nil)
-	for entry := range slices.Chunk(table, guardEntrySize) {
-		fields := strings.Split(string(bytes.TrimRight(entry, "\x00")), "\x00")
-		if pid, _ := strconv.Atoi(fields[0]); pid > 0 {
-			sessions[pid] = true
-		}
-		if len(fields) > 1 {
-			marks = append(marks, fields[1:])
-		}
-	}
+	tasks := readGuardTable(table)
 	killed := map[int]bool{}
 	for range guardRounds {
-		before := len(killed)
+		before := len(killed) + len(tasks.sessions)
 		processes, _ := filepath.Glob("/proc/[0-9]*")
 		for _, p := range processes {
-			if pid, _ := strconv.Atoi(filepath.Base(p)); !killed[pid] && belongs(pid, sessions, marks) {
+			if pid, _ := strconv.Atoi(filepath.Base(p)); !killed[pid] && tasks.claim(pid) {
 				killed[pid] = true
 				proctree.Kill(pid)
 			}
 		}
-		if len(killed) == before {
+		if len(killed)+len(tasks.sessions) == before {
 			break
 		}
 	}
 	return 0
 }
 
-// belongs reports whether a process is in one of the sessions, or was started with all variables of one of the marks.
-func belongs(pid int, sessions map[int]bool, marks [][]string) bool {
-	if session, err := unix.Getsid(pid); err == nil && sessions[session] {
-		return true
+// guardedTasks is what identifies the processes of the running executions.
+type guardedTasks struct {
+	sessions map[int]bool
+	entries  []guardEntry
+}
+
+type guardEntry struct {
+	pipes     []string // as /proc shows them; only while its own session is unknown
+	variables []string
+}
+
+func readGuardTable(table []byte) guardedTasks {
+	tasks := guardedTasks{sessions: map[int]bool{}}
+	for entry := range slices.Chunk(table, guardEntrySize) {
+		fields := strings.Split(string(bytes.TrimRight(entry, "\x00")), "\x00")
+		if pid, _ := strconv.Atoi(fields[0]); pid > 0 {
+			tasks.sessions[pid] = true
+		}
+		if len(fields) > 2 {
+			tasks.entries = append(tasks.entries, guardEntry{strings.Fields(fields[1]), fields[2:]})
+		}
+	}
+	return tasks
+}
+
+// claim reports whether a process belongs to a task. If that task's session is unknown, it adds the session of the process.
+func (t guardedTasks) claim(pid int) bool {
+	session, err := unix.Getsid(pid)
+	if err != nil || t.sessions[session] {
+		return err == nil
 	}
 	env := processEnv(pid)
-	return slices.ContainsFunc(marks, func(variables []string) bool {
-		return !slices.ContainsFunc(variables, func(v string) bool { return !bytes.Contains(env, []byte("\x00"+v+"\x00")) })
+	for _, e := range t.entries {
+		lacksVariable := slices.ContainsFunc(e.variables, func(v string) bool { return !bytes.Contains(env, []byte("\x00"+v+"\x00")) })
+		if lacksVariable && !writesTo(pid, e.pipes) {
+			continue
+		}
+		if len(e.pipes) > 0 {
+			t.sessions[session] = true
+		}
+		return true
+	}
+	return false
+}
+
+// writesTo reports whether one of some pipes is the stdout or stderr of a process.
+func writesTo(pid int, pipes []string) bool {
+	return len(pipes) > 0 && slices.ContainsFunc([]int{unix.Stdout, unix.Stderr}, func(fd int) bool {
+		target, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", pid, fd)) // it may be closed, or another user's
+		return slices.Contains(pipes, target)
 	})
 }

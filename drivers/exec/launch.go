@@ -199,7 +199,11 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if t.group != nil {
 		t.group.Attach(sys)
 	}
-	t.session.guard.record(t.number, 0, e.start.GetEnv())
+	if foreground || hasDaemon { // its session is the user's, or must outlive this process
+		t.session.guard.record(t.number, 0, e.start.GetEnv())
+	} else {
+		t.session.guard.record(t.number, 0, e.start.GetEnv(), out[1], errs[1])
+	}
 	if t.group == nil {
 		c.since = protect(e)
 	}
