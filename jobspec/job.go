@@ -29,7 +29,7 @@ func (d *decoder) document(body *hclsyntax.Body, opts Options, limit int) (_ *sh
 				WithHint("move some of them to another file"))
 		case first != nil:
 			d.report(x.DefRange(), sheaf.Invalid.New("there is a second job block").WithField("job").WithLimit("1").
-				WithHint("write each job into a file of its own"))
+				WithHint("give each job alone, in the order in which they read each other; `agent job run FILE` takes them all"))
 		default:
 			first = x
 			b := d.block(x, "")

@@ -73,6 +73,12 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 				"write the name of the job and its output")
 		}
 	}
+	for i, in := range j.Inputs {
+		c.literalScheme(fmt.Sprintf("inputs[%d].source", i), "source", in.Source)
+	}
+	if j.Publish != nil {
+		c.literalScheme("publish.to", "to", j.Publish.To)
+	}
 	start := sheaf.StartTime{At: sampleStart}
 	if j.Periodic != nil {
 		start.Previous = sampleStart.AddDate(0, 0, -1)
@@ -88,6 +94,14 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 		}
 	}
 	return j.Sample(start)
+}
+
+// literalScheme rejects a URL that begins with a value of the start. Such a value is escaped, so that it stays in the job's folder.
+func (c *checker) literalScheme(field, name, url string) {
+	if literal, reference, _ := sheaf.CutStartReference(url); reference != "" && literal == "" {
+		c.fail(field, fmt.Sprintf("%s begins with ${%s}, which can be only a name within a URL", name, reference), "",
+			fmt.Sprintf(`write %s = "s3://BUCKET/${%s}", or use a variable for the whole URL`, name, reference))
+	}
 }
 
 func (c *checker) parameter(path string, p sheaf.JobParameter, j *sheaf.Job) {
