@@ -51,11 +51,12 @@ type cache struct {
 
 // image is an image in use.
 type image struct {
-	digest string
-	config v1.ImageConfig
-	dir    string   // in the cache; "" if an engine has it
-	lock   *os.File // its config.json
-	users  int      // guarded by Driver.mu
+	digest   string
+	engineID string // if an engine has it
+	config   v1.ImageConfig
+	dir      string   // in the cache; "" if an engine has it
+	lock     *os.File // its config.json
+	users    int      // guarded by Driver.mu
 }
 
 func (img *image) root() string { return filepath.Join(img.dir, "root") }

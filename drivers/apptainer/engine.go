@@ -62,7 +62,7 @@ func (c *container) engineCommand(d *Driver) (*exec.Command, error) {
 		_ = os.MkdirAll(dir, 0o755) // otherwise a daemon creates it, as root
 	}
 	argv := slices.Concat([]string{"/bin/sh", "-c", waitScript, "sh", program, "run"}, c.engineFlags(d.Engine), c.engineUser(d.Engine),
-		mounts, []string{c.img.digest, "plugin", InitName})
+		mounts, []string{c.img.engineID, "plugin", InitName})
 	command, err := c.newCommand(argv)
 	if err != nil {
 		return nil, err
@@ -217,10 +217,10 @@ func createMountPoint(path string, isDir bool) error {
 	return f.Close()
 }
 
-// engineImage returns an image of the engine. Its ID is its digest.
+// engineImage returns an image of the engine. Its identity is its digest.
 func engineImage(ctx context.Context, e *engine.Engine, ref, pinned string) (*image, error) {
 	img, err := e.Image(ctx, ref)
-	if err == nil && pinned != "" && pinned != img.ID { // the run began in an earlier command
+	if err == nil && pinned != "" && pinned != img.Identity && pinned != img.ID { // the run began in an earlier command
 		err = sheaf.Invalid.Errorf("it is %s now, and the run began with %s", img.ID, pinned).WithField("config.image").
 			WithHint("submit the job again")
 	}
@@ -230,5 +230,6 @@ func engineImage(ctx context.Context, e *engine.Engine, ref, pinned string) (*im
 	if err != nil {
 		return nil, err
 	}
-	return &image{digest: img.ID, config: img.Config}, nil
+	e.Hold(ctx, img)
+	return &image{digest: cmp.Or(pinned, img.Identity), engineID: img.ID, config: img.Config}, nil
 }

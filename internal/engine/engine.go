@@ -28,17 +28,20 @@ type Engine struct {
 	IsRootless bool
 	IsService  bool // Podman's command is only the client of a service
 
-	options Options
+	options         Options
+	deletesUntagged bool // a build deletes the image that had its tag
 
 	mu     sync.Mutex
 	images map[string]*Image // by reference, so that a build or a push during the command changes nothing
+	holds  map[string]*hold  // by the IDs of their images
 }
 
 // open returns the engine behind a program, if it responds.
 func open(ctx context.Context, program string, options Options) (*Engine, error) {
 	var info struct {
-		SecurityOptions, ServerErrors []string  // Docker's
-		Host                          *struct { // Podman's
+		SecurityOptions, ServerErrors []string    // Docker's
+		DriverStatus                  [][2]string // Docker's
+		Host                          *struct {   // Podman's
 			Security        struct{ Rootless bool }
 			ServiceIsRemote bool
 		}
@@ -49,7 +52,8 @@ func open(ctx context.Context, program string, options Options) (*Engine, error)
 	if len(info.ServerErrors) > 0 { // Docker exits with 0
 		return nil, fmt.Errorf("%s info: %s", program, info.ServerErrors[0])
 	}
-	e := &Engine{Program: program, IsPodman: info.Host != nil, options: options, images: map[string]*Image{}}
+	e := &Engine{Program: program, IsPodman: info.Host != nil, options: options, images: map[string]*Image{}, holds: map[string]*hold{}}
+	e.deletesUntagged = slices.Contains(info.DriverStatus, [2]string{"driver-type", "io.containerd.snapshotter.v1"})
 	e.IsRootless = slices.Contains(info.SecurityOptions, "name=rootless") || e.IsPodman && info.Host.Security.Rootless
 	e.IsService = e.IsPodman && info.Host.ServiceIsRemote
 	return e, nil

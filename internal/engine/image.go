@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -25,7 +26,13 @@ const pullSilence = 30 * time.Minute
 type Image struct {
 	ID          string
 	RepoDigests []string
+	RepoTags    []string
 	Config      v1.ImageConfig
+	// Identity is the ID with which this user has first seen these layers, configuration and platform. With Docker's containerd store,
+	// each build has a new ID.
+	Identity string `json:"-"`
+
+	content [sha256.Size]byte
 }
 
 // Image returns the image that a reference names: one that the user has built, or else the registry's. It pulls that if the engine does
@@ -41,6 +48,7 @@ func (e *Engine) Image(ctx context.Context, ref string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
+	img.Identity = img.identify(e.options.CacheDir)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.images[ref] == nil {
@@ -80,6 +88,21 @@ func (e *Engine) findImage(ctx context.Context, ref string) (*Image, error) {
 		return local, nil
 	}
 	return img, err
+}
+
+// identify returns the identity of an image, and records it if it is new. Without that record it is the ID, as in earlier releases.
+func (img *Image) identify(cacheDir string) string {
+	if cacheDir == "" || img.content == [sha256.Size]byte{} {
+		return img.ID
+	}
+	record := filepath.Join(cacheDir, fmt.Sprintf("content-%x", img.content))
+	if first, _ := os.ReadFile(record); len(first) > 0 { // missing for a new image
+		return string(first)
+	}
+	if os.MkdirAll(cacheDir, 0o700) == nil {
+		_ = durable.WriteFile(record, []byte(img.ID)) // otherwise the next build counts as another image
+	}
+	return img.ID
 }
 
 // digests returns the digests that an image has in the repository of a reference.
@@ -128,15 +151,30 @@ func (img *Image) findInRegistry(ctx context.Context, options Options, ref strin
 
 // inspect returns an image that the engine has.
 func inspect(ctx context.Context, program, ref string) (*Image, error) {
-	var list []*Image
+	var list []*struct {
+		Image
+		Config                    json.RawMessage // with the fields that only the engine knows
+		RootFS                    struct{ Layers []string }
+		Os, Architecture, Variant string
+	}
 	if err := query(ctx, &list, program, "image", "inspect", "--", ref); err != nil {
 		return nil, err
 	}
 	if len(list) != 1 || list[0] == nil {
 		return nil, fmt.Errorf("%s image inspect: got %d images for %q", program, len(list), ref)
 	}
-	list[0].ID = "sha256:" + strings.TrimPrefix(list[0].ID, "sha256:") // Podman's has no prefix
-	return list[0], nil
+	found, img := list[0], &list[0].Image
+	img.ID = "sha256:" + strings.TrimPrefix(img.ID, "sha256:") // Podman's has no prefix
+	if len(found.Config) > 0 {
+		if err := json.Unmarshal(found.Config, &img.Config); err != nil {
+			return nil, fmt.Errorf("%s image inspect: %w", program, err)
+		}
+	}
+	if len(found.RootFS.Layers) > 0 {
+		img.content = sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q %q", found.RootFS.Layers, found.Config, found.Os, found.Architecture,
+			found.Variant))
+	}
+	return img, nil
 }
 
 // ErrNotPulled is the error of an engine with [Options.NoPull] that does not have an image.

@@ -110,6 +110,7 @@ func (a *Agent) AwaitTasks(ctx context.Context) {
 func Run(ctx context.Context, job *sheaf.Job, opts Options, use func(*Agent) error) error {
 	restoreSignals := TerminateOnHangup()
 	defer restoreSignals()
+	defer opts.Engine.Release(context.WithoutCancel(ctx))
 	if err := checkLoopback(ctx); err != nil {
 		return err
 	}

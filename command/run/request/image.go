@@ -34,7 +34,7 @@ type Image struct {
 	Driver string
 	// WritableRoot lets each task change the image's files.
 	WritableRoot bool
-	// Engine is set if Docker or Podman starts the containers of a local run. ID is then that of its image.
+	// Engine is set if Docker or Podman starts the containers of a local run. ID is then the identity of its image.
 	Engine *localagent.Engine
 	ID     string
 
@@ -110,7 +110,7 @@ func (f *Image) findID(ctx context.Context) error {
 	img, err := f.Engine.Image(ctx, f.Name)
 	switch {
 	case err == nil:
-		f.ID = img.ID
+		f.ID = img.Identity
 		return nil
 	case ctx.Err() != nil:
 		return &exit.Error{Code: exit.Code(ctx.Err())}
