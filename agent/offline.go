@@ -63,8 +63,8 @@ func RecoverServer(dataDir string, remaining map[string]string, log *slog.Logger
 // InspectSnapshot verifies a saved snapshot and describes its contents.
 func InspectSnapshot(path string) (api.SnapshotInfo, error) {
 	got, err := server.Inspect(path)
-	if err != nil {
-		return api.SnapshotInfo{}, err
+	if err != nil { // the archive is set only if its checksum is right
+		return api.SnapshotInfo{Index: got.Archive.Index, Term: got.Archive.Term, Bytes: got.Archive.Size}, err
 	}
 	info := api.SnapshotInfo{
 		Index: got.Archive.Index, Term: got.Archive.Term, Time: time.UnixMilli(got.State.TimeMs).UTC(), Cluster: got.State.Cluster.ID,

@@ -21,14 +21,22 @@ func (e *env) snapshotSave() *cobra.Command {
 			"FILE appears only after its digest has been verified.",
 		func(ctx context.Context, client *api.Client, file string) error {
 			var info api.SnapshotInfo
+			var readErr error
 			err := userfile.Replace(file, 0o600, "snapshot", isSnapshot, func(f *os.File) error {
-				err := client.SaveSnapshot(ctx, f)
-				if err == nil {
-					info, err = inspectSnapshot(f.Name())
+				if err := client.SaveSnapshot(ctx, f); err != nil {
+					return err
 				}
-				return err
+				if info, readErr = inspectSnapshot(f.Name()); info.Bytes == 0 { // otherwise its checksum is right
+					return readErr
+				}
+				return nil
 			})
 			if err != nil {
+				return err
+			}
+			if readErr != nil {
+				e.ui.Notef("saved %q with a correct checksum; to see its contents, use the version of the servers", file)
+				_, err := e.ui.Encode(info, fmt.Sprint(info.Index))
 				return err
 			}
 			return printSnapshot(e.ui, info)
