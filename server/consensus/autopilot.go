@@ -77,8 +77,9 @@ func (*failedOnlyPromoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *au
 
 // autopilotDelegate reports the servers and their state to autopilot, for one term.
 type autopilotDelegate struct {
-	node *Node
-	raft *raft.Raft
+	node     *Node
+	raft     *raft.Raft
+	removals sync.Map // the IDs of the servers that are being removed
 
 	mu           sync.Mutex
 	missingSince map[raft.ServerID]time.Time // servers missing from gossip, and since when
@@ -178,10 +179,17 @@ func (s *autopilotDelegate) FetchServerStats(ctx context.Context,
 	return out
 }
 
-// RemoveFailedServer implements autopilot.ApplicationIntegration. Autopilot has checked that a quorum remains.
+// RemoveFailedServer implements autopilot.ApplicationIntegration. Autopilot has checked that a quorum remains, and
+// must not wait for raft. It calls this again while the server is still there.
 func (s *autopilotDelegate) RemoveFailedServer(x *autopilot.Server) {
-	s.node.config.Logger.Warn("removing a dead server", "server", x.ID, "address", x.Address)
-	if err := s.raft.RemoveServer(x.ID, 0, changeTimeout).Error(); err != nil {
-		s.node.config.Logger.Warn("cannot remove a dead server", "server", x.ID, "error", err)
+	if _, isUnderWay := s.removals.LoadOrStore(x.ID, true); isUnderWay {
+		return
 	}
+	s.node.config.Logger.Warn("removing a dead server", "server", x.ID, "address", x.Address)
+	go func() {
+		defer s.removals.Delete(x.ID)
+		if err := s.node.await(context.Background(), s.raft.RemoveServer(x.ID, 0, changeTimeout)); err != nil {
+			s.node.config.Logger.Warn("cannot remove a dead server", "server", x.ID, "error", err)
+		}
+	}()
 }
