@@ -32,6 +32,7 @@ import (
 	"github.com/sheaf-run/agent/internal/federation"
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/localexec"
+	"github.com/sheaf-run/agent/internal/membership"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server"
@@ -63,6 +64,9 @@ type Options struct {
 
 // Agent is one process of a cluster.
 type Agent struct {
+	endStart     func() error // see [membership.Dir.BeginStart]
+	findsAddress bool         // see [Config.findsAddress]
+
 	conf Config
 	opts Options
 	log  *slog.Logger
@@ -98,6 +102,7 @@ type Agent struct {
 
 // New opens the listeners and builds the components; nothing runs before Run. If New fails, it leaves nothing open.
 func New(conf Config, opts Options) (_ *Agent, err error) {
+	endStart, findsAddress := membership.Dir(conf.DataDir).BeginStart(), conf.findsAddress()
 	if conf, err = conf.Finalize(); err != nil {
 		return nil, err
 	}
@@ -105,7 +110,7 @@ func New(conf Config, opts Options) (_ *Agent, err error) {
 		return nil, err
 	}
 	a := &Agent{conf: conf, opts: opts, started: time.Now(), ready: make(chan struct{}), left: make(chan struct{}),
-		bootstrapped: make(chan struct{}), registry: prometheus.NewRegistry()}
+		bootstrapped: make(chan struct{}), registry: prometheus.NewRegistry(), endStart: endStart, findsAddress: findsAddress}
 	a.monitor = monitor.New(opts.Logger.Handler())
 	a.log = slog.New(a.monitor)
 	a.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
@@ -436,6 +441,9 @@ func (a *Agent) runAPI(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	if a.conf.Cluster != nil {
 		g.Go(func() error { a.stayMember(ctx); return nil })
+	}
+	if a.findsAddress {
+		g.Go(func() error { return a.watchAddress(ctx) })
 	}
 	g.Go(func() error { return a.runHTTP(ctx) })
 	g.Go(func() error { return a.runFederation(ctx) })

@@ -85,7 +85,7 @@ func (c Config) withOwnAddress() (_ Config, err error) {
 }
 
 // applyCluster returns the settings that the cluster block stands for. It changes none of the blocks that c shares with its caller.
-func (c Config) applyCluster() (Config, error) {
+func (c Config) applyCluster(savedAddresses []string) (Config, error) {
 	if err := c.CheckCluster(); err != nil {
 		return c, err
 	}
@@ -95,7 +95,7 @@ func (c Config) applyCluster() (Config, error) {
 			WithField("cluster").WithHint("run `agent cluster join`, or repeat an `agent cluster init` that was interrupted")
 	}
 	view, err := dir.View()
-	if err := cmp.Or(err, dir.CheckHost()); err != nil {
+	if err := cmp.Or(err, dir.CheckHost(savedAddresses...)); err != nil {
 		return c, err
 	}
 	c.TLS = &TLSConfig{CA: dir.Path(membership.CAFile), Cert: dir.Path(membership.CertFile), Key: dir.Path(membership.KeyFile)}

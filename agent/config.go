@@ -308,6 +308,7 @@ func (c Config) merge(o Config) Config {
 
 // Finalize sets the defaults of an agent and checks the whole configuration.
 func (c Config) Finalize() (Config, error) {
+	savedAddresses := []string{c.Advertise, c.Bind}
 	c, err := c.withOwnAddress()
 	if err == nil {
 		c, err = c.withDefaults()
@@ -316,7 +317,7 @@ func (c Config) Finalize() (Config, error) {
 		return c, err
 	}
 	if c.Cluster != nil && !c.isFinal {
-		if c, err = c.applyCluster(); err != nil {
+		if c, err = c.applyCluster(savedAddresses); err != nil {
 			return c, err
 		}
 	}

@@ -22,6 +22,8 @@ const (
 	quietRetries = 5
 	// sessionGrace is how long a client is without a leader before it asks whether it was removed. An election takes less.
 	sessionGrace = 3 * time.Second
+	// addressInterval is how often a client checks that it still has the address that it has found.
+	addressInterval = 5 * time.Second
 )
 
 // Member returns the identity that a configuration with a cluster block gives its machine.
@@ -67,7 +69,7 @@ func Renew(ctx context.Context, conf Config, log *slog.Logger) error {
 // stayMember renews the certificate, and keeps the files that name servers, keys and regions up to date, until ctx is done.
 func (a *Agent) stayMember(ctx context.Context) {
 	m := a.conf.Member()
-	if err := errors.Join(m.Dir.ClaimHost(), m.Dir.Remove(membership.RestartFile)); err != nil { // it has bound its address
+	if err := errors.Join(m.Dir.ClaimHost(a.conf.Advertise, a.conf.Bind), a.endStart()); err != nil { // it has bound its address
 		a.log.Warn("cannot record the start of this member", "error", err)
 	}
 	interval := min(checkInterval, m.Certificate.Validity/12)
@@ -98,6 +100,23 @@ func (a *Agent) stayMember(ctx context.Context) {
 		case <-time.After(wait.Jitter(delay)):
 		}
 	}
+}
+
+// ErrMoved ends an agent whose machine has got another address. A new agent takes that.
+var ErrMoved = errors.New("this machine has another address")
+
+// watchAddress returns ErrMoved once the address that the agent has found is gone, and another one reaches the servers.
+func (a *Agent) watchAddress(ctx context.Context) error {
+	for wait.Sleep(ctx, addressInterval) == nil {
+		if membership.HasAddress(a.conf.Advertise) {
+			continue
+		}
+		if address, err := membership.Dir(a.conf.DataDir).OwnAddress(); err == nil && address != a.conf.Advertise {
+			a.log.Warn("restarting: this machine has another address", "address", address, "former", a.conf.Advertise)
+			return ErrMoved
+		}
+	}
+	return nil
 }
 
 // watchSession notifies disconnected while the client has no session, which is all that a removed client notices.

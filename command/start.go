@@ -3,6 +3,7 @@ package command
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -106,7 +107,14 @@ func (e *env) startAgent(ctx context.Context, conf agent.Config) error {
 	} else {
 		paceCollector(usualGCPercent)
 	}
-	return e.runAgent(ctx, conf, agent.Options{})
+	for {
+		agentCtx, cancel := context.WithCancel(ctx)
+		err := e.runAgent(agentCtx, conf, agent.Options{})
+		cancel()
+		if !errors.Is(err, agent.ErrMoved) {
+			return err
+		}
+	}
 }
 
 // roleFlags are the flags of `agent start` that change its configuration.

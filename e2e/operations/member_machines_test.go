@@ -24,6 +24,7 @@ func TestUntidyMachines(t *testing.T) {
 	checkTokenInput(s)
 	checkMissingDriver(s)
 	checkNewAddress(s)
+	checkRenamedServer(s)
 	checkSharedHome(s)
 	checkCopies(s)
 	checkFirewall(s)
@@ -75,6 +76,17 @@ func checkNewAddress(s *site) {
 	s.wantRejection("client-1", joinClient, "no address of this machine", "remove both")
 	s.run("client-1", "rm /etc/sheaf.d/fixed.hcl; systemctl start sheaf")
 	s.await("server-1", listNodes, "client-1 ready 10.20.0.121:7611")
+	for _, address := range []string{"10.20.0.131", "10.20.0.121"} { // while it runs
+		s.run("client-1", "ip addr flush dev eth0; ip addr add "+address+"/24 dev eth0")
+		s.await("server-1", listNodes, "client-1 ready "+address+":7611")
+	}
+}
+
+// checkRenamedServer: it no longer started, although it had its address.
+func checkRenamedServer(s *site) {
+	s.run("server-1", "systemctl stop sheaf; hostname batch-01; systemctl start sheaf")
+	s.await("server-1", listNodes, "client-1 ready")
+	s.run("server-1", "hostname server-1")
 }
 
 // checkSharedHome: on the second machine, join succeeded and created no member.

@@ -63,13 +63,15 @@ func (m *Member) FederateLater(ctx context.Context, region string, f *Federation
 	if err != nil {
 		return err
 	}
-	if !view.follows() || view.Authority.CA != authority.CA {
-		if err := m.Dir.Write(RestartFile, nil); err != nil {
-			return err
-		}
-	}
+	needsRestart := !view.follows() || view.Authority.CA != authority.CA
 	view.Region, view.Authority = region, authority
-	return errors.Join(m.Dir.WriteJSON(ViewFile, view), m.Dir.WriteCertificates(RegionsFile, cas...))
+	save := func() error {
+		return errors.Join(m.Dir.WriteJSON(ViewFile, view), m.Dir.WriteCertificates(RegionsFile, cas...))
+	}
+	if needsRestart {
+		return m.Dir.requestRestart(save)
+	}
+	return save()
 }
 
 // FollowAuthority asks the authoritative region, if that is another, for its servers and for the CAs of all regions.
@@ -131,5 +133,7 @@ func (d Dir) TakeAuthority() error {
 		return err
 	}
 	view.Authority = nil
-	return errors.Join(d.Write(RestartFile, nil), d.WriteCertificates(RegionsFile, own.Raw), d.WriteJSON(ViewFile, view))
+	return d.requestRestart(func() error {
+		return errors.Join(d.WriteCertificates(RegionsFile, own.Raw), d.WriteJSON(ViewFile, view))
+	})
 }

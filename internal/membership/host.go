@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
@@ -38,27 +39,45 @@ func (h host) differsFrom(other host) bool {
 	return differ(h.Name, other.Name) || differ(h.System, other.System) || differ(h.Hardware, other.Hardware)
 }
 
+// isRenamed reports whether a machine differs only in its name, and has one of the addresses that the member has saved. A clone, or a
+// machine with the same home, cannot have that address too.
+func (h host) isRenamed(now host, addresses []string) bool {
+	now.Name = h.Name
+	return !h.differsFrom(now) && slices.ContainsFunc(addresses, func(address string) bool {
+		return !net.ParseIP(address).IsLoopback() && HasAddress(address)
+	})
+}
+
+// HasAddress reports whether an interface of this machine has an IP address.
+func HasAddress(address string) bool {
+	own, _ := net.InterfaceAddrs() // then it has none
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && network.IP.Equal(net.ParseIP(address))
+	})
+}
+
 // OtherMachineHint is the remedy for a machine that sees the files of another member.
 const OtherMachineHint = "if the machines share a home, join with XDG_CONFIG_HOME and XDG_DATA_HOME set to directories of this machine; " +
 	"if this is a clone, delete its configuration and data directory, and join"
 
-// CheckHost returns an error if the member belongs to another machine.
-func (d Dir) CheckHost() error {
+// CheckHost returns an error if the member belongs to another machine. addresses are those of its configuration.
+func (d Dir) CheckHost(addresses ...string) error {
 	var owner host
 	if !d.Has(HostFile) {
 		return nil
 	}
-	if err := d.ReadJSON(HostFile, &owner); err != nil || !owner.differsFrom(thisHost()) {
+	if err := d.ReadJSON(HostFile, &owner); err != nil || !owner.differsFrom(thisHost()) || owner.isRenamed(thisHost(), addresses) {
 		return err
 	}
 	return sheaf.Conflict.Errorf("%s belongs to a member on another machine, called %q", d, owner.Name).
-		WithHintf("%s; if it is that machine, only renamed or moved, delete %s", OtherMachineHint, d.Path(HostFile))
+		WithHintf("if it is that machine, only renamed or moved, delete %s; %s", d.Path(HostFile), OtherMachineHint)
 }
 
 // ClaimHost binds the member to this machine, unless it belongs to another. Of several machines that try together, one succeeds.
-func (d Dir) ClaimHost() error {
+func (d Dir) ClaimHost(addresses ...string) error {
 	if d.Has(HostFile) {
-		return d.CheckHost()
+		return d.CheckHost(addresses...)
 	}
 	draft := HostFile + "." + rand.Text()
 	if err := d.WriteJSON(draft, thisHost()); err != nil {

@@ -17,3 +17,11 @@ func TestHostsDiffer(t *testing.T) {
 		}
 	}
 }
+
+// TestRenamedHost: a server whose host was renamed no longer started.
+func TestRenamedHost(t *testing.T) {
+	owner, renamed := host{"name", "system", "hardware"}, host{"new", "system", "hardware"}
+	if owner.isRenamed(renamed, []string{"127.0.0.1", "192.0.2.1", "0.0.0.0", ""}) {
+		t.Error("got a renamed host, want a clone: it has only the loopback address")
+	}
+}

@@ -81,6 +81,7 @@ func (t *Term) Connected(node sheaf.NodeID, connected bool) {
 		return
 	}
 	if connected {
+		t.Prober.Recheck(node, true)
 		if t.Liveness.ClearSuspicion(node) {
 			t.nodesChanged()
 		}
@@ -117,6 +118,9 @@ func (t *Term) Locality(seal *wire.ManifestSeal, l *wire.Locality) {
 // MergeReport implements rpc.Observer.
 func (t *Term) MergeReport(r *state.Run, report *wire.MergeReport) {
 	t.Tracker.SetMergeReport(r, report)
+	if e := report.GetUnreachable(); e != nil {
+		t.Prober.Recheck(sheaf.NodeID(e.Node), false)
+	}
 }
 
 // renew extends the lease of a client. A region needs none: it is never declared lost.

@@ -27,7 +27,7 @@ const (
 
 // Status is what is known about a node. The zero value means that its first probe has not ended.
 type Status struct {
-	IsReachable bool   // it has answered at its present address, and is not probed again
+	IsReachable bool   // it has answered at its present address, and is not probed again without a reason
 	Problem     string // why its latest probe has failed, with the remedy
 }
 
@@ -47,6 +47,8 @@ type target struct {
 	node    sheaf.NodeID
 	address string
 	status  Status
+	// isInDoubt means that it has not answered since Recheck. Until a probe has ended, its status is the earlier one.
+	isInDoubt bool
 }
 
 // NewProber returns the prober of a term. It calls onChange when the status of a node has changed.
@@ -69,12 +71,25 @@ func (p *Prober) Watch(id sheaf.NodeID) {
 	}
 }
 
+// Recheck probes a node again that has answered before: its machine may have got another address. If it is in doubt already, only a new
+// session starts the probes over.
+func (p *Prober) Recheck(id sheaf.NodeID, isNewSession bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.targets[id]; t != nil && (t.isInDoubt && isNewSession || !t.isInDoubt && t.status.IsReachable) {
+		p.targets[id] = &target{node: id, address: t.address, status: t.status, isInDoubt: true}
+		p.queued = append(p.queued, p.targets[id])
+		p.Wake()
+	}
+}
+
 // Reached records a node's report that a server has connected to it. That may have been an earlier leader.
 func (p *Prober) Reached(id sheaf.NodeID) {
 	p.mu.Lock()
 	t := p.targets[id]
+	isNews := t != nil && !t.isInDoubt
 	p.mu.Unlock()
-	if t != nil {
+	if isNews {
 		p.record(t, Status{IsReachable: true})
 	}
 }
@@ -145,7 +160,7 @@ func (p *Prober) probe(ctx context.Context, node sheaf.NodeID) error {
 func (p *Prober) isWanted(t *target) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.targets[t.node] == t && !t.status.IsReachable
+	return p.targets[t.node] == t && (t.isInDoubt || !t.status.IsReachable)
 }
 
 // forgetIfDown ends the probes of a node that is lost. They begin again when it returns.
@@ -159,10 +174,11 @@ func (p *Prober) forgetIfDown(t *target) {
 
 func (p *Prober) record(t *target, s Status) {
 	p.mu.Lock()
-	hasChanged := !t.status.IsReachable && t.status != s
+	hasChanged := (t.isInDoubt || !t.status.IsReachable) && t.status != s
 	if hasChanged {
 		t.status = s
 	}
+	t.isInDoubt = t.isInDoubt && !s.IsReachable
 	p.mu.Unlock()
 	if hasChanged {
 		p.onChange()
