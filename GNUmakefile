@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: ipfs-test nfs-test bench-nfs
+.PHONY: mutation-test ipfs-test nfs-test bench-nfs
 .PHONY: network-test safety-test race-test pool-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -72,7 +72,8 @@ demo: build ## run a real job on real files and check its result; needs no root
 	@$(GO) run ./e2e/demo -agent bin/agent
 
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
-BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/plot ./e2e/port ./e2e/report ./e2e/strictshell
+BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/mutation ./e2e/plot ./e2e/port ./e2e/report \
+                 ./e2e/strictshell
 SYSTEM_SUITES := ./e2e/upgrade ./e2e/operations ./drivers/containerd ./e2e/python ./e2e/containers ./e2e/resume ./e2e/cluster \
                  ./e2e/network ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/jobs ./e2e/safety ./server/simtest ./server/simtest/regions
 # `make test-all` adds every other package, the upgrades from all releases, and the tests in e2e/slow-tests.
@@ -235,6 +236,12 @@ power-test: system-packages ## cut the power of a busy agent 50 times, on ext4 a
 
 upload-test: system-packages ## upload 10 GiB and 200,000 files while the command and the leader are killed; takes minutes and 35 GB of disk
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upload -long -run TestKills
+
+BASE ?= HEAD
+SEED ?= 1
+TIME ?= 30m
+mutation-test: ## list changes of the lines since BASE that their package's tests miss; PATHS, SEED and TIME choose the sample
+	env $(TEST_ENV) $(GO) run ./e2e/mutation -base $(BASE) -seed $(SEED) -time $(TIME) -test-flags '$(TEST_FLAGS)' $(PATHS)
 
 ipfs-test: system-packages ## make thumbnails of 10,000 images from a real Kubo, and count the requests; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/jobs -long -run TestThumbnailsOfCID
