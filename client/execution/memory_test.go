@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -163,4 +164,71 @@ func TestOutlierDoesNotIdleTheNode(t *testing.T) {
 		}
 	}
 	n.finish(t, r, 100)
+}
+
+// TestKernelKills: only a task that the default would have killed before, and that may fit later, runs again at no cost.
+func TestKernelKills(t *testing.T) {
+	for name, tt := range map[string]struct {
+		isAlone, isUnenforced bool
+		want                  []sheaf.FailureKind
+	}{
+		"alone":                  {isAlone: true, want: []sheaf.FailureKind{sheaf.FailMemory}},
+		"without enforced limit": {isUnenforced: true, want: []sheaf.FailureKind{sheaf.FailMemory}},
+		"beside a stated task":   {want: []sheaf.FailureKind{sheaf.FailPreempted, sheaf.FailPreempted, sheaf.FailMemory}},
+	} {
+		n, seen := newMeasuredNode(), 0
+		if !tt.isAlone {
+			n.add(spec("stated", reserves(100*mib)), 1, behavior{time.Hour, waits, holds(mib)})
+		}
+		r := n.add(spec("r", unstated, func(s *Spec) { s.Measured.Preemptible = !tt.isUnenforced }), 1,
+			behavior{time.Hour, waits, holds(mib)})
+		var got []sheaf.FailureKind
+		for range 5 {
+			for e := range n.running {
+				if e.Run == r {
+					n.end(e, &driverpb.Exited{Signal: "SIGKILL", OutOfMemory: true, PeakMemoryBytes: 1000 * mib})
+					got = append(got, e.Result.Failure)
+				}
+			}
+			n.requeue(r, &seen)
+			n.applyEffects()
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestOtherProgramsTakeTheMemory(t *testing.T) {
+	n := newMeasuredNode()
+	r := n.add(spec("r", unstated), 2, behavior{time.Hour, computes, holds(500 * mib)})
+	n.advance(time.Second)
+	n.Sampled("mock", nil, 10*mib, time.Second, n.now)
+	if n.applyEffects(); len(n.results[r]) != 1 || n.results[r][0].Partition != 1 || n.count(r, sheaf.FailPreempted) != 1 {
+		t.Errorf("got %v, want only the younger task preempted", n.results[r])
+	}
+}
+
+func TestWorkersOutgrowTheNode(t *testing.T) {
+	n := newMeasuredNode()
+	addPreparedRun(n.Core, spec("r", unstated, func(s *Spec) { s.WorkerKey = "w" }), 2, t0)
+	var samples []Sample
+	for _, e := range effects(n.Core, t0).Start {
+		samples = append(samples, Sample{Worker: e.Worker, Busy: true, Memory: 2000 * mib})
+	}
+	n.Sampled("mock", samples, 4096*mib, time.Second, t0)
+	if got := effects(n.Core, t0).Stop; len(samples) != 2 || len(got) != 1 {
+		t.Errorf("got %d of %d workers stopped, want 1 of 2", len(got), len(samples))
+	}
+}
+
+// TestStatedTaskStartsBesideUnenforcedOnes: nothing could preempt those, and they have never delayed it.
+func TestStatedTaskStartsBesideUnenforcedOnes(t *testing.T) {
+	n := newMeasuredNode()
+	n.add(spec("large", unstated, func(s *Spec) { s.Measured.Preemptible = false }), 1, behavior{time.Hour, computes, holds(3000 * mib)})
+	n.advance(time.Second)
+	stated := n.add(spec("stated", reserves(2000*mib)), 1, behavior{time.Second, waits, holds(mib)})
+	if n.advance(2 * time.Second); n.count(stated, sheaf.FailNone) != 1 {
+		t.Errorf("got %v, want a success", n.results[stated])
+	}
 }

@@ -53,6 +53,15 @@ func TestWidthAtMostDoubles(t *testing.T) {
 	if n.advance(settleTime + time.Second); !n.Width(r).Settled {
 		t.Error("got a width that has not settled")
 	}
+
+	n = newMeasuredNode()
+	r = n.add(spec("r", unstated), 100, behavior{duration: time.Hour, isBusy: func(age time.Duration) bool { return age < 3*time.Second }})
+	for n.widest[r] < 4 {
+		n.advance(time.Millisecond)
+	}
+	if n.Width(r).Settled {
+		t.Error("got a settled width that has just grown")
+	}
 }
 
 func TestThrottledStartAfterDriverHasEnded(t *testing.T) {
