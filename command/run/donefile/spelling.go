@@ -10,13 +10,13 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// reading is one way to understand the numbers and dates of a table that a spreadsheet has saved.
-type reading struct {
+// convention is one way to understand the numbers and dates of a table that a spreadsheet has saved.
+type convention struct {
 	isDayFirst bool // in 3/4/2026
 	rounds     bool // drops the seconds of times, and the last digits of long numbers
 }
 
-var readings = []reading{{false, false}, {true, false}, {false, true}, {true, true}}
+var conventions = []convention{{false, false}, {true, false}, {false, true}, {true, true}}
 
 const (
 	// A spreadsheet shows numbers from longDigits on with shownDigits and an exponent, and keeps keptDigits.
@@ -37,12 +37,12 @@ var (
 
 // normalize returns one spelling for all those of a number or a date, and other text unchanged. isRounded reports that the value has a
 // form in which a spreadsheet drops a part.
-func (r reading) normalize(value string) (normal string, isRounded bool) {
+func (c convention) normalize(value string) (normal string, isRounded bool) {
 	if len(value) > maxSpelledBytes || !strings.ContainsAny(value, "0123456789") {
 		return value, false
 	}
 	if number.MatchString(value) {
-		if normal, isRounded, ok := r.number(value); ok {
+		if normal, isRounded, ok := c.number(value); ok {
 			return normal, isRounded
 		}
 	}
@@ -53,7 +53,7 @@ func (r reading) normalize(value string) (normal string, isRounded bool) {
 			hour = hour%12 + map[string]int{"PM": 12}[m[5]]
 		}
 		date, clock, isRounded = strings.TrimSuffix(value, m[0]), fmt.Sprint(hour, ":", m[2]), m[3] == ""
-		if seconds := m[3] + m[4]; !r.rounds && strings.Trim(seconds, "0.") != "" {
+		if seconds := m[3] + m[4]; !c.rounds && strings.Trim(seconds, "0.") != "" {
 			clock += ":" + seconds
 		}
 	}
@@ -63,7 +63,7 @@ func (r reading) normalize(value string) (normal string, isRounded bool) {
 	if len(date) < len("1/2/06") || !strings.ContainsAny(date, "-/. ") {
 		return value, false
 	}
-	for _, layouts := range [][]string{dateLayouts, slashLayouts[r.isDayFirst]} {
+	for _, layouts := range [][]string{dateLayouts, slashLayouts[c.isDayFirst]} {
 		for _, layout := range layouts {
 			if day, err := time.Parse(layout, date); err == nil {
 				return day.Format("06-01-02 ") + strings.TrimPrefix(clock, "0:00"), isRounded
@@ -73,7 +73,7 @@ func (r reading) normalize(value string) (normal string, isRounded bool) {
 	return value, false
 }
 
-func (r reading) number(value string) (normal string, isRounded, ok bool) {
+func (c convention) number(value string) (normal string, isRounded, ok bool) {
 	if thousands.MatchString(value) {
 		value = strings.ReplaceAll(value, ",", "")
 	}
@@ -89,7 +89,7 @@ func (r reading) number(value string) (normal string, isRounded, ok bool) {
 	isInteger, hasExponent := !strings.ContainsAny(digits, ".eE"), strings.ContainsAny(digits, "eE")
 	isLong := len(strconv.FormatFloat(max(x, -x), 'f', 0, 64)) >= longDigits
 	switch {
-	case r.rounds && isLong:
+	case c.rounds && isLong:
 		isCut := len(digits) > keptDigits && strings.Trim(digits[keptDigits:], "0") == ""
 		return strconv.FormatFloat(x, 'e', shownDigits-1, 64), hasExponent || isCut, true
 	case isInteger && len(digits) > keptDigits: // a float would merge it with its neighbors
@@ -99,10 +99,10 @@ func (r reading) number(value string) (normal string, isRounded, ok bool) {
 }
 
 // key identifies some columns of a row, however their values are spelled.
-func (r reading) key(values []string, columns []int) (key xxh3.Uint128, isRounded bool) {
-	text := fmt.Sprint(r, columns)
+func (c convention) key(values []string, columns []int) (key xxh3.Uint128, isRounded bool) {
+	text := fmt.Sprint(c, columns)
 	for _, column := range columns {
-		normal, rounded := r.normalize(values[column])
+		normal, rounded := c.normalize(values[column])
 		text, isRounded = text+strconv.Quote(normal), isRounded || rounded
 	}
 	return xxh3.HashString128(text), isRounded
@@ -115,8 +115,8 @@ func (m *matcher) checkSpelling(l *list, states []status) error {
 		if pendingByKey == nil {
 			pendingByKey = m.indexSpellings(states)
 		}
-		for _, r := range readings {
-			key, _ := r.key(values, columns)
+		for _, c := range conventions {
+			key, _ := c.key(values, columns)
 			if member, found := pendingByKey[key]; found {
 				hint := keyHint
 				if m.hasKey {
@@ -138,8 +138,8 @@ func (m *matcher) indexSpellings(states []status) map[xxh3.Uint128]int32 {
 		}
 		values := m.items.Cells(member)
 		for _, columns := range m.shapes {
-			for _, r := range readings {
-				if key, isRounded := r.key(values, columns); isRounded || !r.rounds {
+			for _, c := range conventions {
+				if key, isRounded := c.key(values, columns); isRounded || !c.rounds {
 					index[key] = int32(member)
 				}
 			}

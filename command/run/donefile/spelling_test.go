@@ -1,6 +1,9 @@
 package donefile
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestSpellings(t *testing.T) {
 	for _, tt := range []struct {
@@ -17,13 +20,27 @@ func TestSpellings(t *testing.T) {
 		{"1.2.3", "1.2.03", false},
 	} {
 		isSame := false
-		for _, r := range readings {
-			after, isRounded := r.normalize(tt.after)
-			before, _ := r.normalize(tt.before)
-			isSame = isSame || before == after && (isRounded || !r.rounds)
+		for _, c := range conventions {
+			after, isRounded := c.normalize(tt.after)
+			before, _ := c.normalize(tt.before)
+			isSame = isSame || before == after && (isRounded || !c.rounds)
 		}
 		if isSame != tt.isSame {
 			t.Errorf("%q and %q: got the same value: %v, want %v", tt.before, tt.after, isSame, tt.isSame)
 		}
 	}
+}
+
+// FuzzNormalize: text without a digit is never a number or a date.
+func FuzzNormalize(f *testing.F) {
+	for _, seed := range []string{"1,000.00%", "1.23457E+15", "123456789012345000", "3/4/2026 2:05 PM", "9:30", "fish"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, value string) {
+		for _, c := range conventions {
+			if got, _ := c.normalize(value); got != value && !strings.ContainsAny(value, "0123456789") {
+				t.Errorf("%q: got %q, want it unchanged", value, got)
+			}
+		}
+	})
 }
