@@ -137,7 +137,8 @@ func (s *stager) reportDownloads() (list []*wire.Fetching) {
 			continue
 		}
 		if d := runState(r).downloads.Downloads(); d.Done < d.Files {
-			list = append(list, &wire.Fetching{Run: string(r.BaseID()), Files: uint64(d.Files), Done: uint64(d.Done), Bytes: uint64(d.Bytes)})
+			list = append(list, &wire.Fetching{Run: string(r.BaseID()), Files: uint64(d.Files), Done: uint64(d.Done),
+				Bytes: uint64(d.Bytes)})
 		}
 	}
 	return list

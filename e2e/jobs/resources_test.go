@@ -42,6 +42,7 @@ func TestOrdinaryProgramsFit(t *testing.T) {
 	}
 	table := filepath.Join(c.Shared, "table.csv")
 	harness.WriteFile(t, table, "a,b,c,d,e\n"+strings.Repeat("12,3.5,fish,7,Copenhagen\n", 1_000_000))
+	const pandas = `/usr/bin/python3 -c 'import pandas; print(pandas.read_csv("%s").groupby("e").sum().a)'`
 	const threads = "import threading; b = threading.Barrier(301); [threading.Thread(target=b.wait).start() for _ in range(300)]; b.wait()"
 	jobs := map[string]string{
 		"photos": fmt.Sprintf(`job "thumbnails" {
@@ -63,7 +64,7 @@ func TestOrdinaryProgramsFit(t *testing.T) {
   }
   output "thumbs" { path = "/out" }
 }`, "file://"+filepath.Join(c.Shared, "photos"), copyImage(t, c, containerdtest.ImageMagick(t))),
-		"pandas":  shellJob(fmt.Sprintf(`/usr/bin/python3 -c 'import pandas; print(pandas.read_csv("%s").groupby("e").sum().a)'`, table), ""),
+		"pandas":  shellJob(fmt.Sprintf(pandas, table), ""),
 		"java":    shellJob("java -Xms500m -Xmx500m -XX:+AlwaysPreTouch -version", ""),
 		"threads": shellJob("/usr/bin/python3 -c '"+threads+"'", ""),
 		"output":  shellJob("head -c 1G /dev/zero > out/large", `output "out" {}`),
@@ -137,7 +138,9 @@ func TestLateNodeGetsWork(t *testing.T) {
 		return strings.Contains(c.Leader().MustRun("job", "explain", "r"), fmt.Sprintf("runs %d at a time on its cores", cores))
 	})
 	c.NewClient("late").Start()
-	harness.WaitFor(t, "both nodes run a task for each core", func() bool { return started("late") == cores && started("client-1") == cores })
+	harness.WaitFor(t, "both nodes run a task for each core", func() bool {
+		return started("late") == cores && started("client-1") == cores
+	})
 	harness.WriteFile(t, gate, "")
 	c.WaitSuccess("r")
 }
