@@ -73,12 +73,6 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 				"write the name of the job and its output")
 		}
 	}
-	for i, in := range j.Inputs {
-		c.literalScheme(fmt.Sprintf("inputs[%d].source", i), "source", in.Source)
-	}
-	if j.Publish != nil {
-		c.literalScheme("publish.to", "to", j.Publish.To)
-	}
 	start := sheaf.StartTime{At: sampleStart}
 	if j.Periodic != nil {
 		start.Previous = sampleStart.AddDate(0, 0, -1)
@@ -93,12 +87,19 @@ func (c *checker) parameters(j *sheaf.Job) *sheaf.Job {
 			c.errs = append(c.errs, invalid)
 		}
 	}
-	return j.Sample(start)
+	sample := j.Sample(start)
+	for i, in := range j.Inputs {
+		c.wholeURL(fmt.Sprintf("inputs[%d].source", i), "source", in.Source, sample.Inputs[i].Source)
+	}
+	if j.Publish != nil {
+		c.wholeURL("publish.to", "to", j.Publish.To, sample.Publish.To)
+	}
+	return sample
 }
 
-// literalScheme rejects a URL that begins with a value of the start. Such a value is escaped, so that it stays in the job's folder.
-func (c *checker) literalScheme(field, name, url string) {
-	if literal, reference, _ := sheaf.CutStartReference(url); reference != "" && literal == "" {
+// wholeURL explains why a value of the start does not make a URL: it is escaped, so that it stays in the job's folder.
+func (c *checker) wholeURL(field, name, url, sample string) {
+	if literal, reference, _ := sheaf.CutStartReference(url); reference != "" && literal == "" && scheme(sample) == "" {
 		c.fail(field, fmt.Sprintf("%s begins with ${%s}, which can be only a name within a URL", name, reference), "",
 			fmt.Sprintf(`write %s = "s3://BUCKET/${%s}", or use a variable for the whole URL`, name, reference))
 	}
