@@ -159,5 +159,6 @@ func TestSetupFailure(t *testing.T) {
 
 	p.startClient(server, "good", 0)
 	server.MustRun("job", "run", "-detach", "-id", "helped", p.dir+"/job.hcl")
+	server.WaitRun("helped", "has ended", harness.Finished) // a line of progress would quote the node's message too
 	check(server.Run("job", "wait", "helped"), "helped", 6)
 }
