@@ -26,6 +26,13 @@ const (
 	leaveTimeout = 500 * time.Millisecond
 	// updateTimeout limits the time to send a change of this agent.
 	updateTimeout = time.Second
+	// A client passes news to clientFanOut members in each clientInterval, a third of a server's rate. Each member repeats each join, so
+	// hundreds of clients that start together would otherwise be too busy to answer probes, and then spread false suspicions too.
+	clientInterval = 400 * time.Millisecond
+	clientFanOut   = 2
+	// A client also probes less often, and waits longer. A late reply costs twenty further packets, which make more replies late.
+	clientProbeInterval = 4 * time.Second
+	clientProbeTimeout  = 2 * time.Second
 	// minJoinBackoff and maxJoinBackoff bound the backoff between attempts to join. An agent that starts before
 	// its servers joins within a few seconds of their start.
 	minJoinBackoff = 100 * time.Millisecond
@@ -92,9 +99,11 @@ func New(c Config) (*Pool, error) {
 		return nil, err
 	}
 	conf := memberlist.DefaultLANConfig()
-	if ip := net.ParseIP(host); ip != nil && ip.IsLoopback() {
-		// All agents are on one machine: use the short timeouts for local networks.
-		conf = memberlist.DefaultLocalConfig()
+	// Compression allocates 100 kB for each packet, and most packets are too short for it. All versions read both forms.
+	conf.EnableCompression = false
+	if c.Self.Server == "" {
+		conf.GossipInterval, conf.GossipNodes = clientInterval, clientFanOut
+		conf.ProbeInterval, conf.ProbeTimeout = clientProbeInterval, clientProbeTimeout
 	}
 	conf.Name, conf.DeadNodeReclaimTime = c.Self.Name, reclaimAfter
 	conf.BindAddr, conf.BindPort, conf.AdvertisePort = host, port, port

@@ -26,9 +26,10 @@ const (
 
 // lostMember is the last address of a member that left or was declared dead, and the time of its departure.
 type lostMember struct {
-	address string
-	claimed string // another address at which it may be, until that was tried
-	since   time.Time
+	address  string
+	claimed  string // another address at which it may be, until that was tried
+	since    time.Time
+	isServer bool
 }
 
 // trackLost records that a member is gone, or back. Members that left are tracked, too: a restarted server without addresses to
@@ -40,7 +41,7 @@ func (p *Pool) trackLost(name, address string, alive bool) {
 		delete(p.lost, name)
 		return
 	}
-	p.lost[name] = lostMember{address: address, claimed: p.claims[name], since: time.Now()}
+	p.lost[name] = lostMember{address: address, claimed: p.claims[name], since: time.Now(), isServer: p.members[name].Server != ""}
 	delete(p.claims, name)
 }
 
@@ -164,10 +165,12 @@ func (p *Pool) coveredAddresses(own string) map[string]bool {
 }
 
 // rejoinAddresses returns the addresses to try: the join addresses where no live member is or responds, the address of one lost
-// member, and those that have claimed the name of one.
+// member, and those that have claimed the name of one. A client that knows a server leaves lost clients to the servers: each attempt
+// transfers the list of all members, so those of hundreds of clients would prolong the overload that has lost them.
 func (p *Pool) rejoinAddresses(ctx context.Context, own string) []string {
+	knowsServer := len(p.Servers()) > 0
 	p.mu.Lock()
-	covered := p.coveredAddresses(own)
+	covered, skipsClients := p.coveredAddresses(own), knowsServer && p.self.Server == ""
 	maps.DeleteFunc(p.lost, func(_ string, a lostMember) bool { return time.Since(a.since) > rejoinTTL })
 	p.pruneResponses()
 	for address := range p.responses {
@@ -176,10 +179,10 @@ func (p *Pool) rejoinAddresses(ctx context.Context, own string) []string {
 	var addresses, claimed []string // of lost members
 	for name, a := range p.lost {
 		if a.claimed != "" {
-			claimed = append(claimed, a.claimed)
-			p.lost[name] = lostMember{address: a.address, since: a.since}
+			claimed, a.claimed = append(claimed, a.claimed), ""
+			p.lost[name] = a
 		}
-		if !covered[a.address] {
+		if !covered[a.address] && (a.isServer || !skipsClients) {
 			addresses = append(addresses, a.address)
 		}
 	}

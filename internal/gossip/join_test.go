@@ -37,3 +37,25 @@ func TestRejoinAddresses(t *testing.T) {
 		t.Errorf("got lost members %v, want none", p.lost)
 	}
 }
+
+// TestClientsSearchOnlyForServers: in an overload, each of 250 clients exchanged all members with a lost one every five seconds.
+func TestClientsSearchOnlyForServers(t *testing.T) {
+	for server, want := range map[string][]string{"": nil, "id": {"127.0.0.1:3"}} {
+		p, err := New(Config{Self: Member{Name: "self", Server: server}, Bind: "127.0.0.1:1", Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		p.setMember("server", Member{Gossip: "127.0.0.1:2", Server: "s"}, true)
+		p.trackLost("client", "127.0.0.1:3", false)
+		if got := p.rejoinAddresses(t.Context(), "127.0.0.1:1"); !slices.Equal(got, want) {
+			t.Errorf("server ID %q, a lost client: got %v, want %v", server, got, want)
+		}
+		p.trackLost("client", "", true)
+		p.setMember("other", Member{Gossip: "127.0.0.1:4", Server: "o"}, true)
+		p.trackLost("other", "127.0.0.1:4", false)
+		p.setMember("other", Member{}, false)
+		if got := p.rejoinAddresses(t.Context(), "127.0.0.1:1"); !slices.Equal(got, []string{"127.0.0.1:4"}) {
+			t.Errorf("server ID %q, a lost server: got %v, want its address", server, got)
+		}
+	}
+}

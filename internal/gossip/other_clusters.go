@@ -110,11 +110,13 @@ func (d delegate) NotifyMerge(peers []*memberlist.Node) error {
 // NotifyAlive ignores an agent of another cluster that a third agent reports. A known member that now belongs to
 // another cluster, because a new server was added there, remains known: the leader has to learn about it.
 func (d delegate) NotifyAlive(n *memberlist.Node) error {
-	m, ok := decodeMember(n)
 	d.p.mu.Lock()
 	defer d.p.mu.Unlock()
-	_, known := d.p.members[n.Name]
-	if !ok || known || n.Name == d.p.self.Name || !m.foreignTo(d.p.self.Cluster) {
+	if _, known := d.p.members[n.Name]; known || n.Name == d.p.self.Name {
+		return nil
+	}
+	m, ok := decodeMember(n)
+	if !ok || !m.foreignTo(d.p.self.Cluster) {
 		return nil
 	}
 	d.p.rejectForeign(m)
