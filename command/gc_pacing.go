@@ -5,6 +5,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+	"time"
 )
 
 const (
@@ -18,18 +19,25 @@ const (
 	smallHeap = 32 << 20
 	// goSmallHeap is that minimum at the default GOGC. It grows with GOGC.
 	goSmallHeap = 4 << 20
+	// busyInterval is the time between two collections below which a process gets smallHeap. Gossip alone would slowly fill it.
+	busyInterval = time.Second
 )
 
-// paceCollector lets the heap grow to smallHeap, or by percent if that is more. GOGC in the environment overrides it.
-func paceCollector(percent int) {
+// paceCollector lets the heap grow by percent, or to smallHeap if that is more and the process is busy. isBusy says whether it is at
+// first. GOGC in the environment overrides it.
+func paceCollector(percent int, isBusy bool) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	debug.SetGCPercent(gcPercent(live[0].Value.Uint64(), percent))
+	if isBusy {
+		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		metrics.Read(live)
+		debug.SetGCPercent(gcPercent(live[0].Value.Uint64(), percent))
+	} else {
+		debug.SetGCPercent(percent)
+	}
 	// The next collection frees this object, and so calls this function again.
-	runtime.AddCleanup(new(*int), paceCollector, percent)
+	runtime.AddCleanup(new(*int), func(previous time.Time) { paceCollector(percent, time.Since(previous) < busyInterval) }, time.Now())
 }
 
 // gcPercent returns the GOGC value that lets a heap with these live bytes grow to smallHeap, and at least by percent.

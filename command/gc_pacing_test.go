@@ -23,7 +23,7 @@ func TestGCPercent(t *testing.T) {
 func TestCollectorFollowsTheHeap(t *testing.T) {
 	t.Setenv("GOGC", "")
 	runtime.GC()
-	paceCollector(usualGCPercent)
+	paceCollector(usualGCPercent, true)
 	defer runtime.KeepAlive(make([]byte, 2*smallHeap))
 	percent := []metrics.Sample{{Name: "/gc/gogc:percent"}}
 	for until := time.Now().Add(time.Minute); time.Now().Before(until); {

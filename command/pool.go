@@ -125,7 +125,7 @@ func poolJoin(e *env) *cobra.Command {
 			}
 			opts.Ready = func(name, pool string) { fmt.Fprintf(e.ui.Stderr, "ready as node %s of pool %s\n", name, pool) }
 			e.hostsAgent.Store(true)
-			paceCollector(usualGCPercent)
+			paceCollector(usualGCPercent, true)
 			output.IgnoreSIGPIPE() // the client must clean up after the end of its pipe
 			restoreSignals := localagent.TerminateOnHangup()
 			defer restoreSignals()

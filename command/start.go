@@ -103,9 +103,9 @@ func (e *env) start() *cobra.Command {
 
 func (e *env) startAgent(ctx context.Context, conf agent.Config) error {
 	if conf.Server != nil && conf.Server.Enabled || conf.Cluster != nil && conf.Cluster.Role == string(sheaf.MemberServer) {
-		paceCollector(serverGCPercent)
+		paceCollector(serverGCPercent, false)
 	} else {
-		paceCollector(usualGCPercent)
+		paceCollector(usualGCPercent, false)
 	}
 	for {
 		agentCtx, cancel := context.WithCancel(ctx)
@@ -312,9 +312,9 @@ func (e *env) withAgent(ctx context.Context, job *sheaf.Job, opts localagent.Opt
 	opts.Version, opts.Log = e.version, e.ui.Stderr
 	opts.ServerOnDisk = flagjob.TableSize(job) > largeTableBytes
 	if opts.ServerOnDisk {
-		paceCollector(largeTableGCPercent)
+		paceCollector(largeTableGCPercent, true)
 	} else {
-		paceCollector(usualGCPercent)
+		paceCollector(usualGCPercent, true)
 	}
 	if err := localagent.PrepareContainers(ctx, e.ui, &opts, append([]*sheaf.Job{job}, opts.MoreJobs...)...); err != nil {
 		return err
