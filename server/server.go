@@ -145,9 +145,14 @@ func New(c Config) (*Server, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	s := &Server{config: c, nodes: rpc.NewNodes(c.Dialer), peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(),
+	s := &Server{config: c, peers: newPeers(c.Dialer), events: events.New(), timings: newTimings(),
 		requesters: newRequesters(), poster: notify.NewPoster(c.Notify), identityChanged: make(chan struct{}, 1),
 		ready: make(chan struct{})}
+	s.nodes = rpc.NewNodes(c.Dialer, func(node sheaf.NodeID) {
+		if t := s.term.Load(); t != nil {
+			t.Prober.Recheck(node, false)
+		}
+	})
 	own, err := ownLevel(c.MaxLevel)
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -14,7 +15,8 @@ import (
 
 // Nodes keeps one connection to each node in use, for the node's own service: logs, records, outputs, previews.
 type Nodes struct {
-	dialer wire.Dialer
+	dialer       wire.Dialer
+	onFailedDial func(sheaf.NodeID)
 
 	mu     sync.Mutex
 	conns  map[sheaf.NodeID]*nodeConn
@@ -27,8 +29,8 @@ type nodeConn struct {
 }
 
 // NewNodes returns an empty pool.
-func NewNodes(dialer wire.Dialer) *Nodes {
-	return &Nodes{dialer: dialer, conns: map[sheaf.NodeID]*nodeConn{}}
+func NewNodes(dialer wire.Dialer, onFailedDial func(sheaf.NodeID)) *Nodes {
+	return &Nodes{dialer: dialer, onFailedDial: onFailedDial, conns: map[sheaf.NodeID]*nodeConn{}}
 }
 
 // Client returns the service of a node at its current address. The first call connects; while the node is unreachable, each call
@@ -62,8 +64,19 @@ func (p *Nodes) Conn(n *sheaf.Node) (grpc.ClientConnInterface, error) {
 		}
 		c = &nodeConn{n.Address, conn}
 		p.conns[n.ID] = c
+		go p.watch(n.ID, conn)
 	}
 	return c.conn, nil
+}
+
+// watch reports the failed dials of a connection until it is closed.
+func (p *Nodes) watch(node sheaf.NodeID, conn *grpc.ClientConn) {
+	for state := conn.GetState(); state != connectivity.Shutdown; state = conn.GetState() {
+		if state == connectivity.TransientFailure {
+			p.onFailedDial(node)
+		}
+		conn.WaitForStateChange(context.Background(), state)
+	}
 }
 
 // Run keeps the connections until ctx ends, then closes them.
