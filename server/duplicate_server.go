@@ -26,19 +26,10 @@ func (s *Server) checkMoved(ctx context.Context) error {
 	if s.previousAddress == "" {
 		return nil
 	}
-	for {
-		changed := s.config.Gossip.Changed()
-		if len(s.config.Gossip.Members()) > 1 {
-			break
-		}
-		select {
-		case <-changed:
-			continue
-		case <-s.config.Gossip.Tried():
-		case <-ctx.Done():
-			return nil
-		}
-		break
+	select {
+	case <-s.config.Gossip.Tried(): // the first member to appear may not know the original's new address yet
+	case <-ctx.Done():
+		return nil
 	}
 	if m, _, ok := s.findDuplicate(ctx); ok {
 		return consensus.MarkCopy(s.config.DataDir, fmt.Sprintf("%s at %s", m.Name, m.Address))
