@@ -78,11 +78,16 @@ func (*failedOnlyPromoter) FilterFailedServerRemovals(_ *autopilot.Config, _ *au
 // autopilotDelegate reports the servers and their state to autopilot, for one term.
 type autopilotDelegate struct {
 	node     *Node
-	raft     *raft.Raft
+	raft     serverRemover
 	removals sync.Map // the IDs of the servers that are being removed
 
 	mu           sync.Mutex
 	missingSince map[raft.ServerID]time.Time // servers missing from gossip, and since when
+}
+
+// serverRemover is the part of raft that the delegate uses.
+type serverRemover interface {
+	RemoveServer(id raft.ServerID, prevIndex uint64, timeout time.Duration) raft.IndexFuture
 }
 
 // AutopilotConfig implements autopilot.ApplicationIntegration.

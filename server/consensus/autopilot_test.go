@@ -1,8 +1,13 @@
 package consensus
 
 import (
+	"log/slog"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 )
 
@@ -18,4 +23,40 @@ func TestOnlyFailedServersAreRemoved(t *testing.T) {
 			t.Errorf("got %+v, want only the failed server removed", list)
 		}
 	}
+}
+
+// stuckRaft never finishes a removal before the test ends.
+type stuckRaft struct {
+	raft.IndexFuture
+	calls atomic.Int32
+	end   <-chan struct{}
+}
+
+func (r *stuckRaft) RemoveServer(raft.ServerID, uint64, time.Duration) raft.IndexFuture {
+	r.calls.Add(1)
+	return r
+}
+
+func (r *stuckRaft) Error() error {
+	<-r.end
+	return nil
+}
+
+// TestRemovalDoesNotWaitForRaft: autopilot checks no server's health meanwhile.
+func TestRemovalDoesNotWaitForRaft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		stuck := &stuckRaft{end: t.Context().Done()}
+		d := &autopilotDelegate{node: &Node{config: Config{Logger: slog.New(slog.DiscardHandler)}}, raft: stuck}
+		var returned atomic.Int32
+		for range 2 {
+			go func() {
+				d.RemoveFailedServer(&autopilot.Server{ID: "gone"})
+				returned.Add(1)
+			}()
+		}
+		synctest.Wait()
+		if returned.Load() != 2 || stuck.calls.Load() != 1 {
+			t.Errorf("got %d calls that returned and %d removals, want 2 and 1", returned.Load(), stuck.calls.Load())
+		}
+	})
 }
