@@ -20,10 +20,7 @@ func cpuTime(pid int) time.Duration {
 	}
 	var sum time.Duration
 	for _, p := range tree {
-		var own unix.Timespec
-		if unix.ClockGettime(cpuClockID(p), &own) == nil {
-			sum += time.Duration(own.Nano())
-		}
+		sum += ownCPUTime(p)
 		_, stat, _ := strings.Cut(readTrimmed(fmt.Sprintf("/proc/%d/stat", p)), ") ")
 		for i, f := range strings.Fields(stat) {
 			if n, err := strconv.ParseInt(f, 10, 64); err == nil && (i == 13 || i == 14) { // cutime, cstime
@@ -32,6 +29,15 @@ func cpuTime(pid int) time.Duration {
 		}
 	}
 	return sum
+}
+
+// ownCPUTime returns the CPU time of one process, or 0 if it has ended.
+func ownCPUTime(pid int) time.Duration {
+	var own unix.Timespec
+	if unix.ClockGettime(cpuClockID(pid), &own) != nil {
+		return 0
+	}
+	return time.Duration(own.Nano())
 }
 
 // cpuClockID returns the clock of a process's total CPU time, like clock_getcpuclockid(3). It has nanoseconds,

@@ -58,13 +58,9 @@ func (b *bench) killLeader(ctx context.Context, s *simCluster) (time.Duration, e
 		return 0, err
 	}
 	id := string(run.ID)
-	leader := -1
-	for leader < 0 { // there is no leader during an election
-		var address string
-		if err := s.servers[0].retry(ctx, func() (err error) { address, err = s.servers[0].api.Leader(ctx); return err }); err != nil {
-			return 0, fmt.Errorf("query the leader: %w", err)
-		}
-		leader = slices.Index(s.rpc, address)
+	leader, err := s.findLeader(ctx)
+	if err != nil {
+		return 0, err
 	}
 	survivor := s.servers[(leader+1)%len(s.servers)]
 	killed := time.Now()

@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime/pprof"
+	"slices"
 	"syscall"
 	"time"
 
@@ -186,8 +187,8 @@ func (s *simCluster) cpuTime() (sum time.Duration) {
 	return sum
 }
 
-// startSimCluster starts three servers and the clients, and waits until every client has a session.
-func (b *bench) startSimCluster(ctx context.Context) (_ *simCluster, err error) {
+// startServers starts a cluster that has no clients yet.
+func (b *bench) startServers(ctx context.Context) (_ *simCluster, err error) {
 	s := &simCluster{servers: make([]*process, fleetServers)}
 	defer func() {
 		if err != nil {
@@ -210,9 +211,33 @@ func (b *bench) startSimCluster(ctx context.Context) (_ *simCluster, err error) 
 			return err
 		})
 	}
-	if err := starting.Wait(); err != nil {
+	return s, starting.Wait()
+}
+
+// findLeader returns the index of the server that leads.
+func (s *simCluster) findLeader(ctx context.Context) (int, error) {
+	leader := -1
+	for leader < 0 { // there is no leader during an election
+		var address string
+		if err := s.servers[0].retry(ctx, func() (err error) { address, err = s.servers[0].api.Leader(ctx); return err }); err != nil {
+			return 0, fmt.Errorf("query the leader: %w", err)
+		}
+		leader = slices.Index(s.rpc, address)
+	}
+	return leader, nil
+}
+
+// startSimCluster starts three servers and the clients, and waits until every client has a session.
+func (b *bench) startSimCluster(ctx context.Context) (_ *simCluster, err error) {
+	s, err := b.startServers(ctx)
+	if err != nil {
 		return nil, err
 	}
+	defer func() {
+		if err != nil {
+			s.stop()
+		}
+	}()
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("find this program: %w", err)
