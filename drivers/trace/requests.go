@@ -50,7 +50,7 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string, isCall b
 	for path, a := range accesses {
 		e, found := r.entries[path], match{}
 		if !e.atStart && !e.untouched {
-			found = r.findValues(values, path)
+			found = r.findValues(values, path, listedKind(a))
 		}
 		isNamed := found.pattern != ""
 		// What the worker has made for itself is no output of an item.
@@ -96,7 +96,7 @@ func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
 		if l.isOld {
 			continue
 		}
-		if found := r.findValues(values, dir); found.pattern != "" {
+		if found := r.findValues(values, dir, "/"); found.pattern != "" {
 			listings[dir] = l
 			m.addListing(found.pattern, dir, l)
 		}
@@ -121,11 +121,25 @@ func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
 	p.listings = r.describeListings(listings)
 }
 
+// listedKind returns which entries of listed directories may stand in for an access, or "" if none does. A call that only probes or
+// writes a file of some extension may still use the one that its worker has read for another item.
+func listedKind(a deps.Access) string {
+	switch {
+	case a.IsWritten() || a.Stamp.Kind == deps.Absent:
+		return ""
+	case a.Stamp.Kind == deps.Dir:
+		return "/"
+	case a.Use&deps.Opened == 0:
+		return "/probed"
+	}
+	return "/read"
+}
+
 // findValues returns how a path is named after some items. If the call has found it by listing a directory with such a name, only its
-// extension tells it from the other files there.
-func (r *recorder) findValues(values itemValues, path string) match {
+// extension and its [listedKind] tell it from the other files there.
+func (r *recorder) findValues(values itemValues, path, kind string) match {
 	found, below := r.findInName(values, path), ""
-	if found.pattern == "" {
+	if found.pattern == "" || kind == "" {
 		return found
 	}
 	for dir := filepath.Dir(path); dir != "/" && r.listings[dir] != nil && !r.listings[dir].isOld; dir = filepath.Dir(dir) {
@@ -134,7 +148,7 @@ func (r *recorder) findValues(values itemValues, path string) match {
 			break
 		}
 		below += "/*"
-		found = match{inDir.pattern + below + wordExtension(path), inDir.values}
+		found = match{inDir.pattern + below + wordExtension(path) + kind, inDir.values}
 	}
 	return found
 }

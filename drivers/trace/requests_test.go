@@ -40,6 +40,8 @@ func TestCallsOfRequests(t *testing.T) {
 		"a file of the start":    {[]string{"echo >x; test -e " + deps.StartMark + "; echo >y; end a"}, []string{"temp:x truncate:y", ""}},
 		"unique names in listed directories": {[]string{"cat p1/*; end p1; cat p2/*; end p2"},
 			[]string{"list:p1 probe:p1 read:p1/17.dcm read:p1/setup.json", "list:p2 probe:p2 read:p1/setup.json read:p2/42.dcm", ""}},
+		"a probe beside a kept file": {[]string{"echo p1/*; cat p1/setup.json; end p1; echo p2/*; test -e p2/more.json; end p2"},
+			[]string{"list:p1 probe:p1 read:p1/setup.json", "list:p2 probe-absent:p2/more.json probe:p2 read:p1/setup.json", ""}},
 		"unique names without a listing": {[]string{"cat p1/17.dcm; end p1; cat p2/42.dcm; end p2"},
 			[]string{"read:p1/17.dcm", "read:p1/17.dcm read:p2/42.dcm", ""}},
 		"listings": {[]string{"echo d/*; end d; echo e/*; end e; end a"},
