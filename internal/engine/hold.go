@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/internal/filelock"
 )
@@ -27,8 +29,9 @@ func (e *Engine) Hold(ctx context.Context, img *Image) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	dir := e.options.CacheDir
-	// Removing its only tag would delete an image.
-	if !e.deletesUntagged || len(img.RepoTags) == 0 || e.holds[img.ID] != nil || dir == "" || os.MkdirAll(dir, 0o700) != nil {
+	// Removing its only tag would delete an image, also if that is the hold of a killed command.
+	hasOwnTag := slices.ContainsFunc(img.RepoTags, func(tag string) bool { return !strings.HasPrefix(tag, holdRepository+":") })
+	if !e.deletesUntagged || !hasOwnTag || e.holds[img.ID] != nil || dir == "" || os.MkdirAll(dir, 0o700) != nil {
 		return
 	}
 	e.releaseAbandoned(ctx)

@@ -48,7 +48,7 @@ func (e *Engine) Image(ctx context.Context, ref string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	img.Identity = img.identify(e.options.CacheDir)
+	img.Identity = img.identify(e.options.CacheDir, ref)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.images[ref] == nil {
@@ -90,12 +90,12 @@ func (e *Engine) findImage(ctx context.Context, ref string) (*Image, error) {
 	return img, err
 }
 
-// identify returns the identity of an image, and records it if it is new. Without that record it is the ID, as in earlier releases.
-func (img *Image) identify(cacheDir string) string {
+// identify returns the identity of an image under a name, and records it if it is new. Without that record it is the ID, as in earlier releases.
+func (img *Image) identify(cacheDir, ref string) string {
 	if cacheDir == "" || img.content == [sha256.Size]byte{} {
 		return img.ID
 	}
-	record := filepath.Join(cacheDir, fmt.Sprintf("content-%x", img.content))
+	record := filepath.Join(cacheDir, fmt.Sprintf("content-%x", sha256.Sum256(append(img.content[:], ref...))))
 	if first, _ := os.ReadFile(record); len(first) > 0 { // missing for a new image
 		return string(first)
 	}

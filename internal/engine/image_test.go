@@ -56,6 +56,10 @@ func TestIdentityOutlivesBuilds(t *testing.T) {
 			t.Errorf("build %d: got %+v and %v, want the identity %s", id, img, err, tt.want)
 		}
 	}
+	// State of 0.7.0 has the ID of this name, whatever another name with the same content has had.
+	if img, err := openDocker(t, Options{CacheDir: dir}).Image(t.Context(), "twin"); err != nil || img.Identity != "sha256:5" {
+		t.Errorf("another name: got %+v and %v, want its own ID", img, err)
+	}
 }
 
 func TestHoldsAreReleased(t *testing.T) {
@@ -69,7 +73,8 @@ func TestHoldsAreReleased(t *testing.T) {
 	}
 	killed, second, third := openDocker(t, options), openDocker(t, options), openDocker(t, options)
 	killed.Hold(t.Context(), &Image{ID: "sha256:2"})
-	check("without a tag", 0, 0)
+	killed.Hold(t.Context(), &Image{ID: "sha256:2", RepoTags: []string{holdTag("abandoned")}})
+	check("without a tag of the user", 0, 0)
 	killed.Hold(t.Context(), tagged)
 	second.Hold(t.Context(), tagged)
 	check("while both live", 2, 0)
