@@ -148,13 +148,21 @@ func (f *machineFlags) plan(role sheaf.MemberRole, findAddress func() (string, e
 // checkHost returns an error if the member is another machine's. Of those that 0.6.0 has made, only the address shows that.
 func (m *machine) checkHost() error {
 	dir, bind := membership.Dir(m.conf.DataDir), net.ParseIP(m.conf.Bind)
-	err := dir.CheckHost(m.conf.Advertise, m.conf.Bind)
+	err := dir.CheckHost(m.savedAddresses()...)
 	if err != nil || bind == nil || bind.IsUnspecified() || cluster.BindAddress(m.conf.Bind) == m.conf.Bind {
 		return err
 	}
 	return exit.Usagef("%s configures %s at %s, which is no address of this machine\n"+
 		"if it is that machine, correct bind and advertise there, or remove both from a client's; %s",
 		m.configDir, m.conf.Name, m.conf.Bind, membership.OtherMachineHint)
+}
+
+// savedAddresses returns the addresses in the member's configuration. Those of one that is not written yet prove nothing.
+func (m *machine) savedAddresses() []string {
+	if m.settings != nil {
+		return nil
+	}
+	return []string{m.conf.Advertise, m.conf.Bind}
 }
 
 func runsTasks(c agentConfig) bool {
@@ -177,7 +185,7 @@ func (m *machine) enroll(write func() error) error {
 	}
 	defer undo.Close()
 	if !m.Dir.IsComplete() {
-		if err := m.Dir.ClaimHost(m.conf.Advertise, m.conf.Bind); err != nil {
+		if err := m.Dir.ClaimHost(m.savedAddresses()...); err != nil {
 			return err
 		}
 	}
