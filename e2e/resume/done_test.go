@@ -37,6 +37,14 @@ func TestDoneItems(t *testing.T) {
 			want: "-done-by"},
 		"other directory": {line: once + `here=$PWD; load() { agent run -done $here/L -j 1 "$here/c/*" -- echo {/}; }; load; ` +
 			`cd c; exits 2 load; cd /; exits 2 load; cd $here; load`, stdout: "a\nb\n", want: "cd /"},
+		"spelling and an edit": {line: pay + `pay 'id,to,note 1,10.50,'; exits 2 pay 'id,to,note 1,10.5,paid'`, stdout: "10.50\n",
+			want: "-done-by"},
+		"other directory, relative list": {line: once + `once c/* -- echo; cd c; exits 2 agent run -done ../L "$PWD/*" -- echo`,
+			stdout: "c/a\nc/b\n", want: "and write -done L"},
+		"other directory, piped paths": {line: `here=$PWD; load() { printf "$here/c/%s\n" a gone | agent run -done $here/L -- echo {/}; }; ` +
+			`load; cd /; exits 2 load`, stdout: "a\ngone\n", want: "cd /"},
+		"other path of an item": {line: once + `ln -s c link; once link/a -- echo; exits 2 once c/a -- echo`, stdout: "link/a\n",
+			want: "another path"},
 		"CR as line end":        {line: once + `printf 'c/a\rc/b\r' >L; once c/* c -- echo; once c/* c -- echo`, stdout: "c\n"},
 		"two rows with one key": {line: pay + `exits 2 pay 'id,to 1,ann 1,bob' -done-by id`, want: "two rows"},
 

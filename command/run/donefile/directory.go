@@ -4,38 +4,50 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
-// checkDirectory returns an error if a line names no file from here, but a pending item from the directory of the list or one above it.
-// name is the list as the user has written it.
+// checkDirectory returns an error if a line names a pending item by another path: from here through a link, or else from the directory
+// of the list or one above it. name is the list as the user has written it.
 func (m *matcher) checkDirectory(l *list, name string, states []status) error {
-	var baseNames, pendingPaths map[string]bool // each is built for the first line that needs it
+	var baseNames map[string]bool // built for the first line that needs it
+	pendingPaths := sync.OnceValue(func() map[string]bool { return m.indexPaths(states, realPath) })
+	isPending := func(path string) bool { return exists(path) && pendingPaths()[realPath(path)] }
 	dirs := parentDirs(name, l.path)
 	return m.eachUnclaimed(l, func(line string, values []string, _ []int) error {
 		if baseNames == nil {
 			baseNames = m.indexPaths(states, filepath.Base)
 		}
-		if path := values[0]; filepath.IsAbs(path) || !baseNames[filepath.Base(path)] || exists(path) {
+		switch path := values[0]; {
+		case !baseNames[filepath.Base(path)]:
+			return nil
+		case isPending(path):
+			return fmt.Errorf("its line %.200q is another path of one of the items\nname the items as it does, or correct its lines", line)
+		case filepath.IsAbs(path) || exists(path):
 			return nil
 		}
 		for _, dir := range dirs {
-			path := filepath.Join(dir, values[0])
-			if !exists(path) {
-				continue
-			}
-			if pendingPaths == nil {
-				pendingPaths = m.indexPaths(states, realPath)
-			}
-			if pendingPaths[realPath(path)] {
-				return fmt.Errorf("it belongs to another working directory: there, its line %.200q names one of the items\n"+
-					"begin the command with: cd %s &&", line, output.ShellQuote(dir))
+			if isPending(filepath.Join(dir, values[0])) {
+				return fmt.Errorf("it belongs to another working directory: there, its line %.200q names one of the items\n%s",
+					line, directoryHint(dir, name))
 			}
 		}
 		return nil
 	})
+}
+
+// directoryHint says how to run the command in a directory. There, a relative name of the list would begin a new one.
+func directoryHint(dir, name string) string {
+	hint := "begin the command with: cd " + output.ShellQuote(dir) + " &&"
+	if filepath.IsAbs(name) {
+		return hint
+	}
+	path, _ := filepath.Abs(name)         // dir was found from it
+	fromDir, _ := filepath.Rel(dir, path) // both are absolute
+	return hint + " and write -done " + output.ShellQuote(fromDir) + ", and the other paths, as from there"
 }
 
 // indexPaths returns a form of the path of each pending member.

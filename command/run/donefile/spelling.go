@@ -3,6 +3,7 @@ package donefile
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,18 +27,23 @@ const (
 )
 
 var (
-	number    = regexp.MustCompile(`^[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?%?$`)
-	thousands = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?%?$`)
-	timeOfDay = regexp.MustCompile(`(?:^|[T, ]+)(\d\d?):(\d\d)(?::(\d\d)(\.\d+)?)? ?([AP]M)?$`)
+	number          = regexp.MustCompile(`^[-+]?[\d.,]*\d[\d.,]*([eE][-+]?\d+)?%?$`)
+	thousands       = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}(,\d{3})+(\.\d*)?%?$`)
+	dottedThousands = regexp.MustCompile(`^[-+]?[1-9]\d{0,2}(\.\d{3})+,\d*%?$`)
+	timeOfDay       = regexp.MustCompile(`(?:^|[T, ]+)(\d\d?):(\d\d)(?::(\d\d)(\.\d+)?)? ?([AP]M)?$`)
 
 	dateLayouts = []string{"2006-1-2", "2006/1/2", "2.1.2006", "2.1.06", "2-Jan-2006", "2-Jan-06", "2 Jan 2006", "2 January 2006",
-		"Jan 2, 2006", "January 2, 2006"}
+		"Jan 2, 2006", "January 2, 2006", "Jan 2 2006", "January 2 2006"}
+	monthLayouts = []string{"2006-01", "Jan-06"}
 	slashLayouts = map[bool][]string{false: {"1/2/2006", "1/2/06", "1-2-2006"}, true: {"2/1/2006", "2/1/06", "2-1-2006"}}
 )
 
-// normalize returns one spelling for all those of a number or a date, and other text unchanged. isRounded reports that the value has a
-// form in which a spreadsheet drops a part.
+// normalize returns one spelling for all those of a number, a date or a truth value, and other text unchanged. isRounded reports
+// that the value has a form in which a spreadsheet drops a part.
 func (c convention) normalize(value string) (normal string, isRounded bool) {
+	if strings.EqualFold(value, "true") || strings.EqualFold(value, "false") {
+		return strings.ToLower(value), false
+	}
 	if len(value) > maxSpelledBytes || !strings.ContainsAny(value, "0123456789") {
 		return value, false
 	}
@@ -70,12 +76,19 @@ func (c convention) normalize(value string) (normal string, isRounded bool) {
 			}
 		}
 	}
+	for _, layout := range monthLayouts {
+		if month, err := time.Parse(layout, value); err == nil {
+			return month.Format("06-01"), false
+		}
+	}
 	return value, false
 }
 
 func (c convention) number(value string) (normal string, isRounded, ok bool) {
 	if thousands.MatchString(value) {
 		value = strings.ReplaceAll(value, ",", "")
+	} else if dottedThousands.MatchString(value) {
+		value = strings.ReplaceAll(value, ".", "")
 	}
 	value, isPercent := strings.CutSuffix(strings.Replace(value, ",", ".", 1), "%")
 	x, err := strconv.ParseFloat(value, 64)
@@ -108,7 +121,7 @@ func (c convention) key(values []string, columns []int) (key xxh3.Uint128, isRou
 	return xxh3.HashString128(text), isRounded
 }
 
-// checkSpelling returns an error if a pending row differs from a finished one that is gone only in the spelling of numbers or dates.
+// checkSpelling returns an error if the task of a pending row would get the values of a finished one that is gone, in another spelling.
 func (m *matcher) checkSpelling(l *list, states []status) error {
 	var pendingByKey map[xxh3.Uint128]int32 // built for the first row that is gone
 	return m.eachUnclaimed(l, func(line string, values []string, columns []int) error {
@@ -116,7 +129,7 @@ func (m *matcher) checkSpelling(l *list, states []status) error {
 			pendingByKey = m.indexSpellings(states)
 		}
 		for _, c := range conventions {
-			key, _ := c.key(values, columns)
+			key, _ := c.key(values, m.neededAmong(columns))
 			if member, found := pendingByKey[key]; found {
 				hint := keyHint
 				if m.hasKey {
@@ -137,7 +150,8 @@ func (m *matcher) indexSpellings(states []status) map[xxh3.Uint128]int32 {
 			continue
 		}
 		values := m.items.Cells(member)
-		for _, columns := range m.shapes {
+		for _, shape := range m.shapes {
+			columns := m.neededAmong(shape)
 			for _, c := range conventions {
 				if key, isRounded := c.key(values, columns); isRounded || !c.rounds {
 					index[key] = int32(member)
@@ -146,4 +160,13 @@ func (m *matcher) indexSpellings(states []status) map[xxh3.Uint128]int32 {
 		}
 	}
 	return index
+}
+
+// neededAmong returns those of a line's columns that a task gets, or all if it gets none of them.
+func (m *matcher) neededAmong(columns []int) []int {
+	needed := slices.DeleteFunc(slices.Clone(columns), func(column int) bool { return !slices.Contains(m.needed, column) })
+	if len(needed) == 0 {
+		return columns
+	}
+	return needed
 }

@@ -15,6 +15,8 @@ func TestSpellings(t *testing.T) {
 		{"123456789012345678", "123456789012345000", true}, {"2026-03-04", "3/4/2026", true}, {"2026-03-04", "04/03/26", true},
 		{"2026-03-04", "04.03.2026", true}, {"2026-03-04", "4-Mar-26", true}, {"2026-03-04", "March 4, 2026", true},
 		{"2026-03-04T14:05:09", "3/4/2026 14:05", true}, {"2026-03-04 14:05:00", "3/4/2026 2:05 PM", true}, {"09:30:00", "9:30", true},
+		{"true", "TRUE", true}, {"1.234,50", "1234,5", true}, {"2026-03", "Mar-26", true}, {"March 4 2026", "4-Mar-26", true},
+		{"true", "FALSE", false}, {"2026-03", "2026-03-01", false},
 		{"10.5", "10.6", false}, {"5", "-5", false}, {"1234567890123456", "1234567890123457", false}, {"2026-03-04", "2026-04-03", false},
 		{"3/4/2026", "4/3/2026", false}, {"2026-03-04 14:05:09", "2026-03-04 14:05:10", false}, {"a1", "a01", false},
 		{"1.2.3", "1.2.03", false},
@@ -38,7 +40,7 @@ func FuzzNormalize(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, value string) {
 		for _, c := range conventions {
-			if got, _ := c.normalize(value); got != value && !strings.ContainsAny(value, "0123456789") {
+			if got, _ := c.normalize(value); !strings.EqualFold(got, value) && !strings.ContainsAny(value, "0123456789") {
 				t.Errorf("%q: got %q, want it unchanged", value, got)
 			}
 		}
