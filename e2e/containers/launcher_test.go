@@ -2,6 +2,7 @@ package containers
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,10 +23,12 @@ type launcher struct {
 	uid  int
 	dir  string   // has bin, the only directory in the user's PATH
 	env  []string // of the user
+
+	dockerPlugins string
 }
 
 func launcherNames() []string {
-	return strings.Fields(cmp.Or(os.Getenv("SHEAF_TEST_LAUNCHERS"), "containerd runc crun docker"))
+	return strings.Fields(cmp.Or(os.Getenv("SHEAF_TEST_LAUNCHERS"), "containerd runc crun docker new-docker"))
 }
 
 func (l *launcher) isEngine() bool { return l.name == "docker" || l.name == "podman" }
@@ -52,7 +55,14 @@ func newLauncher(t *testing.T, name string) *launcher {
 	case "containerd":
 		l.uid, l.env = 0, []string{"CONTAINERD_ADDRESS=" + harness.Containerd.Address}
 	case "docker":
-		l.startDocker(t)
+		_, _, err := dockertest.FindPrograms()
+		needs.Require(t, err)
+		l.startDocker(t, dockertest.Start)
+	case "new-docker":
+		_, err := dockertest.FindNewPrograms()
+		needs.Require(t, err)
+		l.name = "docker"
+		l.startDocker(t, dockertest.StartWithContainerdStore)
 	case "podman":
 		l.setUpPodman(t)
 	case "apptainer":
@@ -87,10 +97,8 @@ func (l *launcher) link(t *testing.T, name, program string) {
 	harness.Command{Binary: "sh"}.MustRun(t, "-ec", `mkdir -p "$0/bin"; ln -s "$1" "$0/bin/$2"`, l.dir, program, name)
 }
 
-func (l *launcher) startDocker(t *testing.T) {
-	_, _, err := dockertest.FindPrograms()
-	needs.Require(t, err)
-	daemon, err := dockertest.Start(t.Context(), harness.TempDir(t), nobody)
+func (l *launcher) startDocker(t *testing.T, start func(context.Context, string, int) (*dockertest.Daemon, error)) {
+	daemon, err := start(t.Context(), harness.TempDir(t), nobody)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +108,7 @@ func (l *launcher) startDocker(t *testing.T) {
 		}
 	})
 	l.link(t, "docker", daemon.Client)
-	l.env = []string{"DOCKER_HOST=" + daemon.Host}
+	l.env, l.dockerPlugins = []string{"DOCKER_HOST=" + daemon.Host}, daemon.Plugins
 }
 
 // setUpPodman gives the user a rootless Podman, whose runtime is not in PATH.

@@ -59,7 +59,12 @@ func (l *launcher) setUp(env *testscript.Env) error {
 		"R=" + registryHost, "LAUNCHER=" + l.name, "$=$",
 		fmt.Sprint("SECONDS=", 1e9+rand.IntN(1e8)), fmt.Sprint("TOKEN=secret-", rand.Int()), // both tell a script's tasks from others
 	}, l.env)
-	return errors.Join(os.Mkdir(home, 0o755), exec.Command("chown", "-R", fmt.Sprint(l.uid, ":", l.uid), home, env.WorkDir).Run())
+	if l.dockerPlugins != "" {
+		if err := errors.Join(os.MkdirAll(home+"/.docker", 0o755), os.Symlink(l.dockerPlugins, home+"/.docker/cli-plugins")); err != nil {
+			return err
+		}
+	}
+	return errors.Join(os.MkdirAll(home, 0o755), exec.Command("chown", "-R", fmt.Sprint(l.uid, ":", l.uid), home, env.WorkDir).Run())
 }
 
 // commands returns the commands of scripts. `exec user COMMAND` runs another program as the user.

@@ -20,6 +20,8 @@ type Daemon struct {
 	Host string
 	// Client is the path of the command docker, which every user can run.
 	Client string
+	// Plugins is the directory that belongs at ~/.docker/cli-plugins, or "".
+	Plugins string
 
 	process *harness.Process
 }
@@ -41,12 +43,40 @@ func Start(ctx context.Context, dir string, group int) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Daemon{Host: "unix://" + filepath.Join(dir, "docker.sock"), Client: filepath.Join(dir, "docker")}
-	config := filepath.Join(dir, "daemon.json")
 	settings := fmt.Appendf(nil, `{"deprecated-key-path": %q}`, filepath.Join(dir, "key.json"))
 	if exec.CommandContext(ctx, "grep", "-q", "deprecated-key-path", filepath.Join(programs, "dockerd")).Run() != nil {
 		settings = []byte("{}") // only versions before 23 write a key, by default to /etc
 	}
+	return start(ctx, dir, group, programs, client, settings)
+}
+
+// FindNewPrograms returns the directory of a Docker that has containerd's image store. e2e/install-packages unpacks it.
+func FindNewPrograms() (string, error) {
+	daemon, err := harness.FindTool("new-docker/dockerd")
+	return filepath.Dir(daemon), err
+}
+
+// StartWithContainerdStore is [Start] with the image store of new installations, and with buildx.
+func StartWithContainerdStore(ctx context.Context, dir string, group int) (*Daemon, error) {
+	programs, err := FindNewPrograms()
+	if err != nil {
+		return nil, err
+	}
+	plugins := filepath.Join(dir, "plugins")
+	buildx := exec.CommandContext(ctx, "install", "-D", "-t", plugins, filepath.Join(programs, "docker-buildx"))
+	if err := buildx.Run(); err != nil {
+		return nil, fmt.Errorf("install buildx: %w", err)
+	}
+	d, err := start(ctx, dir, group, programs, filepath.Join(programs, "docker"), []byte(`{"features": {"containerd-snapshotter": true}}`))
+	if err == nil {
+		d.Plugins = plugins
+	}
+	return d, err
+}
+
+func start(ctx context.Context, dir string, group int, programs, client string, settings []byte) (_ *Daemon, err error) {
+	d := &Daemon{Host: "unix://" + filepath.Join(dir, "docker.sock"), Client: filepath.Join(dir, "docker")}
+	config := filepath.Join(dir, "daemon.json")
 	if err := errors.Join(os.WriteFile(config, settings, 0o600), exec.CommandContext(ctx, "install", client, d.Client).Run()); err != nil {
 		return nil, err
 	}
