@@ -51,8 +51,9 @@ var pageSetups = map[string]pageSetup{
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
 	"buckets": {after: map[string]string{
 		"Buckets": `agent run 's3://lake/{thumbs,errors}/*/*' -- cat | xargs | grep -x 'ERROR down pixels'`}},
-	"via": {swap: func(*site) [2]string { return [2]string{" -on slurm", ""} }, varying: []string{"From your laptop"},
-		after: map[string]string{"From your laptop": "grep -x 3,succeeded,0,9 runs/results.csv"}},
+	"via": {varying: []string{"From your laptop"},
+		after: map[string]string{"From your laptop": `grep -x 3,succeeded,0,9 runs/results.csv
+			timeout 60 sh -c 'until grep JobId /run/slurm/jobs; do sleep 0.2; done'`}},
 	"agent": {},
 	"api":   {after: map[string]string{"The HTTP API": "grep -x 3,succeeded,0,9 results.csv && grep -x 16 4.txt"}},
 	"standing-jobs": {example: true,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,27 +47,44 @@ var realJobs = map[string]realJob{
 	"Load CSV files into PostgreSQL":           {archive: "postgres", swap: twoSlots},
 }
 
-// TestRealJobs checks that no recipe is longer than the same job with the other tool. With the real programs it also runs both, compares
-// their results, and checks what the recipe's second run repeats.
-func TestRealJobs(t *testing.T) {
+// eachRealJob runs a subtest for the jobs that it wants.
+func eachRealJob(t *testing.T, wants func(realJob) bool, test func(*testing.T, realJob, []block, *txtar.Archive)) {
 	page, _ := readPage(t, recipesFile)
 	sections := map[string][]block{}
 	for _, b := range page {
 		sections[b.section] = append(sections[b.section], b)
 	}
 	for section, job := range realJobs {
+		if !wants(job) {
+			continue
+		}
 		t.Run(section, func(t *testing.T) {
 			archive, err := txtar.ParseFile("testdata/jobs/" + job.archive + ".txtar")
 			if err != nil {
 				t.Fatal(err)
 			}
-			checkLength(t, sections[section], archive)
-			if *conda != "" {
-				t.Parallel()
-				job.follow(t, sections[section], archive)
-			}
+			test(t, job, sections[section], archive)
 		})
 	}
+}
+
+// TestRealJobs runs a recipe and the same job with the other tool, compares their results, and checks what the recipe's second run
+// repeats. Without -conda it takes the jobs whose programs the other system tests need too.
+func TestRealJobs(t *testing.T) {
+	isInstalled := func(j realJob) bool {
+		return *conda != "" || slices.Contains([]string{"api", "commits", "seeds", "requeue"}, j.archive)
+	}
+	eachRealJob(t, isInstalled, func(t *testing.T, job realJob, blocks []block, archive *txtar.Archive) {
+		t.Parallel()
+		job.follow(t, blocks, archive)
+	})
+}
+
+// TestRecipesAreShort checks that no recipe is longer than the same job with the other tool.
+func TestRecipesAreShort(t *testing.T) {
+	eachRealJob(t, func(realJob) bool { return true }, func(t *testing.T, _ realJob, blocks []block, archive *txtar.Archive) {
+		checkLength(t, blocks, archive)
+	})
 }
 
 // checkLength compares the numbers of characters, without white space.
@@ -97,7 +115,7 @@ func (j realJob) follow(t *testing.T, blocks []block, archive *txtar.Archive) {
 	if err := os.CopyFS(filepath.Join(packages, "sheaf"), os.DirFS("../../python/sheaf")); err != nil {
 		t.Fatal(err)
 	}
-	on.env = append(on.env, "PYTHONPATH="+packages)
+	on.env, on.hasRealPrograms = append(on.env, "PYTHONPATH="+packages), true
 
 	swap := func(text string) string {
 		if j.swap[0] == "" {

@@ -169,6 +169,8 @@ func blockWith(t *testing.T, blocks []block, part string) string {
 
 // target is where the tasks of the examples run.
 type target struct {
+	hasRealPrograms bool // also without -conda
+
 	home, shared string             // directories that the tasks do not see, and that they see
 	env          []string           // selects the cluster; nil for this machine
 	ssh          *sshtest.Network   // nil unless the tasks run there
@@ -224,7 +226,7 @@ func (on target) follow(t *testing.T, script string, examples ...string) {
 		t.Fatal(err)
 	}
 	programs := "real.sh"
-	if *conda == "" {
+	if *conda == "" && !on.hasRealPrograms {
 		programs = "stand-ins.sh"
 	}
 	var prelude strings.Builder
