@@ -33,11 +33,11 @@ endif
 AS_ROOT = env SHEAF_TEST_ALL=1 $(TEST_ENV)
 ifneq ($(shell id -u),0)
 AS_ROOT = sudo env SHEAF_TEST_ALL=1 $(TEST_ENV) PATH="$$PATH" GOFLAGS="$$GOFLAGS" CGO_ENABLED=$(CGO_ENABLED) \
-  GOMODCACHE="$$($(GO) env GOMODCACHE)" RAPID_SEED=$(RAPID_SEED)
+  GOMODCACHE="$$($(GO) env GOMODCACHE)" RAPID_SEED=$(RAPID_SEED) SHEAF_TEST_JSON="$${SHEAF_TEST_JSON:-}"
 endif
 LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
-.PHONY: help version build demo test test-system test-all test-suites current-test check lint generate command-reference time-zones pictures
+.PHONY: help version build demo test test-system test-launchers test-consensus test-turn test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: mutation-test ipfs-test nfs-test bench-nfs
@@ -74,11 +74,17 @@ demo: build ## run a real job on real files and check its result; needs no root
 # The tiers of tests. The longest suites come first, so that no core is idle while the last one runs.
 BASIC_SUITES  := ./e2e ./e2e/run ./e2e/pipelines ./e2e/stored ./e2e/harness ./e2e/mutation ./e2e/plot ./e2e/port ./e2e/report \
                  ./e2e/strictshell
-SYSTEM_SUITES := ./e2e/upgrade ./e2e/operations ./drivers/containerd ./e2e/python ./e2e/containers ./e2e/resume ./e2e/cluster \
-                 ./e2e/network ./e2e/ssh ./e2e/buckets ./e2e/isolation ./e2e/jobs ./e2e/safety ./server/simtest ./server/simtest/regions
-# `make test-all` adds every other package, the upgrades from all releases, and the tests in e2e/slow-tests.
-skip_slow      = -skip $(shell awk '$$1 == "$(1)" { gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' e2e/slow-tests | paste -sd '|' -)
-OTHER_SUITES   = $(filter-out $(BASIC_SUITES) $(SYSTEM_SUITES),$(filter ./e2e/%,$(PACKAGES)))
+LONGEST_SUITES := ./e2e/cluster ./e2e/regions ./e2e/upgrade ./e2e/operations ./drivers/containerd ./e2e/python ./e2e/containers \
+                 ./e2e/resume ./e2e/pools ./e2e/remote ./e2e/ssh
+SYSTEM_SUITES  = $(LONGEST_SUITES) $(filter-out $(BASIC_SUITES) $(LONGEST_SUITES),$(filter ./e2e/% ./server/simtest%,$(PACKAGES)))
+# Each of TURNS commits in a row runs another share of e2e/slow-tests. slow_tests has the lines that match a condition of awk.
+TURNS          := 8
+TURN           ?= $(shell echo $$(($$(git rev-list --count HEAD) % $(TURNS))))
+slow_tests     = $(shell awk '/^[a-z]/ && ++line && $(1)' e2e/slow-tests)
+test_pattern   = $(shell printf '%s %s %s\n' $(1) | awk '{ gsub("/", "$$/^", $$3); print "^" $$3 "$$" }' | paste -sd '|' -)
+test_packages  = $(shell printf '%s %s %s\n' $(1) | awk '{ print "./" $$2 }' | sort -u)
+skip_slow      = -skip $(call test_pattern,$(call slow_tests,$$1 == "$(1)"))
+TURN_TESTS     = $(call slow_tests,line % $(TURNS) == $(TURN))
 UNIT_TESTS     = ./command ./agent/httpapi ./drivers/wasm ./server $(filter-out $(SYSTEM_SUITES) ./e2e ./e2e/%,$(PACKAGES))
 PACKAGES       = $(patsubst $(MODULE)%,.%,$(shell $(GO) list -tags $(TAGS) ./...))
 
@@ -93,12 +99,24 @@ test: $(TOOLS)/gotestsum $(if $(COMPLETE),test-tools) ## run the unit tests, a c
 	@$(if $(COMPLETE),$(AS_ROOT),env $(TEST_ENV)) $(RUN_TESTS) \
 	  "$(UNIT_FLAGS) $(call skip_slow,unit)" "$(UNIT_TESTS)" "$(BASIC_FLAGS) $(call skip_slow,basic)" "$(BASIC_SUITES)"
 
-test-system: system-tools ## test containers, faults of clusters, SSH, buckets, Python, the manual and the last upgrade; uses sudo
+test-system: system-tools ## test containers, faults, regions, SSH, Slurm, buckets, Python, the manual and the last upgrade; uses sudo
 	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) $(call skip_slow,system)" "$(SYSTEM_SUITES)"
 
-test-all: system-tools system-packages ## run both, the slow tests, all other suites, and the upgrades from every release; uses sudo
+test-launchers: system-tools ## run the README's job with Podman and Apptainer; needs micromamba, and uses sudo
+	@$(AS_ROOT) SHEAF_TEST_LAUNCHERS='podman apptainer' e2e/pools/with-conda apptainer 'apptainer podman' \
+	  $(RUN_TESTS) "$(SUITE_FLAGS) -run TestLaunchers//thumbnails" ./e2e/containers
+
+test-consensus: system-tools ## test server/consensus with the race detector
+	@env CGO_ENABLED=1 $(TEST_ENV) $(RUN_TESTS) -race ./server/consensus
+
+test-turn: system-tools ## run this commit's share of e2e/slow-tests, or that of TURN=0 to 7; uses sudo
+	@echo "to repeat this choice of slow tests: make test-turn TURN=$(TURN)"
+	@$(AS_ROOT) SHEAF_TEST_RELEASES=last $(RUN_TESTS) "$(SUITE_FLAGS) -run $(call test_pattern,$(TURN_TESTS))" \
+	  "$(call test_packages,$(TURN_TESTS))"
+
+test-all: system-tools ## run both, all slow tests, and the upgrades from every release; uses sudo
 	@$(AS_ROOT) $(RUN_TESTS) "$(UNIT_FLAGS)" "$(UNIT_TESTS)" "$(BASIC_FLAGS)" "$(BASIC_SUITES)" \
-	  "$(SUITE_FLAGS)" "$(SYSTEM_SUITES) $(OTHER_SUITES)"
+	  "$(SUITE_FLAGS)" "$(SYSTEM_SUITES)"
 
 test-suites: system-tools ## run all tests of some packages, as in SUITES='./e2e/ssh ./e2e/resume'; uses sudo
 	@$(AS_ROOT) $(RUN_TESTS) "$(SUITE_FLAGS)" "$(or $(SUITES),$(error name the packages with SUITES=))"
@@ -121,7 +139,7 @@ system-tools: test-tools
 lint-packages:
 	@./e2e/install-packages lint
 system-packages: ## install the Debian packages of all tests
-	@./e2e/install-packages all
+	@./e2e/install-packages system
 
 generate: $(TOOLS)/protoc-gen-go ## regenerate all generated code
 	$(GO) generate ./...
@@ -279,4 +297,4 @@ bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floor
 	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,fastlinks,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
-	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,failover,submit,table,standing,chains,page,reuse
+	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,agents,failover,submit,table,standing,chains,page,reuse

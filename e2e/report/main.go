@@ -1,11 +1,12 @@
 // Command report sums up the JSON files of `go test`: the duration of each suite, and the skipped tests by their reasons. With
-// SHEAF_TEST_ALL, it fails if any test has skipped.
+// SHEAF_TEST_ALL, it fails if any test has skipped. With -promises, it checks instead that each row of a document has a passed test.
 package main
 
 import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -20,8 +21,10 @@ import (
 const minSuiteDuration = 10 * time.Second
 
 func main() {
+	promises := flag.String("promises", "", "a Markdown `file` whose tables cite tests")
+	flag.Parse()
 	s := newSummary()
-	for _, path := range os.Args[1:] {
+	for _, path := range flag.Args() {
 		f, err := os.Open(path)
 		if err == nil {
 			err = errors.Join(s.read(f), f.Close())
@@ -30,6 +33,14 @@ func main() {
 			fmt.Fprintln(os.Stderr, "report:", err)
 			os.Exit(1)
 		}
+	}
+	if *promises != "" {
+		document, err := os.ReadFile(*promises)
+		if err := errors.Join(append(s.unproven(string(document)), err)...); err != nil {
+			fmt.Printf("FAIL: %s has promises without a test here:\n%v\n", *promises, err)
+			os.Exit(1)
+		}
+		return
 	}
 	s.printDurations(os.Stdout)
 	if len(s.skipped) == 0 {
@@ -55,10 +66,12 @@ type summary struct {
 	durations map[string]time.Duration // by package, with its reruns
 	messages  map[testID]string        // the last one of each test
 	skipped   map[testID]string        // with the reason
+	passed    map[string]bool          // by name
 }
 
 func newSummary() *summary {
-	return &summary{durations: map[string]time.Duration{}, messages: map[testID]string{}, skipped: map[testID]string{}}
+	return &summary{durations: map[string]time.Duration{}, messages: map[testID]string{}, skipped: map[testID]string{},
+		passed: map[string]bool{}}
 }
 
 // logLine matches the first line of a test's message.
@@ -78,6 +91,8 @@ func (s *summary) read(r io.Reader) error {
 			s.messages[id] = match[1]
 		case e.Action == "skip":
 			s.skipped[id] = s.messages[id]
+		case e.Action == "pass":
+			s.passed[e.Test] = true
 		}
 	}
 	return nil
