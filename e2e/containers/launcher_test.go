@@ -116,11 +116,10 @@ func (l *launcher) setUpPodman(t *testing.T) {
 	for _, name := range []string{"podman", "newuidmap", "newgidmap"} {
 		l.link(t, name, findProgram(t, name))
 	}
-	l.install(t, "crun", "spare")
 	state := filepath.Join(l.dir, "podman")
 	harness.WriteFile(t, filepath.Join(state, "containers.conf"), fmt.Sprintf(
-		"[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"none\"\nruntime = \"crun\"\n[engine.runtimes]\ncrun = [%q]\n",
-		filepath.Join(l.dir, "spare", "crun")))
+		"[engine]\ncgroup_manager = \"cgroupfs\"\nevents_logger = \"none\"\nconmon_path = [%q]\n"+
+			"runtime = \"runc\"\n[engine.runtimes]\nrunc = [%q]\n", findProgram(t, "conmon"), filepath.Join(l.dir, "spare", "runc")))
 	harness.WriteFile(t, filepath.Join(state, "registries.conf"),
 		fmt.Sprintf("[[registry]]\nlocation = %q\ninsecure = true\n", registryHost))
 	harness.Command{Binary: "chown"}.MustRun(t, "-R", fmt.Sprint(nobody, ":", nobody), state)

@@ -59,6 +59,13 @@ func (l *launcher) setUp(env *testscript.Env) error {
 		"R=" + registryHost, "LAUNCHER=" + l.name, "$=$",
 		fmt.Sprint("SECONDS=", 1e9+rand.IntN(1e8)), fmt.Sprint("TOKEN=secret-", rand.Int()), // both tell a script's tasks from others
 	}, l.env)
+	if dir := home + "/.config/containers"; l.name == "podman" { // that of conda-forge has no policy, and ignores a variable
+		policy := []byte(`{"default": [{"type": "insecureAcceptAnything"}]}`)
+		if err := errors.Join(os.MkdirAll(dir+"/registries.conf.d", 0o755), os.WriteFile(dir+"/policy.json", policy, 0o644),
+			os.Symlink(l.dir+"/podman/registries.conf", dir+"/registries.conf.d/test.conf")); err != nil {
+			return err
+		}
+	}
 	if l.dockerPlugins != "" {
 		if err := errors.Join(os.MkdirAll(home+"/.docker", 0o755), os.Symlink(l.dockerPlugins, home+"/.docker/cli-plugins")); err != nil {
 			return err
