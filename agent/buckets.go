@@ -17,6 +17,13 @@ func (c *ClientConfig) sources(dst *client.Config) error {
 		}
 		dst.Buckets = append(dst.Buckets, bucket)
 	}
+	for _, b := range c.GS {
+		bucket, err := b.Bucket()
+		if err != nil {
+			return err
+		}
+		dst.Buckets = append(dst.Buckets, bucket)
+	}
 	for _, h := range c.HTTPS {
 		host, err := h.host()
 		if err != nil {

@@ -123,6 +123,7 @@ type ClientConfig struct {
 	Drivers    []string          `hcl:"drivers,optional"` // default: wasm and containerd; exec must be listed
 	FileRoots  []FileRoot        `hcl:"file_root,block"`
 	S3         []S3Config        `hcl:"s3,block"`    // tried in this order
+	GS         []GSConfig        `hcl:"gs,block"`    // likewise
 	HTTPS      []HTTPSConfig     `hcl:"https,block"` // tried in this order
 	IPFS       *IPFSConfig       `hcl:"ipfs,block"`
 	Cache      string            `hcl:"cache,optional"` // size of the cache of remote files
@@ -171,6 +172,9 @@ type FileRoot struct {
 
 // S3Config is an s3 block.
 type S3Config = s3.Config
+
+// GSConfig is a gs block.
+type GSConfig = s3.GoogleConfig
 
 // HTTPSConfig lets jobs read from the hosts that match a pattern.
 type HTTPSConfig struct {
@@ -298,6 +302,7 @@ func (c Config) merge(o Config) Config {
 		if c.Client != nil {
 			o.Client.FileRoots = append(c.Client.FileRoots, o.Client.FileRoots...)
 			o.Client.S3 = append(c.Client.S3, o.Client.S3...)
+			o.Client.GS = append(c.Client.GS, o.Client.GS...)
 			o.Client.HTTPS = append(c.Client.HTTPS, o.Client.HTTPS...)
 			o.Client.Exec = o.Client.Exec.over(c.Client.Exec) // a file that adds a file root must not end the isolation
 		}
@@ -453,6 +458,9 @@ func (c *ClientConfig) checkNamespaces() (err error) {
 	}
 	for _, b := range c.S3 {
 		check("s3", b.Pattern, b.Namespaces)
+	}
+	for _, b := range c.GS {
+		check("gs", b.Pattern, b.Namespaces)
 	}
 	for _, h := range c.HTTPS {
 		check("https", h.Pattern, h.Namespaces)

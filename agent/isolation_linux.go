@@ -63,6 +63,9 @@ func (c Config) privatePaths() []string {
 	for _, b := range c.Client.S3 {
 		paths = append(paths, b.SecretKeyFile, b.CredentialsFile)
 	}
+	for _, b := range c.Client.GS {
+		paths = append(paths, b.CredentialsFile)
+	}
 	for _, h := range c.Client.HTTPS {
 		paths = append(paths, h.HeaderFile)
 	}

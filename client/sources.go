@@ -118,7 +118,8 @@ func (c *Client) provide(o offer, results *results.Reader, throttle *httpio.Thro
 		}
 	}
 	settings := map[string]any{
-		"s3": o.buckets,
+		s3.Amazon: slices.DeleteFunc(slices.Clone(o.buckets), func(b s3.Bucket) bool { return b.IsGoogle }),
+		s3.Google: slices.DeleteFunc(slices.Clone(o.buckets), func(b s3.Bucket) bool { return !b.IsGoogle }),
 		"https": https.Options{Hosts: o.hosts, Cache: scopedCache{results.Cache, o.scope},
 			Limits: archive.Limits{Bytes: c.cfg.CacheBytes, Dir: c.cacheDir()}},
 		"ipfs": ipfs.Options{Gateways: c.cfg.Gateways, User: c.cfg.UserGateways,

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/cron"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -90,17 +91,18 @@ func (c *checker) lifecycleBlocks(j *sheaf.Job) {
 func (c *checker) publish(j *sheaf.Job) {
 	dst := j.Publish.To
 	c.locationURL("publish.to", "to", dst)
+	_, isForeign := schemes.LookupForeign(dst)
 	switch kind := scheme(dst); {
-	case foreignSchemes[kind] != (foreignScheme{}): // reported above
-	case kind != "" && kind != "s3" && kind != "file" && kind != "car":
-		c.fail("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, file:// or car://",
+	case isForeign: // reported above
+	case kind != "" && !schemes.IsBucket(dst) && kind != "file" && kind != "car":
+		c.fail("publish.to", fmt.Sprintf("results cannot be published to %s://", kind), "s3://, gs://, file:// or car://",
 			`write to = "s3://BUCKET/PREFIX"`)
 	case kind == "car" && strings.Contains(dst, "#"):
 		c.fail("publish.to", fmt.Sprintf("to %s contains a #", quoted(dst)), "a directory", "write # as %23")
 	case kind == "car" && strings.HasSuffix(strings.TrimSuffix(dst, "/"), ".car"):
 		c.fail("publish.to", fmt.Sprintf("to is %s, but each run writes its own CAR file", quoted(dst)), "a directory",
 			"write the directory for these files")
-	case kind == "s3" && keyLen(dst) > maxPublishPrefix(j):
+	case schemes.IsBucket(dst) && keyLen(dst) > maxPublishPrefix(j):
 		c.fail("publish.to", fmt.Sprintf("the prefix in to is %d bytes long, and the names of the result's objects follow it", keyLen(dst)),
 			fmt.Sprintf("%d bytes", maxPublishPrefix(j)), "shorten it")
 	case len(j.Outputs) == 0:

@@ -129,11 +129,11 @@ func (c *checker) locationURL(field, name, s string) {
 	}
 	kind := scheme(s)
 	known := schemes.Lookup(kind)
-	switch {
+	switch foreign, isForeign := schemes.LookupForeign(s); {
 	case kind == "":
 		c.fail(field, fmt.Sprintf("%s %s is not a URL", name, quoted(s)), "", "write file:// and the absolute path")
-	case foreignSchemes[kind] != (foreignScheme{}):
-		c.fail(field, fmt.Sprintf("%s %s %s", name, quoted(s), foreignSchemes[kind].problem), "", foreignSchemes[kind].hint)
+	case isForeign:
+		c.fail(field, fmt.Sprintf("%s %s %s", name, quoted(s), foreign.Problem), "", foreign.Hint)
 	case known.Name == "":
 		c.fail(field, fmt.Sprintf("%s %s is of an unknown kind", name, quoted(s)), "", "known: "+strings.Join(schemeNames(), ", "))
 	case strings.IndexFunc(s, func(r rune) bool { return r < 0x20 || r == 0x7f }) >= 0:

@@ -63,6 +63,7 @@ type PoolNode struct {
 	Class      string            `json:"class,omitempty"`      // for constraints
 	Attributes map[string]string `json:"attributes,omitempty"` // for constraints
 	Sources    []string          `json:"sources,omitempty"`    // such as file:///shared, s3://logs-* and https://*.example.org
+	Writable   []string          `json:"writable,omitempty"`   // the buckets to which its nodes may send outputs directly, such as s3://results
 }
 
 // PoolDevice is a number of equal devices of a template.
@@ -185,6 +186,11 @@ func (n PoolNode) validate() error {
 				WithHint("write file:///DIRECTORY, s3://BUCKET, https://HOST or ipfs://; buckets and hosts may contain *")
 		}
 	}
+	for _, s := range n.Writable {
+		if _, ok := parsePoolSource(s); !ok || !schemes.IsBucket(s) {
+			return Invalid.Errorf("invalid bucket %q", s).WithField("node.writable").WithHint("write s3://BUCKET or gs://BUCKET")
+		}
+	}
 	return CheckName("node.datacenter", n.Datacenter)
 }
 
@@ -274,8 +280,9 @@ func (p Pool) Template() *Node {
 	for _, name := range t.Drivers {
 		n.Drivers = append(n.Drivers, NodeDriver{Name: name, Healthy: true})
 	}
-	for _, s := range t.Sources {
+	for _, s := range slices.Concat(t.Sources, t.Writable) {
 		if source, ok := parsePoolSource(s); ok {
+			source.Writable = slices.Contains(t.Writable, s)
 			n.Sources = append(n.Sources, source)
 		}
 	}

@@ -177,7 +177,7 @@ const discardedNote = "[… warning: what the task has written beside its input,
 
 func isDownloaded(in sheaf.Input) bool {
 	scheme, _, _ := strings.Cut(in.Source, "://")
-	return slices.Contains([]string{"s3", "http", "https", "ipfs"}, scheme)
+	return slices.Contains([]string{"s3", "gs", "http", "https", "ipfs"}, scheme)
 }
 
 // gatherWorkspace collects the files that the task has written in its workspace. A worker must have closed them.

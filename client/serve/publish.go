@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -12,6 +11,7 @@ import (
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -34,7 +34,7 @@ func (s *Source) publish(ctx context.Context, stream wire.Nodes_PublishServer) e
 	if id, authenticated := wire.PeerIdentity(ctx); authenticated && id.Name != grant.HolderName {
 		return sheaf.Denied.Errorf("the merge runs on node %s, not on %s", grant.HolderName, id)
 	}
-	if !strings.HasPrefix(grant.PublishTo, "s3://") {
+	if !schemes.IsBucket(grant.PublishTo) {
 		return sheaf.Denied.New("the data token does not allow publishing to a bucket")
 	}
 	dest, err := s.Destinations.For(grant.Namespace).Open(grant.PublishTo)

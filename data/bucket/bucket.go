@@ -1,4 +1,4 @@
-// Package bucket writes, lists and deletes the objects below a prefix of an S3 bucket.
+// Package bucket writes, lists and deletes the objects below a prefix of a bucket.
 package bucket
 
 import (
@@ -27,7 +27,7 @@ type Prefix struct {
 	prefix string // ends in a slash, or is empty
 }
 
-// Open returns the prefix of an s3:// URL, by the first writable bucket block that matches it. It sends no request.
+// Open returns the prefix of a URL, by the first writable bucket block that matches it. It sends no request.
 func Open(buckets []s3.Bucket, rawURL string) (*Prefix, error) {
 	client, key, err := s3.Writable(buckets, rawURL)
 	if err != nil {
@@ -36,7 +36,7 @@ func Open(buckets []s3.Bucket, rawURL string) (*Prefix, error) {
 	return &Prefix{client: client, bucket: client.Bucket, prefix: s3.Location{Key: key}.Dir().Key}, nil
 }
 
-// OpenAsUser is Open with the settings of the user's own AWS tools.
+// OpenAsUser is Open with the settings of the user's own tools.
 func OpenAsUser(rawURL string) (*Prefix, error) {
 	buckets := s3.UserBuckets()
 	for i := range buckets {
@@ -53,7 +53,7 @@ func (b *Prefix) Sub(dir string) *Prefix {
 }
 
 // Location returns the bucket and the prefix.
-func (b *Prefix) Location() s3.Location { return s3.Location{Bucket: b.bucket, Key: b.prefix} }
+func (b *Prefix) Location() s3.Location { return b.client.Location(b.prefix) }
 
 // URL returns the URL of an object, for people.
 func (b *Prefix) URL(name string) string { return b.Location().String() + name }

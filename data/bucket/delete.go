@@ -1,11 +1,13 @@
 package bucket
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
+	"golang.org/x/sync/errgroup"
 )
 
 // Delete deletes an object unless it has changed since it was listed, and reports whether it is gone. In a bucket with versions, that
@@ -56,12 +58,7 @@ func (b *Prefix) Clear(ctx context.Context, dir string, keep func(string, bool) 
 			}
 			listed <- nil
 		}()
-		var firstErr error
-		for r := range b.client.RemoveObjects(ctx, b.bucket, toDelete, minio.RemoveObjectsOptions{}) {
-			if firstErr == nil && minio.ToErrorResponse(r.Err).Code != minio.NoSuchKey {
-				firstErr = r.Err
-			}
-		}
+		firstErr := b.deleteAll(ctx, toDelete)
 		cancel()
 		if err := <-listed; firstErr == nil {
 			firstErr = err
@@ -71,6 +68,35 @@ func (b *Prefix) Clear(ctx context.Context, dir string, keep func(string, bool) 
 		}
 		return b.abortUploads(ctx, dir, keep)
 	})
+}
+
+// deleteAll deletes objects, and returns the first error.
+func (b *Prefix) deleteAll(ctx context.Context, objects <-chan minio.ObjectInfo) (firstErr error) {
+	unlessGone := func(err error) error {
+		if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+			return nil
+		}
+		return err
+	}
+	if !b.client.IsGoogle() {
+		for r := range b.client.RemoveObjects(ctx, b.bucket, objects, minio.RemoveObjectsOptions{}) {
+			if firstErr == nil {
+				firstErr = unlessGone(r.Err)
+			}
+		}
+		return firstErr
+	}
+	group, deleting := errgroup.WithContext(ctx)
+	group.SetLimit(maxUploads)
+	for o := range objects {
+		if deleting.Err() != nil {
+			break
+		}
+		group.Go(func() error {
+			return unlessGone(b.client.RemoveObject(deleting, b.bucket, o.Key, minio.RemoveObjectOptions{}))
+		})
+	}
+	return cmp.Or(group.Wait(), ctx.Err())
 }
 
 // abortUploads aborts unfinished multipart uploads.

@@ -86,7 +86,7 @@ func (c Config) For(namespace string) Config {
 func (c Config) Open(rawURL string) (Destination, error) {
 	scheme, _, _ := strings.Cut(rawURL, "://")
 	switch scheme {
-	case "s3":
+	case s3.Amazon, s3.Google:
 		prefix, err := bucket.Open(c.Buckets, rawURL)
 		if err != nil {
 			return nil, err

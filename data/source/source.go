@@ -17,6 +17,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// ErrCredentials is wrapped by errors that say that the credentials have expired or are wrong. No other request will succeed either.
+var ErrCredentials = errors.New("the credentials were rejected")
+
 // ErrChanged is returned, wrapped, by Open if a file no longer has its identity, and by [File.Check] if it changed
 // while open.
 var ErrChanged = errors.New(sheaf.MsgChangedSinceListing)

@@ -66,7 +66,11 @@ func (k *keychain) lookup(ctx context.Context, host string) (credentials, error)
 	if k.job != (credentials{}) && registryDomain(host) == registryDomain(k.domain) {
 		return k.job, nil
 	}
-	if name := k.node.helper(host); name != "" {
+	name := k.node.helper(host)
+	if k.isUser && registryDomain(host) == registryDomain(k.domain) { // the user has chosen that registry, as with `docker pull`
+		name = cmp.Or(name, k.node.CredsStore)
+	}
+	if name != "" {
 		found, err := runHelper(ctx, name, host)
 		if err != nil {
 			msg := fmt.Sprintf("the node's credential helper %q failed for %s", helperPrefix+name, host)

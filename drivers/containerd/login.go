@@ -30,7 +30,7 @@ func findLogin(domain string) string {
 		if data, err := os.ReadFile(file); err != nil || json.Unmarshal(data, &conf) != nil {
 			continue
 		}
-		if found, _ := conf.inlineCredentials(domain); found != (credentials{}) || conf.helper(domain) != "" {
+		if found, _ := conf.inlineCredentials(domain); found != (credentials{}) || cmp.Or(conf.helper(domain), conf.CredsStore) != "" {
 			return file
 		}
 	}

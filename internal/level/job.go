@@ -2,6 +2,7 @@ package level
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
@@ -9,6 +10,9 @@ import (
 
 // ForJob returns the level that a job requires, and the feature that requires it. Older versions would ignore that feature.
 func ForJob(j *sheaf.Job) (required int, feature string) {
+	if usesGoogle(j) {
+		return Buckets, "gs:// URLs"
+	}
 	feature = chainsFeature(j)
 	if feature != "" {
 		return Chains, feature
@@ -220,4 +224,15 @@ func itemsFeature(j *sheaf.Job) string {
 		}
 	}
 	return ""
+}
+
+func usesGoogle(j *sheaf.Job) bool {
+	isGoogle := func(url string) bool { return strings.HasPrefix(url, "gs://") }
+	hasGoogleFile := func(t *sheaf.Task) bool {
+		module, _ := t.Config["module"].(string)
+		image, _ := t.Config["image"].(string)
+		return isGoogle(module) || isGoogle(image)
+	}
+	return slices.ContainsFunc(j.Inputs, func(in sheaf.Input) bool { return isGoogle(in.Source) }) ||
+		j.Publish != nil && isGoogle(j.Publish.To) || slices.ContainsFunc(j.Tasks(), hasGoogleFile)
 }

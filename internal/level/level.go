@@ -21,7 +21,8 @@ const (
 	Hidden   = 13 // splits whose ** skips hidden names
 	Chains   = 14 // lineages of joins, starts on unchanged data, parameters in notifications, and the job settings that [ForJob] lists
 	Measured = 15 // jobs that record which resources they have left unstated
+	Buckets  = 16 // outputs that stay in a bucket or were placed by their command, gs://, and pools with writable buckets
 )
 
 // Newest is the highest level that this version supports.
-const Newest = Measured
+const Newest = Buckets

@@ -27,6 +27,7 @@ type Scheme struct {
 var All = []Scheme{
 	{Name: "file", Example: "file:///data/photos", Root: Directory},
 	{Name: "s3", Example: "s3://bucket/prefix/", Package: "s3", Root: BucketPattern, TaskFiles: true},
+	{Name: "gs", Example: "gs://bucket/prefix/", Package: "s3", Root: BucketPattern, TaskFiles: true},
 	{Name: "https", Example: "https://host/path", Package: "https", Root: HostPattern, TaskFiles: true},
 	{Name: "ipfs", Example: "ipfs://CID", Package: "ipfs", Root: Unrestricted, TaskFiles: true},
 	{Name: "car", Example: "car:///data/photos.car", Package: "car", Root: Directory, ReadAs: "file", TaskFiles: true},
@@ -51,6 +52,12 @@ func Lookup(name string) Scheme {
 		return All[i]
 	}
 	return Scheme{}
+}
+
+// IsBucket reports whether a URL names a bucket, or something in one.
+func IsBucket(rawURL string) bool {
+	name, _, isURL := strings.Cut(rawURL, "://")
+	return isURL && Lookup(name).Root == BucketPattern
 }
 
 // Host returns the host of a URL in the form that [RootKind.Contains] compares.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/data/shard"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -174,7 +175,7 @@ func (m manifests) trusted(earlier *state.Run) bool {
 		return false
 	}
 	for _, in := range m.job.Inputs {
-		if !strings.HasPrefix(in.Source, "https://") && !strings.HasPrefix(in.Source, "s3://") {
+		if !strings.HasPrefix(in.Source, "https://") && !schemes.IsBucket(in.Source) {
 			continue
 		}
 		if !slices.ContainsFunc(earlier.Job.Inputs, func(x sheaf.Input) bool { return x.Name == in.Name && x.Source == in.Source }) {

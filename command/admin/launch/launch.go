@@ -93,8 +93,10 @@ func clientConfig(p sheaf.Pool) string {
 		switch s.Scheme {
 		case "file":
 			fmt.Fprintf(&b, "  file_root %s { shared = true }\n", quoteHCL(s.Root))
-		case "s3", "https":
-			fmt.Fprintf(&b, "  %s %s {}\n", s.Scheme, quoteHCL(s.Root))
+		case "s3", "gs":
+			fmt.Fprintf(&b, "  %s %s {\n    user_settings = true\n    writable = %t\n  }\n", s.Scheme, quoteHCL(s.Root), s.Writable)
+		case "https":
+			fmt.Fprintf(&b, "  https %s {}\n", quoteHCL(s.Root))
 		}
 	}
 	return b.String() + "}\n"

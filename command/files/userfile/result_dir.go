@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/hostpath"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -188,10 +189,20 @@ var urlPrefix = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+://`)
 // IsURL reports whether a value of -o is a URL.
 func IsURL(dir string) bool { return urlPrefix.MatchString(dir) }
 
+// CheckSchemes returns an error for the first value that is the URL of an object store without a scheme here.
+func CheckSchemes(values ...string) error {
+	for _, value := range values {
+		if foreign, ok := schemes.LookupForeign(value); ok {
+			return exit.Usagef("%q %s\n%s", value, foreign.Problem, foreign.Hint)
+		}
+	}
+	return nil
+}
+
 // CheckWritable returns an error if no result can be written to dir, which need not exist yet.
 func CheckWritable(dir string) error {
-	if dir == "" {
-		return nil
+	if err := CheckSchemes(dir); err != nil || dir == "" {
+		return err
 	}
 	if IsURL(dir) {
 		return exit.Usagef("-o %q: this command cannot write to a URL\n"+

@@ -4,16 +4,16 @@ import (
 	"context"
 	"io"
 	"path"
-	"strings"
 
 	"github.com/sheaf-run/agent/data/source/s3"
 	"github.com/sheaf-run/agent/internal/netfs"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // openTable opens a file, or an object of a bucket with the user's settings.
 func openTable(ctx context.Context, name string) (io.ReadCloser, error) {
-	if !strings.HasPrefix(name, s3.Scheme) {
+	if !schemes.IsBucket(name) {
 		return netfs.Open(name)
 	}
 	src, err := s3.Opener(s3.UserBuckets())(name)

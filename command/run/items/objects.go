@@ -16,6 +16,7 @@ import (
 	"github.com/sheaf-run/agent/data/shard"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -28,7 +29,7 @@ type Object struct {
 // WhyUnlisted returns why the items of an argument cannot be Objects, or "".
 func WhyUnlisted(arg string) string {
 	switch _, glob := cutGlob(arg); {
-	case !isURL(arg) || !strings.HasPrefix(arg, s3.Scheme):
+	case !isURL(arg) || !schemes.IsBucket(arg):
 		return "only buckets list the version of each file"
 	case strings.HasSuffix(glob, "/"):
 		return "the directories of a bucket have no version"
@@ -49,7 +50,7 @@ func (l *List) readObjects(ctx context.Context) error {
 		}
 	}
 	if !slices.ContainsFunc(l.options.Args, func(arg string) bool { _, glob := cutGlob(arg); return glob == "" }) {
-		l.prefixes = []string{s3.Scheme} // other globs are another command
+		l.prefixes = []string{s3.Amazon + "://", s3.Google + "://"} // other globs are another command
 	}
 	return nil
 }
@@ -86,7 +87,7 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 		return err
 	}
 	root, isObject := s3.Root(src)
-	in := l.addInput(root.Bucket)
+	in := l.addInput(root)
 	in.Source, in.Mount = url, urlMount
 	rule, err := shard.Compile(&sheaf.Job{Inputs: []sheaf.Input{in}, Split: &sheaf.Split{BasePath: urlMount, Glob: splitGlob(glob),
 		Match: sheaf.MatchFiles, Each: true, AllowEmpty: true, SkipHidden: glob != ""}})
@@ -95,7 +96,7 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 	}
 	matches, sawOut := 0, false
 	locate := func(path string) s3.Location {
-		return s3.Location{Bucket: root.Bucket, Key: root.Key + path[len(urlMount+"/"):]}
+		return root.WithKey(root.Key + path[len(urlMount+"/"):])
 	}
 	splitter := shard.NewSplitter(rule, func(v *shard.View) error {
 		object := locate(v.Atoms[0].Path)
@@ -107,7 +108,7 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 		return o.append(root, object, &v.Atoms[0])
 	})
 	outside := func(dir string) bool { // of -o, unless that has the root too
-		name, inOut := l.belowOut(s3.Location{Bucket: root.Bucket, Key: root.Key + strings.TrimPrefix(dir+"/", urlMount+"/")})
+		name, inOut := l.belowOut(root.WithKey(root.Key + strings.TrimPrefix(dir+"/", urlMount+"/")))
 		return !inOut || name != "" || dir == urlMount
 	}
 	sidecars := sidecarFinder{isItem: rule.Reads, found: func(item, sidecar string) {
@@ -144,7 +145,7 @@ func (o *objectLister) add(ctx context.Context, arg string) error {
 func walk(ctx context.Context, in sheaf.Input, src source.Source, prefix func(dir string) string, descend func(dir string) bool,
 	yield func([]sheaf.Entry) error) error {
 	opened := func(string) (source.Source, error) { return src, nil }
-	tree, err := source.OpenTree([]sheaf.Input{in}, source.Config{Others: map[string]source.Opener{"s3": opened}})
+	tree, err := source.OpenTree([]sheaf.Input{in}, source.Config{Others: map[string]source.Opener{s3.Amazon: opened, s3.Google: opened}})
 	if err != nil {
 		return err
 	}
@@ -188,17 +189,23 @@ func (l *List) belowOut(object s3.Location) (name string, ok bool) {
 }
 
 // addInput returns the input through which tasks read a bucket. Its mount has the whole bucket, so a path does not depend on the glob.
-func (l *List) addInput(bucket string) sheaf.Input {
-	url := s3.Location{Bucket: bucket}.String()
+func (l *List) addInput(root s3.Location) sheaf.Input {
+	url := root.WithKey("").String()
 	if i := slices.IndexFunc(l.Inputs, func(in sheaf.Input) bool { return in.Source == url }); i >= 0 {
 		return l.Inputs[i]
 	}
-	l.Inputs = append(l.Inputs, sheaf.Input{Name: "bucket" + strconv.Itoa(len(l.Inputs)+1), Source: url, Mount: urlMount + "/" + bucket})
+	mount := strings.TrimSuffix(MountPath(url), "/")
+	l.Inputs = append(l.Inputs, sheaf.Input{Name: "bucket" + strconv.Itoa(len(l.Inputs)+1), Source: url, Mount: mount})
 	return l.Inputs[len(l.Inputs)-1]
 }
 
-// MountPath returns the path of an object below the mounts of the Inputs.
-func MountPath(url string) string { return urlMount + "/" + strings.TrimPrefix(url, s3.Scheme) }
+// MountPath returns the path of an object below the mounts of the Inputs. Amazon and Google may have buckets of the same name.
+func MountPath(url string) string {
+	if rest, ok := strings.CutPrefix(url, s3.Google+"://"); ok {
+		return urlMount + "/gs_" + rest
+	}
+	return urlMount + "/" + strings.TrimPrefix(url, s3.Amazon+"://")
+}
 
 // Object returns the listed version of a member of a list of Objects.
 func (l *List) Object(member int) Object { return l.objects[member] }
@@ -226,17 +233,17 @@ func NewGoneCheck(ctx context.Context) func(url string) error {
 		mu.Lock()
 		defer mu.Unlock()
 		if buckets[bucket] == nil && failure == nil {
-			buckets[bucket], failure = s3.Opener(s3.UserBuckets())(s3.Location{Bucket: bucket}.String())
+			buckets[bucket], failure = s3.Opener(s3.UserBuckets())(bucket)
 		}
 		return buckets[bucket], failure
 	}
 	return func(url string) error {
-		bucket, key, _ := strings.Cut(strings.TrimPrefix(url, s3.Scheme), "/")
-		src, err := open(bucket)
+		object := s3.CutLocation(url)
+		src, err := open(object.WithKey("").String())
 		if err != nil {
 			return err
 		}
-		exists, err := s3.Exists(ctx, src, key)
+		exists, err := s3.Exists(ctx, src, object.Key)
 		if exists {
 			return sheaf.Conflict.Errorf("%q still exists", url).WithHint("if it is no item any more, remove its outputs yourself")
 		}

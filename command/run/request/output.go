@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -13,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/bucket"
-	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/internal/workdir"
 )
 
@@ -51,8 +50,9 @@ func (f *Output) check(isJobspec bool) (err error) {
 	if !userfile.IsURL(url) {
 		return nil
 	}
-	if !strings.HasPrefix(url, s3.Scheme) {
-		return exit.Usagef("-o %q: the only URLs that can be written are those of S3\nwrite s3://BUCKET/PREFIX, or name a directory", url)
+	if !schemes.IsBucket(url) {
+		return exit.Usagef("-o %q: the only URLs that can be written are those of buckets\nwrite s3://BUCKET/PREFIX, or name a directory",
+			url)
 	}
 	if f.Bucket, err = bucket.OpenAsUser(url); err != nil {
 		return exit.Usagef("-o: %s", output.WithHint(err))

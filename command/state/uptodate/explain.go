@@ -12,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/command/state/journal"
 	"github.com/sheaf-run/agent/command/state/stamp"
 	"github.com/sheaf-run/agent/internal/deps"
+	"github.com/sheaf-run/agent/internal/schemes"
 	"github.com/sheaf-run/agent/internal/subpath"
 )
 
@@ -91,7 +92,7 @@ func (e *Earlier) explain(number int, s *journal.TaskRecord) *Provenance {
 		for _, f := range plan.statItem(i).Files {
 			p.Read = append(p.Read, f.Path)
 		}
-		if isObject := !h.Files && strings.HasPrefix(plan.Name(i), "s3://"); !isObject { // only its service knows
+		if isObject := !h.Files && schemes.IsBucket(plan.Name(i)); !isObject { // only its service knows
 			changes = append(changes, c.revalidateMember(s, t, &s.Members[i], i))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 // Providers has the provider of each scheme that has a package.
 var Providers = map[string]source.Provider{
 	"s3":    s3.Provide,
+	"gs":    s3.Provide,
 	"https": https.Provide,
 	"ipfs":  ipfs.Provide,
 	"car":   car.Provide,

@@ -28,6 +28,19 @@ type Client struct {
 	express bool // it is one of Amazon's directory buckets
 }
 
+// Location returns the location of a key in the client's bucket.
+func (c *Client) Location(key string) Location {
+	return Location{Scheme: c.config.Scheme(), Bucket: c.Bucket, Key: key}
+}
+
+// IsGoogle reports whether the service is Google Cloud Storage, which has no requests that delete several objects or copy a part.
+func (c *Client) IsGoogle() bool { return c.google }
+
+// Encryption describes the encryption that uploads request, or is "". It is equal for equal settings.
+func (c *Client) Encryption() string {
+	return strings.TrimSpace(c.config.Encryption + " " + c.config.KMSKey)
+}
+
 // isGoogle reports whether an endpoint is Google Cloud Storage.
 func isGoogle(endpoint *url.URL) bool {
 	return strings.HasSuffix(endpoint.Hostname(), ".googleapis.com")
@@ -75,16 +88,23 @@ func expressRegion(bucket string) (string, error) {
 
 // connect creates the client for a bucket. It sends no request.
 func connect(b Bucket, bucket string) (*Client, error) {
+	if b.asUser {
+		b = userSettings(Location{Scheme: b.Scheme(), Bucket: bucket}, b.Throttle)
+	}
 	if b.invalid != nil {
 		return nil, b.invalid
 	}
 	endpoint := cmp.Or(b.Endpoint, partitionEndpoint(b.Region), defaultEndpoint)
 	u, err := url.Parse(endpoint)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" {
-		return nil, sheaf.Invalid.Errorf("endpoint %q is not a valid URL", endpoint).WithField("client.s3.endpoint").
-			WithHint("write https://HOST:PORT")
+		e := sheaf.Invalid.Errorf("endpoint %q is not a valid URL", endpoint).WithHint("write https://HOST:PORT")
+		if !b.user {
+			e.Field = "client." + b.Scheme() + ".endpoint"
+		}
+		return nil, e
 	}
-	c := &Client{Bucket: bucket, config: b, google: isGoogle(u), express: s3utils.IsS3ExpressBucket(bucket) && s3utils.IsAmazonEndpoint(*u)}
+	c := &Client{Bucket: bucket, config: b, google: b.IsGoogle || isGoogle(u),
+		express: s3utils.IsS3ExpressBucket(bucket) && s3utils.IsAmazonEndpoint(*u)}
 	opts := &minio.Options{
 		Creds: b.Credentials, Secure: u.Scheme == "https", Region: b.Region, BucketLookup: minio.BucketLookupDNS, MaxRetries: maxRetries,
 	}

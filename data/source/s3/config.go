@@ -23,20 +23,23 @@ type Config struct {
 	Profile         string `hcl:"profile,optional"`                  // in CredentialsFile or AWS's own files; "default"
 	Writable        bool   `hcl:"writable,optional"`                 // runs may publish results there
 
-	Credentials []string `hcl:"credentials,optional"` // sources of credentials, in order
+	Credentials  []string `hcl:"credentials,optional"`   // sources of credentials, in order
+	UserSettings bool     `hcl:"user_settings,optional"` // use the settings of the agent's user, as a command does
 
 	RequesterPays        bool   `hcl:"requester_pays,optional"`         // accept the charges of Requester Pays buckets
 	ServerSideEncryption string `hcl:"server_side_encryption,optional"` // of uploads: "AES256", "aws:kms" or "aws:kms:dsse"
 	KMSKeyID             string `hcl:"kms_key_id,optional"`             // for "aws:kms"
 
 	Namespaces sheaf.NamespacePatterns `hcl:"namespaces,optional"` // that may use it; default: all
+
+	isUser bool // the block is in buckets.hcl
 }
 
 // Bucket checks a block of an agent. Exactly one source of credentials must be set, and its files must be readable at startup.
 func (c Config) Bucket() (Bucket, error) {
 	field := fmt.Sprintf("client.s3 %q", c.Pattern)
 	b := Bucket{Pattern: c.Pattern, Endpoint: c.Endpoint, Region: c.Region, PathStyle: c.PathStyle, Anonymous: c.Anonymous,
-		Writable: c.Writable, Namespaces: c.Namespaces}
+		Writable: c.Writable, Namespaces: c.Namespaces, asUser: c.UserSettings}
 	b.RequesterPays, b.Encryption, b.KMSKey = c.RequesterPays, c.ServerSideEncryption, c.KMSKeyID
 	if err := b.Check(); err != nil {
 		return b, err.WithField(field)
@@ -47,9 +50,13 @@ func (c Config) Bucket() (Bucket, error) {
 }
 
 // credentialSources returns how many sources of credentials the block sets.
-func (c Config) credentialSources() (count int) {
-	for _, isSet := range []bool{c.Anonymous, c.AccessKey != "" || c.SecretKeyFile != "", c.CredentialsFile != "", len(c.Credentials) > 0} {
-		if isSet {
+func (c Config) credentialSources() int {
+	return countTrue(c.Anonymous, c.AccessKey != "" || c.SecretKeyFile != "", c.CredentialsFile != "", len(c.Credentials) > 0, c.UserSettings)
+}
+
+func countTrue(conditions ...bool) (count int) {
+	for _, holds := range conditions {
+		if holds {
 			count++
 		}
 	}
@@ -63,15 +70,15 @@ func (c Config) credentials(field string) (keys *credentials.Credentials, err er
 	case sources != 1:
 		return nil, invalid(fmt.Sprintf("%d credential sources are set", sources),
 			"set one: access_key with secret_key_file, credentials_file, credentials, or anonymous = true")
-	case c.Anonymous:
-		return nil, nil //nolint:nilnil // requests are not signed
+	case c.Anonymous, c.UserSettings:
+		return nil, nil //nolint:nilnil // requests are not signed, or the user's settings have the credentials
 	case len(c.Credentials) > 0:
-		if keys, err = FindCredentials(c.Credentials, c.Profile); err != nil {
+		if keys, err = findCredentials(c.Credentials, c.Profile, c.isUser); err != nil {
 			return nil, fmt.Errorf("%s: %w", field, err)
 		}
 		return keys, nil // they are fetched on first use
 	case c.CredentialsFile != "":
-		keys = CredentialsFile(c.CredentialsFile, c.Profile)
+		keys = credentialsFile(c.CredentialsFile, c.Profile, c.isUser)
 	case c.AccessKey == "" || c.SecretKeyFile == "":
 		return nil, invalid("access_key and secret_key_file belong together", "set both, or anonymous = true")
 	default:

@@ -33,6 +33,9 @@ const (
 	Profile      = "profile"       // the configuration files of AWS's own tools
 	WebIdentity  = "web_identity"  // the role for the token in AWS_WEB_IDENTITY_TOKEN_FILE
 	InstanceRole = "instance_role" // the role of this pod, container or machine
+
+	// containerRole is the part of InstanceRole that needs no consent: the platform has named the address in a variable.
+	containerRole = "AWS_CONTAINER_CREDENTIALS"
 )
 
 // roleTimeout limits each request for a role's credentials.
@@ -46,6 +49,7 @@ type credentialChain struct {
 	profile   profile
 	dial      func(ctx context.Context, network, address string) (net.Conn, error) // nil is the default
 	selected  string
+	isUser    bool // errors speak to the user of a command, who has no agent
 	// unconfigured is set if the last read found no provider that is configured.
 	unconfigured bool
 }
@@ -55,22 +59,28 @@ type unconfiguredError string
 
 func (e unconfiguredError) Error() string { return string(e) }
 
-// FindCredentials returns the credentials of the first provider that has any. They are retrieved on first use.
-func FindCredentials(providers []string, profile string) (*credentials.Credentials, error) {
-	known := []string{Environment, Profile, WebIdentity, InstanceRole}
+// findCredentials returns the credentials of the first provider that has any. They are retrieved on first use.
+func findCredentials(providers []string, profile string, isUser bool) (*credentials.Credentials, error) {
+	if err := checkProviders(providers, Environment, Profile, WebIdentity, InstanceRole); err != nil {
+		return nil, err
+	}
+	return (&credentialChain{providers: providers, profile: sharedProfile(profile), isUser: isUser}).newCredentials(), nil
+}
+
+func checkProviders(providers []string, known ...string) error {
 	for _, p := range providers {
 		if !slices.Contains(known, p) {
-			return nil, sheaf.Invalid.Errorf("unknown place %q for credentials", p).WithField("credentials").
+			return sheaf.Invalid.Errorf("unknown place %q for credentials", p).WithField("credentials").
 				WithHint("known: " + strings.Join(known, ", "))
 		}
 	}
-	return (&credentialChain{providers: providers, profile: sharedProfile(profile)}).newCredentials(), nil
+	return nil
 }
 
-// CredentialsFile reads a profile from a file in the format of ~/.aws/credentials or ~/.aws/config.
-func CredentialsFile(path, name string) *credentials.Credentials {
+// credentialsFile reads a profile from a file in the format of ~/.aws/credentials or ~/.aws/config.
+func credentialsFile(path, name string, isUser bool) *credentials.Credentials {
 	p := profile{name: cmp.Or(name, os.Getenv("AWS_PROFILE"), "default"), required: true, config: path, credentials: path}
-	return (&credentialChain{providers: []string{Profile}, profile: p}).newCredentials()
+	return (&credentialChain{providers: []string{Profile}, profile: p, isUser: isUser}).newCredentials()
 }
 
 func (c *credentialChain) newCredentials() *credentials.Credentials {
@@ -100,7 +110,7 @@ func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Va
 			continue
 		}
 		if err != nil {
-			return credentials.Value{}, providerError(provider, err)
+			return credentials.Value{}, c.providerError(provider, err)
 		}
 		c.selected = provider
 		v := credentials.Value{
@@ -113,20 +123,28 @@ func (c *credentialChain) read(credCtx *credentials.CredContext) (credentials.Va
 		return v, nil
 	}
 	c.unconfigured = c.selected == ""
-	return credentials.Value{}, sheaf.Denied.New("no credentials found: " + strings.Join(skipped, "; ")).WithField("client.s3.credentials").
-		WithHint("provide them in one of these places, or name another in the client's s3 block")
+	e := sheaf.Denied.New("no credentials found: " + strings.Join(skipped, "; ")).WithHint("provide them in one of these places")
+	if !c.isUser {
+		e.Field, e.Hint = "client.s3.credentials", e.Hint+", or name another in the client's s3 block"
+	}
+	return credentials.Value{}, e
 }
 
 // providerError returns the error for a provider that is configured but fails to provide credentials.
-func providerError(provider string, err error) error {
-	e := sheaf.Denied.New("get credentials from " + provider).WithCause(err).WithField("client.s3.credentials").
-		WithHint("repair them, or remove " + provider + " from credentials in the client's s3 block")
+func (c *credentialChain) providerError(provider string, err error) error {
+	e := sheaf.Denied.New("get credentials from " + provider).WithCause(rejectedKeys{err})
 	_, unreachable := errors.AsType[*url.Error](err)
 	response, responded := errors.AsType[*awshttp.ResponseError](err)
 	if unreachable || errors.Is(err, context.DeadlineExceeded) || responded && response.HTTPStatusCode() >= http.StatusInternalServerError {
-		e.Class = sheaf.Unavailable
+		e = sheaf.Unavailable.New(e.Msg).WithCause(err)
 	}
-	return e
+	if login, ok := errors.AsType[loginError](err); ok && e.Class == sheaf.Denied {
+		return e.WithHintf("log in again: %s --profile %s", login.command, login.profile)
+	}
+	if c.isUser {
+		return e.WithHint("check them with `aws sts get-caller-identity`")
+	}
+	return e.WithField("client.s3.credentials").WithHint("repair them, or remove " + provider + " from credentials in the client's s3 block")
 }
 
 // retrieve returns the credentials of a provider. It creates the provider each time, to pick up changed files.
@@ -153,6 +171,8 @@ func (c *credentialChain) retrieve(ctx context.Context, provider string) (aws.Cr
 		return aws.Credentials{}, unconfiguredError("AWS_WEB_IDENTITY_TOKEN_FILE is not set")
 	case env.ContainerCredentialsRelativePath != "" || env.ContainerCredentialsEndpoint != "":
 		return c.containerRole(ctx, env)
+	case provider == containerRole:
+		return aws.Credentials{}, unconfiguredError("no such variable is set")
 	}
 	return ec2rolecreds.New(c.instanceOptions).Retrieve(ctx)
 }

@@ -252,7 +252,7 @@ func TestCredentialsFileFormats(t *testing.T) {
 		"indented":    "[p]\n  aws_access_key_id = k\n  aws_secret_access_key = s\n",
 		"quoted":      "[p]\naws_access_key_id = \"k\"\naws_secret_access_key = \"s\"\n",
 	} {
-		got, err := CredentialsFile(writeFile(t, filepath.Join(home, name), data), "p").GetWithContext(nil)
+		got, err := credentialsFile(writeFile(t, filepath.Join(home, name), data), "p", false).GetWithContext(nil)
 		if err != nil || got.AccessKeyID != "k" || got.SecretAccessKey != "s" {
 			t.Errorf("%s: got %q and %q (%v), want k and s", name, got.AccessKeyID, got.SecretAccessKey, err)
 		}

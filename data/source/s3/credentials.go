@@ -34,9 +34,9 @@ func SecretKeyFile(accessKey, path string) *credentials.Credentials {
 
 // RetrieveWithCredContext returns the credentials.
 func (k *reloadingProvider) RetrieveWithCredContext(c *credentials.CredContext) (credentials.Value, error) {
-	now, current := time.Now(), filesState(k.files)
+	now, current := time.Now().Round(0), filesState(k.files) // the monotonic clock stops while a laptop sleeps
 	v, err := k.read(c)
-	if err == nil && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
+	if err == nil && v.SignerType != credentials.SignatureAnonymous && (v.AccessKeyID == "" || v.SecretAccessKey == "") {
 		err = errNoKeys
 	}
 	switch {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -46,10 +47,36 @@ func (c *Client) WrapError(field, step, permission string, err error) *sheaf.Err
 		}
 		e.Class, e.Hint = sheaf.Denied, c.deniedHint(permission)
 	}
-	if c.config.user {
+	r := minio.ToErrorResponse(err)
+	areKeysRejected := isUnknownKey(r) || r.Code == minio.SignatureDoesNotMatch || isExpired(r) || r.StatusCode == http.StatusUnauthorized
+	switch {
+	case c.config.IsGoogle:
+		e.Hint = cmp.Or(googleHint(r, e.Class), e.Hint)
+	case c.config.user:
 		e.Hint = cmp.Or(c.userHint(err), e.Hint)
 	}
+	if areKeysRejected {
+		return e.WithCause(rejectedKeys{err})
+	}
 	return e
+}
+
+// rejectedKeys marks an error as [source.ErrCredentials].
+type rejectedKeys struct{ error }
+
+func (e rejectedKeys) Unwrap() []error { return []error{e.error, source.ErrCredentials} }
+
+// googleHint returns the remedy for an error of gs://, or "" if it needs no other.
+func googleHint(r minio.ErrorResponse, class sheaf.Class) string {
+	switch {
+	case r.Code == minio.NoSuchBucket:
+		return "check the name of the bucket"
+	case class != sheaf.Denied:
+		return ""
+	case r.StatusCode == http.StatusForbidden:
+		return "use an account with the role Storage Object User, or Storage Object Viewer to read: " + googleLogin
+	}
+	return googleLogin
 }
 
 // userHint returns the remedy for an error in terms of the user's own settings, or "" if it needs no other.

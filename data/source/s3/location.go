@@ -11,14 +11,23 @@ import (
 	"github.com/sheaf-run/agent/data/source"
 )
 
-// Scheme begins the URLs of buckets.
-const Scheme = "s3://"
+// The schemes of buckets. Google's is served by the same client, with a token instead of a signature.
+const (
+	Amazon = "s3"
+	Google = "gs"
+)
 
 // Location is an object, or a prefix if its key is empty or ends in a slash.
-type Location struct{ Bucket, Key string }
+type Location struct{ Scheme, Bucket, Key string }
 
 // String returns the URL for people. It does not escape the key.
-func (l Location) String() string { return Scheme + l.Bucket + "/" + l.Key }
+func (l Location) String() string { return l.Scheme + "://" + l.Bucket + "/" + l.Key }
+
+// WithKey returns another location in the same bucket.
+func (l Location) WithKey(key string) Location {
+	l.Key = key
+	return l
+}
 
 // Dir returns the location as a prefix.
 func (l Location) Dir() Location {
@@ -31,19 +40,26 @@ func (l Location) Dir() Location {
 // Cut returns the key of another location relative to this prefix, if it is below that.
 func (l Location) Cut(other Location) (name string, ok bool) {
 	name, ok = strings.CutPrefix(other.Key, l.Key)
-	return name, ok && other.Bucket == l.Bucket
+	return name, ok && other.Scheme == l.Scheme && other.Bucket == l.Bucket
 }
 
 // ParseLocation returns the location of a URL, without its version.
 func ParseLocation(rawURL string) (Location, error) {
-	bucket, key, _, err := parse(rawURL)
-	return Location{Bucket: bucket, Key: key}, err
+	l, _, err := parse(rawURL)
+	return l, err
+}
+
+// CutLocation is the inverse of [Location.String].
+func CutLocation(s string) (l Location) {
+	l.Scheme, s, _ = strings.Cut(s, "://")
+	l.Bucket, l.Key, _ = strings.Cut(s, "/")
+	return l
 }
 
 // Root returns the prefix to which the paths of a source of this package are relative, and whether that has only one object.
 func Root(s source.Source) (root Location, isObject bool) {
 	b := s.(*bucketSource)
-	return Location{Bucket: b.bucket, Key: b.prefix}, b.singleName != ""
+	return b.client.Location(b.prefix), b.singleName != ""
 }
 
 // Exists reports whether the bucket of a source of this package has an object. Only the status 404 means that it has not.

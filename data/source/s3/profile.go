@@ -82,7 +82,9 @@ func (c *credentialChain) fromProfile(ctx context.Context) (aws.Credentials, err
 	for source.Source != nil {
 		source = source.Source
 	}
-	metadata := slices.Contains(c.providers, InstanceRole)
+	metadata := slices.Contains(c.providers, InstanceRole) ||
+		source.CredentialSource == "EcsContainer" && slices.Contains(c.providers, containerRole)
+	login := ""
 	switch {
 	case source.Credentials.HasKeys() && shared.RoleARN == "":
 		return source.Credentials, nil
@@ -90,8 +92,11 @@ func (c *credentialChain) fromProfile(ctx context.Context) (aws.Credentials, err
 	case source.CredentialSource != "" && !metadata:
 		return aws.Credentials{}, fmt.Errorf("profile %q has credential_source = %s, which needs %q in credentials",
 			source.Profile, source.CredentialSource, InstanceRole)
-	case source.CredentialSource != "", source.LoginSession != "":
+	case source.CredentialSource != "":
+	case source.LoginSession != "":
+		login = "aws login"
 	case cmp.Or(source.SSOSessionName, source.SSOStartURL, source.SSOAccountID, source.SSORoleName, source.SSORegion) != "":
+		login = "aws sso login"
 	case source.CredentialProcess != "" && shared.RoleARN == "":
 		return hideProcessOutput(processProvider(source.CredentialProcess, value(p.name, "credential_process")).Retrieve(ctx))
 	case source.CredentialProcess != "":
@@ -111,8 +116,20 @@ func (c *credentialChain) fromProfile(ctx context.Context) (aws.Credentials, err
 	if err != nil {
 		return aws.Credentials{}, err
 	}
-	return hideProcessOutput(loaded.Credentials.Retrieve(ctx))
+	got, err := hideProcessOutput(loaded.Credentials.Retrieve(ctx))
+	if err != nil && login != "" {
+		err = loginError{error: err, command: login, profile: source.Profile}
+	}
+	return got, err
 }
+
+// loginError is the failure of a profile whose credentials come from a login, which expires.
+type loginError struct {
+	error
+	command, profile string
+}
+
+func (e loginError) Unwrap() error { return e.error }
 
 // processProvider runs a credential_process, given as the SDK has parsed it and as it is written. The SDK removes quotes
 // at both ends of a value, and needs a shell, which a container image may not have.

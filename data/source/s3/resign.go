@@ -48,14 +48,20 @@ func (t resigner) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // send sends a changed copy of a request.
 func (t resigner) send(r *http.Request, change func(*http.Request, credentials.Value) *http.Request) (*http.Response, error) {
-	keys, err := t.client.config.Credentials.GetWithContext(&credentials.CredContext{Context: r.Context()})
+	keys, err := t.client.config.keysFor(r)
 	if err != nil {
-		if r.Body != nil {
-			_ = r.Body.Close() // as a RoundTripper must
-		}
 		return nil, err
 	}
 	return t.RoundTripper.RoundTrip(change(r.Clone(r.Context()), keys))
+}
+
+// keysFor returns the credentials for a request. After an error it closes the body, as a RoundTripper must.
+func (b Bucket) keysFor(r *http.Request) (credentials.Value, error) {
+	keys, err := b.Credentials.GetWithContext(&credentials.CredContext{Context: r.Context()})
+	if err != nil && r.Body != nil {
+		_ = r.Body.Close() // the error above matters
+	}
+	return keys, err
 }
 
 // withHeader returns a change that sets a header, and signs for the region and service of the old signature.

@@ -1,4 +1,4 @@
-// Package s3 reads inputs from S3 and compatible services. A source is a bucket, a prefix that ends in a slash, or
+// Package s3 reads inputs from S3, compatible services and Google Cloud Storage. A source is a bucket, a prefix that ends in a slash, or
 // one object.
 //
 // Credentials come from the providers in the agent's configuration; a metadata address is used only if listed there.
@@ -28,6 +28,7 @@ import (
 
 // Bucket configures access to the buckets that match a pattern.
 type Bucket struct {
+	IsGoogle  bool   // it is for gs://, not s3://
 	Pattern   string // matches names, as in path.Match; "*" is every bucket
 	Endpoint  string // URL of the service; default https://s3.amazonaws.com
 	Region    string // default: queried from the service
@@ -46,9 +47,23 @@ type Bucket struct {
 
 	Namespaces sheaf.NamespacePatterns // only advertised: the caller selects the buckets of a namespace
 
+	asUser    bool  // only the pattern and what jobs may do are set, and the rest comes from [UserBuckets]
 	user      bool  // the settings are the user's own, not those of a configuration
 	dualStack bool  // use Amazon's names that also have IPv6 addresses
 	invalid   error // why the user's settings cannot be used
+}
+
+// Scheme returns the scheme of its URLs.
+func (b Bucket) Scheme() string {
+	if b.IsGoogle {
+		return Google
+	}
+	return Amazon
+}
+
+func (b Bucket) matches(l Location) bool {
+	ok, err := path.Match(b.Pattern, l.Bucket)
+	return ok && err == nil && b.Scheme() == l.Scheme
 }
 
 const defaultEndpoint = "https://s3.amazonaws.com"
@@ -56,66 +71,65 @@ const defaultEndpoint = "https://s3.amazonaws.com"
 // maxRetries is how many times a request is tried if it fails temporarily, with exponential backoff.
 const maxRetries = 10
 
-// Provide is the [source.Provider] of s3://. Its settings are a []Bucket.
+// Provide is the [source.Provider] of s3:// and gs://. Its settings are a []Bucket, with those of one scheme.
 func Provide(env source.Env) (source.Opener, []sheaf.NodeSource, error) {
 	buckets, _ := env.Settings.([]Bucket)
 	var roots []sheaf.NodeSource
 	for _, b := range buckets {
 		roots = append(roots,
-			sheaf.NodeSource{Scheme: "s3", Root: b.Pattern, Shared: true, Writable: b.Writable, Namespaces: b.Namespaces.Join()})
+			sheaf.NodeSource{Scheme: b.Scheme(), Root: b.Pattern, Shared: true, Writable: b.Writable, Namespaces: b.Namespaces.Join()})
 	}
 	return Opener(buckets), roots, nil
 }
 
-// Opener opens s3:// URLs. The first bucket block with a matching pattern applies. A bucket without one is Denied:
+// Opener opens the URLs of buckets. The first bucket block with a matching pattern applies. A bucket without one is Denied:
 // reading it could give jobs access that nobody granted.
 func Opener(buckets []Bucket) source.Opener {
 	var unsorted sync.Map // bucket to *atomic.Bool
 	return func(rawURL string) (source.Source, error) {
-		bucket, key, version, err := parse(rawURL)
+		l, version, err := parse(rawURL)
 		if err != nil {
 			return nil, err
 		}
 		for _, b := range buckets {
-			if ok, err := path.Match(b.Pattern, bucket); err == nil && ok {
-				flag, _ := unsorted.LoadOrStore(bucket, new(atomic.Bool))
-				return open(b, &bucketSource{bucket: bucket, version: version, unsorted: flag.(*atomic.Bool)}, key)
+			if b.matches(l) {
+				flag, _ := unsorted.LoadOrStore(l.WithKey(""), new(atomic.Bool))
+				return open(b, &bucketSource{bucket: l.Bucket, version: version, unsorted: flag.(*atomic.Bool)}, l.Key)
 			}
 		}
-		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", bucket).WithField("source").
-			WithHintf("add s3 %q { … } to its client block, with credentials or anonymous = true", bucket)
+		return nil, sheaf.Denied.Errorf("the configuration of this client gives no access to bucket %q", l.Bucket).WithField("source").
+			WithHintf("add %s %q { … } to its client block, with credentials or anonymous = true", l.Scheme, l.Bucket)
 	}
 }
 
 // parse splits a URL.
-func parse(rawURL string) (bucket, key, version string, err error) {
-	rest, ok := strings.CutPrefix(rawURL, "s3://")
-	if !ok {
-		return "", "", "", source.InvalidURL(rawURL, "is not an s3 URL", "write s3://bucket/prefix/")
+func parse(rawURL string) (_ Location, version string, err error) {
+	scheme, rest, ok := strings.Cut(rawURL, "://")
+	if !ok || scheme != Amazon && scheme != Google {
+		return Location{}, "", source.InvalidURL(rawURL, "is not an s3 URL", "write s3://bucket/prefix/")
 	}
-	bucket, key, _ = strings.Cut(rest, "/")
+	bucket, key, _ := strings.Cut(rest, "/")
 	if bucket == "" || strings.ContainsAny(bucket, ":@?#%") {
-		return "", "", "",
-			source.InvalidURL(rawURL, "names no bucket",
-				"write s3://bucket/prefix/; endpoint and credentials belong to the client's configuration")
+		return Location{}, "", source.InvalidURL(rawURL, "names no bucket",
+			"write "+scheme+"://bucket/prefix/, without an endpoint or credentials")
 	}
 	key, version, ok = cutVersion(key)
 	if !ok {
-		return "", "", "", source.InvalidURL(rawURL, "names no version of an object",
-			"write s3://bucket/key?versionId=ID, and a literal ? as %3F")
+		return Location{}, "", source.InvalidURL(rawURL, "names no version of an object",
+			"write "+scheme+"://bucket/key?versionId=ID, and a literal ? as %3F")
 	}
 	key, err = url.PathUnescape(key)
 	if err != nil {
-		return "", "", "", source.InvalidURL(rawURL, "has a malformed %-escape", "write a literal % as %25")
+		return Location{}, "", source.InvalidURL(rawURL, "has a malformed %-escape", "write a literal % as %25")
 	}
 	if len(key) > sheaf.MaxKeyLen {
-		return "", "", "", source.InvalidURL(rawURL, fmt.Sprintf("has a key of %d bytes; S3 allows %d", len(key), sheaf.MaxKeyLen),
+		return Location{}, "", source.InvalidURL(rawURL, fmt.Sprintf("has a key of %d bytes; S3 allows %d", len(key), sheaf.MaxKeyLen),
 			"name a shorter prefix")
 	}
 	if key != "" && checkKey(strings.TrimSuffix(key, "/")) != nil {
-		return "", "", "", source.InvalidURL(rawURL, "has an empty name, a . or a .. in it", "write the prefix as the objects have it")
+		return Location{}, "", source.InvalidURL(rawURL, "has an empty name, a . or a .. in it", "write the prefix as the objects have it")
 	}
-	return bucket, key, version, nil
+	return Location{Scheme: scheme, Bucket: bucket, Key: key}, version, nil
 }
 
 // checkKey rejects keys that are not valid paths.
@@ -176,7 +190,7 @@ func open(b Bucket, s *bucketSource, key string) (source.Source, error) {
 	ctx := context.Background()
 	info, err := s.statObject(ctx, key, s.version)
 	object := err == nil
-	switch wrapped := s.wrapError("open s3://"+s.bucket+"/"+key, readPermission, err); {
+	switch wrapped := s.wrapError("open "+s.client.Location(key).String(), readPermission, err); {
 	case err == nil:
 	case sheaf.ClassOf(wrapped) != sheaf.NotFound || s.version != "":
 		return nil, wrapped

@@ -74,6 +74,9 @@ func (b Bucket) transport() (http.RoundTripper, error) {
 		base = t
 	}
 	base = stall.Transport{Base: base, Limit: stallTimeout}
+	if b.IsGoogle { // below the throttle, in which a token may expire
+		base = googleTransport{base, b}
+	}
 	if b.Throttle == nil {
 		return base, nil
 	}

@@ -7,8 +7,10 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/hcl/v2/hclsimple"
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -22,45 +24,64 @@ import (
 // userThrottle is shared by all requests of this process with the user's settings.
 var userThrottle httpio.Throttle
 
-// UserBuckets returns read access to all buckets: by the blocks of the user's buckets.hcl, and otherwise as the user's own AWS tools have
-// it. If the file is invalid, opening any bucket fails, so that commands without buckets still work.
-func UserBuckets() []Bucket {
-	configs, name, err := readUserConfigs()
+// UserBuckets returns read access to all buckets: by the blocks of the user's buckets.hcl, and otherwise as the user's own tools of AWS
+// and Google have it. If the file is invalid, opening any bucket fails, so that commands without buckets still work.
+func UserBuckets() (buckets []Bucket) {
+	file, name, err := readUserFile()
 	if err != nil {
-		return []Bucket{{Pattern: "*", invalid: err}}
+		return []Bucket{{Pattern: "*", invalid: err}, {IsGoogle: true, Pattern: "*", invalid: err}}
 	}
-	var buckets []Bucket
-	for _, c := range configs {
-		b, err := c.userBucket(fmt.Sprintf("%s: s3 %q", name, c.Pattern))
+	add := func(b Bucket, err error) {
 		if b.invalid = err; !isPattern(b.Pattern) { // nobody knows which buckets it is for
 			b.Pattern = "*"
 		}
 		buckets = append(buckets, b)
 	}
-	return append(buckets, defaultBucket())
+	for _, c := range file.S3 {
+		add(c.userBucket(fmt.Sprintf("%s: s3 %q", name, c.Pattern)))
+	}
+	add(defaultBucket(), nil)
+	for _, c := range append(file.Google, GoogleConfig{Pattern: "*"}) {
+		add(c.userBucket(fmt.Sprintf("%s: gs %q", name, c.Pattern)))
+	}
+	return buckets
 }
 
-// readUserConfigs returns the blocks of buckets.hcl, and its path.
-func readUserConfigs() (_ []Config, name string, err error) {
+// processUserBuckets is read once, so that the blocks with user_settings share their credentials.
+var processUserBuckets = sync.OnceValue(UserBuckets)
+
+// userSettings returns the user's access to a bucket.
+func userSettings(l Location, throttle *httpio.Throttle) Bucket {
+	all := processUserBuckets()
+	b := all[slices.IndexFunc(all, func(b Bucket) bool { return b.matches(l) })] // the last of each scheme matches any
+	b.Throttle = cmp.Or(throttle, b.Throttle)
+	return b
+}
+
+// userFile is buckets.hcl.
+type userFile struct {
+	S3     []Config       `hcl:"s3,block"`
+	Google []GoogleConfig `hcl:"gs,block"`
+}
+
+// readUserFile returns buckets.hcl, and its path.
+func readUserFile() (file userFile, name string, err error) {
 	dir, err := os.UserConfigDir()
 	if err != nil {
-		return nil, "", nil //nolint:nilerr // without a home, there is no file
+		return file, "", nil //nolint:nilerr // without a home, there is no file
 	}
 	name = filepath.Join(dir, "sheaf", "buckets.hcl")
 	if _, err := os.Lstat(name); err != nil { // a home that this user cannot enter has none either
-		return nil, name, nil //nolint:nilerr // see above
-	}
-	var file struct {
-		S3 []Config `hcl:"s3,block"`
+		return file, name, nil //nolint:nilerr // see above
 	}
 	data, err := os.ReadFile(name)
 	if err == nil {
 		err = hclsimple.Decode(name, dialect.ToUTF8(data), nil, &file)
 	}
 	if err != nil {
-		return nil, name, sheaf.Invalid.New("read the settings of buckets").WithCause(err).WithHint("correct the file, or remove it")
+		return file, name, sheaf.Invalid.New("read the settings of buckets").WithCause(err).WithHint("correct the file, or remove it")
 	}
-	return file.S3, name, nil
+	return file, name, nil
 }
 
 // userBucket checks a block of buckets.hcl. What it omits comes from its profile alone, or without one from [defaultBucket].
@@ -71,7 +92,8 @@ func (c Config) userBucket(field string) (b Bucket, err error) {
 			p.config, p.credentials = c.CredentialsFile, c.CredentialsFile
 		}
 		b = p.bucket(func(string) string { return "" }, c.Endpoint)
-		b.Credentials = (&credentialChain{providers: withInstanceRole(Profile), profile: p, selected: Profile}).newCredentials()
+		b.Credentials = (&credentialChain{providers: withInstanceRole(Profile, containerRole), profile: p, selected: Profile, isUser: true}).
+			newCredentials()
 	} else if c.Endpoint != "" {
 		keys := b.Credentials
 		b = sharedProfile("").bucket(os.Getenv, c.Endpoint)
@@ -79,9 +101,8 @@ func (c Config) userBucket(field string) (b Bucket, err error) {
 	}
 	b.Pattern, b.Region, b.PathStyle, b.Anonymous = c.Pattern, cmp.Or(c.Region, b.Region), c.PathStyle || b.PathStyle, c.Anonymous
 	b.RequesterPays, b.Encryption, b.KMSKey = c.RequesterPays, c.ServerSideEncryption, c.KMSKeyID
-	if c.Writable || c.Namespaces != nil {
-		return b, sheaf.Invalid.New("writable and namespaces are only for the configuration of an agent").WithField(field).
-			WithHint("remove them: your credentials decide what you may write")
+	if c.Writable || c.Namespaces != nil || c.UserSettings {
+		return b, errOnlyForAgents(field)
 	}
 	asWriter := b
 	asWriter.Writable = true
@@ -89,9 +110,15 @@ func (c Config) userBucket(field string) (b Bucket, err error) {
 		return b, err.WithField(field)
 	}
 	if c.credentialSources() > 0 {
+		c.isUser = true
 		b.Credentials, err = c.credentials(field)
 	}
 	return b, err
+}
+
+func errOnlyForAgents(field string) error {
+	return sheaf.Invalid.New("user_settings, writable and namespaces are only for the configuration of an agent").WithField(field).
+		WithHint("remove them: your credentials decide what you may write")
 }
 
 // withInstanceRole adds the provider that queries a metadata address only if SHEAF_INSTANCE_ROLE is true.
@@ -105,7 +132,8 @@ func withInstanceRole(providers ...string) []string {
 // defaultBucket returns the access of the user's own AWS tools: with their variables or profile, and unsigned if the user has no
 // credentials at all.
 func defaultBucket() Bucket {
-	chain := &credentialChain{providers: withInstanceRole(Environment, Profile, WebIdentity), profile: sharedProfile("")}
+	chain := &credentialChain{providers: withInstanceRole(Environment, Profile, WebIdentity, containerRole), profile: sharedProfile(""),
+		isUser: true}
 	b := chain.profile.bucket(os.Getenv, "")
 	b.Credentials = credentials.New(&optionalProvider{chain: chain,
 		reloadingProvider: reloadingProvider{read: chain.read, files: []string{chain.profile.config, chain.profile.credentials}}})

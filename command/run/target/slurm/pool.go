@@ -77,6 +77,6 @@ func describePool(req *request.Request, f *flags, jobs []*sheaf.Job) (p sheaf.Po
 		node.Memory = max(node.Memory, forAllSlots) + clientMemory
 	}
 	p.Node = node
-	p.Node.Memory, p.Node.Sources = cmp.Or(node.Memory, anyMemory), []string{"file:///", "https://*", "s3://*"}
+	p.Node.Memory, p.Node.Sources = cmp.Or(node.Memory, anyMemory), []string{"file:///", "https://*", "s3://*", "gs://*"}
 	return p, node, nil
 }
