@@ -118,6 +118,21 @@ func (c *Client) Release(ctx context.Context, run string) (sheaf.RunStub, error)
 	return call[sheaf.RunStub](ctx, c, http.MethodPost, runPath(run, "release"), nil, struct{}{})
 }
 
+// PlacedRequest reports outputs that `agent run` has dealt with.
+type PlacedRequest struct {
+	Partitions string `json:"partitions"` // for example 3,7-9
+	// To says where their files are now, for people. Nodes then delete them when they need the space. Without it they keep them.
+	To string `json:"to,omitempty"`
+	// Drop has nodes delete them immediately.
+	Drop bool `json:"drop,omitempty"`
+}
+
+// Placed reports outputs of a run of `agent run`. Its nodes start no further tasks while many wait for that.
+func (c *Client) Placed(ctx context.Context, run string, req PlacedRequest) error {
+	_, err := call[struct{}](ctx, c, http.MethodPost, runPath(run, "placed"), nil, req)
+	return err
+}
+
 // Change changes the scheduling of a run.
 func (c *Client) Change(ctx context.Context, run string, req ChangeRequest) (sheaf.RunStub, error) {
 	return call[sheaf.RunStub](ctx, c, http.MethodPatch, runPath(run, ""), nil, req)

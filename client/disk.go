@@ -32,10 +32,14 @@ func (c *Client) newDiskGC(p *components) *diskgc.Collector {
 	}
 }
 
-// shrink frees up to bytes: first the outputs of failed attempts, then fetched files, then the environments of setups.
+// shrink frees up to bytes: first placed outputs, then those of failed attempts, then fetched files, then the environments of setups.
 func (c *Client) shrink(ctx context.Context, p *components, bytes int64) (int64, error) {
-	freed, err := p.store.DropFailed(ctx, time.Time{}, bytes)
-	if err != nil || freed >= bytes {
+	placed, err := p.store.DropPlaced(ctx, bytes)
+	if err != nil || placed >= bytes {
+		return placed, err
+	}
+	freed, err := p.store.DropFailed(ctx, time.Time{}, bytes-placed)
+	if freed += placed; err != nil || freed >= bytes {
 		return freed, err
 	}
 	fetched, err := p.cache.Shrink(bytes - freed)

@@ -21,6 +21,7 @@ type handler struct {
 	mu      sync.Mutex
 	drivers []sheaf.NodeDriver // set before the session begins
 	devices *devices.Inventory
+	disk    sheaf.Size // replaces that of the fingerprint
 }
 
 // setDevices records the node's devices.
@@ -28,6 +29,13 @@ func (h *handler) setDevices(v *devices.Inventory) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.devices = v
+}
+
+// setDisk records the space that the node has now.
+func (h *handler) setDisk(disk sheaf.Size) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.disk = disk
 }
 
 // setDrivers records the drivers' health and attributes.

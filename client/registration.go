@@ -49,10 +49,12 @@ func (h *handler) describe() ([]byte, error) {
 	h.mu.Lock()
 	drivers, attributes := h.drivers, maps.Clone(h.fingerprint.Attributes)
 	maps.Copy(attributes, h.devices.Attributes())
+	resources := h.fingerprint.Resources
+	resources.Disk = h.disk
 	h.mu.Unlock()
 	n := sheaf.Node{
 		ID: h.client.id, Name: c.Name, Region: c.Region, Datacenter: c.Datacenter, Class: c.Class, Address: c.Address,
-		Status: sheaf.NodeReady, Eligible: true, Resources: h.fingerprint.Resources, Attributes: attributes,
+		Status: sheaf.NodeReady, Eligible: true, Resources: resources, Attributes: attributes,
 		Drivers: drivers, Transient: c.Transient.describe(),
 	}
 	n.Sources = h.client.nodeSources

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/client/devices"
+	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/fingerprint"
@@ -35,6 +36,7 @@ import (
 type components struct {
 	store        *store.Store
 	cache        *cache.Cache
+	space        *diskgc.Space
 	environments *setup.Store
 	devices      *devices.Reader
 	peers        *peers
@@ -77,7 +79,7 @@ func (c *Client) Run(ctx context.Context) (err error) {
 }
 
 func (c *Client) openStore() (*store.Store, error) {
-	options := store.Options{Log: c.cfg.Logger, Disk: c.disk}
+	options := store.Options{Log: c.cfg.Logger, Disk: c.disk, OpenObject: c.publishConfig(&httpio.Throttle{}).OpenObject}
 	if c.cfg.Shell != nil { // like a shell, keep all output
 		options.Stdout, options.Stderr = 1<<50, 1<<50
 	}
@@ -131,6 +133,11 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		return err
 	}
 	p.cache = fileCache
+	p.space = c.newSpace(p)
+	fileCache.AfterEviction = swarmPeer.WithdrawDeleted
+	if c.cfg.CacheDir == "" {
+		fileCache.BeforeFetch = p.space.Make
+	}
 	p.environments = c.environments(fp.Attributes)
 	keys := &datatoken.Keys{}
 	shell := cmp.Or(c.cfg.Shell, &localexec.Shell{})
@@ -155,13 +162,14 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 			WasReached:      c.nodes.WasReached,
 			Paused:          throttle.Paused,
 			StopsOnFullDisk: c.cfg.Transient != nil || c.cfg.StopsOnFullDisk,
-			FreeDisk:        func() { _, _ = fileCache.Shrink(math.MaxInt64) }, // the link notices if that was not enough
+			FreeDisk:        func() { c.reclaim(p, math.MaxInt64, true) }, // the link notices if that was not enough
 		},
 		Dir:           c.dir,
 		TempDir:       c.scratchDir(),
 		Store:         p.store,
 		State:         c.state,
 		Spaces:        spaces,
+		Space:         p.space,
 		Secrets:       secret.NewFiles(string(c.id)),
 		Environments:  p.environments,
 		SetupHost:     c.setupHost(),
@@ -179,7 +187,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		Keys:          keys,
 		Logger:        c.cfg.Logger,
 	})
-	p.handler = &handler{Executor: p.executor, client: c, fingerprint: fp, devices: inventory}
+	p.handler = &handler{Executor: p.executor, client: c, fingerprint: fp, devices: inventory, disk: fp.Resources.Disk}
 	p.session = session.New(session.Config{
 		Servers: c.cfg.Discovery.Servers,
 		Dial:    c.cfg.dialServer,
@@ -197,6 +205,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 		TempDir:             c.scratchDir(),
 		Follow:              p.executor.Follow,
 		Hold:                p.executor.Holder.Hold,
+		OnPlaced:            p.executor.Placed,
 		Keys:                keys,
 		FreeSpace:           c.freeSpace,
 		Swarm:               swarmPeer,
@@ -250,6 +259,10 @@ func (c *Client) runLoops(interrupt context.Context, p *components) error {
 	})
 	g.Go(func() error {
 		_ = c.newDiskGC(p).Run(ctx) // it ends only with ctx
+		return nil
+	})
+	g.Go(func() error {
+		c.watchSpace(ctx, p)
 		return nil
 	})
 	g.Go(func() error {

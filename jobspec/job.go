@@ -99,6 +99,7 @@ func (b *block) job(j *sheaf.Job) {
 		j.Publish = &sheaf.Publish{}
 		in.startTemplateArg("to", &j.Publish.To)
 		in.boolArg("latest", &j.Publish.Latest)
+		in.boolArg("direct", &j.Publish.Direct)
 		in.reportUnknown()
 	})
 	b.shell(j) // it sets the paths at which a reduce reads

@@ -105,6 +105,8 @@ func (c *checker) publish(j *sheaf.Job) {
 	case schemes.IsBucket(dst) && keyLen(dst) > maxPublishPrefix(j):
 		c.fail("publish.to", fmt.Sprintf("the prefix in to is %d bytes long, and the names of the result's objects follow it", keyLen(dst)),
 			fmt.Sprintf("%d bytes", maxPublishPrefix(j)), "shorten it")
+	case j.Publish.Direct && kind != "" && !schemes.IsBucket(dst):
+		c.fail("publish.direct", "direct applies only to buckets", "", "publish to s3:// or gs://, or leave direct out")
 	case len(j.Outputs) == 0:
 		c.fail("publish", "there is no output to publish", "", "add an output block, or leave publish out")
 	}
@@ -148,6 +150,7 @@ func (w *writer) lifecycleBlocks(j *sheaf.Job) {
 		w.open("publish", "")
 		w.startTemplateArg("to", j.Publish.To)
 		w.boolArg("latest", j.Publish.Latest, false)
+		w.boolArg("direct", j.Publish.Direct, false)
 		w.close()
 	}
 	if r := j.Reduce; r != nil {

@@ -161,9 +161,11 @@ type Affinity struct {
 
 // Publish is the destination of the merged result.
 type Publish struct {
-	To string `json:"to"` // an s3://, file:// or car:// URL
+	To string `json:"to"` // an s3://, gs://, file:// or car:// URL
 	// Latest also writes latest.json there, which names the result of the run that was submitted last.
 	Latest bool `json:"latest,omitempty"`
+	// Direct has nodes send their outputs to the bucket as each partition ends, and keep no copy.
+	Direct bool `json:"direct,omitempty"`
 }
 
 // Reduce is a task over the merged outputs.

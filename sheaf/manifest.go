@@ -72,6 +72,21 @@ type File struct {
 	Header    string `json:"header,omitempty"`     // bytes
 	NoNewline bool   `json:"no_newline,omitempty"` // its last line does not end
 	Parts     []Part `json:"parts,omitempty"`      // the files with its bytes, in order; in merged manifests only
+	// Object is set if its node has sent the bytes to the run's bucket; never in merged manifests.
+	Object *FileObject `json:"object,omitempty"`
+}
+
+// FileObject describes the object that has the bytes of a file. It has no name: that follows from the run and the file, so that a node
+// cannot make others read any other object.
+type FileObject struct {
+	// Upload is the ID of a multipart upload that `agent run` completes. Until then nobody can read the object.
+	Upload string `json:"upload,omitempty"`
+	// ETags are those of the upload's parts.
+	ETags []string `json:"etags,omitempty"`
+	// Marker is the ID of the empty upload that records this one for the clean-up, if that has nothing else to find.
+	Marker string `json:"marker,omitempty"`
+	// Nested means that the file is published below the number of its partition.
+	Nested bool `json:"nested,omitempty"`
 }
 
 // Part is a piece of a merged file: one file of one partition, whole or without its header. [Part.Open] reads it, and

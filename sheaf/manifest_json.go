@@ -38,6 +38,10 @@ func (f File) AppendJSON(b []byte) []byte {
 	if f.NoNewline {
 		b = append(b, `,"no_newline":true`...)
 	}
+	if f.Object != nil {
+		object, _ := json.Marshal(f.Object) // it has only strings and a bool
+		b = append(append(b, `,"object":`...), object...)
+	}
 	for i, p := range f.Parts {
 		if i == 0 {
 			b = append(b, `,"parts":[`...)

@@ -71,7 +71,7 @@ func (j *Job) mapStrings(fn stringMapper) *Job {
 			out.Split = &s
 		}
 		if j.Publish != nil {
-			out.Publish = &Publish{To: fn("publish.to", urlString, j.Publish.To), Latest: j.Publish.Latest}
+			out.Publish = &Publish{To: fn("publish.to", urlString, j.Publish.To), Latest: j.Publish.Latest, Direct: j.Publish.Direct}
 		}
 		out.Meta = mapValues("meta", plainString, j.Meta, fn)
 	}

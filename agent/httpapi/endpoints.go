@@ -33,6 +33,8 @@ var endpoints = []endpoint{
 	jsonEndpoint("POST", "/v1/job/{job}/hold", SubmitJobs, scopeRun, "Pause scheduling for a run; running partitions continue",
 		maxSmallBody, (*API).hold),
 	jsonEndpoint("POST", "/v1/job/{job}/release", SubmitJobs, scopeRun, "Resume scheduling for a run", maxSmallBody, (*API).release),
+	jsonEndpoint("POST", "/v1/job/{job}/placed", SubmitJobs, scopeRun, "Report the outputs that agent run has put into place",
+		maxJobBody, (*API).placed),
 	jsonEndpoint("POST", "/v1/job/{job}/retry", SubmitJobs, scopeRun, "Run partitions again", maxSmallBody, (*API).retry),
 	rawEndpoint("GET", "/v1/job/{job}/results", ReadOutputs, scopeRun, "Get the manifest of the merged result as NDJSON",
 		0, ndjsonResponse[sheaf.File](), (*API).results),

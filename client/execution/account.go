@@ -57,6 +57,7 @@ func (n Need) share(total Need) float64 {
 
 // Accountant accounts for the node's capacity. Reservations never exceed the total.
 type Accountant struct {
+	lostDisk      int64 // the part of the total that other files have taken
 	total, used   Need
 	slots         int // if positive, capacity counts executions, regardless of their resources
 	maxConcurrent int // if positive, no more executions than this, whatever resources are free
@@ -83,11 +84,19 @@ func (a *Accountant) Fits(n Need) bool {
 	case a.slots > 0:
 		return true
 	}
-	return n.fitsIn(a.total.minus(a.used))
+	return n.fitsIn(a.total.minus(a.used)) && a.fitsDisk(n)
 }
 
-// fitsDisk reports whether the disk of n is free now.
-func (a *Accountant) fitsDisk(n Need) bool { return a.slots > 0 || n.Disk <= a.total.Disk-a.used.Disk }
+// fitsDisk reports whether the disk of n is free now. If the disk has shrunk, what was queued before runs alone.
+func (a *Accountant) fitsDisk(n Need) bool {
+	return a.slots > 0 || n.Disk <= a.total.Disk-a.used.Disk && (a.used.Disk == 0 || n.Disk <= a.total.Disk-a.lostDisk-a.used.Disk)
+}
+
+// SetDisk sets how many bytes executions may use from now on.
+func (c *Core) SetDisk(bytes int64) {
+	c.account.total.Disk = max(c.account.total.Disk, bytes)
+	c.account.lostDisk = c.account.total.Disk - bytes
+}
 
 // CanEverFit reports whether n fits on the node when nothing else runs.
 func (a *Accountant) CanEverFit(n Need) bool { return a.slots > 0 || n.fitsIn(a.total) }

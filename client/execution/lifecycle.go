@@ -60,7 +60,7 @@ func (c *Core) Started(id string, state []byte) {
 // With freeSlot, the next execution need not wait for that, unless it would use the worker or the workspace of e.
 func (c *Core) Hold(e *Execution, freeSlot bool) {
 	e.Held = true
-	if freeSlot && e.Worker == nil && !e.Run.Workspace {
+	if freeSlot && e.Worker == nil && !e.Run.Workspace && !e.Run.Uploads {
 		c.release(e, false)
 	}
 }
@@ -105,7 +105,7 @@ func (c *Core) finish(e *Execution) {
 		return
 	}
 	e.transition(Collecting)
-	if !e.Run.Workspace {
+	if !e.Run.Workspace && !e.Run.Uploads {
 		c.release(e, false)
 	}
 	c.fx.Collect = append(c.fx.Collect, e)

@@ -114,6 +114,8 @@ type Result struct {
 	Rejected bool
 	// Bytes is the size of its files and logs, on a transient client.
 	Bytes int64
+	// HasObjects results have files in the bucket of their run.
+	HasObjects bool
 }
 
 // KeepsOutput reports whether the outputs are kept until the result is acked.

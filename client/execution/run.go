@@ -22,6 +22,7 @@ type Spec struct {
 	Local       bool          // its shards are staged from this machine's disks alone
 	Stages      bool          // has inputs or outputs, whose directories are created before and collected or removed after
 	SyncsOut    bool          // is collected even without Stages, because it writes to a shared directory
+	Uploads     bool          // an execution keeps its slot until its outputs are in their bucket, so that they do not pile up
 	Workspace   bool          // an execution keeps its slot until it is collected, so that the next one can use its workspace
 	WorkerKey   string        // equal for runs that may use each other's workers; "" if it has none
 	Checkpoint  bool          // its tasks save checkpoints, also when they are killed: their run may be retried
@@ -46,6 +47,9 @@ const (
 
 // Run is the client's state of one run. Data belongs to the caller.
 type Run struct {
+	// AwaitsCommand is set while so many of its outputs wait for their command that nothing should begin.
+	AwaitsCommand bool
+
 	Spec
 	Data any
 
@@ -102,8 +106,11 @@ func (r *Run) waiting() int { return r.queue.count + len(r.window) }
 
 // wantsToBegin reports whether the run has a partition that begins once the node has capacity for it.
 func (r *Run) wantsToBegin() bool {
-	return r.gate == gateOpen && r.waiting() > 0 && r.holding < r.maxHolding()
+	return r.gate == gateOpen && r.waiting() > 0 && r.holding < r.maxHolding() && !r.AwaitsCommand
 }
+
+// Holding returns how many of its executions have a slot.
+func (r *Run) Holding() int { return r.holding }
 
 // add adds e to live.
 func (r *Run) add(e *Execution) {

@@ -20,10 +20,11 @@ import (
 
 // collector turns the directories of an ended execution into its result.
 type collector struct {
-	loop    *loop.Loop
-	spaces  *sandbox.Root
-	logs    *taskLogs
-	workers *workerPool
+	loop      *loop.Loop
+	spaces    *sandbox.Root
+	logs      *taskLogs
+	workers   *workerPool
+	deliverer *deliverer
 }
 
 // collection is the work on one execution. It is built on the loop, runs off the loop, and then returns to it.
@@ -45,6 +46,7 @@ type collection struct {
 	logWriter       *logWriter // one that has written everything, or nil
 
 	manifest    []byte
+	bytes       int64 // of its files
 	digest      [sha256.Size]byte
 	onlyLinks   bool   // all that the task has left are links to its inputs
 	wroteInputs bool   // it wrote files to its inputs, which are not kept
@@ -78,7 +80,8 @@ func (c *collector) collect(x *execution.Execution) {
 	}
 	c.loop.GoDisk(func() {
 		failure := c.run(c.loop.Context(), work)
-		c.loop.Post(func() { c.finish(x, work, failure) })
+		work.wanted = work.wanted && failure == nil
+		c.loop.Post(func() { c.deliverer.send(x, work, func() { c.finish(x, work, failure) }) })
 	})
 }
 
@@ -141,7 +144,12 @@ func (c *collector) finish(x *execution.Execution, work *collection, failure *co
 	if work.note != nil && work.logWriter == nil && c.logs.open(x) {
 		_, _ = t.log.store.Write(true, work.note) // the log is in memory
 	}
-	t.manifest = work.manifest
+	t.manifest, x.Result.HasObjects = work.manifest, x.Run.Uploads && output.HasObjects(work.manifest)
+	d := runState(x.Run)
+	d.largestOutput = max(d.largestOutput, work.bytes)
+	if work.wanted && x.Stop != execution.StopKilled {
+		c.deliverer.count(x, work)
+	}
 	t.leftovers = (t.leftovers && !work.onlyLinks) || work.wroteInputs
 	c.loop.Core.Collected(x, work.digest)
 }
@@ -220,7 +228,7 @@ func (c *collection) digestOutputs(ctx context.Context) *collectError {
 	default:
 		return &collectError{sheaf.FailOutput, err.Error()}
 	}
-	c.manifest = m.Encode()
+	c.manifest, c.bytes = m.Encode(), m.Bytes
 	c.digest, c.note = output.Digest(c.manifest), emptyDirNote(m.EmptyDirs, c.files)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/client/devices"
+	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/executor/driverpool"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/sandbox"
@@ -51,6 +52,8 @@ type Config struct {
 	Peer func(id sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// PeerAt connects to the service of the node at an address.
 	PeerAt func(address string) (wire.NodesClient, error)
+	// Space frees the disk for executions and pushes.
+	Space *diskgc.Space
 	// BeforeAttempt is called before a worker gets a partition; see localexec.Shell. It may be nil.
 	BeforeAttempt func(partition int) error
 	// StartInterval is that of localexec.Shell.

@@ -43,6 +43,9 @@ func (e *Executor) Evict() { e.loop.Post(func() { e.loop.Core.Evict(e.loop.Now) 
 // ExpectSignal delays the exits of tasks for a while, because SIGTERM may be on its way to them and to the client.
 func (e *Executor) ExpectSignal() { e.loop.Post(e.exits.expectSignal) }
 
+// SetDisk sets how many bytes executions may use from now on.
+func (e *Executor) SetDisk(bytes int64) { e.loop.Post(func() { e.loop.Core.SetDisk(bytes) }) }
+
 // SetDevices replaces the node's devices. Executions keep theirs, even if these have vanished.
 func (e *Executor) SetDevices(v *devices.Inventory) { e.loop.Post(func() { e.starter.setDevices(v) }) }
 

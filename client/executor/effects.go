@@ -30,6 +30,7 @@ func (e *Executor) apply(fx *execution.Effects) {
 		e.drivers.Flush()
 	}
 	each(fx.Collect, e.collector.collect)
+	each(fx.Drop, e.deliverer.drop)
 	e.records.add(fx.Store, fx.Keep, fx.Drop)
 	e.recovery.acked(fx.Keep, fx.Drop)
 	e.results.SendResults(fx.Send)

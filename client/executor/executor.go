@@ -19,6 +19,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/push"
 	"github.com/sheaf-run/agent/client/executor/retention"
+	"github.com/sheaf-run/agent/client/executor/unplaced"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -57,6 +58,7 @@ type Executor struct {
 	logs      *taskLogs
 	exits     *exitHandler
 	collector *collector
+	deliverer *deliverer
 	diskWatch *diskWatch
 	sampler   *sampler
 	records   *recordWriter
@@ -85,10 +87,12 @@ func New(config Config) *Executor {
 	e.drivers = driverpool.New(l, cfg.Drivers, driverHandler{e})
 	e.Auditor = audit.New(l, link, cfg.Store)
 	e.Deleter = retention.NewDeleter(l, link, cfg.Store, cfg.Destinations)
-	e.Holder = holder.New(l, link, cfg.Store, e.Deleter)
+	e.deliverer = &deliverer{cfg: cfg, loop: l, link: link, unplaced: unplaced.NewTracker(cfg.Space.Capacity),
+		uploads: map[*execution.Execution]context.CancelFunc{}}
+	e.Holder = holder.New(l, link, cfg.Store, e.Deleter, cfg.Space, e.deliverer.unplaced)
 	if cfg.Transient {
 		runStore := func(r *execution.Run) *store.Run { return runState(r).store }
-		e.results = push.New(l, link, push.Config{Store: runStore, Peer: cfg.Peer, Disk: cfg.Resources.Disk})
+		e.results = push.New(l, link, push.Config{Store: runStore, Peer: cfg.Peer, Disk: cfg.Resources.Disk, Discard: e.deliverer.discard})
 	}
 
 	e.logs = &taskLogs{loop: l, link: link, stopsOnFullDisk: cfg.Link.StopsOnFullDisk}
@@ -102,7 +106,7 @@ func New(config Config) *Executor {
 	e.stager = &stager{cfg: cfg, loop: l, link: link, workers: e.workers, builtins: e.builtins}
 	e.starter = &starter{cfg: cfg, loop: l, logs: e.logs, workers: e.workers}
 	e.starter.setDevices(cfg.Devices)
-	e.collector = &collector{loop: l, spaces: cfg.Spaces, logs: e.logs, workers: e.workers}
+	e.collector = &collector{loop: l, spaces: cfg.Spaces, logs: e.logs, workers: e.workers, deliverer: e.deliverer}
 	e.diskWatch = &diskWatch{loop: l, workers: e.workers}
 	e.sampler = &sampler{loop: l, link: link, workers: e.workers, series: map[*driverpool.Driver]*sampleSeries{}}
 	e.state = &stateWriter{loop: l, db: cfg.State, logs: e.logs, queue: loop.NewSerialQueue()}
@@ -215,6 +219,7 @@ func (e *Executor) drain() {
 func (e *Executor) tick() {
 	e.loop.Core.Tick(e.loop.Now, func(r *execution.Run) time.Duration { return runState(r).grace() })
 	e.preparer.cancelFinished()
+	e.deliverer.update()
 	e.drivers.Tick()
 	e.unknown.Expire()
 	e.Link.Tick()

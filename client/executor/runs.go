@@ -170,6 +170,7 @@ func (d *runData) coreSpec() execution.Spec {
 		DeviceRule: level.DeviceRule(spec.GetLevel(), level.Newest),
 		Workspace:  job.Task.Workspace != nil,
 		Checkpoint: job.Task.Checkpoint,
+		Uploads:    d.sendsDirectly(),
 	}
 	s.Slots = sheaf.RefersTo(&job.Task, workdir.SlotReference)
 	s.SameProgram = job.Meta[localexec.SameProgramMeta] != ""

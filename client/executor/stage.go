@@ -3,6 +3,8 @@ package executor
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
@@ -10,6 +12,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/sandbox"
 	"github.com/sheaf-run/agent/data/cache"
+	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/stage"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -78,8 +81,13 @@ func (s *stager) stage(x *execution.Execution) {
 	if x.Prefetch != nil { // the staging now waits for it, and nobody does afterwards
 		context.AfterFunc(ctx, x.Prefetch.Stop)
 	}
+	wanted := expectedBytes(x)
 	s.spawn(x, func() {
+		s.cfg.Space.Make(wanted)
 		space, restored, err := s.create(ctx, req, job.Task.Checkpoint)
+		if uplink.IsNoSpace(err) && s.cfg.Space.Reclaim(math.MaxInt64) > 0 {
+			space, restored, err = s.create(ctx, req, job.Task.Checkpoint)
+		}
 		s.loop.Post(func() {
 			cancel()
 			switch {
@@ -87,6 +95,8 @@ func (s *stager) stage(x *execution.Execution) {
 				t := ensureTask(x)
 				t.space, t.restored = space, restored
 				s.loop.Core.Staged(x, s.loop.Now)
+			case errors.Is(err, source.ErrCredentials) && s.cfg.HasShell && !s.cfg.Transient: // each further item would fail too
+				s.loop.Fail(err)
 			case errors.Is(err, sandbox.ErrOutputs):
 				s.loop.Core.StageFailed(x, sheaf.FailOutput, withHint(err))
 			default:
@@ -94,6 +104,16 @@ func (s *stager) stage(x *execution.Execution) {
 			}
 		})
 	})
+}
+
+// expectedBytes returns how much the running executions of a run may still write, as far as that is known.
+func expectedBytes(x *execution.Execution) int64 {
+	d := runState(x.Run)
+	each, stated := d.largestOutput, d.job.Task.Resources
+	if !stated.IsUnstated("disk") && !slices.Contains(stated.Unlimited, "disk") {
+		each = max(each, int64(stated.Disk))
+	}
+	return each * int64(max(x.Run.Holding(), 1))
 }
 
 // spawn runs the staging of x in the background. One that may wait for other machines does not take a slot of the local disk.

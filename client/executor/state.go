@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/sheaf-run/agent/client/direct"
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor/driverpool"
 	"github.com/sheaf-run/agent/client/sandbox"
@@ -46,8 +47,10 @@ type runData struct {
 	inputs         *inputs         // nil before the first staging
 	downloads      *cache.Progress // of its split, its stagings and its prefetches
 	workers        workerHistory
-	specSaved      bool // in the state database
-	readingSecrets bool // to mask the logs of re-attached executions
+	sender         *direct.Sender // nil before its first direct upload
+	largestOutput  int64          // bytes, of one execution
+	specSaved      bool           // in the state database
+	readingSecrets bool           // to mask the logs of re-attached executions
 }
 
 func runState(r *execution.Run) *runData { return r.Data.(*runData) }

@@ -6,6 +6,7 @@ import (
 	"io"
 
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/datatoken"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
@@ -25,12 +26,9 @@ func (m *Merge) openFile(ctx context.Context, f *sheaf.File, p sheaf.Part, offse
 	name := cmp.Or(p.Path, f.Path)
 	run, sourcePartition := m.producers.lookup(m.Run, p.Partition)
 	if p.Node == m.Node {
-		st := m.Store
-		if run != m.Run {
-			var err error
-			if st, err = m.Stores(run); err != nil {
-				return nil, err
-			}
+		st, err := m.store(run)
+		if err != nil {
+			return nil, err
 		}
 		r, err := st.OpenFile(store.Key{Partition: sourcePartition, Attempt: p.Attempt}, f.Output, name, offset, length)
 		if sheaf.ClassOf(err) == sheaf.NotFound {
@@ -73,4 +71,27 @@ type remoteFile struct {
 func (r *remoteFile) Close() error {
 	r.release()
 	return nil
+}
+
+// copyObject implements [publish.Input.Copy].
+func (m *Merge) copyObject(ctx context.Context, f *sheaf.File, dest publish.Destination, name string) bool {
+	p := f.Parts[0]
+	if p.Node != m.Node {
+		return false
+	}
+	run, partition := m.producers.lookup(m.Run, p.Partition)
+	st, err := m.store(run)
+	if err != nil {
+		return false
+	}
+	o, ok := st.Object(store.Key{Partition: partition, Attempt: p.Attempt}, f.Output, cmp.Or(p.Path, f.Path))
+	return ok && m.Destinations.CopyObject(ctx, o, dest, name)
+}
+
+// store returns this node's store of the merged run, or of one whose outputs it reuses.
+func (m *Merge) store(run sheaf.RunID) (*store.Run, error) {
+	if run == m.Run {
+		return m.Store, nil
+	}
+	return m.Stores(run)
 }

@@ -134,7 +134,7 @@ func (m *Merge) write(ctx context.Context, dest publish.Destination, head *wire.
 	req.Root, err = publish.Write(ctx, dest, publish.Input{
 		Run: m.Run, Job: m.Job.Name, Generation: m.Generation, Attempt: m.Attempt, Result: hex.EncodeToString(req.Digest),
 		Missing: head.GetMissing(), Submitted: submitted, Params: m.Job.Params(), Manifest: manifest, Open: m.open, Dir: m.Dir,
-		Holders: holders, Node: m.Node,
+		Holders: holders, Node: m.Node, Copy: m.copyObject, IsDirect: m.Job.Publish.Direct,
 		OnCorrupt: func(p sheaf.Part, reason string) {
 			if p.Node == m.Node {
 				run, sourcePartition := m.producers.lookup(m.Run, p.Partition)

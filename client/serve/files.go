@@ -77,7 +77,7 @@ func (n *Nodes) ReadFile(req *wire.ReadFileRequest, stream grpc.ServerStreamingS
 
 // openPart opens the requested part of a file, and returns the size of the whole file.
 func openPart(st *store.Run, k store.Key, req *wire.ReadFileRequest) (io.ReadCloser, *wire.FilePiece, error) {
-	f, size, err := st.OpenWithSize(k, req.GetOutput(), string(req.GetPath()))
+	f, size, err := st.Open(k, req.GetOutput(), string(req.GetPath()))
 	if err != nil {
 		return nil, nil, err
 	}

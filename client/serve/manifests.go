@@ -1,12 +1,10 @@
 package serve
 
 import (
-	"bytes"
-	"cmp"
 	"slices"
-	"strings"
 	"sync"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -34,7 +32,7 @@ type cachedManifest struct {
 }
 
 // find returns the entry of a file in the manifest of an attempt, or nil.
-func (m *manifestCache) find(run sheaf.RunID, st *store.Run, k store.Key, output, path string) *sheaf.File {
+func (m *manifestCache) find(run sheaf.RunID, st *store.Run, k store.Key, outputName, path string) *sheaf.File {
 	manifest, ok := m.get(run, k)
 	if !ok {
 		rec, err := st.Record(k.Partition, k.Attempt)
@@ -44,7 +42,7 @@ func (m *manifestCache) find(run sheaf.RunID, st *store.Run, k store.Key, output
 		manifest = rec.Manifest
 		m.put(cachedManifest{run, k, manifest})
 	}
-	return searchManifest(manifest, output, path)
+	return output.Search(manifest, outputName, path)
 }
 
 func (m *manifestCache) get(run sheaf.RunID, k store.Key) ([]byte, bool) {
@@ -74,30 +72,4 @@ func (m *manifestCache) put(l cachedManifest) {
 		m.bytes -= len(m.entries[0].manifest)
 		m.entries = slices.Delete(m.entries, 0, 1)
 	}
-}
-
-// searchManifest finds a file in a manifest. The lines are sorted by output, then path.
-func searchManifest(manifest []byte, output, path string) *sheaf.File {
-	for len(manifest) > 0 {
-		middle := len(manifest) / 2
-		from, end := bytes.LastIndexByte(manifest[:middle], '\n')+1, len(manifest)
-		if i := bytes.IndexByte(manifest[middle:], '\n'); i >= 0 {
-			end = middle + i + 1
-		}
-		var f sheaf.File
-		if f.UnmarshalJSON(manifest[from:end]) != nil {
-			return nil
-		}
-		switch order := cmp.Or(strings.Compare(f.Output, output), strings.Compare(f.Path, path)); {
-		case order < 0:
-			manifest = manifest[end:]
-		case order > 0:
-			manifest = manifest[:from]
-		case f.Link != "":
-			return nil
-		default:
-			return &f
-		}
-	}
-	return nil
 }

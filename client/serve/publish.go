@@ -145,7 +145,10 @@ func (p *publication) openStore(ctx context.Context, req *wire.PublishRequest) (
 func (p *publication) write(ctx context.Context, st *store.Run, req *wire.PublishRequest) error {
 	f := req.GetFile()
 	key := store.Key{Partition: int(f.GetPartition()), Attempt: f.GetAttempt()}
-	content, size, err := st.OpenWithSize(key, f.GetOutput(), string(f.GetPath()))
+	if o, ok := st.Object(key, f.GetOutput(), string(f.GetPath())); ok && p.holder.Copy(ctx, p.source.Destinations, o, req.GetObject()) {
+		return p.confirm(req)
+	}
+	content, size, err := st.Open(key, f.GetOutput(), string(f.GetPath()))
 	if err != nil {
 		return err
 	}
@@ -161,6 +164,10 @@ func (p *publication) write(ctx context.Context, st *store.Run, req *wire.Publis
 	if err != nil {
 		return err
 	}
+	return p.confirm(req)
+}
+
+func (p *publication) confirm(req *wire.PublishRequest) error {
 	p.sendMu.Lock()
 	defer p.sendMu.Unlock()
 	return p.stream.Send(&wire.PublishReply{Id: req.GetId()})

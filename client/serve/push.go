@@ -1,6 +1,8 @@
 package serve
 
 import (
+	"context"
+
 	"google.golang.org/grpc"
 
 	"github.com/sheaf-run/agent/client/transfer"
@@ -20,22 +22,31 @@ func (n *Nodes) Push(stream grpc.ClientStreamingServer[wire.PushRequest, wire.Pu
 	if err != nil {
 		return err
 	}
-	claims, err := s.Keys.Check(datatoken.FromContext(ctx))
+	claims, err := s.pushClaims(ctx)
 	if err != nil {
 		return toStatus(err)
-	}
-	id, authenticated := wire.PeerIdentity(ctx)
-	if authenticated && id.Name != claims.HolderName {
-		return toStatus(sheaf.Denied.Errorf("the data token is for node %s, not for %s", claims.HolderName, id))
 	}
 	if err := checkPush(claims, first); err != nil {
 		return toStatus(err)
 	}
-	reply, err := s.Hold(ctx, &transfer.Receiver{Results: first.Results, Limit: claims.PushBytes, Next: stream.Recv})
+	reply, err := s.Hold(ctx, &transfer.Receiver{Results: first.Results, Limit: claims.PushBytes, Bucket: claims.Bucket,
+		IsDelivered: claims.Delivered, Next: stream.Recv})
 	if err != nil {
 		return toStatus(err)
 	}
 	return stream.SendAndClose(reply)
+}
+
+// pushClaims returns the claims of the caller's token, which must be its own.
+func (s *Source) pushClaims(ctx context.Context) (*wire.DataClaims, error) {
+	claims, err := s.Keys.Check(datatoken.FromContext(ctx))
+	if err != nil {
+		return nil, err
+	}
+	if id, authenticated := wire.PeerIdentity(ctx); authenticated && id.Name != claims.HolderName {
+		return nil, sheaf.Denied.Errorf("the data token is for node %s, not for %s", claims.HolderName, id)
+	}
+	return claims, nil
 }
 
 // checkPush rejects a push unless its token names its node and each of its attempts. This node reports the results as its own, so

@@ -89,6 +89,9 @@ func sendRecord(stream recordStream, req *wire.ReadRecordsRequest, st *store.Run
 		StderrMissing: rec.Stderr.Dropped,
 		ManifestJson:  rec.Manifest,
 	}
+	if req.GetLogs() && len(rec.Manifest) > 0 { // as for a drain
+		m.PlacedAt = st.PlacedAt(store.Key{Partition: rec.Partition, Attempt: rec.Attempt})
+	}
 	if req.GetLogs() && req.GetPieces() { // a whole manifest may leave no space for the trace
 		if m.Trace, err = st.Trace(store.Key{Partition: rec.Partition, Attempt: rec.Attempt}); err != nil {
 			return toStatus(err)

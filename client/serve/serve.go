@@ -39,8 +39,10 @@ type Source struct {
 	Node    sheaf.NodeID
 	Store   *store.Store
 	Sources source.Config
-	Dir     string // the client's
-	TempDir string
+	// OnPlaced gets the outputs that their command has dealt with.
+	OnPlaced func(sheaf.RunID, []store.Key)
+	Dir      string // the client's
+	TempDir  string
 	// Follow makes the logs of a running local execution readable, even if it has not printed yet. It reports
 	// whether there is such an execution; attempt 0 is any.
 	Follow func(ctx context.Context, run sheaf.RunID, partition, attempt uint32) bool

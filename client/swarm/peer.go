@@ -10,14 +10,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 const (
-	// linger is how long a node offers the files of an input after it has last fetched or sent any. They take disk space so long, even
-	// if the cache has evicted them.
+	// linger is how long a node offers the files of an input after it has last fetched or sent any, unless the cache evicts them.
 	linger = 30 * time.Second
 	// maxOffers limits the files that a node offers. Each takes a descriptor, and a quarter of the streams of a connection is enough.
 	maxOffers = 256
@@ -108,6 +108,18 @@ func (p *Peer) remove(d *download) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.offers = slices.DeleteFunc(p.offers, func(other *download) bool { return other == d })
+}
+
+// WithdrawDeleted ends the offers of files that were deleted, so that their space is free when it returns.
+func (p *Peer) WithdrawDeleted() {
+	p.mu.Lock()
+	offers := slices.Clone(p.offers)
+	p.mu.Unlock()
+	for _, d := range offers {
+		if d.isComplete() && !filelock.IsLinked(d.content) {
+			p.remove(d)
+		}
+	}
 }
 
 // Serve passes a range of an offered file to send. A caller that may not read the part's run does not learn whether the file is here.

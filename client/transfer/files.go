@@ -13,7 +13,9 @@ import (
 
 	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/output/store"
+	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/data/sparse"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -65,6 +67,9 @@ func writeFile(root *os.Root, f sheaf.File, from io.Reader) error {
 }
 
 func createFile(root *os.Root, f sheaf.File, from io.Reader) error {
+	if f.Object != nil {
+		return nil
+	}
 	if dir := path.Dir(f.Path); dir != "." {
 		if err := root.MkdirAll(dir, 0o755); err != nil {
 			return err
@@ -92,4 +97,22 @@ func createFile(root *os.Root, f sheaf.File, from io.Reader) error {
 		return sheaf.Invalid.Errorf("it has %d bytes with the digest %s, not %d with %s", size, got, f.Size, f.SHA256)
 	}
 	return errors.Join(w.Flush(), to.Chmod(os.FileMode(f.Mode)&0o777), to.Close())
+}
+
+// acceptObjects checks the files of a manifest that are in a bucket, and records the bucket, which the leader has named.
+func acceptObjects(st *store.Run, b *wire.Bucket, m output.Manifest) error {
+	to, hasObjects := output.Bucket{URL: b.GetUrl(), Namespace: b.GetNamespace(), Dir: b.GetDir()}, false
+	for _, f := range m.Files {
+		if f.Object == nil {
+			continue
+		}
+		if err := publish.CheckObject(to, &f); err != nil {
+			return sheaf.Invalid.New("its manifest names an object").WithCause(err)
+		}
+		hasObjects = true
+	}
+	if !hasObjects {
+		return nil
+	}
+	return st.SetBucket(to)
 }

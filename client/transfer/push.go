@@ -35,7 +35,7 @@ const stallTimeout = 2 * time.Minute
 func Size(st *store.Run, k store.Key) int64 {
 	rec, _ := st.Record(k.Partition, k.Attempt) // the push reports errors
 	m, _ := output.Decode(rec.Manifest)
-	return m.Bytes + rec.Stdout.Size - rec.Stdout.Dropped + rec.Stderr.Size - rec.Stderr.Dropped
+	return m.StoredBytes() + rec.Stdout.Size - rec.Stdout.Dropped + rec.Stderr.Size - rec.Stderr.Dropped
 }
 
 // Push sends results with their files and logs to a holder, and returns its reply. ctx carries the data token.
@@ -153,7 +153,7 @@ func (w pushWriter) writeFiles(st *store.Run, k store.Key, manifest []byte) erro
 	w.writeNumber(int64(len(manifest)))
 	_, _ = w.Write(manifest)
 	for _, f := range m.Files {
-		if f.Link != "" || f.Size == 0 {
+		if f.Link != "" || f.Size == 0 || f.Object != nil {
 			continue
 		}
 		from, _, err := st.OpenWithSize(k, f.Output, f.Path)

@@ -23,6 +23,12 @@ const maxPushedManifest = wire.MaxManifest / 4
 type Receiver struct {
 	Results *wire.Results // they have passed Check
 	Limit   int64         // bytes of the files of each attempt; 0 for none
+	Bucket  *wire.Bucket  // of the run, from the leader; nil if it has none
+	// IsDelivered says that the run's command fetches the outputs.
+	IsDelivered bool
+	// Admit, if set, is called before the files of an attempt are stored, with their size. isFirst is false if earlier results wait for
+	// the end of the push.
+	Admit func(k store.Key, bytes int64, isFirst bool) error
 	// Next returns the next message, or io.EOF.
 	Next func() (*wire.PushRequest, error)
 
@@ -149,6 +155,14 @@ func (r *Receiver) outputs(k store.Key, digest [32]byte, write, keepFailed bool)
 	if got := output.Digest(encoded); got != digest && !hasNoOutput {
 		return nil, sheaf.Invalid.Errorf("its manifest has the digest %x, not %x", got, digest)
 	}
+	if err := acceptObjects(r.run, r.Bucket, m); err != nil {
+		return nil, err
+	}
+	if write && r.Admit != nil {
+		if err := r.Admit(k, m.StoredBytes(), k == resultKey(r.Results, 0)); err != nil {
+			return nil, err
+		}
+	}
 	return encoded, r.files(k, m, write)
 }
 
@@ -199,7 +213,7 @@ func (r *Receiver) files(k store.Key, m output.Manifest, write bool) (err error)
 	for _, f := range m.Files {
 		if write {
 			err = writeFile(roots[f.Output], f, io.LimitReader(r.in, f.Size))
-		} else if f.Link == "" {
+		} else if f.Link == "" && f.Object == nil {
 			_, err = io.CopyN(io.Discard, r.in, f.Size)
 		}
 		if err != nil {

@@ -231,7 +231,7 @@ func (t *Transfer) copyRecord(ctx context.Context, st *store.Run, peer wire.Node
 	if !succeeded {
 		manifest = nil // files of a failed attempt are not kept
 	}
-	if err := t.copyFiles(ctx, st, peer, w.key, manifest); err != nil {
+	if err := t.copyFiles(ctx, st, peer, w.key, manifest, first.GetPlacedAt()); err != nil {
 		return errors.Join(err, st.DeleteOutput(w.key))
 	}
 	appended = true
@@ -244,11 +244,18 @@ func (t *Transfer) copyRecord(ctx context.Context, st *store.Run, peer wire.Node
 	}, logs)
 }
 
-// copyFiles copies the files of an attempt and creates its links.
-func (t *Transfer) copyFiles(ctx context.Context, st *store.Run, peer wire.NodesClient, k store.Key, manifest []byte) error {
+// copyFiles copies the files of an attempt and creates its links, unless its command has placed them somewhere.
+func (t *Transfer) copyFiles(ctx context.Context, st *store.Run, peer wire.NodesClient, k store.Key, manifest []byte,
+	placedAt string) error {
 	list, err := output.Decode(manifest)
 	if err != nil || len(list.Files) == 0 {
 		return err
+	}
+	if err := acceptObjects(st, t.Fetch.GetBucket(), list); err != nil {
+		return err
+	}
+	if placedAt != "" {
+		return st.MarkPlaced([]store.Key{k}, placedAt)
 	}
 	roots, err := createRoots(st, k, list.Files)
 	if err != nil {

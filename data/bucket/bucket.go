@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -38,12 +39,22 @@ func Open(buckets []s3.Bucket, rawURL string) (*Prefix, error) {
 
 // OpenAsUser is Open with the settings of the user's own tools.
 func OpenAsUser(rawURL string) (*Prefix, error) {
-	buckets := s3.UserBuckets()
+	return OpenAny(s3.UserBuckets(), rawURL)
+}
+
+// OpenAny is Open by the first block that matches, whether or not it is writable.
+func OpenAny(buckets []s3.Bucket, rawURL string) (*Prefix, error) {
+	buckets = slices.Clone(buckets)
 	for i := range buckets {
 		buckets[i].Writable = true
 	}
 	return Open(buckets, rawURL)
 }
+
+func (b *Prefix) core() minio.Core { return minio.Core{Client: b.client.Client} }
+
+// Encryption describes the encryption of its uploads. It is equal for equal settings.
+func (b *Prefix) Encryption() string { return b.client.Encryption() }
 
 // Sub returns a directory below the prefix.
 func (b *Prefix) Sub(dir string) *Prefix {
@@ -69,7 +80,7 @@ func (b *Prefix) List(ctx context.Context, yield func(name, etag string, size in
 // Read calls read with the content of an object, once for each attempt, and returns its version for Replace. A missing object is NotFound.
 func (b *Prefix) Read(ctx context.Context, name string, read func(io.Reader) error) (version string, err error) {
 	err = b.retry(ctx, "read "+name, permRead, func() error {
-		body, info, header, err := minio.Core{Client: b.client.Client}.GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
+		body, info, header, err := b.core().GetObject(ctx, b.bucket, b.prefix+name, minio.GetObjectOptions{})
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -33,7 +34,7 @@ func (b *Prefix) Delete(ctx context.Context, name string, isListed func(etag str
 // Clear deletes the objects and aborts the unfinished uploads below a directory, whoever has written them, except those for which keep
 // returns true.
 func (b *Prefix) Clear(ctx context.Context, dir string, keep func(string, bool) bool) error {
-	return b.retry(ctx, "clear "+dir, permDelete, func() error {
+	err := b.retry(ctx, "clear "+dir, permDelete, func() error {
 		listing, cancel := context.WithCancel(ctx)
 		defer cancel()
 		toDelete := make(chan minio.ObjectInfo)
@@ -63,11 +64,16 @@ func (b *Prefix) Clear(ctx context.Context, dir string, keep func(string, bool) 
 		if err := <-listed; firstErr == nil {
 			firstErr = err
 		}
-		if firstErr != nil {
-			return firstErr
-		}
-		return b.abortUploads(ctx, dir, keep)
+		return firstErr
 	})
+	if err != nil {
+		return err
+	}
+	uploads, err := b.listUploads(ctx, dir+"/")
+	if err != nil {
+		return err
+	}
+	return b.abortAll(ctx, slices.DeleteFunc(uploads, func(u upload) bool { return keep(u.name, false) }))
 }
 
 // deleteAll deletes objects, and returns the first error.
@@ -97,24 +103,4 @@ func (b *Prefix) deleteAll(ctx context.Context, objects <-chan minio.ObjectInfo)
 		})
 	}
 	return cmp.Or(group.Wait(), ctx.Err())
-}
-
-// abortUploads aborts unfinished multipart uploads.
-func (b *Prefix) abortUploads(ctx context.Context, dir string, keep func(string, bool) bool) error {
-	core := minio.Core{Client: b.client.Client}
-	for u := range b.client.ListIncompleteUploads(ctx, b.bucket, b.prefix+dir+"/", true) {
-		switch {
-		case u.Err != nil && minio.ToErrorResponse(u.Err).Code == minio.NoSuchUpload:
-			return nil // some services return this if there are none
-		case u.Err != nil:
-			return permissionError{u.Err, permListUploads}
-		case keep(strings.TrimPrefix(u.Key, b.prefix), false):
-			continue
-		}
-		if err := core.AbortMultipartUpload(ctx, b.bucket, u.Key, u.UploadID); err != nil &&
-			minio.ToErrorResponse(err).Code != minio.NoSuchUpload {
-			return permissionError{err, permAbortUpload}
-		}
-	}
-	return nil
 }

@@ -32,24 +32,36 @@ var spare struct {
 // putParts uploads an object in parts. The library's PutObject would send it to Google Cloud Storage in one request and buffer it in
 // memory.
 func (b *Prefix) putParts(ctx context.Context, o Object, body io.Reader, opts minio.PutObjectOptions) (etag string, err error) {
-	core, key := minio.Core{Client: b.client.Client}, b.prefix+o.Name
-	upload, err := core.NewMultipartUpload(ctx, b.bucket, key, opts)
+	upload, err := b.core().NewMultipartUpload(ctx, b.bucket, b.prefix+o.Name, opts)
 	if err != nil {
 		return "", err
 	}
-	parts, err := sendParts(ctx, body, o.Size, func(ctx context.Context, number int, data []byte) (string, error) {
-		// The checksum protects the part, since not every service accepts signed streams.
-		part, err := core.PutObjectPart(ctx, b.bucket, key, upload, number, bytes.NewReader(data), int64(len(data)),
-			minio.PutObjectPartOptions{Md5Base64: b.checksum(data), DisableContentSha256: true})
-		return part.ETag, err
-	})
-	var info minio.UploadInfo
+	parts, err := b.fillUpload(ctx, o, upload, body)
 	if err == nil {
-		info, err = core.CompleteMultipartUpload(ctx, b.bucket, key, upload, parts, minio.PutObjectOptions{})
+		etag, err = b.completeUpload(ctx, o.Name, upload, parts)
 	}
 	if err != nil {
-		b.abort(ctx, key, upload)
+		b.abort(ctx, b.prefix+o.Name, upload)
 	}
+	return etag, err
+}
+
+// fillUpload sends the parts of an upload.
+func (b *Prefix) fillUpload(ctx context.Context, o Object, upload string, body io.Reader) ([]minio.CompletePart, error) {
+	return sendParts(ctx, body, o.Size, func(ctx context.Context, number int, data []byte) (string, error) {
+		return b.putPart(ctx, o.Name, upload, number, data)
+	})
+}
+
+func (b *Prefix) putPart(ctx context.Context, name, upload string, number int, data []byte) (etag string, err error) {
+	// The checksum protects the part, since not every service accepts signed streams.
+	part, err := b.core().PutObjectPart(ctx, b.bucket, b.prefix+name, upload, number, bytes.NewReader(data), int64(len(data)),
+		minio.PutObjectPartOptions{Md5Base64: b.checksum(data), DisableContentSha256: true})
+	return part.ETag, err
+}
+
+func (b *Prefix) completeUpload(ctx context.Context, name, upload string, parts []minio.CompletePart) (etag string, err error) {
+	info, err := b.core().CompleteMultipartUpload(ctx, b.bucket, b.prefix+name, upload, parts, minio.PutObjectOptions{})
 	return info.ETag, err
 }
 

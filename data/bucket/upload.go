@@ -40,6 +40,11 @@ type Object struct {
 	Open func() (io.ReadCloser, error)
 }
 
+func (o Object) contentType() string {
+	typeByName, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(o.Name)), ";") // the charset is a guess
+	return cmp.Or(o.ContentType, typeByName, BinaryType)
+}
+
 // bufferSize returns the memory that the upload of an object needs. It may borrow more.
 func bufferSize(size int64) int64 {
 	if size <= maxWholeBytes {
@@ -63,7 +68,7 @@ func (b *Prefix) checkName(name string) error {
 
 // CheckWritable returns an error unless objects can be written. It starts a multipart upload and aborts it, so no object appears.
 func (b *Prefix) CheckWritable(ctx context.Context) error {
-	core, key := minio.Core{Client: b.client.Client}, b.prefix+probeName
+	core, key := b.core(), b.prefix+probeName
 	var unanswered error // the library has repeated that request, and the user waits
 	err := b.retry(ctx, "write objects", permWrite, func() error {
 		upload, err := core.NewMultipartUpload(ctx, b.bucket, key, b.client.PutOptions(BinaryType))
@@ -82,14 +87,13 @@ func (b *Prefix) Put(ctx context.Context, o Object) (etag string, err error) {
 	if err := b.checkName(o.Name); err != nil {
 		return "", err
 	}
-	typeByName, _, _ := strings.Cut(mime.TypeByExtension(path.Ext(o.Name)), ";") // the charset is a guess
 	err = b.retry(ctx, "write "+o.Name, permWrite, func() error {
 		body, err := o.Open()
 		if err != nil {
 			return &readError{err}
 		}
 		defer body.Close()
-		opts := b.client.PutOptions(cmp.Or(o.ContentType, typeByName, BinaryType))
+		opts := b.client.PutOptions(o.contentType())
 		if o.Size > maxWholeBytes {
 			etag, err = b.putParts(ctx, o, body, opts)
 			return err
@@ -117,16 +121,17 @@ func expectEOF(body io.Reader) error {
 
 // putWhole uploads an object in one request.
 func (b *Prefix) putWhole(ctx context.Context, name string, data []byte, opts minio.PutObjectOptions) (etag string, err error) {
-	core := minio.Core{Client: b.client.Client}
+	core := b.core()
 	info, err := core.PutObject(ctx, b.bucket, b.prefix+name, bytes.NewReader(data), int64(len(data)), b.checksum(data), "", opts)
 	return info.ETag, err
 }
 
-// abort aborts a multipart upload, if it can. Otherwise that is left to Clear, or to a lifecycle rule.
-func (b *Prefix) abort(ctx context.Context, key, upload string) {
+// abort aborts a multipart upload, and reports whether it is gone. Otherwise that is left to Clear, or to a lifecycle rule.
+func (b *Prefix) abort(ctx context.Context, key, upload string) bool {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 	defer cancel()
-	_ = minio.Core{Client: b.client.Client}.AbortMultipartUpload(ctx, b.bucket, key, upload)
+	err := b.core().AbortMultipartUpload(ctx, b.bucket, key, upload)
+	return err == nil || isNoSuchUpload(err)
 }
 
 // checksum returns the Content-MD5 of an upload, which buckets with Object Lock require. Amazon's directory buckets

@@ -76,6 +76,10 @@ type Cache struct {
 	// FreeSpace, if set before the first fetch, returns the free bytes of the disk. The cache then makes way for other users of
 	// a small one.
 	FreeSpace func() (int64, error)
+	// BeforeFetch, if set before the first fetch, gets the space that a file and the copy of a task need.
+	BeforeFetch func(bytes int64)
+	// AfterEviction, if set before the first fetch, is called when files were removed. It must not use the cache.
+	AfterEviction func()
 
 	dir   string
 	limit int64 // bytes
@@ -279,6 +283,9 @@ func (c *Cache) fetch(ctx context.Context, f, twin *file, key Key, fetch Fetch) 
 		fetch = c.copyOr(twin, key.Identity, fetch)
 	}
 	c.makeSpace(max(key.Size, 0))
+	if c.BeforeFetch != nil {
+		c.BeforeFetch(2 * max(key.Size, 0))
+	}
 	size, err := c.write(ctx, f, key, fetch)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -398,6 +405,9 @@ func (c *Cache) release(f *file) {
 func (c *Cache) evict() error { return c.evictTo(c.limit) }
 
 func (c *Cache) evictTo(limit int64) error {
+	if c.AfterEviction != nil && c.bytes > limit && c.idle.Len() > 0 {
+		defer c.AfterEviction()
+	}
 	for c.bytes > limit && c.idle.Len() > 0 {
 		f := c.idle.Back().Value.(*file)
 		if err := os.Remove(filepath.Join(c.dir, f.name())); err != nil && !errors.Is(err, os.ErrNotExist) {

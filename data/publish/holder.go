@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -43,7 +44,7 @@ func NewHolder(ctx context.Context, dest Destination, run sheaf.RunID, attempt u
 
 // Write writes an object below the outputs of the attempt. The object appears only if the content has the size and digest of the part.
 func (h *Holder) Write(ctx context.Context, name string, part sheaf.Part, open func() (io.ReadCloser, error)) error {
-	if name != path.Clean(name) || !strings.HasPrefix(name, path.Join(h.w.dir, outputsName)+"/") {
+	if !h.isOutput(name) {
 		return sheaf.Denied.Errorf("object %q is not below the outputs of %s", name, h.w.dir)
 	}
 	release, err := h.w.reserve(ctx, part.Size)
@@ -59,4 +60,13 @@ func (h *Holder) Write(ctx context.Context, name string, part sheaf.Part, open f
 	return h.w.dest.Put(ctx, Object{Name: name, Size: part.Size}, func() (io.ReadCloser, error) {
 		return &partsReader{ctx: ctx, in: in, file: f, sum: sha256.New()}, nil
 	})
+}
+
+// Copy is Write for a file that is in a bucket already. If it reports false, Write must follow.
+func (h *Holder) Copy(ctx context.Context, c Config, o output.Object, name string) bool {
+	return h.isOutput(name) && c.CopyObject(ctx, o, h.w.dest, name)
+}
+
+func (h *Holder) isOutput(name string) bool {
+	return name == path.Clean(name) && strings.HasPrefix(name, path.Join(h.w.dir, outputsName)+"/")
 }

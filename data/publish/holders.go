@@ -49,6 +49,11 @@ type heldFiles struct {
 	remoteBytes int64
 }
 
+// isOnePart reports whether a merged file is exactly one file of one partition.
+func isOnePart(f *sheaf.File) bool {
+	return f.Link == "" && len(f.Parts) == 1 && f.Parts[0].Offset == 0 && !f.Parts[0].Newline
+}
+
 func indexHeldFiles(manifest io.ReaderAt, self sheaf.NodeID) (*heldFiles, error) {
 	held := &heldFiles{manifest: manifest, byNode: map[sheaf.NodeID][]manifestLine{}}
 	for dec := json.NewDecoder(io.NewSectionReader(manifest, 0, math.MaxInt64)); ; held.lines++ {
@@ -59,7 +64,7 @@ func indexHeldFiles(manifest io.ReaderAt, self sheaf.NodeID) (*heldFiles, error)
 		} else if err != nil {
 			return nil, fmt.Errorf("read the merged manifest: %w", err)
 		}
-		if f.Link != "" || len(f.Parts) != 1 || f.Parts[0].Offset > 0 || f.Parts[0].Newline {
+		if !isOnePart(&f) {
 			continue
 		}
 		node := f.Parts[0].Node
@@ -90,7 +95,7 @@ func (w *writer) writeByHolders(ctx context.Context) ([]bool, error) {
 		return nil, nil
 	}
 	held, err := indexHeldFiles(w.in.Manifest.(io.ReaderAt), w.in.Node)
-	if err != nil || held.remoteBytes < minRemoteBytes {
+	if err != nil || held.remoteBytes == 0 || held.remoteBytes < minRemoteBytes && !w.in.IsDirect {
 		return nil, err
 	}
 	probe := rand.Text()

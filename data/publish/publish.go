@@ -9,6 +9,7 @@
 //	<run>/<attempt>/files.jsonl               a line of [File] for each file of the result
 //	<run>/<attempt>/outputs/<output>/<path>   the files
 //	<run>/<attempt>/result.json               copied to manifest.json once the result is sealed
+//	RUN/.parts/GENERATION/…                   with direct: the files that nodes have sent, until they are published
 //	latest.json                               with latest: a [Latest] that names the run which was submitted last
 //	current                                   with latest, in directories: a link to the outputs of that run
 //
@@ -117,7 +118,7 @@ func Finish(ctx context.Context, p Destination, run sheaf.RunID, attempt uint32,
 	if err != nil {
 		return err
 	}
-	return sweep(ctx, p, run, attempt)
+	return sweep(ctx, p, run, attempt, m.Generation)
 }
 
 // update writes a manifest, unless check returns an error for the one that it would replace.
@@ -159,17 +160,20 @@ const maxBackoff = 10 * time.Second
 // Sweep deletes everything in a run's directory that is not part of the published result. It is for runs that will not
 // be merged again.
 func Sweep(ctx context.Context, p Destination, run sheaf.RunID) error {
-	return sweep(ctx, p, run, math.MaxUint32)
+	return sweep(ctx, p, run, math.MaxUint32, math.MaxUint32)
 }
 
-// sweep deletes all files of attempts up to upTo, except the published result. Later attempts may be writing, for
-// another generation.
-func sweep(ctx context.Context, p Destination, run sheaf.RunID, upTo uint32) error {
+// sweep deletes all files of attempts up to upTo, except the published result, and the parts up to a generation. Later attempts and
+// nodes may be writing, for another generation.
+func sweep(ctx context.Context, p Destination, run sheaf.RunID, upTo, generation uint32) error {
 	publishedPath, err := publishedDir(ctx, p, run)
 	if err != nil {
 		return err
 	}
 	err = p.Clear(ctx, string(run), func(name string, complete bool) bool {
+		if n, ok := partGeneration(run, name); ok {
+			return n > generation
+		}
 		if n, ok := attemptIn(run, name); ok && n > upTo || isForeign(run, name) {
 			return true
 		}

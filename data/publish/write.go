@@ -60,6 +60,10 @@ type Input struct {
 	// Holders, if set, lets other nodes write their files to a bucket themselves. Manifest must then be an io.ReaderAt.
 	Holders Holders
 	Node    sheaf.NodeID // this one
+	// IsDirect says that nodes have sent their files to the bucket, so that even a small result is not worth relaying.
+	IsDirect bool
+	// Copy, if set, is [Config.CopyObject] for a file with one whole part, if this node holds that in a bucket.
+	Copy func(ctx context.Context, f *sheaf.File, dest Destination, name string) bool
 }
 
 // Write writes all files of a result below the attempt's directory, with their list and manifest, and makes them
@@ -238,6 +242,10 @@ func (w *writer) writeFile(ctx context.Context, f *sheaf.File) (File, error) {
 	o := Object{Name: w.objectName(f), Size: f.Size, Mode: fs.FileMode(f.Mode) & fs.ModePerm, Modified: f.Modified, Link: f.Link}
 	if f.Link != "" {
 		return line, w.dest.Put(ctx, o, nil)
+	}
+	if isOnePart(f) && w.in.Copy != nil && w.in.Copy(ctx, f, w.dest, o.Name) {
+		line.Name, line.SHA256 = w.relative(o.Name), f.Parts[0].SHA256
+		return line, nil
 	}
 	release, err := w.reserve(ctx, f.Size)
 	if err != nil {

@@ -560,6 +560,8 @@ const (
 	Nodes_Publish_FullMethodName     = "/sheaf.wire.v1.Nodes/Publish"
 	Nodes_Swarm_FullMethodName       = "/sheaf.wire.v1.Nodes/Swarm"
 	Nodes_ReadShared_FullMethodName  = "/sheaf.wire.v1.Nodes/ReadShared"
+	Nodes_Place_FullMethodName       = "/sheaf.wire.v1.Nodes/Place"
+	Nodes_Probe_FullMethodName       = "/sheaf.wire.v1.Nodes/Probe"
 )
 
 // NodesClient is the client API for Nodes service.
@@ -585,6 +587,8 @@ type NodesClient interface {
 	Publish(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[PublishRequest, PublishReply], error)
 	Swarm(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SwarmRequest, SwarmOrder], error)
 	ReadShared(ctx context.Context, in *ReadSharedRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FilePiece], error)
+	Place(ctx context.Context, in *PlaceRequest, opts ...grpc.CallOption) (*PlaceReply, error)
+	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProbeReply], error)
 }
 
 type nodesClient struct {
@@ -858,6 +862,35 @@ func (c *nodesClient) ReadShared(ctx context.Context, in *ReadSharedRequest, opt
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_ReadSharedClient = grpc.ServerStreamingClient[FilePiece]
 
+func (c *nodesClient) Place(ctx context.Context, in *PlaceRequest, opts ...grpc.CallOption) (*PlaceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlaceReply)
+	err := c.cc.Invoke(ctx, Nodes_Place_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodesClient) Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ProbeReply], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Nodes_ServiceDesc.Streams[13], Nodes_Probe_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ProbeRequest, ProbeReply]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_ProbeClient = grpc.ServerStreamingClient[ProbeReply]
+
 // NodesServer is the server API for Nodes service.
 // All implementations must embed UnimplementedNodesServer
 // for forward compatibility.
@@ -881,6 +914,8 @@ type NodesServer interface {
 	Publish(grpc.BidiStreamingServer[PublishRequest, PublishReply]) error
 	Swarm(grpc.BidiStreamingServer[SwarmRequest, SwarmOrder]) error
 	ReadShared(*ReadSharedRequest, grpc.ServerStreamingServer[FilePiece]) error
+	Place(context.Context, *PlaceRequest) (*PlaceReply, error)
+	Probe(*ProbeRequest, grpc.ServerStreamingServer[ProbeReply]) error
 	mustEmbedUnimplementedNodesServer()
 }
 
@@ -941,6 +976,12 @@ func (UnimplementedNodesServer) Swarm(grpc.BidiStreamingServer[SwarmRequest, Swa
 }
 func (UnimplementedNodesServer) ReadShared(*ReadSharedRequest, grpc.ServerStreamingServer[FilePiece]) error {
 	return status.Error(codes.Unimplemented, "method ReadShared not implemented")
+}
+func (UnimplementedNodesServer) Place(context.Context, *PlaceRequest) (*PlaceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Place not implemented")
+}
+func (UnimplementedNodesServer) Probe(*ProbeRequest, grpc.ServerStreamingServer[ProbeReply]) error {
+	return status.Error(codes.Unimplemented, "method Probe not implemented")
 }
 func (UnimplementedNodesServer) mustEmbedUnimplementedNodesServer() {}
 func (UnimplementedNodesServer) testEmbeddedByValue()               {}
@@ -1162,6 +1203,35 @@ func _Nodes_ReadShared_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Nodes_ReadSharedServer = grpc.ServerStreamingServer[FilePiece]
 
+func _Nodes_Place_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlaceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodesServer).Place(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Nodes_Place_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodesServer).Place(ctx, req.(*PlaceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Nodes_Probe_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ProbeRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodesServer).Probe(m, &grpc.GenericServerStream[ProbeRequest, ProbeReply]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Nodes_ProbeServer = grpc.ServerStreamingServer[ProbeReply]
+
 // Nodes_ServiceDesc is the grpc.ServiceDesc for Nodes service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1184,6 +1254,10 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckTraces",
 			Handler:    _Nodes_CheckTraces_Handler,
+		},
+		{
+			MethodName: "Place",
+			Handler:    _Nodes_Place_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -1252,6 +1326,11 @@ var Nodes_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ReadShared",
 			Handler:       _Nodes_ReadShared_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Probe",
+			Handler:       _Nodes_Probe_Handler,
 			ServerStreams: true,
 		},
 	},

@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state"
@@ -12,6 +13,10 @@ import (
 func (c *SetOperator) level() (uint32, string) {
 	if c.Quota != nil {
 		return level.Teams, "quotas"
+	}
+	if pool := (sheaf.Pool{}); c.Pool != nil && json.Unmarshal(c.Pool.PoolJson, &pool) == nil &&
+		(len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, func(s string) bool { return strings.HasPrefix(s, "gs://") })) {
+		return level.Buckets, "pools with writable buckets or gs://"
 	}
 	if c.Pool != nil {
 		return level.Pools, "pools"

@@ -138,10 +138,13 @@ func jobJSONLevel(jobJSON []byte) (uint32, string) {
 	if json.Unmarshal(jobJSON, &job) != nil {
 		return level.First, "" // Apply reports the error
 	}
-	if job.HasUnstated() { // level.ForJob leaves this out: older clients may run such a job, with the defaults as limits
-		return level.Measured, "jobs with unstated resources"
+	if job.Publish != nil && job.Publish.Direct { // level.ForJob leaves this out: older clients keep their outputs
+		return level.Buckets, "jobs that publish with direct"
 	}
 	required, feature := level.ForJob(&job)
+	if job.HasUnstated() && required < level.Measured { // likewise: they run it with the defaults as limits
+		return level.Measured, "jobs with unstated resources"
+	}
 	if required <= level.Recovery && job.Periodic != nil && cron.Extended(job.Periodic.Cron) {
 		return level.Recovery, "schedules with L, */24 or */60"
 	}

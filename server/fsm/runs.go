@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
@@ -151,6 +152,9 @@ func (s *step) deleteRun(c *DeleteRun) error {
 
 func (s *step) deleteWithTombstone(r *state.RunTxn) error {
 	tombstone := &state.Tombstone{Run: r.ID, DeletedMs: s.TimeMs(), Unpublished: r.Unpublished()}
+	if d, ok := delivery.ForJob(r.Job); ok && s.Level() >= level.Buckets {
+		tombstone.Uploads = d.URL
+	}
 	if r.Spread != nil {
 		for _, n := range s.Regions() {
 			tombstone.Regions = append(tombstone.Regions, n.Number)

@@ -30,6 +30,7 @@ var relayed = map[string]func() request{
 	wire.Nodes_ReadFile_FullMethodName:    func() request { return new(wire.ReadFileRequest) },
 	wire.Nodes_ReadResult_FullMethodName:  func() request { return new(wire.ReadResultRequest) },
 	wire.Nodes_Push_FullMethodName:        func() request { return new(wire.PushRequest) },
+	wire.Nodes_Probe_FullMethodName:       func() request { return new(wire.ProbeRequest) },
 }
 
 // relay passes a call on to the lasting node that its header names, and stores nothing. It checks the namespace of the first request's

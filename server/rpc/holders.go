@@ -7,7 +7,10 @@ import (
 	"time"
 
 	"github.com/sheaf-run/agent/internal/datatoken"
+	"github.com/sheaf-run/agent/internal/delivery"
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/match"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -64,17 +67,21 @@ func (s *Service) findHolder(ctx context.Context, req *wire.FindHolderRequest) (
 	if len(valid.First) == 0 {
 		return &wire.FindHolderResponse{}, nil
 	}
-	holder := h.chooseHolder(snap, n, r, req.Avoid)
-	if holder == nil {
+	holder := h.chooseHolder(snap, n, r, req)
+	if holder == nil && req.HasObjects {
+		return nil, sheaf.Unavailable.New("no lasting client of this version accepts results and may write to the bucket")
+	} else if holder == nil {
 		return nil, sheaf.Unavailable.New("no lasting client accepts results: all are down, ineligible, draining or full")
 	}
 	task := &r.Job.Task
 	if e.Kind == wire.Kind_KIND_REDUCE {
 		task = &r.Job.Reduce.Task
 	}
+	_, isDelivered := delivery.ForJob(r.Job)
 	return &wire.FindHolderResponse{Valid: valid, Holder: string(holder.ID), Token: h.tokens.Sign(&wire.DataClaims{
 		Run: e.Run, Holder: string(n.ID), HolderName: n.Name, Outputs: valid, ExpiresMs: h.NowMs() + datatoken.Lifetime.Milliseconds(),
 		Push: true, PushBytes: int64(task.Resources.LimitsOn(n.Resources).Disk),
+		Bucket: delivery.Bucket(r.Job), Delivered: isDelivered && snap.Level() >= level.Buckets,
 	})}, nil
 }
 
@@ -89,16 +96,16 @@ func mayPush(snap *state.Snapshot, r *state.Run, kind wire.Kind, partition int, 
 
 // chooseHolder spreads executors and runs over the holders by rendezvous hashing, so that a repeated push finds its earlier copy. It
 // returns nil if there is none.
-func (h *Hub) chooseHolder(snap *state.Snapshot, executor *state.Node, r *state.Run, avoid []string) (best *state.Node) {
+func (h *Hub) chooseHolder(snap *state.Snapshot, executor *state.Node, r *state.Run, req *wire.FindHolderRequest) (best *state.Node) {
 	var bestScore uint64
 	for _, n := range h.Holders(snap) {
 		sum := fnv.New64a()
 		_, _ = sum.Write([]byte(string(n.ID) + string(executor.ID) + string(r.ID)))
 		score := sum.Sum64() >> 1
-		if !slices.Contains(avoid, string(n.ID)) {
+		if !slices.Contains(req.Avoid, string(n.ID)) {
 			score |= 1 << 63
 		}
-		if h.Connected(n.ID) && (best == nil || score > bestScore) {
+		if h.Connected(n.ID) && (!req.HasObjects || holdsObjects(n, r.Job)) && (best == nil || score > bestScore) {
 			best, bestScore = n, score
 		}
 	}
@@ -187,4 +194,17 @@ func (h *Hub) EvictRun(run sheaf.RunID) {
 			s.enqueue(&wire.FromServer{Body: &wire.FromServer_Evict{Evict: &wire.Evict{Run: string(run)}}})
 		}
 	}
+}
+
+// holdsObjects reports whether a node can hold outputs whose files are in the bucket of a job. Those that a command completes need no
+// access, unless somebody asks the cluster for them.
+func holdsObjects(n *state.Node, job *sheaf.Job) bool {
+	if level.ForNode(n.Attributes) < level.Buckets {
+		return false
+	}
+	if job.Publish == nil {
+		return true
+	}
+	_, isWritable := match.Destination(&n.Node, job.Publish.To, job.Namespace)
+	return isWritable
 }

@@ -217,16 +217,17 @@ func (h *Hub) Connected(node sheaf.NodeID) bool {
 	return s != nil && s.open
 }
 
-// DeleteOutputs makes a node delete all data of a run. If unpublished is not empty and the node can write to that URL, the node also
-// deletes the remains of the run's merges there. It returns false if the node has no session.
-func (h *Hub) DeleteOutputs(node sheaf.NodeID, run sheaf.RunID, unpublished string) bool {
+// DeleteOutputs makes a node delete all data of a run. If the node can write to the URLs of the tombstone, it also
+// deletes what the run has left there. It returns false if the node has no session.
+func (h *Hub) DeleteOutputs(node sheaf.NodeID, t state.Tombstone) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	s := h.sessions[node]
 	if s == nil || !s.open {
 		return false
 	}
-	s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: &wire.RunEnd{Run: string(run), Delete: true, Unpublished: unpublished}}})
+	end := &wire.RunEnd{Run: string(t.Run), Delete: true, Unpublished: t.Unpublished, Uploads: t.Uploads}
+	s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: end}})
 	return true
 }
 

@@ -31,10 +31,10 @@ func (r *Run) Publishes() bool {
 		c.Failed+c.Cancelled <= r.Job.Failure.Tolerate.Of(c.Total)
 }
 
-// Unpublished returns the URL below which merges of the run may have left files that do not belong to its published
+// Unpublished returns the URL below which merges or nodes of the run may have left files that do not belong to its published
 // result. It is empty if there can be none.
 func (r *Run) Unpublished() string {
-	if r.Job.Publish == nil || r.Merge.Fence == 0 || r.Merge.Fence == 1 && r.Result.Published {
+	if r.Job.Publish == nil || !r.Job.Publish.Direct && (r.Merge.Fence == 0 || r.Merge.Fence == 1 && r.Result.Published) {
 		return ""
 	}
 	return r.Job.Publish.To

@@ -91,6 +91,8 @@ type Tombstone struct {
 	// Unpublished is a URL below which merges of the run may have left files that do not belong to its published
 	// result. It is empty if there are none.
 	Unpublished string `json:"unpublished,omitempty"`
+	// Uploads is a URL below which nodes of the run may have left pending uploads for its command.
+	Uploads string `json:"uploads,omitempty"`
 
 	Run       sheaf.RunID `json:"run"`
 	DeletedMs int64       `json:"deleted"` // cluster time

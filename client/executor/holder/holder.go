@@ -9,9 +9,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sheaf-run/agent/client/diskgc"
 	"github.com/sheaf-run/agent/client/execution"
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/retention"
+	"github.com/sheaf-run/agent/client/executor/unplaced"
 	"github.com/sheaf-run/agent/client/executor/uplink"
 	"github.com/sheaf-run/agent/client/transfer"
 	"github.com/sheaf-run/agent/data/output/store"
@@ -32,10 +34,12 @@ const (
 
 // Holder receives outputs, and reports the pushed ones to the leader on behalf of their senders.
 type Holder struct {
-	loop    *loop.Loop
-	link    *uplink.Link
-	store   *store.Store
-	deleter *retention.Deleter
+	loop     *loop.Loop
+	link     *uplink.Link
+	store    *store.Store
+	deleter  *retention.Deleter
+	space    *diskgc.Space
+	unplaced *unplaced.Tracker
 
 	locks          transfer.Locks
 	receives       chan struct{} // a semaphore
@@ -69,9 +73,10 @@ type heldPush struct {
 }
 
 // New returns a holder whose pushes wait for Open.
-func New(l *loop.Loop, link *uplink.Link, st *store.Store, deleter *retention.Deleter) *Holder {
+func New(l *loop.Loop, link *uplink.Link, st *store.Store, deleter *retention.Deleter, space *diskgc.Space,
+	unplaced *unplaced.Tracker) *Holder {
 	return &Holder{
-		loop: l, link: link, store: st, deleter: deleter,
+		loop: l, link: link, store: st, deleter: deleter, space: space, unplaced: unplaced,
 		receives: make(chan struct{}, maxReceives),
 		fetches:  make(chan struct{}, maxFetches),
 		opened:   make(chan struct{}),
@@ -150,7 +155,22 @@ func (h *Holder) receive(ctx context.Context, r *transfer.Receiver) (written []b
 		return nil, ctx.Err()
 	}
 	defer func() { <-h.receives }()
+	run := sheaf.RunID(r.Results.Run)
+	var admitted []store.Key
+	r.Admit = func(k store.Key, bytes int64, isFirst bool) error {
+		if r.IsDelivered {
+			if err := h.unplaced.Admit(ctx, run, k, bytes, isFirst); err != nil {
+				return err
+			}
+			admitted = append(admitted, k)
+		}
+		h.space.Make(bytes)
+		return nil
+	}
 	written, err = r.Receive(h.store)
+	if unstored := r.Keys()[len(written):]; err != nil {
+		h.unplaced.Remove(run, slices.DeleteFunc(admitted, func(k store.Key) bool { return !slices.Contains(unstored, k) })...)
+	}
 	switch {
 	case errors.Is(err, store.ErrBroken):
 		h.loop.Post(func() { h.loop.Fail(err) })
@@ -212,6 +232,7 @@ func (h *Holder) Acked(a *wire.Answers) {
 			close(p.done)
 			h.loop.Go(func() {
 				defer p.unlock()
+				h.unplaced.Remove(sheaf.RunID(p.results.Run), p.unwanted...)
 				h.deleter.DeleteFiles(sheaf.RunID(p.results.Run), p.unwanted)
 			})
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/client/execution"
@@ -23,9 +24,11 @@ type batch struct {
 	store   *store.Run
 	avoid   []string // holders that have failed lately
 
-	holder   string
-	decided  []*execution.Result // the log has decided on them
-	rejected *execution.Result   // no holder accepts it
+	holder     string
+	decided    []*execution.Result // the log has decided on them
+	unwanted   []*execution.Result // those of them that were not valid any more, perhaps because an earlier push was committed
+	superseded []*execution.Result // those of them that the log has rejected
+	rejected   *execution.Result   // no holder accepts it
 }
 
 // push finds a holder and pushes to it.
@@ -39,7 +42,7 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 		if found.GetValid().Contains(r.Partition, r.Attempt) {
 			valid = append(valid, r)
 		} else {
-			b.decided = append(b.decided, r)
+			b.decided, b.unwanted = append(b.decided, r), append(b.unwanted, r)
 		}
 	}
 	if len(valid) == 0 {
@@ -63,6 +66,9 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 			b.rejected = r
 		case i < len(verdicts) && wire.Verdict(verdicts[i]) != wire.Verdict_VERDICT_PUSH:
 			b.decided = append(b.decided, r)
+			if v := wire.Verdict(verdicts[i]); v == wire.Verdict_VERDICT_SUPERSEDED || v == wire.Verdict_VERDICT_CANCELLED {
+				b.superseded = append(b.superseded, r)
+			}
 			b.store.DropLogs(store.Key{Partition: int(r.Partition), Attempt: r.Attempt})
 		}
 	}
@@ -79,7 +85,8 @@ func (p *Pusher) findHolder(ctx context.Context, b *batch) (*wire.FindHolderResp
 	if err != nil {
 		return nil, err
 	}
-	request := &wire.FindHolderRequest{Node: string(p.link.Node()), Session: number, Ended: listResults(b.results), Avoid: b.avoid}
+	request := &wire.FindHolderRequest{Node: string(p.link.Node()), Session: number, Ended: listResults(b.results), Avoid: b.avoid,
+		HasObjects: slices.ContainsFunc(b.results, func(r *execution.Result) bool { return r.HasObjects })}
 	return leader.FindHolder(ctx, request)
 }
 

@@ -42,6 +42,8 @@ type Config struct {
 	Peer func(sheaf.NodeID) (client wire.NodesClient, done func(), err error)
 	// Disk is the size of the node's disk.
 	Disk sheaf.Size
+	// Discard gets the results that the log has certainly not committed.
+	Discard func(*execution.Result)
 }
 
 // Pusher is the queue of results that wait for a holder. The core keeps each of them until its verdict, which comes from the holder.
@@ -52,6 +54,7 @@ type Pusher struct {
 
 	queue    []*execution.Result
 	unpushed map[*execution.Result]bool // queued or in flight
+	offered  map[*execution.Result]bool // those of them that a holder may have got
 	bytes    int64                      // of those
 	inFlight int
 
@@ -63,7 +66,8 @@ type Pusher struct {
 
 // New returns an empty queue.
 func New(l *loop.Loop, link *uplink.Link, cfg Config) *Pusher {
-	return &Pusher{cfg: cfg, loop: l, link: link, unpushed: map[*execution.Result]bool{}, failed: map[string]time.Time{}}
+	return &Pusher{cfg: cfg, loop: l, link: link, unpushed: map[*execution.Result]bool{}, offered: map[*execution.Result]bool{},
+		failed: map[string]time.Time{}}
 }
 
 // SendResults pushes the results that need a holder, and sends the others to the leader.
@@ -137,6 +141,12 @@ func (p *Pusher) nextBatch() (results []*execution.Result) {
 // pushed deletes the local copies on which the log has decided, and queues the others again.
 func (p *Pusher) pushed(b *batch, err error) {
 	p.inFlight--
+	for _, r := range b.results {
+		if slices.Contains(b.superseded, r) || !p.offered[r] && slices.Contains(b.unwanted, r) {
+			p.cfg.Discard(r)
+		}
+		p.offered[r] = p.offered[r] || b.holder != ""
+	}
 	for _, r := range b.decided {
 		p.remove(r)
 	}
@@ -150,7 +160,7 @@ func (p *Pusher) pushed(b *batch, err error) {
 		p.remove(b.rejected)
 		b.rejected.Reject(fmt.Sprintf("its output cannot be stored on node %s: %v", b.holder, err))
 		p.link.SendResults([]*execution.Result{b.rejected})
-	case err != nil:
+	case err != nil && len(b.decided) == 0: // otherwise the holder had space for only a part
 		p.backOff(b.holder, err)
 	default:
 		p.delay, p.problem = 0, ""
@@ -162,6 +172,7 @@ func (p *Pusher) pushed(b *batch, err error) {
 
 func (p *Pusher) remove(r *execution.Result) {
 	delete(p.unpushed, r)
+	delete(p.offered, r)
 	p.bytes -= r.Bytes
 }
 

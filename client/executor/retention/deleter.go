@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/client/executor/loop"
 	"github.com/sheaf-run/agent/client/executor/uplink"
+	"github.com/sheaf-run/agent/data/bucket"
 	"github.com/sheaf-run/agent/data/output/store"
 	"github.com/sheaf-run/agent/data/publish"
 	"github.com/sheaf-run/agent/internal/wire"
@@ -38,12 +39,12 @@ func (d *Deleter) Run(ctx context.Context) { d.queue.Run(ctx) }
 
 // EndRun ends a run that is over or deleted.
 func (d *Deleter) EndRun(end *wire.RunEnd) {
-	if end.GetUnpublished() == "" {
+	if end.GetUnpublished() == "" && end.GetUploads() == "" {
 		d.endRun(sheaf.RunID(end.GetRun()), end.GetDelete())
 		return
 	}
 	d.loop.Go(func() {
-		d.sweep(sheaf.RunID(end.GetRun()), end.GetUnpublished())
+		d.sweep(end)
 		if !d.loop.Stopping() { // otherwise the servers ask the next process again
 			d.loop.Post(func() { d.endRun(sheaf.RunID(end.GetRun()), end.GetDelete()) })
 		}
@@ -59,17 +60,33 @@ func (d *Deleter) endRun(id sheaf.RunID, deleted bool) {
 	d.loop.Core.RunEnd(id, deleted, d.loop.Now)
 }
 
-// sweep deletes the files that merges of a deleted run have left at its publish destination, if this client may write there.
-func (d *Deleter) sweep(id sheaf.RunID, url string) {
+// sweep deletes the files and uploads that a deleted run has left at its destination, if this client may write there.
+func (d *Deleter) sweep(end *wire.RunEnd) {
 	ctx, cancel := context.WithTimeout(d.loop.Context(), sweepTimeout)
 	defer cancel()
-	destination, err := d.destinations.Open(url)
-	if err == nil {
-		err = errors.Join(publish.Sweep(ctx, destination, id), destination.Close())
+	id, url, sweep := sheaf.RunID(end.GetRun()), end.GetUnpublished(), d.sweepFiles
+	if url == "" {
+		url, sweep = end.GetUploads(), d.sweepUploads
 	}
-	if err != nil && sheaf.ClassOf(err) != sheaf.Denied && !d.loop.Stopping() {
+	if err := sweep(ctx, id, url); err != nil && sheaf.ClassOf(err) != sheaf.Denied && !d.loop.Stopping() {
 		d.loop.Log.Error("cannot delete leftover files of a deleted run", "run", id, "destination", url, "error", err)
 	}
+}
+
+func (d *Deleter) sweepFiles(ctx context.Context, id sheaf.RunID, url string) error {
+	destination, err := d.destinations.Open(url)
+	if err != nil {
+		return err
+	}
+	return errors.Join(publish.Sweep(ctx, destination, id), destination.Close())
+}
+
+func (d *Deleter) sweepUploads(ctx context.Context, id sheaf.RunID, url string) error {
+	prefix, err := bucket.Open(d.destinations.Buckets, url)
+	if err == nil {
+		_, err = prefix.SweepUploads(ctx, id, func(string) bool { return true })
+	}
+	return err
 }
 
 // DeleteRun deletes all local data of a run, and confirms it to the servers.

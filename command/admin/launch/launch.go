@@ -89,6 +89,9 @@ func clientConfig(p sheaf.Pool) string {
 		fmt.Fprintf(&b, "    %s = %s\n", quoteHCL(name), quoteHCL(p.Node.Attributes[name]))
 	}
 	b.WriteString("  }\n")
+	if p.Node.Disk > 0 { // a scheduler may enforce it, and a shared disk shows more
+		fmt.Fprintf(&b, "  resources { disk = \"%dB\" }\n", int64(p.Node.Disk))
+	}
 	for _, s := range p.Template().Sources {
 		switch s.Scheme {
 		case "file":

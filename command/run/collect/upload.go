@@ -38,6 +38,7 @@ func (c *Collector) upload(e api.Ended, record func(), stop func(error)) {
 			state.Recorder.RecordIncomplete(state.Plan.Items(e.Partition), uploaded)
 		}
 		c.tally.AddUncommitted(e, err)
+		c.handled(e.Partition, false)
 		c.status.AddFailure(c.tally.Explain(e, ""))
 		if c.table != nil {
 			c.table.Reject(e.Partition)

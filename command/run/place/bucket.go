@@ -64,7 +64,7 @@ func UploadUnsent(ui *output.UI, req *request.Request, bucket *outbucket.Bucket)
 
 // uploadAll returns the error of any task.
 func uploadAll(bucket *outbucket.Bucket, tasks []outdir.Sealed) error {
-	queue, errs := bucket.NewQueue(), make([]error, len(tasks))
+	queue, errs := bucket.NewQueue(""), make([]error, len(tasks))
 	for i, task := range tasks {
 		queue.AwaitSpace()
 		queue.Add(task, func(_ []string, err error) { errs[i] = err })

@@ -41,7 +41,7 @@ type Out struct {
 func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir, bucket *outbucket.Bucket) (*Out, error) {
 	o := &Out{Dir: dir, ui: ui, work: w, bucket: bucket}
 	if bucket != nil && w.Command.UsesOut() {
-		o.Uploads = bucket.NewQueue()
+		o.Uploads = bucket.NewQueue(dir.Path(""))
 	}
 	if w.Plan == nil || !w.Command.UsesOut() || w.Once() || w.List.Kind == items.Pieces {
 		return o, nil
@@ -55,6 +55,9 @@ func NewOut(ui *output.UI, w *workload.Work, dir *outdir.Dir, bucket *outbucket.
 	}
 	return o, nil
 }
+
+// Has reports whether the bucket of -o is known to have an object.
+func (o *Out) Has(name string) bool { return o.bucket.Version(name) != 0 }
 
 // Staging returns the directory of a partition's {out}, as its command gets it.
 func (o *Out) Staging(partition int) string { return o.Dir.Staging(partition) }
@@ -105,13 +108,14 @@ func (o *Out) PrepareReceipt(partition int) (string, error) {
 	return filepath.EvalSymlinks(o.URLLink(strconv.Itoa(partition)))
 }
 
-// Commit moves the {out} of a successful partition into place, and returns the names of its files below -o.
-func (o *Out) Commit(partition int) ([]string, error) {
+// Commit moves the {out} of a successful partition into place, and returns the names of its files below -o. Its node has sent
+// some of them to the bucket.
+func (o *Out) Commit(partition int, sent ...outdir.File) ([]string, error) {
 	w := o.work
 	if !w.Command.UsesOut() {
 		return nil, nil
 	}
-	files, err := o.commit(partition)
+	files, err := o.commit(partition, sent)
 	if err != nil {
 		return files, o.explainConflict(err)
 	}
@@ -122,9 +126,9 @@ func (o *Out) Commit(partition int) ([]string, error) {
 	return files, nil
 }
 
-func (o *Out) commit(partition int) (files []string, err error) {
+func (o *Out) commit(partition int, sent []outdir.File) (files []string, err error) {
 	if o.bucket != nil {
-		o.sealed, err = o.Dir.Seal(partition)
+		o.sealed, err = o.Dir.Seal(partition, sent...)
 		return o.sealed.Names(), err
 	}
 	name := ""

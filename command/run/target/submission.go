@@ -30,6 +30,10 @@ type Submission struct {
 
 	// Prefetch gets partitions that have ended, before Files gets each of them.
 	Prefetch func(ctx context.Context, batch []api.Ended)
+	// BeforeReceive is called before Files gets a partition that has succeeded, once the uploads have space for it.
+	BeforeReceive func(ctx context.Context, partition int)
+	// Handled gets each partition that has succeeded, when its files are in place and recorded, or will not be.
+	Handled func(partition int, isPlaced bool)
 	// Written is set if tasks work in place. It returns the directory of a success's {out}, if that can be committed from there, or "".
 	Written func(e api.Ended) string
 	// BeforeLongLog is called before a long log is copied.

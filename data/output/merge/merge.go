@@ -177,6 +177,7 @@ func (m *merger) addPartition(byName map[string]int, p *Partition, dst *sorter) 
 			if err := output.CheckPath(f.Path); err != nil {
 				return fmt.Errorf("output manifest of partition %d: %w", p.Index, err)
 			}
+			f.Object = nil // the holder of a part finds it
 			it := item{output: uint32(o), partition: uint32(p.Index), attempt: p.Attempt, node: node, file: f}
 			if m.rules[o].merge == sheaf.MergeNone {
 				it.origin, it.file.Path = f.Path, fmt.Sprintf("%d/%s", p.Index, f.Path)

@@ -43,8 +43,15 @@ func (r *Run) HasFiles(rec Record) bool {
 	if err != nil {
 		return false
 	}
-	dir := r.attemptDir("out", Key{rec.Partition, rec.Attempt})
+	k := Key{rec.Partition, rec.Attempt}
+	if r.PlacedAt(k) != "" {
+		return true
+	}
+	dir := r.attemptDir("out", k)
 	for _, f := range m.Files {
+		if f.Object != nil {
+			continue
+		}
 		if info, err := os.Lstat(filepath.Join(dir, f.Output, f.Path)); err != nil || f.Link == "" && info.Size() != f.Size {
 			return false
 		}

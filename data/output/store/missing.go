@@ -58,7 +58,7 @@ func (r *Run) missing(rd *reader, e entry, k Key, digest [sha256.Size]byte) (rea
 		return "its record is of another output", nil
 	}
 	if files {
-		if _, err := os.Stat(r.attemptDir("out", k)); errors.Is(err, fs.ErrNotExist) {
+		if _, err := os.Stat(r.attemptDir("out", k)); errors.Is(err, fs.ErrNotExist) && r.PlacedAt(k) == "" {
 			return "its output files are gone", nil
 		}
 	}

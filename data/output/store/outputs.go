@@ -129,7 +129,7 @@ func (r *Run) OpenFile(k Key, outputName, path string, offset, length int64) (io
 	if offset < 0 || length < 0 {
 		return nil, sheaf.Invalid.Errorf("offset %d and length %d", offset, length).WithHint("neither may be negative")
 	}
-	f, _, err := r.OpenWithSize(k, outputName, path)
+	f, _, err := r.Open(k, outputName, path)
 	if err != nil {
 		return nil, err
 	}
@@ -170,8 +170,10 @@ func (r *Run) OpenWithSize(k Key, outputName, path string) (*os.File, int64, err
 		return root.OpenFile(outputName+"/"+path, os.O_RDONLY|unix.O_NONBLOCK, 0)
 	}
 	f, err := open("out")
-	if errors.Is(err, fs.ErrNotExist) {
-		f, err = open(failedDir)
+	for _, kind := range []string{placedDir, failedDir} {
+		if errors.Is(err, fs.ErrNotExist) {
+			f, err = open(kind)
+		}
 	}
 	if err != nil {
 		return nil, 0, r.openError(k, outputName, path, err)
@@ -188,6 +190,10 @@ func (r *Run) OpenWithSize(k Key, outputName, path string) (*os.File, int64, err
 }
 
 func (r *Run) openError(k Key, outputName, path string, err error) error {
+	if destination := r.PlacedAt(k); destination != "" && errors.Is(err, fs.ErrNotExist) && !exists(r.attemptDir(placedDir, k)) {
+		return sheaf.Conflict.Errorf("the output of partition %d went to %s, and its node has deleted its own copy", k.Partition, destination).
+			WithHint("read it there") // not NotFound: it is not computed again
+	}
 	class := sheaf.Invalid // it leads outside, or through a file
 	if errors.Is(err, fs.ErrNotExist) {
 		class = sheaf.NotFound

@@ -30,6 +30,7 @@ type Run struct {
 	dir       string
 	leftovers atomic.Bool // see MarkLeftovers
 	traces    traceFile
+	objects   objectIndex
 
 	flushing  sync.Mutex      // held while a batch is written; guards the following fields up to mu
 	batch     []pendingRecord // taken from waiting, not durable yet

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"maps"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/data/rmtree"
 	"github.com/sheaf-run/agent/internal/durable"
 	"github.com/sheaf-run/agent/internal/filelock"
@@ -41,6 +43,8 @@ type Options struct {
 	Stdout, Stderr int64         // limits of each log in bytes, head and tail together; 0 means MaxStdout and MaxStderr
 	Log            *slog.Logger  // reports repairs and corruption; nil discards
 	Disk           *durable.Disk // syncs the files; nil always syncs
+	// OpenObject opens a file that is in the bucket of its run. It may be nil.
+	OpenObject func(output.Object) (io.ReadSeekCloser, error)
 }
 
 // Store is the durable store of one client.
@@ -52,6 +56,9 @@ type Store struct {
 	lock      *os.File
 	syncer    syncer
 	fsync     func(*os.File) error // syncs segments; tests replace it
+
+	openObject  func(output.Object) (io.ReadSeekCloser, error)
+	hasNoPlaced atomic.Bool // see placedDirs
 
 	syncing sync.Mutex // held by Sync
 
@@ -76,7 +83,7 @@ type Store struct {
 func Open(dir string, opts Options) (*Store, error) {
 	s := &Store{
 		dir: dir, logLimits: [2]int64{cmp.Or(opts.Stdout, MaxStdout), cmp.Or(opts.Stderr, MaxStderr)}, log: opts.Log, disk: opts.Disk,
-		runs: map[sheaf.RunID]*Run{}, dirty: map[*Run]struct{}{}, fsync: dataSync,
+		runs: map[sheaf.RunID]*Run{}, dirty: map[*Run]struct{}{}, fsync: dataSync, openObject: opts.OpenObject,
 	}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)

@@ -23,6 +23,11 @@ type Location struct{ Scheme, Bucket, Key string }
 // String returns the URL for people. It does not escape the key.
 func (l Location) String() string { return l.Scheme + "://" + l.Bucket + "/" + l.Key }
 
+// URL returns the URL that [ParseLocation] reads.
+func (l Location) URL() string {
+	return l.WithKey(strings.NewReplacer("%", "%25", "?", "%3F").Replace(l.Key)).String()
+}
+
 // WithKey returns another location in the same bucket.
 func (l Location) WithKey(key string) Location {
 	l.Key = key

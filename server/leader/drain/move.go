@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/control"
@@ -111,7 +112,7 @@ func (d *Drainer) startMoves(snap *state.Snapshot, n *state.Node) (next time.Dur
 // nextBatch returns the next outputs to copy from a node to a target, or nil, and adds them to inFlight.
 func (d *Drainer) nextBatch(snap *state.Snapshot, n, target *state.Node, inFlight map[outputKey]bool) *wire.Fetch {
 	for r := range snap.Runs() {
-		fetch := &wire.Fetch{Outputs: &wire.Executions{Run: string(r.ID), Generation: r.Generation}}
+		fetch := &wire.Fetch{Outputs: &wire.Executions{Run: string(r.ID), Generation: r.Generation}, Bucket: delivery.Bucket(r.Job)}
 		if key := (outputKey{r.ID, mergedManifest}); r.Result.Sealed && r.Result.Node == n.Number && !inFlight[key] {
 			fetch.MergeAttempt, fetch.MergedDigest = r.Result.Attempt, r.Result.Digest[:]
 			inFlight[key] = true

@@ -42,7 +42,7 @@ func (r *Reaper) relieveDiskPressure(ctx context.Context) error {
 		for _, usage := range report.Runs {
 			if id := sheaf.RunID(usage.Run); snap.Run(id) == nil {
 				subtract(report, usage)
-				r.hub.DeleteOutputs(node, id, "")
+				r.hub.DeleteOutputs(node, state.Tombstone{Run: id})
 			}
 		}
 		if report.Bytes == 0 && report.Files == 0 {

@@ -39,7 +39,7 @@ type Policy struct {
 
 // Hub is the part of the clients' sessions that a Reaper uses.
 type Hub interface {
-	DeleteOutputs(node sheaf.NodeID, run sheaf.RunID, unpublished string) bool
+	DeleteOutputs(node sheaf.NodeID, t state.Tombstone) bool
 }
 
 // NeededRuns returns a function that reports whether standing jobs need a finished run of a snapshot.
@@ -128,7 +128,7 @@ func (r *Reaper) Disconnected(node sheaf.NodeID) {
 // ResendDeletions repeats the deletions that a region has not acknowledged, after it has reconnected.
 func (r *Reaper) ResendDeletions(region sheaf.NodeID) {
 	for _, run := range r.tombstones.unacked(region) {
-		r.hub.DeleteOutputs(region, run, "")
+		r.hub.DeleteOutputs(region, state.Tombstone{Run: run})
 	}
 }
 
@@ -261,14 +261,14 @@ func (r *Reaper) sendDeletions() {
 				continue
 			}
 			r.tombstones.expectAck(x, n.ID)
-			if !r.hub.DeleteOutputs(n.ID, x.Run, x.Unpublished) {
+			if !r.hub.DeleteOutputs(n.ID, *x.Tombstone) {
 				r.tombstones.ack(n.ID, string(x.Run))
 			}
 		}
 		for _, number := range x.Regions { // they must acknowledge, however long that takes
 			if n := snap.NodeByNumber(number); n != nil {
 				r.tombstones.expectAck(x, n.ID)
-				r.hub.DeleteOutputs(n.ID, x.Run, "")
+				r.hub.DeleteOutputs(n.ID, state.Tombstone{Run: x.Run})
 			}
 		}
 	}

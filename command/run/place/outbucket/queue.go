@@ -7,9 +7,13 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/data/bucket"
+	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -17,15 +21,23 @@ const (
 	// maxTasks and maxBytes bound what waits for its upload, so that a slow link fills neither the memory nor the disk.
 	maxTasks = 1024
 	maxBytes = 1 << 30
+	// diskShare is the inverse of the part of a small disk's free space that may wait.
+	diskShare = 8
+	// diskPoll is how often a task that waits for the disk checks it. It stops waiting when nothing was uploaded for idleTimeout.
+	diskPoll    = 10 * time.Millisecond
+	idleTimeout = time.Second
 )
 
 // Queue uploads the files of tasks in the background, because a round trip for each would limit the rate of a run. It continues after
 // Ctrl-C. Its methods may be called concurrently.
 type Queue struct {
-	bucket  *Bucket
-	limiter *bucket.Limiter
-	ctx     context.Context
-	giveUp  context.CancelCauseFunc
+	bucket   *Bucket
+	limiter  *bucket.Limiter
+	ctx      context.Context
+	giveUp   context.CancelCauseFunc
+	dir      string
+	maxBytes int64
+	reserve  atomic.Int64 // the free bytes of dir below which tasks wait
 
 	mu      sync.Mutex
 	shorter *sync.Cond
@@ -33,9 +45,13 @@ type Queue struct {
 	bytes   int64
 }
 
-// NewQueue returns an empty queue.
-func (b *Bucket) NewQueue() *Queue {
-	q := &Queue{bucket: b, limiter: bucket.NewLimiter()}
+// NewQueue returns an empty queue for files that wait in a directory.
+func (b *Bucket) NewQueue(dir string) *Queue {
+	q := &Queue{bucket: b, limiter: bucket.NewLimiter(), dir: dir, maxBytes: maxBytes}
+	if free, known := userfile.FreeSpace(dir); known {
+		q.maxBytes = max(min(maxBytes, free/diskShare), 1)
+		q.reserve.Store(free / 2)
+	}
 	q.ctx, q.giveUp = context.WithCancelCause(context.WithoutCancel(b.ctx))
 	q.shorter = sync.NewCond(&q.mu)
 	return q
@@ -46,7 +62,7 @@ func (b *Bucket) NewQueue() *Queue {
 func (q *Queue) Add(s outdir.Sealed, done func(uploaded []string, err error)) {
 	var size int64
 	for _, f := range s.Files {
-		size += f.Size
+		size += localSize(f)
 	}
 	q.count(1, size)
 	go func() {
@@ -74,9 +90,8 @@ func (q *Queue) upload(s outdir.Sealed) (uploaded []string, err error) {
 	uploaded = make([]string, len(s.Files))
 	group := q.limiter.NewGroup(q.ctx)
 	for i, f := range s.Files {
-		open := func() (io.ReadCloser, error) { return os.Open(filepath.Join(s.Root, filepath.FromSlash(f.Name))) }
-		group.Go(f.Size, func() error {
-			etag, err := q.bucket.prefix.Put(context.WithoutCancel(q.ctx), bucket.Object{Name: f.Name, Size: f.Size, Open: open})
+		group.Go(localSize(f), func() error {
+			etag, err := q.put(context.WithoutCancel(q.ctx), s.Root, f)
 			if err == nil {
 				q.bucket.note(f.Name, etag, f.Size)
 				uploaded[i] = f.Name
@@ -88,11 +103,48 @@ func (q *Queue) upload(s outdir.Sealed) (uploaded []string, err error) {
 	return slices.DeleteFunc(uploaded, func(name string) bool { return name == "" }), err
 }
 
+func (q *Queue) put(ctx context.Context, root string, f outdir.File) (etag string, err error) {
+	if f.Complete != nil {
+		return f.Complete(ctx)
+	}
+	open := func() (io.ReadCloser, error) { return os.Open(filepath.Join(root, filepath.FromSlash(f.Name))) }
+	return q.bucket.prefix.Put(ctx, bucket.Object{Name: f.Name, Size: f.Size, Open: open})
+}
+
+func localSize(f outdir.File) int64 {
+	if f.Complete != nil {
+		return 0
+	}
+	return f.Size
+}
+
+// MaxBytes returns how many bytes may wait.
+func (q *Queue) MaxBytes() int64 { return q.maxBytes }
+
+// AwaitDisk returns when a task may start to write to the directory: while half of its space is taken, uploads must free some first.
+func (q *Queue) AwaitDisk(ctx context.Context) error {
+	for lastBusy := time.Now(); ; {
+		free, known := userfile.FreeSpace(q.dir)
+		switch {
+		case !known || free >= q.reserve.Load():
+			return nil
+		case q.Len() > 0:
+			lastBusy = time.Now()
+		case time.Since(lastBusy) > idleTimeout: // other files have taken it
+			q.reserve.Store(free / 2)
+			return nil
+		}
+		if err := wait.Sleep(ctx, diskPoll); err != nil {
+			return err
+		}
+	}
+}
+
 // IsFull reports whether no further task should be added.
 func (q *Queue) IsFull() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.tasks >= maxTasks || q.bytes >= maxBytes
+	return q.tasks >= maxTasks || q.bytes >= q.maxBytes
 }
 
 // Len returns the number of tasks whose files are not uploaded yet.
@@ -103,7 +155,7 @@ func (q *Queue) Len() int {
 }
 
 // AwaitSpace returns when the queue is at most half full.
-func (q *Queue) AwaitSpace() { q.await(maxTasks/2, maxBytes/2) }
+func (q *Queue) AwaitSpace() { q.await(maxTasks/2, q.maxBytes/2) }
 
 // Wait returns when the queue is empty.
 func (q *Queue) Wait() { q.await(0, 0) }

@@ -1,6 +1,7 @@
 package outdir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -26,11 +27,13 @@ type Sealed struct {
 type File struct {
 	Name string // with slashes
 	Size int64
+	// Complete is set if a node has sent the bytes, so that there is no file here. It makes the object appear, and returns its ETag.
+	Complete func(context.Context) (etag string, err error)
 }
 
 // Seal is Commit for a bucket: it checks and reserves the names of a partition's files, and leaves them where they are. If they may be the
 // only copies, it moves them to where [Unsent] finds them after a kill.
-func (d *Dir) Seal(partition int) (s Sealed, err error) {
+func (d *Dir) Seal(partition int, sent ...File) (s Sealed, err error) {
 	defer func() {
 		if err != nil {
 			d.Discard(partition)
@@ -41,6 +44,7 @@ func (d *Dir) Seal(partition int) (s Sealed, err error) {
 	} else if err != nil {
 		return s, err
 	}
+	s.Files = append(s.Files, sent...)
 	for _, f := range s.Files {
 		if owner, taken := d.Owner(f.Name); taken && owner != partition {
 			return s, &ConflictError{Path: f.Name, Owner: owner}

@@ -33,6 +33,8 @@ const (
 type transport interface {
 	// Describe sets the command and the inputs of a job. configure finishes the job.
 	Describe(ctx context.Context, spec *flagjob.InPlace) (configure func(*sheaf.Job), err error)
+	// Deliver finishes the job of a run that this command will follow.
+	Deliver(ctx context.Context, id sheaf.RunID, job *sheaf.Job)
 	// Attach adds the handling of ended partitions to a submission.
 	Attach(s *target.Submission)
 	// WarnAboutRun is called when the run has ended.
@@ -108,6 +110,9 @@ func (r *run) Execute(ctx context.Context, job *sheaf.Job, follow target.FollowF
 		if err := keeper.ResolvePrograms(ctx, job, copies.Progress(r.ui)); err != nil {
 			return target.Result{}, err
 		}
+	}
+	if !r.req.Remote.Detach {
+		r.transport.Deliver(ctx, id, job)
 	}
 	if r.target.temporary != nil {
 		return r.executeTemporary(ctx, api.SubmitRequest{ID: id, Job: *job}, follow)

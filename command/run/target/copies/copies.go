@@ -5,16 +5,21 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
 	"github.com/sheaf-run/agent/command/job/project"
 	"github.com/sheaf-run/agent/command/job/upload"
+	"github.com/sheaf-run/agent/command/run/request"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/state/statedir"
 	"github.com/sheaf-run/agent/command/term/output"
+	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/workdir"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -37,6 +42,8 @@ type Transport struct {
 	history  *project.History
 	keeper   *upload.Keeper
 	receiver *receiver
+	reporter *reporter
+	direct   *directUploads // nil unless nodes may send outputs to the bucket
 }
 
 // New returns the transport of a run.
@@ -162,12 +169,53 @@ func openHistory() *project.History {
 	return history
 }
 
+// Deliver makes the nodes of a run keep its outputs only until this command has placed them. With -direct it offers them the bucket.
+func (t *Transport) Deliver(ctx context.Context, id sheaf.RunID, job *sheaf.Job) {
+	req := t.in.Work.Request
+	var d delivery.Delivery
+	if req.Remote.Direct && t.in.Out.Uploads != nil {
+		paths := t.receiver.layout
+		var err error
+		if t.direct, d, err = offerBucket(ctx, t.in, id, paths.tree.Name(paths.remoteOut)+"/"); err != nil {
+			t.ui.Warnf("-direct has no effect, so the outputs pass through this machine: %s", output.WithHint(err))
+		}
+	}
+	workload.SetMeta(job, delivery.Meta, d.String())
+	t.reporter = startReporter(ctx, t.client, id, destinationName(req), !req.On.Standing)
+}
+
+// destinationName says where the outputs of a command go, for people on other machines.
+func destinationName(req *request.Request) string {
+	if req.Output.Bucket != nil {
+		return req.Output.Name()
+	}
+	dir, _ := filepath.Abs(req.Output.Dir) // without a working directory, nothing was sent
+	host, _ := os.Hostname()               // it only helps people
+	return host + ":" + dir
+}
+
 // Attach makes a submission download the files of its partitions, and move them into place.
 func (t *Transport) Attach(s *target.Submission) {
 	d := downloader{client: t.client, run: s.ID, layout: t.receiver.layout, out: t.in.Out.Dir, scratch: t.scratch,
 		exactModes: workload.CallerUmask == workload.UsualUmask || needsUmask(t.in.Work, workload.CallerUmask)}
-	s.Prefetch = func(ctx context.Context, batch []api.Ended) { t.receiver.downloads = d.fetchBatch(ctx, batch) }
-	s.Files = t.receiver
+	if d.maxBytes, d.direct = math.MaxInt64, t.direct; t.in.Out.Uploads != nil {
+		d.maxBytes = t.in.Out.Uploads.MaxBytes()
+	}
+	var succeeded []int // of the batch, in its order
+	s.Prefetch = func(_ context.Context, batch []api.Ended) {
+		succeeded, t.receiver.downloads = nil, nil
+		for _, e := range batch {
+			if e.State != sheaf.PartitionFailed {
+				succeeded = append(succeeded, e.Partition)
+			}
+		}
+	}
+	s.BeforeReceive = func(ctx context.Context, partition int) {
+		if t.receiver.downloads[partition] == nil {
+			t.receiver.downloads = d.fetchBatch(ctx, succeeded[slices.Index(succeeded, partition):])
+		}
+	}
+	s.Files, s.Handled = t.receiver, t.reporter.add
 }
 
 // WarnAboutRun names the files that tasks have looked for, and that did not travel.
@@ -175,6 +223,12 @@ func (t *Transport) WarnAboutRun() { t.ui.WarnLines(t.receiver.missed.Warning())
 
 // Close releases the uploads, and reports what has not come back as it was.
 func (t *Transport) Close() {
+	if t.reporter != nil {
+		placed := t.reporter.close()
+		if err := t.direct.close(t.client, placed); err != nil {
+			t.ui.Warnf("incomplete uploads may remain in the bucket: %s", output.WithHint(err))
+		}
+	}
 	t.keeper.Close()
 	t.history.Close()
 	if t.receiver != nil {

@@ -24,6 +24,7 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/progress"
+	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -40,6 +41,7 @@ type download struct {
 	changes sheaf.WorkspaceChanges
 	files   []returned.File // those of {out} too
 	errs    []error         // by file, or of the whole partition
+	sent    []outdir.File   // the files of {out} that its node has sent to the bucket
 	outDir  string          // where the directory of its {out} is below -o
 }
 
@@ -66,24 +68,19 @@ type downloader struct {
 	layout     layout
 	out        *outdir.Dir // nil without -o
 	scratch    *target.Scratch
-	exactModes bool // tasks have the caller's umask
+	exactModes bool           // tasks have the caller's umask
+	maxBytes   int64          // of one call of fetchBatch, beyond its first partition
+	direct     *directUploads // nil without -direct
 }
 
-// fetchBatch downloads the outputs of the partitions that have succeeded. It waits for those that are unavailable as long as the run
-// continues, because the run repeats a partition whose node is lost.
-func (l downloader) fetchBatch(ctx context.Context, batch []api.Ended) map[int]*download {
-	downloads := map[int]*download{}
-	var pending []int
-	for _, e := range batch {
-		if e.State != sheaf.PartitionFailed {
-			pending = append(pending, e.Partition)
-		}
-	}
-	slices.Sort(pending)
+// fetchBatch downloads the outputs of the first of some partitions that have succeeded, as many as fit. It waits for those that are
+// unavailable as long as the run continues, because the run repeats a partition whose node is lost.
+func (l downloader) fetchBatch(ctx context.Context, partitions []int) map[int]*download {
+	downloads, pending := map[int]*download{}, slices.Clone(partitions)
 	var retrier progress.Retrier
 	for len(pending) > 0 {
 		maps.Copy(downloads, l.fetch(ctx, pending))
-		pending = slices.DeleteFunc(pending, func(partition int) bool { return !downloads[partition].isUnavailable() })
+		pending = slices.DeleteFunc(pending, func(partition int) bool { return downloads[partition] == nil || !downloads[partition].isUnavailable() })
 		if len(pending) == 0 {
 			break
 		}
@@ -101,10 +98,10 @@ func (l downloader) fetchBatch(ctx context.Context, batch []api.Ended) map[int]*
 	return downloads
 }
 
-// fetch makes one attempt at downloading the outputs of partitions, which are sorted.
+// fetch makes one attempt at downloading the outputs of partitions, in their order until it has maxBytes.
 func (l downloader) fetch(ctx context.Context, partitions []int) map[int]*download {
 	var ranges sheaf.Ranges
-	for _, partition := range partitions {
+	for _, partition := range slices.Sorted(slices.Values(partitions)) {
 		ranges = ranges.Add(partition)
 	}
 	downloads, complete := map[int]*download{}, map[int]bool{}
@@ -119,11 +116,15 @@ func (l downloader) fetch(ctx context.Context, partitions []int) map[int]*downlo
 	})
 	var group errgroup.Group
 	group.SetLimit(downloadStreams)
+	var size int64
 	for _, partition := range partitions {
-		d := downloads[partition]
-		if complete[partition] && d.record.ExitCode == 0 {
+		switch d := downloads[partition]; {
+		case size >= l.maxBytes:
+			delete(downloads, partition)
+		case complete[partition] && d.record.ExitCode == 0:
+			size += output.Manifest{Files: d.record.Files}.StoredBytes()
 			l.start(ctx, &group, d)
-		} else {
+		default:
 			downloads[partition] = &download{errs: []error{cmp.Or[error](err, sheaf.Unavailable.New("the output was lost with its node"))}}
 		}
 	}
@@ -151,6 +152,12 @@ func (l downloader) start(ctx context.Context, group *errgroup.Group, d *downloa
 				d.errs[i] = readChanges(&d.changes, f, open)
 				return nil
 			})
+			continue
+		}
+		if f.Object != nil {
+			var sent outdir.File
+			sent, d.errs[i] = l.direct.describe(d.record, f)
+			d.sent = append(d.sent, sent)
 			continue
 		}
 		d.files[i], d.errs[i] = l.locate(f, fmt.Sprintf("file-%d-%d", d.record.Partition, i))

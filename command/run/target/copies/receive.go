@@ -54,6 +54,7 @@ func (r *receiver) NoteEnd(e api.Ended, trace *deps.Trace) error {
 // Receive moves the files of a partition into place: all of them, or none if one would destroy something.
 func (r *receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
 	d := r.downloads[e.Partition]
+	defer delete(r.downloads, e.Partition)
 	defer d.discard()
 	out, others, err := r.divideFiles(d)
 	if err != nil {
@@ -71,7 +72,7 @@ func (r *receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
 	if err != nil {
 		return receipt, err
 	}
-	if receipt.Outputs, err = r.out.Commit(e.Partition); err != nil {
+	if receipt.Outputs, err = r.out.Commit(e.Partition, d.sent...); err != nil {
 		return receipt, err
 	}
 	for _, name := range results {

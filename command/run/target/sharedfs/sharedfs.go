@@ -156,3 +156,6 @@ func (r receiver) Receive(e api.Ended) (receipt target.Receipt, err error) {
 	}
 	return receipt, err
 }
+
+// Deliver does nothing: tasks write in place.
+func (t *Transport) Deliver(context.Context, sheaf.RunID, *sheaf.Job) {}

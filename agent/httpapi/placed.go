@@ -1,0 +1,66 @@
+package httpapi
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/internal/delivery"
+	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// maxPlaced bounds the partitions of one report, so that each node's part fits into a message.
+	maxPlaced = 100_000
+	// placeTimeout bounds the wait for a node. One that has missed a report only keeps the outputs.
+	placeTimeout = 10 * time.Second
+)
+
+// placed passes a report of `agent run` on to the nodes that store those outputs. The log does not have it: nothing depends on it but
+// their free space.
+func (a *API) placed(ctx context.Context, in *struct {
+	RunParams
+	Body api.PlacedRequest
+}) (*Body[struct{}], error) {
+	snap := a.Server.Snapshot()
+	run, err := a.findRun(ctx, snap, in.Namespace, in.Job)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := delivery.ForJob(run.Job); !ok || in.Body.Partitions == "" {
+		return nil, sheaf.Conflict.Errorf("run %s keeps these outputs: no command fetches them", run.ID)
+	}
+	partitions, err := parsePartitions(run, in.Body.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	if partitions.Len() > maxPlaced || len(in.Body.To) > sheaf.MaxKeyLen*4 {
+		return nil, sheaf.TooLarge.New("the report is too long").WithLimitf("%d partitions", maxPlaced)
+	}
+	byNode := map[sheaf.NodeID]*wire.PlaceRequest{}
+	for _, x := range partitions {
+		for i := x.First; i <= x.Last; i++ {
+			p := snap.Partition(run, i)
+			if p.State != sheaf.PartitionSucceeded || p.Node == "" {
+				continue
+			}
+			if byNode[p.Node] == nil {
+				byNode[p.Node] = &wire.PlaceRequest{Run: string(run.ID), To: in.Body.To, Drop: in.Body.Drop}
+			}
+			req := byNode[p.Node]
+			req.Partition, req.Attempt = append(req.Partition, uint32(i)), append(req.Attempt, p.Attempt)
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for node, req := range byNode {
+		if client, err := a.Server.Node(node); err == nil {
+			calls.Go(func() { _, _ = client.Place(ctx, req) }) // see placeTimeout
+		}
+	}
+	calls.Wait()
+	return &Body[struct{}]{}, nil
+}

@@ -1,0 +1,95 @@
+package diskgc
+
+import (
+	"context"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/sheaf-run/agent/internal/wait"
+)
+
+const (
+	// maxFloor is the free space that Space keeps besides what work is known to need, unless that is more than a quarter of the disk. A
+	// task that states no disk may write for a few seconds before the next check.
+	maxFloor = 2 << 30
+	// minRequest is what a request counts as between two measurements, so that thousands of small ones cause one too.
+	minRequest = 256 << 10
+	// checkInterval is the time between two checks that no request has caused.
+	checkInterval = 2 * time.Second
+	// A capacity that has changed by a factor of smallChange is reported after reportInterval, and by largeChange immediately. Each report
+	// is an entry in the servers' log.
+	smallChange, largeChange = 1.25, 2
+	reportInterval           = time.Minute
+)
+
+// Space frees what can be fetched again before work needs the disk, and follows how much work may use. Its methods may be called
+// concurrently.
+type Space struct {
+	Measure func() (Usage, error)
+	// Reclaim deletes up to some bytes that nothing needs, and returns how many it has freed.
+	Reclaim func(bytes int64) int64
+	// Reclaimable measures those bytes. It may stop once it has found enough.
+	Reclaimable func(enough int64) int64
+
+	mu       sync.Mutex
+	credit   int64 // what may be written until the next measurement
+	capacity atomic.Int64
+}
+
+// Make frees space for some bytes that are about to be written, as far as it can.
+func (s *Space) Make(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.credit -= max(bytes, minRequest); s.credit < 0 {
+		s.make(bytes)
+	}
+}
+
+// make measures the disk, frees space, and returns the free bytes. The caller holds the lock.
+func (s *Space) make(bytes int64) (free int64, ok bool) {
+	u, err := s.Measure()
+	if err != nil {
+		return 0, false // the write reports a disk that fails
+	}
+	wanted := bytes + min(maxFloor, (u.Bytes+u.FreeBytes)/4)
+	if free = u.FreeBytes; free < wanted {
+		free += s.Reclaim(wanted - free)
+	}
+	s.credit = (free - wanted) / 2 // others write too
+	return free, true
+}
+
+// Capacity returns the free and reclaimable bytes at the last check.
+func (s *Space) Capacity() int64 { return s.capacity.Load() }
+
+// Run checks the disk at intervals until ctx is done. reported is the capacity that the servers know, and reserved returns what running
+// executions have reserved. Run calls report when the capacity has changed much.
+func (s *Space) Run(ctx context.Context, reported int64, reserved func() int64, report func(capacity int64)) {
+	var reportedAt time.Time
+	for enough := int64(math.MaxInt64); ; {
+		s.mu.Lock()
+		free, ok := s.make(0)
+		s.mu.Unlock()
+		if ok {
+			available := free + s.Reclaimable(enough-free)
+			s.capacity.Store(available)
+			capacity := nextCapacity(reported, available, reserved())
+			change := float64(max(capacity, reported, 1)) / float64(max(min(capacity, reported), 1))
+			if change >= largeChange || change >= smallChange && time.Since(reportedAt) >= reportInterval {
+				reported, reportedAt = capacity, time.Now()
+				report(capacity)
+			}
+			enough = reported
+		}
+		if wait.Sleep(ctx, checkInterval) != nil {
+			return
+		}
+	}
+}
+
+// nextCapacity returns the capacity nearest to the reported one. Running executions have written between nothing and their reservation.
+func nextCapacity(reported, available, reserved int64) int64 {
+	return min(max(reported, available), available+reserved)
+}

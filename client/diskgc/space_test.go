@@ -1,0 +1,60 @@
+package diskgc
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestSpaceReclaimsBeforeAWrite(t *testing.T) {
+	const size = 400 << 20
+	free, spare := int64(200<<20), int64(200<<20)
+	s := &Space{
+		Measure: func() (Usage, error) { return Usage{Bytes: size - free, FreeBytes: free}, nil },
+		Reclaim: func(bytes int64) int64 {
+			bytes = min(bytes, spare)
+			free, spare = free+bytes, spare-bytes
+			return bytes
+		},
+	}
+	if s.Make(50 << 20); spare != 200<<20 {
+		t.Errorf("a write that fits: got %d spare bytes, want all", spare)
+	}
+	for range 200 {
+		s.Make(1 << 20)
+		if free -= 1 << 20; free < size/4-1<<20 {
+			t.Fatalf("got %d free and %d spare bytes, want a quarter of the disk free", free, spare)
+		}
+	}
+}
+
+func TestSpaceReportsLargeChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var free, reserved atomic.Int64
+		var reports []int64
+		free.Store(100)
+		s := &Space{
+			Measure: func() (Usage, error) { return Usage{FreeBytes: free.Load()}, nil },
+			Reclaim: func(int64) int64 { return 0 }, Reclaimable: func(int64) int64 { return 20 },
+		}
+		go s.Run(t.Context(), 120, reserved.Load, func(capacity int64) { reports = append(reports, capacity) })
+		for _, step := range []struct {
+			name           string
+			free, reserved int64
+			want           []int64
+		}{
+			{"a small change", 90, 0, nil}, {"tasks write what they have reserved", 10, 100, nil},
+			{"others fill the disk", 10, 0, []int64{30}}, {"a change soon after a report", 20, 0, []int64{30}},
+			{"others free it", 200, 0, []int64{30, 220}},
+		} {
+			free.Store(step.free)
+			reserved.Store(step.reserved)
+			time.Sleep(2 * checkInterval)
+			if synctest.Wait(); !slices.Equal(reports, step.want) {
+				t.Errorf("%s: got the reports %v, want %v", step.name, reports, step.want)
+			}
+		}
+	})
+}

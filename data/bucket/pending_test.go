@@ -1,0 +1,89 @@
+package bucket
+
+import (
+	"errors"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/sheaf-run/agent/data/source/s3"
+	"github.com/sheaf-run/agent/e2e/s3test"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func openService(t *testing.T) (*s3test.Service, *Prefix) {
+	service := s3test.Start(t, "lake")
+	b, err := Open([]s3.Bucket{{Pattern: "*", Endpoint: service.URL.String(), Region: "us-east-1", PathStyle: true, Writable: true,
+		Credentials: credentials.NewStaticV4(s3test.Key, s3test.Secret, "")}}, "s3://lake/out")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return service, b
+}
+
+func textObject(name, content string) Object {
+	return Object{Name: name, Size: int64(len(content)), Open: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(content)), nil }}
+}
+
+// TestSweepSparesOthers: the uploads of another run or program, and those that the caller wants, can be completed after a sweep.
+func TestSweepSparesOthers(t *testing.T) {
+	service, b := openService(t)
+	begin := func(run sheaf.RunID, name string) func() error {
+		execution := sheaf.NewExecutionID(run, 0, 1)
+		pending, err := b.Begin(t.Context(), textObject(name, string(run)), run, execution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return func() error {
+			_, err := b.Complete(t.Context(), name, run, execution, pending)
+			return err
+		}
+	}
+	swept, shared, wanted := begin("dead", "a"), begin("dead", "shared"), begin("dead", "wanted")
+	time.Sleep(1100 * time.Millisecond) // the service counts seconds
+	live := begin("live", "shared")
+	if _, err := b.BeginProbe(t.Context(), "foreign"); err != nil {
+		t.Fatal(err)
+	}
+	if hasOthers, err := b.SweepUploads(t.Context(), "dead", func(name string) bool { return name != "wanted" }); err != nil || !hasOthers {
+		t.Fatalf("got %v and others = %v, want one left", err, hasOthers)
+	}
+	if err := errors.Join(live(), wanted(), wanted()); err != nil { // the repetition is that after a lost reply
+		t.Errorf("got %v, want the spared uploads completed", err)
+	}
+	for name, complete := range map[string]func() error{"a": swept, "shared": shared} {
+		if err := complete(); err == nil || !ConcernsOneObject(err) {
+			t.Errorf("%s: got %v, want an error about an aborted upload", name, err)
+		}
+	}
+	if got, want := service.Objects(t, "lake/out/"), map[string]string{"shared": "live", "wanted": "dead"}; !maps.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := service.IncompleteUploads(t, "lake"); !slices.Equal(got, []string{"out/foreign"}) {
+		t.Errorf("got the uploads %q, want only the foreign one", got)
+	}
+}
+
+func TestCopyInPieces(t *testing.T) {
+	service, b := openService(t)
+	defer func(before int64) { maxCopyBytes = before }(maxCopyBytes)
+	maxCopyBytes = 5 << 20
+	content := strings.Repeat("0123456", 2<<20)
+	if _, err := b.Put(t.Context(), textObject("part", content)); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.Copy(t.Context(), "copy", b, "part", int64(len(content))); err != nil || service.Objects(t, "lake/out/")["copy"] != content {
+		t.Errorf("got %v or another content, want a copy", err)
+	}
+	if err := b.Copy(t.Context(), "other", b, "missing", int64(len(content))); sheaf.ClassOf(err) != sheaf.NotFound {
+		t.Errorf("a missing object: got %v, want NotFound", err)
+	}
+	if got := service.IncompleteUploads(t, "lake"); len(got) > 0 {
+		t.Errorf("got the uploads %q, want none", got)
+	}
+}

@@ -1,0 +1,94 @@
+package bucket
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// upload is a multipart upload that is not complete.
+type upload struct {
+	name, id string
+	began    time.Time // by the service's clock
+}
+
+// SweepUploads aborts the pending uploads of a run whose names it may abort, and reports whether the run has others. It aborts each by
+// its ID, and only if the run has marked its name before it began, and no other run has.
+func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort func(name string) bool) (hasOthers bool, err error) {
+	own, err := b.listUploads(ctx, markerName(run, ""))
+	if err != nil || len(own) == 0 {
+		return false, err
+	}
+	all, err := b.listUploads(ctx, "")
+	if err != nil {
+		return false, err
+	}
+	markers, err := b.listUploads(ctx, markerDir+"/") // last, so that it has the marker of each upload above
+	if err != nil {
+		return false, err
+	}
+	ownSince, othersSince := map[string]time.Time{}, map[string]time.Time{}
+	for _, m := range markers {
+		owner, name, _ := strings.Cut(strings.TrimPrefix(m.name, markerDir+"/"), "/")
+		since := othersSince
+		if owner == string(run) {
+			since = ownSince
+		}
+		if first, ok := since[name]; !ok || m.began.Before(first) {
+			since[name] = m.began
+		}
+	}
+	all = slices.DeleteFunc(all, func(u upload) bool {
+		since, isMarked := ownSince[u.name]
+		until, isShared := othersSince[u.name]
+		return !isMarked || u.began.Before(since) || isShared && !u.began.Before(until) || !mayAbort(u.name)
+	})
+	if err := b.abortAll(ctx, all); err != nil {
+		return false, err
+	}
+	done := slices.DeleteFunc(slices.Clone(own), func(m upload) bool {
+		name := strings.TrimPrefix(m.name, markerName(run, ""))
+		return name != probeName && !mayAbort(name)
+	})
+	return len(done) < len(own), b.abortAll(ctx, done)
+}
+
+// listUploads lists the uploads whose names have a prefix.
+func (b *Prefix) listUploads(ctx context.Context, prefix string) (list []upload, err error) {
+	err = b.retry(ctx, "list uploads", permListUploads, func() error {
+		list = nil
+		for u := range b.client.ListIncompleteUploads(ctx, b.bucket, b.prefix+prefix, true) {
+			if isNoSuchUpload(u.Err) { // some services return this if there are none
+				return nil
+			} else if u.Err != nil {
+				return u.Err
+			}
+			list = append(list, upload{name: strings.TrimPrefix(u.Key, b.prefix), id: u.UploadID, began: u.Initiated})
+		}
+		return ctx.Err()
+	})
+	return list, err
+}
+
+// abortAll aborts uploads concurrently, until the first error.
+func (b *Prefix) abortAll(ctx context.Context, list []upload) error {
+	group, aborting := errgroup.WithContext(ctx)
+	group.SetLimit(maxUploads)
+	for i := 0; i < len(list) && aborting.Err() == nil; i++ {
+		group.Go(func() error {
+			return b.retry(aborting, "abort the upload of "+list[i].name, permAbortUpload, func() error {
+				if err := b.core().AbortMultipartUpload(aborting, b.bucket, b.prefix+list[i].name, list[i].id); !isNoSuchUpload(err) {
+					return err
+				}
+				return nil
+			})
+		})
+	}
+	return cmp.Or(group.Wait(), ctx.Err())
+}
