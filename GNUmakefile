@@ -209,7 +209,7 @@ e2e-single: system-packages ## compare the drivers, with one partition per file,
 
 e2e-buckets: system-packages $(TOOLS)/versitygw ## run 20,000 objects through each driver and publish them, resume 100 histories of a bucket, and list a real SeaweedFS; needs micromamba
 	$(AS_ROOT) SHEAF_OBJECTS=20000 $(LONG_TEST) -timeout 60m -run 'TestPublish' ./e2e -long
-	$(AS_ROOT) $(LONG_TEST) -timeout 60m -run 'TestOracle' ./e2e/buckets -long
+	$(AS_ROOT) $(LONG_TEST) -timeout 60m -run 'TestOracle|TestDirectHistories' ./e2e/buckets -long
 	$(AS_ROOT) e2e/pools/with-conda weed seaweedfs=4.18 $(LONG_TEST) -tags $(TAGS),seaweedfs -timeout 30m ./e2e/buckets -run SeaweedFS
 e2e-table: system-packages $(TOOLS)/versitygw ## split a table of 5 GiB; takes minutes and 16 GB of disk
 	$(AS_ROOT) SHEAF_TABLE_MIB=5120 $(LONG_TEST) -timeout 120m -run 'TestHugeTable' ./e2e -long
@@ -294,7 +294,7 @@ bench-peers: ## install the Debian packages that make bench compares with
 
 bench: build bench-peers $(TOOLS)/versitygw ## measure performance against floors, goals and peers; takes one to two hours
 	$(GO) run ./e2e/bench -agent bin/agent -plot docs/bench.svg -network-plot docs/network.svg \
-	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,fastlinks,placement,files,containers,tails
+	  -only start,latency,wasm,exec,peers,mock,sizes,fair,runs,local,run,done,nfs,workers,python,grid,joblib,previous,width,images,engines,rate,project,pool,ssh,via,slurm,upload,pipe,results,push,growth,remote,prefixes,objects,buckets,large,network,direct,fastlinks,placement,files,containers,tails
 
 bench-scale: build $(PAGE_TOOLS) ## measure with a thousand clients, a million files and ten million partitions
 	$(GO) run ./e2e/bench -agent bin/agent -only split,fleet,agents,failover,submit,table,standing,chains,page,reuse

@@ -124,7 +124,7 @@ func makeTargetParts(t *testing.T, target string) []string {
 func smokeParts(t *testing.T) []string {
 	return slices.DeleteFunc(append(makeTargetParts(t, "bench"), makeTargetParts(t, "bench-scale")...), func(name string) bool {
 		return name == "peers" || name == "large" || name == "pipe" || name == "previous" || name == "images" || name == "engines" ||
-			name == "chains" || name == "width" || name == "network" || name == "fastlinks" ||
+			name == "chains" || name == "width" || name == "network" || name == "direct" || name == "fastlinks" ||
 			slices.ContainsFunc(packageBenchmarks, func(u packageBenchmark) bool { return u.part == name })
 	})
 }

@@ -147,7 +147,7 @@ func (b *bucket) listTwice(ctx context.Context) (time.Duration, error) {
 	start := time.Now()
 	settings := []s3.Bucket{{Pattern: "*", Endpoint: b.URL, Region: "us-east-1", PathStyle: true, Anonymous: true, Writable: true}}
 	for _, name := range []string{bucketName, copiesName} {
-		prefix, err := objects.Open(settings, s3.Scheme+name+"/in")
+		prefix, err := objects.Open(settings, s3.Amazon+"://"+name+"/in")
 		if err == nil {
 			err = prefix.List(ctx, func(string, string, int64) {})
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/sheaf-run/agent/e2e/harness"
 	"github.com/sheaf-run/agent/e2e/s3test"
 	"github.com/sheaf-run/agent/sheaf"
@@ -28,15 +30,18 @@ const (
 	nodeSlots = 2
 )
 
-// linkScript connects a host to the switch. It gets the host's number and PID, the last number, and the cap in bytes a second or 0.
+// linkScript connects a host to the switch. It gets the host's number and PID, and the last number.
 // The counters are behind both caps of a path, so they miss what a cap has dropped.
 const linkScript = `host="nsenter -n -t $2"
 ip link add h$1 type veth peer name eth0 netns $2; ip link set h$1 master switch up
 $host sh -ec "ip link set lo up; ip address add ` + lanPrefix + `$1/24 dev eth0; ip link set eth0 up"
 $host nft "table ip bench { chain received { type filter hook input priority 0;
   $(seq -f 'iif eth0 ip saddr ` + lanPrefix + `%g counter;' $3) }; }"
-cap="root tbf rate $4bps burst 128k latency 200ms"
-[ $4 = 0 ] || { tc qdisc add dev h$1 $cap; $host tc qdisc add dev eth0 $cap; }`
+`
+
+// capScript caps both directions of a host's link. It gets the host's number and PID, and the bytes a second.
+const capScript = `cap="root tbf rate $3bps burst 128k latency 200ms"
+tc qdisc add dev h$1 $cap; nsenter -n -t $2 tc qdisc add dev eth0 $cap`
 
 // lan is a switch and its hosts, each in a network namespace. No other network is reachable from them. It needs root.
 type lan struct {
@@ -44,6 +49,7 @@ type lan struct {
 	nodes      int
 	hosts      []*harness.Process // keep the namespaces
 	daemons    []*harness.Process
+	mounts     []string
 }
 
 func hostAddress(host int) string { return fmt.Sprint(lanPrefix, host) }
@@ -52,13 +58,30 @@ func bucketAddress() string { return hostAddress(bucketHost) + ":7070" }
 
 // startLAN starts a cluster of a binary in s.dir. rate caps all links but the bucket's, unless it is 0. The caller must stop the LAN.
 func (s shellBench) startLAN(ctx context.Context, binary string, nodes, rate int) (*lan, error) {
-	l := &lan{dir: filepath.Join(s.dir, "lan-"+binary), agent: filepath.Join(s.dir, binary), nodes: nodes}
-	_, err := measureCommand(s.command(ctx, fmt.Sprintf("mkdir -p %s/{0..%d}/{tmp,work}", l.dir, firstNode+nodes-1)))
-	for err == nil && len(l.hosts) < firstNode+nodes {
-		err = l.addHost(ctx, rate)
+	return s.startLANWith(ctx, binary, lanOptions{nodes: nodes, rate: rate, start: (*lan).startCluster})
+}
+
+// lanOptions describe a LAN.
+type lanOptions struct {
+	nodes, rate int
+	disk        int                               // bytes of a disk for the work of each host but the bucket's; 0 is the machine's
+	start       func(*lan, context.Context) error // starts what runs the tasks
+}
+
+func (s shellBench) startLANWith(ctx context.Context, binary string, o lanOptions) (*lan, error) {
+	l := &lan{dir: filepath.Join(s.dir, "lan-"+binary), agent: filepath.Join(s.dir, binary), nodes: o.nodes}
+	_, err := measureCommand(s.command(ctx, fmt.Sprintf("mkdir -p %s/{bin,{0..%d}/disk}", l.dir, firstNode+o.nodes-1)))
+	for err == nil && len(l.hosts) < firstNode+o.nodes {
+		err = errors.Join(l.addDisk(ctx, o.disk), l.addHost(ctx))
 	}
 	if err == nil {
-		err = l.startCluster(ctx)
+		err = l.startBucket(ctx)
+	}
+	if err == nil {
+		err = o.start(l, ctx)
+	}
+	for host := userHost; err == nil && o.rate > 0 && host < len(l.hosts); host++ {
+		_, err = measureCommand(l.enter(ctx, switchHost, "bash", "-ec", fmt.Sprintln("set --", host, l.hosts[host].PID(), o.rate)+capScript))
 	}
 	if err != nil {
 		l.stop()
@@ -67,7 +90,19 @@ func (s shellBench) startLAN(ctx context.Context, binary string, nodes, rate int
 	return l, nil
 }
 
-func (l *lan) addHost(ctx context.Context, rate int) error {
+// addDisk creates the directories for the work of the next host.
+func (l *lan) addDisk(ctx context.Context, size int) error {
+	disk := l.disk(len(l.hosts))
+	if size > 0 && len(l.hosts) > bucketHost {
+		if err := unix.Mount("tmpfs", disk, "tmpfs", 0, fmt.Sprintf("size=%d,uid=%d", size, nobody)); err != nil {
+			return fmt.Errorf("mount a small disk: %w", err)
+		}
+		l.mounts = append(l.mounts, disk)
+	}
+	return exec.CommandContext(ctx, "install", "-d", "-o", fmt.Sprint(nobody), disk+"/tmp", disk+"/work").Run()
+}
+
+func (l *lan) addHost(ctx context.Context) error {
 	host, script := len(l.hosts), linkScript
 	cmd := exec.Command("sleep", "infinity")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
@@ -76,19 +111,16 @@ func (l *lan) addHost(ctx context.Context, rate int) error {
 		return err
 	}
 	l.hosts = append(l.hosts, p)
-	switch host {
-	case switchHost:
+	if host == switchHost {
 		script = "ip link add name switch up type bridge"
-	case bucketHost:
-		rate = 0
 	}
-	args := fmt.Sprintln("set --", host, p.PID(), firstNode+l.nodes-1, rate)
+	args := fmt.Sprintln("set --", host, p.PID(), firstNode+l.nodes-1)
 	_, err = measureCommand(l.enter(ctx, switchHost, "bash", "-ec", args+script))
 	return err
 }
 
-// startCluster starts the bucket "lake", a server and the nodes, and waits until the nodes are ready.
-func (l *lan) startCluster(ctx context.Context) error {
+// startBucket starts the service with the bucket "lake".
+func (l *lan) startBucket(ctx context.Context) error {
 	program, err := harness.FindTool(s3test.Program)
 	if err != nil {
 		return err
@@ -98,30 +130,47 @@ func (l *lan) startCluster(ctx context.Context) error {
 	if err := errors.Join(err, os.WriteFile(secret, []byte(s3test.Secret), 0o600), os.Chown(secret, nobody, nobody)); err != nil {
 		return err
 	}
-	if _, err := l.startDaemon(ctx, bucketHost, fmt.Sprintf("mkdir -p ~/s3/lake; exec ~/%s -q -a %s -s %s -p %s posix ~/s3",
-		s3test.Program, s3test.Key, s3test.Secret, bucketAddress())); err != nil {
+	_, err = l.startDaemon(ctx, bucketHost, fmt.Sprintf("mkdir -p ~/s3/lake; exec ~/%s -q -a %s -s %s -p %s posix ~/s3",
+		s3test.Program, s3test.Key, s3test.Secret, bucketAddress()))
+	return err
+}
+
+// clientBlock returns the block of a client that may write to the bucket.
+func (l *lan) clientBlock(drivers string) string {
+	access := s3Block("http://"+bucketAddress(), filepath.Join(l.dir, "secret"))
+	return harness.ClientBlock("drivers = ["+drivers+"]", fmt.Sprint("slots = ", nodeSlots), access)
+}
+
+func (l *lan) startAgent(ctx context.Context, host int, body string) error {
+	conf := fmt.Sprintf("name = \"h%d\"\ndata_dir = \"%s/data\"\nbind = %q\ninsecure = true\n", host, l.disk(host), hostAddress(host))
+	p, err := l.startDaemon(context.WithoutCancel(ctx), host, "echo '"+conf+body+"' > agent.hcl; exec $agent start -config agent.hcl")
+	if err == nil {
+		_, err = p.WaitReady(ctx)
+	}
+	return err
+}
+
+// startCluster starts a server and the nodes, and waits until the nodes are ready.
+func (l *lan) startCluster(ctx context.Context) error {
+	err := l.startAgent(ctx, serverHost, harness.ServerBlock())
+	for host := firstNode; err == nil && host < len(l.hosts); host++ {
+		err = l.startAgent(ctx, host, fmt.Sprintf("join = [\"%s:7612\"]\n%s", hostAddress(serverHost), l.clientBlock(`"exec"`)))
+	}
+	if err != nil {
 		return err
 	}
-	client := harness.ClientBlock(`drivers = ["exec"]`, fmt.Sprint("slots = ", nodeSlots), s3Block("http://"+bucketAddress(), secret))
-	for host := serverHost; host < len(l.hosts); host++ {
-		body := harness.ServerBlock()
-		if host != serverHost {
-			body = fmt.Sprintf("join = [\"%s:7612\"]\n%s", hostAddress(serverHost), client)
-		}
-		conf := fmt.Sprintf("name = \"h%d\"\ndata_dir = \"%s/data\"\nbind = %q\ninsecure = true\n", host, l.home(host), hostAddress(host))
-		p, err := l.startDaemon(context.WithoutCancel(ctx), host, "echo '"+conf+body+"' > agent.hcl; exec $agent start -config agent.hcl")
-		if err == nil {
-			_, err = p.WaitReady(ctx)
-		}
-		if err != nil {
-			return err
-		}
-	}
+	return l.awaitNodes(ctx, l.nodes)
+}
+
+func (l *lan) awaitNodes(ctx context.Context, count int) error {
 	return harness.Poll(ctx, harness.PollInterval, func() (bool, error) {
 		out, err := commandOutput(l.command(ctx, userHost, "$agent node list"))
-		return strings.Count(out, fmt.Sprintf(" %s ", sheaf.NodeReady)) == l.nodes, err
+		return strings.Count(out, fmt.Sprintf(" %s ", sheaf.NodeReady)) == count, err
 	})
 }
+
+// disk returns the directory of a host's work, temporary files and agent.
+func (l *lan) disk(host int) string { return l.home(host) + "/disk" }
 
 func (l *lan) home(host int) string { return fmt.Sprint(l.dir, "/", host) }
 
@@ -133,9 +182,9 @@ func (l *lan) enter(ctx context.Context, host int, args ...string) *exec.Cmd {
 // command prepares a script of a user without root on a host.
 func (l *lan) command(ctx context.Context, host int, script string) *exec.Cmd {
 	cmd := l.enter(ctx, host, "-S", fmt.Sprint(nobody), "-G", fmt.Sprint(nobody), "bash", "-o", "pipefail", "-ec", script)
-	cmd.Dir, cmd.WaitDelay = filepath.Join(l.home(host), "work"), harness.Timeout
-	cmd.Env = append(s3test.Env("http://"+bucketAddress()), "PATH=/usr/bin:/bin", "HOME="+l.home(host), "TMPDIR="+l.home(host)+"/tmp",
-		"SHEAF_ADDR=http://"+hostAddress(serverHost)+":7610", "agent="+l.agent)
+	cmd.Dir, cmd.WaitDelay = filepath.Join(l.disk(host), "work"), harness.Timeout
+	cmd.Env = append(s3test.Env("http://"+bucketAddress()), "PATH="+l.dir+"/bin:/usr/bin:/bin", "HOME="+l.home(host),
+		"TMPDIR="+l.disk(host)+"/tmp", "SHEAF_ADDR=http://"+hostAddress(serverHost)+":7610", "agent="+l.agent)
 	return cmd
 }
 
@@ -151,6 +200,9 @@ func (l *lan) startDaemon(ctx context.Context, host int, script string) (*harnes
 func (l *lan) stop() {
 	for _, p := range slices.Backward(slices.Concat(l.hosts, l.daemons)) {
 		_ = p.Stop() // then it was killed
+	}
+	for _, dir := range l.mounts {
+		_ = unix.Unmount(dir, unix.MNT_DETACH) // otherwise the directory stays
 	}
 	_ = os.RemoveAll(l.dir)
 }

@@ -33,6 +33,7 @@ type user struct {
 	t         *testing.T
 	home, dir string
 	endpoint  string
+	isGoogle  bool // scripts and messages say s3://, and the commands get gs://
 	env       []string
 	intercept atomic.Pointer[interceptor]
 }
@@ -46,15 +47,43 @@ func newServiceUser(t *testing.T, service *s3test.Service) *user {
 	t.Helper()
 	home := harness.TempDir(t)
 	u := &user{Service: service, t: t, home: home, dir: filepath.Join(home, "work")}
-	u.endpoint = u.Proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
+	u.isGoogle = strings.HasPrefix(t.Name(), "TestGoogle/")
+	u.endpoint = u.newEndpoint(func(w http.ResponseWriter, r *http.Request) bool {
 		intercept := u.intercept.Load()
 		return intercept != nil && (*intercept)(w, r)
 	})
-	u.env = append(s3test.Env(u.endpoint), "HOME="+home, "TMPDIR="+home, "PATH="+harness.Dir+":/usr/bin:/bin")
+	if u.env = s3test.Env(u.endpoint); u.isGoogle {
+		u.env = s3test.GoogleEnv(t, u.endpoint)
+	}
+	u.env = append(u.env, "HOME="+home, "TMPDIR="+home, "PATH="+harness.Dir+":/usr/bin:/bin")
 	if out, err := exec.Command("install", "-d", "-o", "65534", "-g", "65534", home, u.dir).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return u
+}
+
+// newEndpoint starts another proxy of the service.
+func (u *user) newEndpoint(intercept interceptor) string {
+	if u.isGoogle {
+		return u.GoogleProxy(u.t, intercept)
+	}
+	return u.Proxy(u.t, intercept)
+}
+
+// clientBlock returns the part of a client's configuration for an endpoint.
+func (u *user) clientBlock(endpoint string) string {
+	if u.isGoogle {
+		return s3test.GoogleBlock(u.t, endpoint)
+	}
+	return s3test.ClientBlock(u.t, endpoint)
+}
+
+// withScheme gives the URLs in a text the scheme under test.
+func (u *user) withScheme(text string) string {
+	if u.isGoogle {
+		return strings.ReplaceAll(text, "s3://", "gs://")
+	}
+	return text
 }
 
 func (u *user) setInterceptor(f interceptor) {
@@ -72,7 +101,8 @@ type process struct {
 func (u *user) command(script string) *process {
 	ctx, cancel := context.WithTimeout(context.Background(), harness.Timeout)
 	u.t.Cleanup(cancel)
-	p := &process{Cmd: exec.CommandContext(ctx, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "bash", "-c", script)}
+	p := &process{Cmd: exec.CommandContext(ctx, "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "bash", "-c",
+		u.withScheme(script))}
 	p.Dir, p.Env, p.Stdout, p.Stderr, p.WaitDelay = u.dir, u.env, &p.stdout, &p.stderr, harness.Timeout
 	return p
 }
@@ -90,6 +120,9 @@ func (u *user) start(script string) *process {
 func (u *user) finish(p *process, code int, texts ...string) *process {
 	u.t.Helper()
 	_ = p.Wait() // the exit code has it
+	for _, stream := range []*bytes.Buffer{&p.stdout, &p.stderr} {
+		*stream = *bytes.NewBufferString(strings.ReplaceAll(stream.String(), u.withScheme("s3://"), "s3://"))
+	}
 	isMissing := func(text string) bool { return !strings.Contains(p.stderr.String(), text) }
 	if got := p.ProcessState.ExitCode(); got != code || slices.ContainsFunc(texts, isMissing) {
 		u.t.Fatalf("%s\ngot exit code %d and\n%s\nwant %d and %q", p.Args[len(p.Args)-1], got, &p.stderr, code, texts)

@@ -51,6 +51,7 @@ var pageSetups = map[string]pageSetup{
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
 	"buckets": {after: map[string]string{
 		"Buckets": `agent run 's3://lake/{thumbs,errors}/*/*' -- cat | xargs | grep -x 'ERROR down pixels'`}},
+	"direct": {example: true},
 	"via": {varying: []string{"From your laptop"},
 		after: map[string]string{"From your laptop": `grep -x 3,succeeded,0,9 runs/results.csv
 			timeout 60 sh -c 'until grep JobId /run/slurm/jobs; do sleep 0.2; done'`}},

@@ -2,7 +2,10 @@ package upgrade
 
 import (
 	"fmt"
+	"maps"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,4 +65,49 @@ func (c *cluster) moveData(s3 *s3test.Service, run string) {
 	if want := strings.Repeat(harness.ReadFile(t, files, "0")[:logBytes], 6); got != want {
 		t.Errorf("stdout differs: got %d bytes, want %d", len(got), len(want))
 	}
+}
+
+// TestDirectBetweenVersions: a client of a release runs and merges a job with direct, beside a new one that sends its outputs itself. Then
+// it is the only holder for a new transient client, which therefore relays them.
+func TestDirectBetweenVersions(t *testing.T) {
+	eachReleaseSince(t, level.Chains, func(t *testing.T, from *release) {
+		s3, files := s3test.Start(t, "lake"), harness.RandomFiles(t, 6, 1<<20)
+		access := s3test.ClientBlock(t, s3.URL.String())
+		c := harness.NewCluster(t, harness.ClusterConfig{Servers: 1, ClientSettings: "drivers = [\"exec\"]\nslots = 1" + access})
+		c.Clients = append(c.Clients, c.NewClient("new"))
+		c.Config.Binary = from.agent
+		c.Clients = append(c.Clients, c.NewClient("old"))
+		c.Start()
+		user := harness.Command{Env: append(c.Servers[0].Env(), s3test.Env(s3.URL.String())...), Dir: harness.TempDir(t)}
+		check := func(run string) {
+			c.Submit(run, fmt.Sprintf(`job "make" {
+  count = 6
+  shell = "sleep 0.3; cp %s/${partition.index} o"
+  output "o" {}
+  publish {
+    to     = "s3://lake"
+    direct = true
+  }
+}`, files))
+			c.WaitSuccess(run)
+			harness.CheckPublished(t, filepath.Join(s3.Dir, "lake", run), files)
+			user.MustRun(t, "run", "-on", "cluster", "-direct", "-sweep", "i=0..5", "-o", "s3://lake/command-"+run, "--",
+				"sleep 0.3; cp "+files+"/{i} {out}")
+			for i := range 6 {
+				if name := fmt.Sprint(i); !slices.Contains(slices.Collect(maps.Values(s3.Objects(t, "lake/command-"+run))), harness.ReadFile(t, files, name)) {
+					t.Errorf("%s: got no object with the content of file %s, want one", run, name)
+				}
+			}
+		}
+		check("mixed")
+		c.Clients[0].Stop()
+		config := filepath.Join(harness.TempDir(t), "node.hcl")
+		harness.WriteFile(t, config, "client {\ns3 \"*\" {\nuser_settings = true\nwritable = true\n}\n}")
+		token := filepath.Join(harness.TempDir(t), "token")
+		harness.WriteFile(t, token, c.Servers[0].JoinToken("spot"))
+		harness.SpawnTransient(t, func(cmd *exec.Cmd) {
+			cmd.Env, cmd.SysProcAttr = append(cmd.Env, s3test.Env(s3.URL.String())...), nil
+		}, "-config", config, "-token-file", token).WaitReady()
+		check("pool")
+	})
 }
