@@ -120,7 +120,8 @@ func (c *Client) Release(ctx context.Context, run string) (sheaf.RunStub, error)
 
 // PlacedRequest reports outputs that `agent run` has dealt with.
 type PlacedRequest struct {
-	Partitions string `json:"partitions"` // for example 3,7-9
+	// Partitions are, for example, 3,7-9. Without any, the report says that the command is still busy with outputs.
+	Partitions string `json:"partitions,omitempty"`
 	// To says where their files are now, for people. Nodes then delete them when they need the space. Without it they keep them.
 	To string `json:"to,omitempty"`
 	// Drop has nodes delete them immediately.

@@ -200,6 +200,8 @@ var fieldDecisions = map[string]decision{
 	"Affinities.Constraint.Value":     {level.First, placement, verbatim, notInPoolKey, copied, printed},
 	"Affinities.Weight":               {level.First, placement, verbatim, notInPoolKey, copied, printed},
 
+	// The log needs a level for it, but any client may run the job: an older one keeps its outputs.
+	"Publish.Direct": {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 	"Publish.Latest": {level.Chains, afterRun, verbatim, notInPoolKey, homeOnly, printed},
 	"Publish.To":     {level.First, afterRun, filledIn, notInPoolKey, homeOnly, printed},
 	"Reduce.Name":    {level.First, afterRun, verbatim, notInPoolKey, homeOnly, printed},

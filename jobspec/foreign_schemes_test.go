@@ -11,7 +11,6 @@ import (
 // TestOtherClouds: their URLs were "of an unknown kind", with no word of what works instead.
 func TestOtherClouds(t *testing.T) {
 	for url, want := range map[string]string{
-		"gs://bucket/in/":    "storage.googleapis.com",
 		"az://container/in/": "Azure Storage, which is not supported",
 		"abfss://container@account.dfs.core.windows.net/in/": "Azure Storage, which is not supported",
 		"s3a://bucket/in/": "write s3://",

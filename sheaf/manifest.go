@@ -81,12 +81,22 @@ type File struct {
 type FileObject struct {
 	// Upload is the ID of a multipart upload that `agent run` completes. Until then nobody can read the object.
 	Upload string `json:"upload,omitempty"`
-	// ETags are those of the upload's parts.
+	// ETags are those of the upload's parts, or without an upload that of the object.
 	ETags []string `json:"etags,omitempty"`
 	// Marker is the ID of the empty upload that records this one for the clean-up, if that has nothing else to find.
 	Marker string `json:"marker,omitempty"`
 	// Nested means that the file is published below the number of its partition.
 	Nested bool `json:"nested,omitempty"`
+}
+
+// StoredBytes returns the size of the files that are not in a bucket.
+func StoredBytes(files []File) (sum int64) {
+	for _, f := range files {
+		if f.Object == nil {
+			sum += f.Size
+		}
+	}
+	return sum
 }
 
 // Part is a piece of a merged file: one file of one partition, whole or without its header. [Part.Open] reads it, and

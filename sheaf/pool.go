@@ -63,7 +63,7 @@ type PoolNode struct {
 	Class      string            `json:"class,omitempty"`      // for constraints
 	Attributes map[string]string `json:"attributes,omitempty"` // for constraints
 	Sources    []string          `json:"sources,omitempty"`    // such as file:///shared, s3://logs-* and https://*.example.org
-	Writable   []string          `json:"writable,omitempty"`   // the buckets to which its nodes may send outputs directly, such as s3://results
+	Writable   []string          `json:"writable,omitempty"`   // buckets to which its nodes may send outputs, such as s3://results
 }
 
 // PoolDevice is a number of equal devices of a template.

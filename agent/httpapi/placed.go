@@ -8,6 +8,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/wire"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -29,29 +30,12 @@ func (a *API) placed(ctx context.Context, in *struct {
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := delivery.ForJob(run.Job); !ok || in.Body.Partitions == "" {
+	if _, ok := delivery.ForJob(run.Job); !ok {
 		return nil, sheaf.Conflict.Errorf("run %s keeps these outputs: no command fetches them", run.ID)
 	}
-	partitions, err := parsePartitions(run, in.Body.Partitions)
+	byNode, err := placeRequests(snap, run, in.Body)
 	if err != nil {
 		return nil, err
-	}
-	if partitions.Len() > maxPlaced || len(in.Body.To) > sheaf.MaxKeyLen*4 {
-		return nil, sheaf.TooLarge.New("the report is too long").WithLimitf("%d partitions", maxPlaced)
-	}
-	byNode := map[sheaf.NodeID]*wire.PlaceRequest{}
-	for _, x := range partitions {
-		for i := x.First; i <= x.Last; i++ {
-			p := snap.Partition(run, i)
-			if p.State != sheaf.PartitionSucceeded || p.Node == "" {
-				continue
-			}
-			if byNode[p.Node] == nil {
-				byNode[p.Node] = &wire.PlaceRequest{Run: string(run.ID), To: in.Body.To, Drop: in.Body.Drop}
-			}
-			req := byNode[p.Node]
-			req.Partition, req.Attempt = append(req.Partition, uint32(i)), append(req.Attempt, p.Attempt)
-		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, placeTimeout)
 	defer cancel()
@@ -63,4 +47,38 @@ func (a *API) placed(ctx context.Context, in *struct {
 	}
 	calls.Wait()
 	return &Body[struct{}]{}, nil
+}
+
+// placeRequests returns the part of a report that concerns each node.
+func placeRequests(snap *state.Snapshot, run *state.Run, report api.PlacedRequest) (map[sheaf.NodeID]*wire.PlaceRequest, error) {
+	byNode := map[sheaf.NodeID]*wire.PlaceRequest{}
+	if report.Partitions == "" {
+		for n := range snap.Nodes() {
+			if run.OutputsOn(n.Number) > 0 {
+				byNode[n.ID] = &wire.PlaceRequest{Run: string(run.ID)}
+			}
+		}
+		return byNode, nil
+	}
+	partitions, err := parsePartitions(run, report.Partitions)
+	if err != nil {
+		return nil, err
+	}
+	if partitions.Len() > maxPlaced || len(report.To) > sheaf.MaxKeyLen*4 {
+		return nil, sheaf.TooLarge.New("the report is too long").WithLimitf("%d partitions", maxPlaced)
+	}
+	for _, x := range partitions {
+		for i := x.First; i <= x.Last; i++ {
+			p := snap.Partition(run, i)
+			if p.State != sheaf.PartitionSucceeded || p.Node == "" {
+				continue
+			}
+			if byNode[p.Node] == nil {
+				byNode[p.Node] = &wire.PlaceRequest{Run: string(run.ID), To: report.To, Drop: report.Drop}
+			}
+			req := byNode[p.Node]
+			req.Partition, req.Attempt = append(req.Partition, uint32(i)), append(req.Attempt, p.Attempt)
+		}
+	}
+	return byNode, nil
 }

@@ -44,6 +44,7 @@ var requestBodies = map[string]string{
 	"POST /v1/job/{job}/retry":       `{"failed":true}`,
 	"POST /v1/job/{job}/stop":        `{}`,
 	"POST /v1/job/{job}/hold":        `{}`,
+	"POST /v1/job/{job}/placed":      `{}`,
 	"POST /v1/job/{job}/release":     `{}`,
 }
 

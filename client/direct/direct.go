@@ -62,7 +62,7 @@ func (s *Sender) bucket() output.Bucket {
 	return output.Bucket{URL: b.Url, Namespace: b.Namespace, Dir: b.Dir}
 }
 
-// Send sends the files of an attempt that it can, deletes them here, and returns the manifest that says so.
+// Send sends the files of an attempt that it can, and returns the manifest that says so.
 func (s *Sender) Send(ctx context.Context, k store.Key, generation uint32, manifest []byte) []byte {
 	m, err := output.Decode(manifest)
 	hasLink := slices.ContainsFunc(m.Files, func(f sheaf.File) bool { return f.Link != "" }) // readers follow those on the disk
@@ -123,7 +123,8 @@ func (s *Sender) sendFile(ctx context.Context, to *bucket.Prefix, o output.Objec
 			return nil
 		}
 		content.Name, content.ContentType = publish.PartName(o), bucket.BinaryType
-		_, err = to.Put(ctx, content)
+		sent.ETags = make([]string, 1)
+		sent.ETags[0], err = to.Put(ctx, content)
 	}
 	if err != nil && bucket.ConcernsOneObject(err) {
 		s.warn(ctx, errors.New("the service has rejected single files"))
@@ -132,8 +133,21 @@ func (s *Sender) sendFile(ctx context.Context, to *bucket.Prefix, o output.Objec
 		return err
 	}
 	f.Object = sent
-	_ = s.Store.RemoveFile(k, f.Output, f.Path) // otherwise it goes with its run
 	return nil
+}
+
+// RemoveSent deletes the files of an attempt that Send has sent. Its record must be durable, or a restart could collect the rest alone.
+func (s *Sender) RemoveSent(k store.Key) {
+	rec, err := s.Store.Record(k.Partition, k.Attempt)
+	if err != nil {
+		return // it was deleted meanwhile
+	}
+	m, _ := output.Decode(rec.Manifest) // Send has encoded it
+	for _, f := range m.Files {
+		if f.Object != nil {
+			_ = s.Store.RemoveFile(k, f.Output, f.Path) // otherwise it goes with its run
+		}
+	}
 }
 
 // Discard removes what Send has sent for an attempt that the log will never commit. What it misses goes with the run.

@@ -119,6 +119,13 @@ func (v *deliverer) discard(r *execution.Result) {
 	}
 }
 
+// removeSent frees the space of a stored result's files that are in the bucket.
+func (v *deliverer) removeSent(r *execution.Result) {
+	if sender, k := runState(r.Run).sender, storeKey(r.Partition, r.Attempt); sender != nil && r.HasObjects {
+		v.loop.GoDisk(func() { sender.RemoveSent(k) })
+	}
+}
+
 // drop handles a result whose files the node deletes. A transient client does that also when a holder has committed it.
 func (v *deliverer) drop(r *execution.Result) {
 	v.unplaced.Remove(r.Run.BaseID(), storeKey(r.Partition, r.Attempt))
@@ -136,7 +143,7 @@ func (v *deliverer) count(x *execution.Execution, work *collection) {
 	stored := work.bytes
 	if output.HasObjects(work.manifest) {
 		m, _ := output.Decode(work.manifest) // this node has encoded it
-		stored = m.StoredBytes()
+		stored = sheaf.StoredBytes(m.Files)
 	}
 	v.unplaced.Add(x.Run.ID, work.key, stored)
 	x.Run.AwaitsCommand = v.unplaced.IsFull(x.Run.ID)
@@ -154,8 +161,9 @@ func (v *deliverer) update() {
 	}
 }
 
-// Placed reports outputs that their command has dealt with.
+// Placed reports outputs that their command has dealt with. Without any, it says that the command is busy with some.
 func (e *Executor) Placed(run sheaf.RunID, keys []store.Key) {
+	e.deliverer.unplaced.Refresh(run)
 	e.deliverer.unplaced.Remove(run, keys...)
 	e.loop.Post(e.deliverer.update)
 }

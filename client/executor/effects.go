@@ -33,6 +33,7 @@ func (e *Executor) apply(fx *execution.Effects) {
 	each(fx.Drop, e.deliverer.drop)
 	e.records.add(fx.Store, fx.Keep, fx.Drop)
 	e.recovery.acked(fx.Keep, fx.Drop)
+	each(fx.Send, e.deliverer.removeSent)
 	e.results.SendResults(fx.Send)
 	each(fx.StartBuiltin, e.builtins.start)
 	each(fx.CancelBuiltin, e.builtins.cancel)

@@ -76,7 +76,6 @@ type resultSender interface {
 func New(config Config) *Executor {
 	cfg := &config
 	core := execution.New(execution.NewAccountant(execution.NewNeed(cfg.Resources), cfg.Slots).WithMaxConcurrent(cfg.MaxConcurrent))
-	core.SetPrefetchLimit(cfg.PrefetchBytes)
 	core.SetStartInterval(cfg.StartInterval)
 	l := loop.New(core, cfg.Logger)
 	e := &Executor{cfg: cfg, loop: l}
@@ -89,6 +88,7 @@ func New(config Config) *Executor {
 	e.Deleter = retention.NewDeleter(l, link, cfg.Store, cfg.Destinations)
 	e.deliverer = &deliverer{cfg: cfg, loop: l, link: link, unplaced: unplaced.NewTracker(cfg.Space.Capacity),
 		uploads: map[*execution.Execution]context.CancelFunc{}}
+	e.limitPrefetches()
 	e.Holder = holder.New(l, link, cfg.Store, e.Deleter, cfg.Space, e.deliverer.unplaced)
 	if cfg.Transient {
 		runStore := func(r *execution.Run) *store.Run { return runState(r).store }
@@ -220,6 +220,7 @@ func (e *Executor) tick() {
 	e.loop.Core.Tick(e.loop.Now, func(r *execution.Run) time.Duration { return runState(r).grace() })
 	e.preparer.cancelFinished()
 	e.deliverer.update()
+	e.limitPrefetches()
 	e.drivers.Tick()
 	e.unknown.Expire()
 	e.Link.Tick()

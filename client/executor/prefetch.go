@@ -14,6 +14,18 @@ import (
 // tasks busy when each file takes a second to come.
 const maxPrefetches = 8
 
+// prefetchDiskShare is the inverse of the part of the disk's capacity that may be fetched for partitions that wait.
+const prefetchDiskShare = 16
+
+// limitPrefetches keeps the inputs of waiting partitions from taking the space that running ones need.
+func (e *Executor) limitPrefetches() {
+	limit := e.cfg.PrefetchBytes
+	if capacity := e.cfg.Space.Capacity(); capacity > 0 { // otherwise it is not measured yet
+		limit = min(limit, capacity/prefetchDiskShare)
+	}
+	e.loop.Core.SetPrefetchLimit(limit)
+}
+
 // prefetch fetches the inputs of a waiting partition into the cache. After a failure, its staging tries again and
 // reports the reason.
 func (s *stager) prefetch(p *execution.Prefetch) {

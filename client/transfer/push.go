@@ -35,7 +35,7 @@ const stallTimeout = 2 * time.Minute
 func Size(st *store.Run, k store.Key) int64 {
 	rec, _ := st.Record(k.Partition, k.Attempt) // the push reports errors
 	m, _ := output.Decode(rec.Manifest)
-	return m.StoredBytes() + rec.Stdout.Size - rec.Stdout.Dropped + rec.Stderr.Size - rec.Stderr.Dropped
+	return sheaf.StoredBytes(m.Files) + rec.Stdout.Size - rec.Stdout.Dropped + rec.Stderr.Size - rec.Stderr.Dropped
 }
 
 // Push sends results with their files and logs to a holder, and returns its reply. ctx carries the data token.

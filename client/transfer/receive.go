@@ -28,7 +28,7 @@ type Receiver struct {
 	IsDelivered bool
 	// Admit, if set, is called before the files of an attempt are stored, with their size. isFirst is false if earlier results wait for
 	// the end of the push.
-	Admit func(k store.Key, bytes int64, isFirst bool) error
+	Admit func(rec store.Record, bytes int64, isFirst bool) error
 	// Next returns the next message, or io.EOF.
 	Next func() (*wire.PushRequest, error)
 
@@ -113,7 +113,7 @@ func (r *Receiver) attempt(i int) (written bool, err error) {
 			err = errors.Join(err, r.run.DeleteOutput(k))
 		}
 	}()
-	if rec.Manifest, err = r.outputs(k, rec.Digest, written, !recorded); err != nil {
+	if rec.Manifest, err = r.outputs(rec, written, !recorded); err != nil {
 		return written, err
 	}
 	if !recorded {
@@ -136,7 +136,8 @@ func (r *Receiver) attempt(i int) (written bool, err error) {
 }
 
 // outputs reads the files of an attempt, and returns its manifest. It stores its outputs with write, and its failed ones with keepFailed.
-func (r *Receiver) outputs(k store.Key, digest [32]byte, write, keepFailed bool) ([]byte, error) {
+func (r *Receiver) outputs(rec store.Record, write, keepFailed bool) ([]byte, error) {
+	k, digest := store.Key{Partition: rec.Partition, Attempt: rec.Attempt}, rec.Digest
 	_, failed, err := r.manifest()
 	if err == nil {
 		err = r.files(k, failed, keepFailed)
@@ -159,7 +160,7 @@ func (r *Receiver) outputs(k store.Key, digest [32]byte, write, keepFailed bool)
 		return nil, err
 	}
 	if write && r.Admit != nil {
-		if err := r.Admit(k, m.StoredBytes(), k == resultKey(r.Results, 0)); err != nil {
+		if err := r.Admit(rec, sheaf.StoredBytes(m.Files), k == resultKey(r.Results, 0)); err != nil {
 			return nil, err
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
@@ -22,35 +23,44 @@ func (b *Prefix) SharesService(other *Prefix) bool {
 	return b.Location().Scheme == other.Location().Scheme && b.client.EndpointURL().String() == other.client.EndpointURL().String()
 }
 
-// Copy has the service copy an object of some size. A missing one is NotFound.
-func (b *Prefix) Copy(ctx context.Context, name string, from *Prefix, source string, size int64) error {
+// Original is an object that is copied only if it still has its ETag.
+type Original struct {
+	Prefix     *Prefix
+	Name, ETag string
+	Size       int64
+}
+
+// Copy has the service copy an object. A missing one is NotFound.
+func (b *Prefix) Copy(ctx context.Context, name string, from Original) error {
 	if err := b.checkName(name); err != nil {
 		return err
 	}
 	return b.retry(ctx, "copy to "+name, permWrite, func() error {
 		opts := b.client.PutOptions(BinaryType)
-		if size > maxCopyBytes && !b.client.IsGoogle() {
-			return b.copyPieces(ctx, name, from, source, size, opts)
+		if from.Size > maxCopyBytes && !b.client.IsGoogle() {
+			return b.copyPieces(ctx, name, from, opts)
 		}
-		_, err := b.client.CopyObject(ctx, minio.CopyDestOptions{Bucket: b.bucket, Object: b.prefix + name, Encryption: opts.ServerSideEncryption},
-			minio.CopySrcOptions{Bucket: from.bucket, Object: from.prefix + source})
+		_, err := b.client.CopyObject(ctx,
+			minio.CopyDestOptions{Bucket: b.bucket, Object: b.prefix + name, Encryption: opts.ServerSideEncryption},
+			minio.CopySrcOptions{Bucket: from.Prefix.bucket, Object: from.Prefix.prefix + from.Name, MatchETag: quoteETag(from.ETag)})
 		return err
 	})
 }
 
-func (b *Prefix) copyPieces(ctx context.Context, name string, from *Prefix, source string, size int64, opts minio.PutObjectOptions) error {
+func (b *Prefix) copyPieces(ctx context.Context, name string, from Original, opts minio.PutObjectOptions) error {
 	upload, err := b.core().NewMultipartUpload(ctx, b.bucket, b.prefix+name, opts)
 	if err != nil {
 		return err
 	}
-	parts := make([]minio.CompletePart, (size+maxCopyBytes-1)/maxCopyBytes)
+	parts := make([]minio.CompletePart, (from.Size+maxCopyBytes-1)/maxCopyBytes)
 	var group errgroup.Group // an error cancels no request: a piece that arrives after the abort would stay
 	group.SetLimit(copyConcurrency)
 	for i := range parts {
 		group.Go(func() (err error) {
 			offset := int64(i) * maxCopyBytes
-			parts[i], err = b.core().CopyObjectPart(ctx, from.bucket, from.prefix+source, b.bucket, b.prefix+name, upload, i+1,
-				offset, min(maxCopyBytes, size-offset), nil)
+			parts[i], err = b.core().CopyObjectPart(ctx, from.Prefix.bucket, from.Prefix.prefix+from.Name, b.bucket, b.prefix+name,
+				upload, i+1, offset, min(maxCopyBytes, from.Size-offset),
+				map[string]string{"X-Amz-Copy-Source-If-Match": quoteETag(from.ETag)})
 			return err
 		})
 	}
@@ -62,6 +72,8 @@ func (b *Prefix) copyPieces(ctx context.Context, name string, from *Prefix, sour
 	}
 	return err
 }
+
+func quoteETag(etag string) string { return `"` + strings.Trim(etag, `"`) + `"` }
 
 // OpenObject opens an object. With an execution, it must be the one that Begin has sent for that.
 func (b *Prefix) OpenObject(ctx context.Context, name string, execution sheaf.ExecutionID) (content io.ReadSeekCloser, err error) {

@@ -27,12 +27,14 @@ func openService(t *testing.T) (*s3test.Service, *Prefix) {
 }
 
 func textObject(name, content string) Object {
-	return Object{Name: name, Size: int64(len(content)), Open: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(content)), nil }}
+	open := func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(content)), nil }
+	return Object{Name: name, Size: int64(len(content)), Open: open}
 }
 
 // TestSweepSparesOthers: the uploads of another run or program, and those that the caller wants, can be completed after a sweep.
 func TestSweepSparesOthers(t *testing.T) {
 	service, b := openService(t)
+	began := time.Now()
 	begin := func(run sheaf.RunID, name string) func() error {
 		execution := sheaf.NewExecutionID(run, 0, 1)
 		pending, err := b.Begin(t.Context(), textObject(name, string(run)), run, execution)
@@ -47,8 +49,13 @@ func TestSweepSparesOthers(t *testing.T) {
 	swept, shared, wanted := begin("dead", "a"), begin("dead", "shared"), begin("dead", "wanted")
 	time.Sleep(1100 * time.Millisecond) // the service counts seconds
 	live := begin("live", "shared")
-	if _, err := b.BeginProbe(t.Context(), "foreign"); err != nil {
-		t.Fatal(err)
+	defer func(before time.Duration) { markerLifetime = before }(markerLifetime)
+	markerLifetime = time.Since(began) + time.Second
+	time.Sleep(markerLifetime + time.Second)
+	for _, name := range []string{"a", "foreign"} {
+		if _, err := b.BeginProbe(t.Context(), name); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if hasOthers, err := b.SweepUploads(t.Context(), "dead", func(name string) bool { return name != "wanted" }); err != nil || !hasOthers {
 		t.Fatalf("got %v and others = %v, want one left", err, hasOthers)
@@ -64,8 +71,8 @@ func TestSweepSparesOthers(t *testing.T) {
 	if got, want := service.Objects(t, "lake/out/"), map[string]string{"shared": "live", "wanted": "dead"}; !maps.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := service.IncompleteUploads(t, "lake"); !slices.Equal(got, []string{"out/foreign"}) {
-		t.Errorf("got the uploads %q, want only the foreign one", got)
+	if got := service.IncompleteUploads(t, "lake"); !slices.Equal(got, []string{"out/a", "out/foreign"}) {
+		t.Errorf("got the uploads %q, want only the foreign ones", got)
 	}
 }
 
@@ -74,13 +81,19 @@ func TestCopyInPieces(t *testing.T) {
 	defer func(before int64) { maxCopyBytes = before }(maxCopyBytes)
 	maxCopyBytes = 5 << 20
 	content := strings.Repeat("0123456", 2<<20)
-	if _, err := b.Put(t.Context(), textObject("part", content)); err != nil {
+	etag, err := b.Put(t.Context(), textObject("part", content))
+	if err != nil {
 		t.Fatal(err)
 	}
-	if err := b.Copy(t.Context(), "copy", b, "part", int64(len(content))); err != nil || service.Objects(t, "lake/out/")["copy"] != content {
+	size := int64(len(content))
+	if b.Copy(t.Context(), "changed", Original{b, "part", "0123", size}) == nil {
+		t.Error("got a copy of an object with another ETag, want an error")
+	}
+	err = b.Copy(t.Context(), "copy", Original{b, "part", etag, size})
+	if err != nil || service.Objects(t, "lake/out/")["copy"] != content {
 		t.Errorf("got %v or another content, want a copy", err)
 	}
-	if err := b.Copy(t.Context(), "other", b, "missing", int64(len(content))); sheaf.ClassOf(err) != sheaf.NotFound {
+	if err := b.Copy(t.Context(), "other", Original{b, "missing", etag, size}); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("a missing object: got %v, want NotFound", err)
 	}
 	if got := service.IncompleteUploads(t, "lake"); len(got) > 0 {

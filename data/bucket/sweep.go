@@ -12,6 +12,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
+// markerLifetime is the time after a marker in which its upload begins. A later one is another program's. Tests lower it.
+var markerLifetime = time.Minute
+
 // upload is a multipart upload that is not complete.
 type upload struct {
 	name, id string
@@ -19,7 +22,7 @@ type upload struct {
 }
 
 // SweepUploads aborts the pending uploads of a run whose names it may abort, and reports whether the run has others. It aborts each by
-// its ID, and only if the run has marked its name before it began, and no other run has.
+// its ID, and only if the run has marked its name shortly before it began, and no other run has.
 func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort func(name string) bool) (hasOthers bool, err error) {
 	own, err := b.listUploads(ctx, markerName(run, ""))
 	if err != nil || len(own) == 0 {
@@ -33,21 +36,19 @@ func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort fun
 	if err != nil {
 		return false, err
 	}
-	ownSince, othersSince := map[string]time.Time{}, map[string]time.Time{}
+	ownMarks, othersMarks := map[string][]time.Time{}, map[string][]time.Time{}
 	for _, m := range markers {
 		owner, name, _ := strings.Cut(strings.TrimPrefix(m.name, markerDir+"/"), "/")
-		since := othersSince
 		if owner == string(run) {
-			since = ownSince
-		}
-		if first, ok := since[name]; !ok || m.began.Before(first) {
-			since[name] = m.began
+			ownMarks[name] = append(ownMarks[name], m.began)
+		} else {
+			othersMarks[name] = append(othersMarks[name], m.began)
 		}
 	}
 	all = slices.DeleteFunc(all, func(u upload) bool {
-		since, isMarked := ownSince[u.name]
-		until, isShared := othersSince[u.name]
-		return !isMarked || u.began.Before(since) || isShared && !u.began.Before(until) || !mayAbort(u.name)
+		precedes := func(mark time.Time) bool { return !u.began.Before(mark) }
+		isRecent := func(mark time.Time) bool { return precedes(mark) && u.began.Sub(mark) <= markerLifetime }
+		return !slices.ContainsFunc(ownMarks[u.name], isRecent) || slices.ContainsFunc(othersMarks[u.name], precedes) || !mayAbort(u.name)
 	})
 	if err := b.abortAll(ctx, all); err != nil {
 		return false, err

@@ -31,13 +31,3 @@ func (o Object) Execution() sheaf.ExecutionID {
 
 // HasObjects reports whether the bytes of a file in an encoded manifest are in a bucket.
 func HasObjects(manifest []byte) bool { return bytes.Contains(manifest, []byte(`,"object":{`)) }
-
-// StoredBytes returns the size of the files that are not in a bucket.
-func (m Manifest) StoredBytes() (sum int64) {
-	for _, f := range m.Files {
-		if f.Object == nil {
-			sum += f.Size
-		}
-	}
-	return sum
-}

@@ -100,12 +100,16 @@ func (c Config) OpenObject(o output.Object) (content io.ReadSeekCloser, err erro
 	return content, err
 }
 
-// CopyObject has the service copy a file to a name of a destination. If it reports false, the caller must stream the file.
+// CopyObject has the service copy a file to a name of a destination. If it reports false, as for an object that has
+// changed, the caller must stream the file, which verifies it.
 func (c Config) CopyObject(ctx context.Context, o output.Object, dest Destination, name string) bool {
 	to, isBucket := dest.(bucketDestination)
 	from, err := c.openBucket(o)
-	if !isBucket || err != nil || o.Bucket.Dir != "" || !to.SharesService(from) {
+	etags := o.File.Object.ETags
+	if !isBucket || err != nil || o.Bucket.Dir != "" || !to.SharesService(from) || len(etags) != 1 || etags[0] == "" {
 		return false
 	}
-	return useObject(ctx, from, o, func(source string) error { return to.Copy(ctx, name, from, source, o.File.Size) }) == nil
+	return useObject(ctx, from, o, func(source string) error {
+		return to.Copy(ctx, name, bucket.Original{Prefix: from, Name: source, ETag: etags[0], Size: o.File.Size})
+	}) == nil
 }

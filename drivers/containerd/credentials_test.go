@@ -1,6 +1,8 @@
 package containerd
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -26,6 +28,29 @@ func TestCredentials(t *testing.T) {
 		_, err := parseCredentials([]byte(data), "r.example")
 		if sheaf.ClassOf(err) != sheaf.Invalid || strings.Contains(err.Error(), "hunter2") || strings.Contains(err.Error(), "aHVud") {
 			t.Errorf("%q: got %v, want class invalid without the secret", data, err)
+		}
+	}
+}
+
+// TestCredsStoreOfUser: a store such as ecr-login knows registries that the file does not list. A shared node does not ask it.
+func TestCredsStoreOfUser(t *testing.T) {
+	dir := t.TempDir()
+	helper := "#!/bin/sh\necho '{\"Username\": \"AWS\", \"Secret\": \"token\"}'"
+	for name, content := range map[string]string{helperPrefix + "mock": helper, "config.json": `{"credsStore": "mock"}`} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("PATH", dir)
+	t.Setenv("DOCKER_CONFIG", dir)
+	for isUser, want := range map[bool]credentials{true: {"AWS", "token"}, false: {}} {
+		keys, err := newKeychain("r.example", nil, findLogin("r.example"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		keys.isUser = isUser
+		if got, err := keys.lookup(t.Context(), "r.example"); got != want || err != nil {
+			t.Errorf("a user's node = %v: got %v, %v, want %v", isUser, got, err, want)
 		}
 	}
 }

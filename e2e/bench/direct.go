@@ -29,8 +29,8 @@ func (o bucketOutputs) check() string {
 
 // command writes the outputs with agent run.
 func (o bucketOutputs) command(flags string) lanWork {
-	return lanWork{check: o.check(), run: fmt.Sprintf("$agent run %s -sweep i=1..%d -o s3://lake/%s -- ': {i}; head -c %d /dev/zero > {out}'",
-		flags, o.count, o.prefix, o.size)}
+	const command = "$agent run %s -sweep i=1..%d -o s3://lake/%s -- ': {i}; head -c %d /dev/zero > {out}'"
+	return lanWork{check: o.check(), run: fmt.Sprintf(command, flags, o.count, o.prefix, o.size)}
 }
 
 // job publishes the outputs with direct.
@@ -78,8 +78,8 @@ func (b *bench) direct(ctx context.Context) error {
 		}
 		b.add(Figure{Key: kind.key, Name: kind.name + " on 8 nodes, in times 2 nodes", Value: seconds[8] / seconds[2], Unit: "x",
 			Target: directTarget, AtMost: true})
-		b.add(Figure{Key: kind.key + ".relayed", Name: kind.name + ": carried by the user, or by leader and holder", Value: relayed, Unit: "%",
-			Target: relayedTarget, AtMost: true})
+		b.add(Figure{Key: kind.key + ".relayed", Name: kind.name + ": carried by the user, or by leader and holder", Value: relayed,
+			Unit: "%", Target: relayedTarget, AtMost: true})
 	}
 	return s.directMemory(ctx)
 }

@@ -49,7 +49,8 @@ func (l *lan) startSSH(ctx context.Context) error {
 		}
 		l.daemons = append(l.daemons, p)
 	}
-	script := fmt.Sprintf("for host in %s; do timeout 60 sh -c \"until ssh $host true; do sleep 0.1; done\"; done; $agent run -on ssh:%s -- true",
+	script := fmt.Sprintf("for host in %s; do timeout 60 sh -c \"until ssh $host true; do sleep 0.1; done\"; done; "+
+		"$agent run -on ssh:%s -- true",
 		strings.Join(l.nodeAddresses(), " "), hostAddress(firstNode))
 	_, err := measureCommand(l.command(ctx, userHost, script))
 	return err

@@ -49,7 +49,8 @@ func newSite(t *testing.T, servers int, drivers string) *site {
 	s.token = s.cluster.Servers[0].JoinToken("spot")
 	s.config = s.writeConfig(s.clientBlock(counter(&s.byPool)))
 	own := counter(&s.byUser)
-	s.env = slices.Concat(s.env, []string{"SHEAF_ADDR=" + s.cluster.Servers[0].Address, "AWS_ENDPOINT_URL=" + own, "STORAGE_EMULATOR_HOST=" + own})
+	s.env = slices.Concat(s.env, []string{"SHEAF_ADDR=" + s.cluster.Servers[0].Address, "AWS_ENDPOINT_URL=" + own,
+		"STORAGE_EMULATOR_HOST=" + own})
 	return s
 }
 
@@ -281,5 +282,34 @@ END
 	s.wantObjects("lake/out", s.Objects(t, "lake/in"))
 	if strings.Contains(p.stderr.String(), "directly") {
 		t.Errorf("got %s, want no warning", &p.stderr)
+	}
+}
+
+// TestDirectVerifiesReusedObjects: a run has published an object that somebody had replaced, with the digest of the original.
+func TestDirectVerifiesReusedObjects(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, 1, `"exec"`)
+	job := s.publishing(1, "true", "reuse = true")
+	s.cluster.Submit("one", job)
+	s.cluster.WaitSuccess("one")
+	s.Put(t, "lake/pub/one/1/outputs/o/0", strings.Repeat("x", objectBytes))
+	s.cluster.Submit("two", job)
+	s.cluster.WaitSuccess("two")
+	s.wantPublished("two")
+}
+
+// TestDirectKeepsNamespacesApart: the deletion of a run has removed objects of a bucket that only another namespace may use.
+func TestDirectKeepsNamespacesApart(t *testing.T) {
+	t.Parallel()
+	s := &site{user: newUser(t)}
+	access := strings.Replace(s.clientBlock(s.endpoint), "writable", "namespaces = [\"team\"]\nwritable", 1)
+	s.cluster = harness.StartCluster(t, harness.ClusterConfig{Servers: 1, Clients: 1, ClientSettings: `drivers = ["exec"]` + access})
+	s.Put(t, "lake/pub/r/7/outputs/x", "the team's")
+	s.cluster.Submit("r", s.publishing(1, "true", ""))
+	s.cluster.Servers[0].MustRun("job", "stop", "r")
+	s.cluster.WaitRun("r", "it has ended", harness.Finished)
+	s.cluster.Servers[0].MustRun("job", "delete", "r")
+	if harness.Eventually(3*time.Second, func() bool { return len(s.Objects(t, "lake/pub/")) == 0 }) {
+		t.Error("got the object deleted, want it kept")
 	}
 }

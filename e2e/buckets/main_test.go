@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -123,7 +124,12 @@ func (u *user) finish(p *process, code int, texts ...string) *process {
 	for _, stream := range []*bytes.Buffer{&p.stdout, &p.stderr} {
 		*stream = *bytes.NewBufferString(strings.ReplaceAll(stream.String(), u.withScheme("s3://"), "s3://"))
 	}
-	isMissing := func(text string) bool { return !strings.Contains(p.stderr.String(), text) }
+	isMissing := func(text string) bool {
+		if u.isGoogle && regexp.MustCompile(`^s3:[A-Z]`).MatchString(text) {
+			text = "the role Storage Object" // Google has roles instead of these permissions
+		}
+		return !strings.Contains(p.stderr.String(), text)
+	}
 	if got := p.ProcessState.ExitCode(); got != code || slices.ContainsFunc(texts, isMissing) {
 		u.t.Fatalf("%s\ngot exit code %d and\n%s\nwant %d and %q", p.Args[len(p.Args)-1], got, &p.stderr, code, texts)
 	}

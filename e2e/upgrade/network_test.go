@@ -94,7 +94,8 @@ func TestDirectBetweenVersions(t *testing.T) {
 			user.MustRun(t, "run", "-on", "cluster", "-direct", "-sweep", "i=0..5", "-o", "s3://lake/command-"+run, "--",
 				"sleep 0.3; cp "+files+"/{i} {out}")
 			for i := range 6 {
-				if name := fmt.Sprint(i); !slices.Contains(slices.Collect(maps.Values(s3.Objects(t, "lake/command-"+run))), harness.ReadFile(t, files, name)) {
+				contents := slices.Collect(maps.Values(s3.Objects(t, "lake/command-"+run)))
+				if name := fmt.Sprint(i); !slices.Contains(contents, harness.ReadFile(t, files, name)) {
 					t.Errorf("%s: got no object with the content of file %s, want one", run, name)
 				}
 			}

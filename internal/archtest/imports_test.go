@@ -81,7 +81,7 @@ var mayImport = map[string][]string{
 	"server/outputs": {"sheaf", "data/shard", "server/state", "internal/wire"},
 	"server/runlist": {"sheaf", "server/state"},
 	"server/fsm": {"sheaf", "server/match", "server/state", "server/fsm", "internal/wire", "internal/level", "internal/cron",
-		"internal/errorline"},
+		"internal/delivery", "internal/errorline"},
 	"server/simtest": {"sheaf", "server", "internal", "data/publish"},
 	"client":         {"sheaf", "client", "data", "drivers", "internal"},
 	"agent": {"sheaf", "agent", "server", "client", "jobspec", "data/source", "data/rows", "drivers/schema", "internal",

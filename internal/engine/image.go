@@ -90,7 +90,8 @@ func (e *Engine) findImage(ctx context.Context, ref string) (*Image, error) {
 	return img, err
 }
 
-// identify returns the identity of an image under a name, and records it if it is new. Without that record it is the ID, as in earlier releases.
+// identify returns the identity of an image under a name, and records it if it is new. Without that record it is the ID, as in earlier
+// releases.
 func (img *Image) identify(cacheDir, ref string) string {
 	if cacheDir == "" || img.content == [sha256.Size]byte{} {
 		return img.ID

@@ -3165,8 +3165,10 @@ type RunEnd struct {
 	// The log does not have this run. An operator may have restored the wrong snapshot, so the node keeps the run's
 	// results for a while.
 	Unknown       bool   `protobuf:"varint,4,opt,name=unknown,proto3" json:"unknown,omitempty"`
-	Status        string `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`   // of a run that ended; for regions
-	Uploads       string `protobuf:"bytes,6,opt,name=uploads,proto3" json:"uploads,omitempty"` // of a deleted run: URL below which its nodes may have left pending uploads
+	Status        string `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`       // of a run that ended; for regions
+	Uploads       string `protobuf:"bytes,6,opt,name=uploads,proto3" json:"uploads,omitempty"`     // of a deleted run: URL below which its nodes may have left pending uploads
+	Parts         string `protobuf:"bytes,7,opt,name=parts,proto3" json:"parts,omitempty"`         // of a deleted run that has never merged: URL below which its nodes may have left parts
+	Namespace     string `protobuf:"bytes,8,opt,name=namespace,proto3" json:"namespace,omitempty"` // whose access applies to uploads and parts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3239,6 +3241,20 @@ func (x *RunEnd) GetStatus() string {
 func (x *RunEnd) GetUploads() string {
 	if x != nil {
 		return x.Uploads
+	}
+	return ""
+}
+
+func (x *RunEnd) GetParts() string {
+	if x != nil {
+		return x.Parts
+	}
+	return ""
+}
+
+func (x *RunEnd) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
 	}
 	return ""
 }
@@ -9601,14 +9617,16 @@ const file_wire_proto_rawDesc = "" +
 	"\x05level\x18\x0e \x01(\rR\x05level\x12\x16\n" +
 	"\x06paused\x18\x0f \x01(\bR\x06paused\x12\x14\n" +
 	"\x05rerun\x18\x10 \x01(\bR\x05rerun\x12(\n" +
-	"\x10has_memory_quota\x18\x11 \x01(\bR\x0ehasMemoryQuota\"\xa0\x01\n" +
+	"\x10has_memory_quota\x18\x11 \x01(\bR\x0ehasMemoryQuota\"\xd4\x01\n" +
 	"\x06RunEnd\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12\x16\n" +
 	"\x06delete\x18\x02 \x01(\bR\x06delete\x12 \n" +
 	"\vunpublished\x18\x03 \x01(\tR\vunpublished\x12\x18\n" +
 	"\aunknown\x18\x04 \x01(\bR\aunknown\x12\x16\n" +
 	"\x06status\x18\x05 \x01(\tR\x06status\x12\x18\n" +
-	"\auploads\x18\x06 \x01(\tR\auploads\"\xd0\x01\n" +
+	"\auploads\x18\x06 \x01(\tR\auploads\x12\x14\n" +
+	"\x05parts\x18\a \x01(\tR\x05parts\x12\x1c\n" +
+	"\tnamespace\x18\b \x01(\tR\tnamespace\"\xd0\x01\n" +
 	"\rManifestChunk\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12#\n" +
 	"\rsplit_attempt\x18\x02 \x01(\rR\fsplitAttempt\x12\x1a\n" +

@@ -152,8 +152,12 @@ func (s *step) deleteRun(c *DeleteRun) error {
 
 func (s *step) deleteWithTombstone(r *state.RunTxn) error {
 	tombstone := &state.Tombstone{Run: r.ID, DeletedMs: s.TimeMs(), Unpublished: r.Unpublished()}
-	if d, ok := delivery.ForJob(r.Job); ok && s.Level() >= level.Buckets {
-		tombstone.Uploads = d.URL
+	switch to := delivery.Bucket(r.Job); {
+	case to == nil || s.Level() < level.Buckets || tombstone.Unpublished != "":
+	case r.Job.Publish != nil:
+		tombstone.Parts, tombstone.Namespace = to.Url, to.Namespace
+	default:
+		tombstone.Uploads, tombstone.Namespace = to.Url, to.Namespace
 	}
 	if r.Spread != nil {
 		for _, n := range s.Regions() {

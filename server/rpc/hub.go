@@ -226,9 +226,13 @@ func (h *Hub) DeleteOutputs(node sheaf.NodeID, t state.Tombstone) bool {
 	if s == nil || !s.open {
 		return false
 	}
-	end := &wire.RunEnd{Run: string(t.Run), Delete: true, Unpublished: t.Unpublished, Uploads: t.Uploads}
-	s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: end}})
+	s.enqueue(&wire.FromServer{Body: &wire.FromServer_End{End: newDeletion(t)}})
 	return true
+}
+
+func newDeletion(t state.Tombstone) *wire.RunEnd {
+	return &wire.RunEnd{Run: string(t.Run), Delete: true, Unpublished: t.Unpublished, Uploads: t.Uploads, Parts: t.Parts,
+		Namespace: t.Namespace}
 }
 
 // Fetch makes a node copy outputs from another node, and passes a token to read them. It returns false if the node has no session.

@@ -294,7 +294,7 @@ func (s *session) catchUp(st stream, hello *wire.Hello, start []*wire.Executions
 		}
 		end := &wire.RunEnd{Run: run}
 		if tombstone := snap.Tombstone(sheaf.RunID(run)); tombstone != nil {
-			end.Delete, end.Unpublished, end.Uploads = true, tombstone.Unpublished, tombstone.Uploads
+			end = newDeletion(*tombstone)
 		} else {
 			end.Unknown = true
 			unknown++

@@ -34,7 +34,7 @@ func (r *Run) Publishes() bool {
 // Unpublished returns the URL below which merges or nodes of the run may have left files that do not belong to its published
 // result. It is empty if there can be none.
 func (r *Run) Unpublished() string {
-	if r.Job.Publish == nil || !r.Job.Publish.Direct && (r.Merge.Fence == 0 || r.Merge.Fence == 1 && r.Result.Published) {
+	if r.Job.Publish == nil || r.Merge.Fence == 0 || r.Merge.Fence == 1 && r.Result.Published && !r.Job.Publish.Direct {
 		return ""
 	}
 	return r.Job.Publish.To

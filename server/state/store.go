@@ -93,6 +93,10 @@ type Tombstone struct {
 	Unpublished string `json:"unpublished,omitempty"`
 	// Uploads is a URL below which nodes of the run may have left pending uploads for its command.
 	Uploads string `json:"uploads,omitempty"`
+	// Parts is the URL of a run with direct that has never merged. Its nodes may have left parts there.
+	Parts string `json:"parts,omitempty"`
+	// Namespace is set with Uploads or Parts. Nothing has proved that the run may write there, so only its own access applies.
+	Namespace string `json:"namespace,omitempty"`
 
 	Run       sheaf.RunID `json:"run"`
 	DeletedMs int64       `json:"deleted"` // cluster time

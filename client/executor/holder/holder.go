@@ -157,8 +157,9 @@ func (h *Holder) receive(ctx context.Context, r *transfer.Receiver) (written []b
 	defer func() { <-h.receives }()
 	run := sheaf.RunID(r.Results.Run)
 	var admitted []store.Key
-	r.Admit = func(k store.Key, bytes int64, isFirst bool) error {
-		if r.IsDelivered {
+	r.Admit = func(rec store.Record, bytes int64, isFirst bool) error {
+		if r.IsDelivered && rec.Outcome == sheaf.OutcomeSucceeded { // no command fetches a checkpoint
+			k := store.Key{Partition: rec.Partition, Attempt: rec.Attempt}
 			if err := h.unplaced.Admit(ctx, run, k, bytes, isFirst); err != nil {
 				return err
 			}

@@ -24,11 +24,10 @@ type batch struct {
 	store   *store.Run
 	avoid   []string // holders that have failed lately
 
-	holder     string
-	decided    []*execution.Result // the log has decided on them
-	unwanted   []*execution.Result // those of them that were not valid any more, perhaps because an earlier push was committed
-	superseded []*execution.Result // those of them that the log has rejected
-	rejected   *execution.Result   // no holder accepts it
+	holder      string
+	decided     []*execution.Result // the log has decided on them
+	uncommitted []*execution.Result // those of them that this push has not committed
+	rejected    *execution.Result   // no holder accepts it
 }
 
 // push finds a holder and pushes to it.
@@ -42,7 +41,7 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 		if found.GetValid().Contains(r.Partition, r.Attempt) {
 			valid = append(valid, r)
 		} else {
-			b.decided, b.unwanted = append(b.decided, r), append(b.unwanted, r)
+			b.decided, b.uncommitted = append(b.decided, r), append(b.uncommitted, r)
 		}
 	}
 	if len(valid) == 0 {
@@ -67,7 +66,7 @@ func (p *Pusher) push(ctx context.Context, b *batch) error {
 		case i < len(verdicts) && wire.Verdict(verdicts[i]) != wire.Verdict_VERDICT_PUSH:
 			b.decided = append(b.decided, r)
 			if v := wire.Verdict(verdicts[i]); v == wire.Verdict_VERDICT_SUPERSEDED || v == wire.Verdict_VERDICT_CANCELLED {
-				b.superseded = append(b.superseded, r)
+				b.uncommitted = append(b.uncommitted, r)
 			}
 			b.store.DropLogs(store.Key{Partition: int(r.Partition), Attempt: r.Attempt})
 		}

@@ -142,7 +142,7 @@ func (p *Pusher) nextBatch() (results []*execution.Result) {
 func (p *Pusher) pushed(b *batch, err error) {
 	p.inFlight--
 	for _, r := range b.results {
-		if slices.Contains(b.superseded, r) || !p.offered[r] && slices.Contains(b.unwanted, r) {
+		if p.isWorthless(b, r) {
 			p.cfg.Discard(r)
 		}
 		p.offered[r] = p.offered[r] || b.holder != ""
@@ -168,6 +168,12 @@ func (p *Pusher) pushed(b *batch, err error) {
 	remaining := slices.DeleteFunc(b.results, func(r *execution.Result) bool { return !p.unpushed[r] })
 	p.queue = append(remaining, p.queue...)
 	p.startPushes()
+}
+
+// isWorthless reports whether the log will never have a result. The verdict alone does not prove that: an attempt also counts as superseded
+// if an earlier push, perhaps of an earlier process, has committed it on another holder.
+func (p *Pusher) isWorthless(b *batch, r *execution.Result) bool {
+	return slices.Contains(b.uncommitted, r) && !p.offered[r] && !r.Recovered
 }
 
 func (p *Pusher) remove(r *execution.Result) {

@@ -3,6 +3,7 @@
 package retention
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -39,7 +40,7 @@ func (d *Deleter) Run(ctx context.Context) { d.queue.Run(ctx) }
 
 // EndRun ends a run that is over or deleted.
 func (d *Deleter) EndRun(end *wire.RunEnd) {
-	if end.GetUnpublished() == "" && end.GetUploads() == "" {
+	if leftoversURL(end) == "" {
 		d.endRun(sheaf.RunID(end.GetRun()), end.GetDelete())
 		return
 	}
@@ -64,25 +65,32 @@ func (d *Deleter) endRun(id sheaf.RunID, deleted bool) {
 func (d *Deleter) sweep(end *wire.RunEnd) {
 	ctx, cancel := context.WithTimeout(d.loop.Context(), sweepTimeout)
 	defer cancel()
-	id, url, sweep := sheaf.RunID(end.GetRun()), end.GetUnpublished(), d.sweepFiles
-	if url == "" {
-		url, sweep = end.GetUploads(), d.sweepUploads
+	id, url, access, sweep := sheaf.RunID(end.GetRun()), leftoversURL(end), d.destinations, sweepFiles
+	if end.GetNamespace() != "" {
+		access = access.For(end.GetNamespace())
 	}
-	if err := sweep(ctx, id, url); err != nil && sheaf.ClassOf(err) != sheaf.Denied && !d.loop.Stopping() {
+	if end.GetUploads() != "" {
+		sweep = sweepUploads
+	}
+	if err := sweep(ctx, access, id, url); err != nil && sheaf.ClassOf(err) != sheaf.Denied && !d.loop.Stopping() {
 		d.loop.Log.Error("cannot delete leftover files of a deleted run", "run", id, "destination", url, "error", err)
 	}
 }
 
-func (d *Deleter) sweepFiles(ctx context.Context, id sheaf.RunID, url string) error {
-	destination, err := d.destinations.Open(url)
+func leftoversURL(end *wire.RunEnd) string {
+	return cmp.Or(end.GetUnpublished(), end.GetParts(), end.GetUploads())
+}
+
+func sweepFiles(ctx context.Context, access publish.Config, id sheaf.RunID, url string) error {
+	destination, err := access.Open(url)
 	if err != nil {
 		return err
 	}
 	return errors.Join(publish.Sweep(ctx, destination, id), destination.Close())
 }
 
-func (d *Deleter) sweepUploads(ctx context.Context, id sheaf.RunID, url string) error {
-	prefix, err := bucket.Open(d.destinations.Buckets, url)
+func sweepUploads(ctx context.Context, access publish.Config, id sheaf.RunID, url string) error {
+	prefix, err := bucket.Open(access.Buckets, url)
 	if err == nil {
 		_, err = prefix.SweepUploads(ctx, id, func(string) bool { return true })
 	}

@@ -15,7 +15,7 @@ import (
 const (
 	// diskShare is the inverse of the part of the disk's capacity that one run's outputs may take while they wait.
 	diskShare = 4
-	// commandTimeout is how long outputs count while their command reports none. It may have been killed.
+	// commandTimeout is how long outputs count while their command reports nothing. It may have been killed.
 	commandTimeout = 2 * time.Minute
 	// admitTimeout is how long a push waits for space: less than its sender waits for progress.
 	admitTimeout = 30 * time.Second
@@ -34,7 +34,7 @@ type Tracker struct {
 type backlog struct {
 	sizes    map[store.Key]int64
 	bytes    int64
-	progress time.Time // when it began, or an output last left
+	progress time.Time // when it began, or the command last reported
 }
 
 // NewTracker returns a tracker for a disk. capacity returns its free and reclaimable bytes.
@@ -57,6 +57,15 @@ func (t *Tracker) add(run sheaf.RunID, k store.Key, bytes int64) {
 	}
 	b.bytes += bytes - b.sizes[k]
 	b.sizes[k] = bytes
+}
+
+// Refresh notes that the command of a run is alive, and busy with outputs.
+func (t *Tracker) Refresh(run sheaf.RunID) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if b := t.runs[run]; b != nil {
+		b.progress = time.Now()
+	}
 }
 
 // Remove stops counting outputs: their command has dealt with them, or they were deleted.

@@ -32,7 +32,11 @@ func TestTracker(t *testing.T) {
 		check("an output counts once", false)
 		tracker.Add("r", key(2), 60)
 		check("two outputs", true)
-		time.Sleep(commandTimeout + time.Second)
+		time.Sleep(commandTimeout - time.Second)
+		tracker.Refresh("r")
+		time.Sleep(commandTimeout - time.Second)
+		check("the command is busy with a large output", true)
+		time.Sleep(2 * time.Second)
 		check("the command is gone", false)
 	})
 }

@@ -23,7 +23,8 @@ func (f *Remote) bind(flags *pflag.FlagSet) {
 	flags.StringArrayVar(&f.Projects, "project", nil,
 		"with -on: send this `DIR` with the command, whatever its size; default: . up to 100 MiB")
 	flags.BoolVar(&f.SharedFS, "shared-fs", false, "with -on: the nodes see your files, so tasks run in your directory and nothing is sent")
-	flags.BoolVar(&f.Direct, "direct", false, "with -on and a bucket as -o: nodes upload their outputs themselves, with their own credentials")
+	flags.BoolVar(&f.Direct, "direct", false,
+		"with -on and a bucket as -o: nodes upload their outputs themselves, with their own credentials")
 }
 
 func (r *Request) checkRemote(ui *output.UI) error {
@@ -35,7 +36,7 @@ func (r *Request) checkRemote(ui *output.UI) error {
 		ui.Warnf("tasks start without the checkpoints of %s pass only between the attempts of one run\n"+
 			"add -retries to continue after a failure", runs)
 	}
-	if r.Remote.Direct && !r.Output.DryRun && r.Output.Bucket == nil {
+	if r.Remote.Direct && r.Output.Bucket == nil {
 		return exit.Usagef("-direct needs a bucket as -o\nadd -o s3://BUCKET/PREFIX, or leave -direct out")
 	}
 	for _, dir := range r.Remote.Projects {

@@ -191,7 +191,7 @@ func (r *Run) OpenWithSize(k Key, outputName, path string) (*os.File, int64, err
 
 func (r *Run) openError(k Key, outputName, path string, err error) error {
 	if destination := r.PlacedAt(k); destination != "" && errors.Is(err, fs.ErrNotExist) && !exists(r.attemptDir(placedDir, k)) {
-		return sheaf.Conflict.Errorf("the output of partition %d went to %s, and its node has deleted its own copy", k.Partition, destination).
+		return sheaf.Conflict.Errorf("the output of partition %d went to %s, and its node has deleted its copy", k.Partition, destination).
 			WithHint("read it there") // not NotFound: it is not computed again
 	}
 	class := sheaf.Invalid // it leads outside, or through a file

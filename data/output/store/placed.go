@@ -36,7 +36,7 @@ func (r *Run) MarkPlaced(keys []Key, destination string) error {
 	if err := os.MkdirAll(filepath.Join(r.dir, placedDir), 0o755); err != nil {
 		return err
 	}
-	defer r.store.hasNoPlaced.Store(false)
+	defer r.store.placings.Add(1)
 	for _, k := range keys {
 		if err := k.check(); err != nil {
 			return err
@@ -97,7 +97,8 @@ func (s *Store) DropPlaced(ctx context.Context, bytes int64) (freed int64, err e
 // placedDirs yields the directory of each placed attempt. After a pass that has found none, it lists nothing until there is one again.
 func (s *Store) placedDirs(ctx context.Context) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		if s.hasNoPlaced.Swap(true) {
+		placings, isEmpty := s.placings.Load()+1, true
+		if s.emptyAfter.Load() == placings {
 			return
 		}
 		ids, _ := s.Runs() // then there is nothing to free
@@ -107,12 +108,15 @@ func (s *Store) placedDirs(ctx context.Context) iter.Seq[string] {
 				continue // most runs have none
 			}
 			more := eachName(dir, func(name string) bool {
-				s.hasNoPlaced.Store(false)
+				isEmpty = false
 				return ctx.Err() == nil && yield(filepath.Join(dir.Name(), name))
 			})
 			if dir.Close(); !more {
 				return
 			}
+		}
+		if isEmpty {
+			s.emptyAfter.Store(placings)
 		}
 	}
 }

@@ -57,8 +57,9 @@ type Store struct {
 	syncer    syncer
 	fsync     func(*os.File) error // syncs segments; tests replace it
 
-	openObject  func(output.Object) (io.ReadSeekCloser, error)
-	hasNoPlaced atomic.Bool // see placedDirs
+	openObject func(output.Object) (io.ReadSeekCloser, error)
+	// placings counts the calls of MarkPlaced. emptyAfter is one more than its value before a search that has found nothing placed.
+	placings, emptyAfter atomic.Uint64
 
 	syncing sync.Mutex // held by Sync
 

@@ -51,7 +51,8 @@ func (c Config) Bucket() (Bucket, error) {
 
 // credentialSources returns how many sources of credentials the block sets.
 func (c Config) credentialSources() int {
-	return countTrue(c.Anonymous, c.AccessKey != "" || c.SecretKeyFile != "", c.CredentialsFile != "", len(c.Credentials) > 0, c.UserSettings)
+	return countTrue(c.Anonymous, c.AccessKey != "" || c.SecretKeyFile != "", c.CredentialsFile != "", len(c.Credentials) > 0,
+		c.UserSettings)
 }
 
 func countTrue(conditions ...bool) (count int) {

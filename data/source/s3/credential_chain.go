@@ -144,7 +144,8 @@ func (c *credentialChain) providerError(provider string, err error) error {
 	if c.isUser {
 		return e.WithHint("check them with `aws sts get-caller-identity`")
 	}
-	return e.WithField("client.s3.credentials").WithHint("repair them, or remove " + provider + " from credentials in the client's s3 block")
+	return e.WithField("client.s3.credentials").
+		WithHint("repair them, or remove " + provider + " from credentials in the client's s3 block")
 }
 
 // retrieve returns the credentials of a provider. It creates the provider each time, to pick up changed files.

@@ -42,7 +42,8 @@ func TestCredentialsChange(t *testing.T) {
 		writeFile(t, file, fmt.Sprintf("[p]\naws_access_key_id = %s\naws_secret_access_key = secret\naws_session_token = -token\n", key))
 	}
 	profile("one")
-	for name, creds := range map[string]*credentials.Credentials{"file": credentialsFile(file, "p", false), "key": SecretKeyFile("k", secret)} {
+	kinds := map[string]*credentials.Credentials{"file": credentialsFile(file, "p", false), "key": SecretKeyFile("k", secret)}
+	for name, creds := range kinds {
 		src, err := Opener([]Bucket{{Pattern: "*", Endpoint: s.URL, Region: "us-east-1", PathStyle: true,
 			Credentials: creds}})("s3://data/")
 		if err != nil {

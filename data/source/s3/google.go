@@ -88,7 +88,8 @@ func (c GoogleConfig) bucket(field string, isUser bool) (Bucket, error) {
 		return b, sheaf.Invalid.New("read credentials").WithCause(err).WithField(field).WithHint("check the file that the block names")
 	}
 	tokens := googleTokens{config: c, isOptional: isUser || c.Anonymous}
-	b.Credentials = credentials.New(&reloadingProvider{read: tokens.read, files: []string{c.CredentialsFile, googleKeyFile(), gcloudFile()}})
+	files := []string{c.CredentialsFile, googleKeyFile(), gcloudFile()}
+	b.Credentials = credentials.New(&reloadingProvider{read: tokens.read, files: files})
 	return b, nil
 }
 

@@ -170,7 +170,7 @@ func (l *listing) listSequentially(after string, pages int) (more bool, err erro
 
 // wrapError adds the failed step and a remedy to a service's error.
 func (l *listing) wrapError(err error) error {
-	return l.s.wrapError("list s3://"+l.s.bucket+"/"+l.root, listPermission, err)
+	return l.s.wrapError("list "+l.url(), listPermission, err)
 }
 
 // addObjects adds objects to the page. It passes an object on once a full page follows it.
@@ -260,7 +260,7 @@ func (l *listing) emit(n int) error {
 		entries = l.appendParents(entries, path, marker && !skip)
 		if !marker && !skip {
 			if o.etag == "" {
-				return sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + o.key + " has no ETag, which is needed to detect changes").
+				return sheaf.Invalid.New(l.s.client.Location(o.key).String() + " has no ETag, which is needed to detect changes").
 					WithField("source").WithHint("upload it again through the service, which adds one")
 			}
 			e := fileEntry(path, o.etag, o.size)
@@ -313,7 +313,8 @@ func (l *listing) mergeMarkers(sorted []sheaf.Entry) ([]sheaf.Entry, error) {
 		case last < 0 || merged[last].Path != e.Path:
 			merged = append(merged, e)
 		case e.Size+merged[last].Size > 0:
-			return nil, sheaf.Invalid.New("in s3://" + l.s.bucket + ", " + e.Path + " is an object and has objects below it").
+			bucket := strings.TrimSuffix(l.s.client.Location("").String(), "/")
+			return nil, sheaf.Invalid.New("in " + bucket + ", " + e.Path + " is an object and has objects below it").
 				WithField("source").WithHint("rename one: a path is a file or a directory")
 		case e.Kind == sheaf.EntryDir:
 			merged[last] = e
@@ -380,3 +381,6 @@ func (l *listing) appendLateDirs(entries []sheaf.Entry) ([]sheaf.Entry, error) {
 	l.probed = candidates
 	return entries, nil
 }
+
+// url returns what is listed, for people.
+func (l *listing) url() string { return l.s.client.Location(l.root).String() }

@@ -28,10 +28,10 @@ func (l *listing) listUnsorted() error {
 		case err != nil:
 			return l.wrapError(err)
 		case o.key == first:
-			return sheaf.Invalid.Errorf("list s3://%s/%s: the service repeats its listing from %q on", l.s.bucket, l.root, first).
+			return sheaf.Invalid.Errorf("list %s: the service repeats its listing from %q on", l.url(), first).
 				WithField("source").WithHint("update the service: it ignores the continuation-token of S3's ListObjectsV2")
 		case len(all) == maxSortedObjects:
-			return sheaf.TooLarge.Errorf("list s3://%s/%s", l.s.bucket, l.root).WithCause(errUnsorted).WithField("source").
+			return sheaf.TooLarge.Errorf("list %s", l.url()).WithCause(errUnsorted).WithField("source").
 				WithLimitf("%d objects", maxSortedObjects).WithHint("name a prefix with fewer objects, or several as inputs of their own")
 		case first == "":
 			first = o.key
@@ -51,7 +51,7 @@ func (l *listing) listUnsorted() error {
 	}
 	if passed != l.passed { // the others would be out of order
 		l.s.unsorted.Store(true)
-		return sheaf.Unavailable.New("list s3://" + l.s.bucket + "/" + l.root).WithCause(errUnsorted).WithField("source").
+		return sheaf.Unavailable.New("list " + l.url()).WithCause(errUnsorted).WithField("source").
 			WithHint("run the job again: this client now sorts the listings of that bucket")
 	}
 	byKey := func(a, b objectInfo) int { return strings.Compare(a.key, b.key) }

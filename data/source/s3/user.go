@@ -92,7 +92,8 @@ func (c Config) userBucket(field string) (b Bucket, err error) {
 			p.config, p.credentials = c.CredentialsFile, c.CredentialsFile
 		}
 		b = p.bucket(func(string) string { return "" }, c.Endpoint)
-		b.Credentials = (&credentialChain{providers: withInstanceRole(Profile, containerRole), profile: p, selected: Profile, isUser: true}).
+		b.Credentials = (&credentialChain{providers: withInstanceRole(Profile, containerRole), profile: p, selected: Profile,
+			isUser: true}).
 			newCredentials()
 	} else if c.Endpoint != "" {
 		keys := b.Credentials

@@ -181,7 +181,9 @@ func (t *Transport) Deliver(ctx context.Context, id sheaf.RunID, job *sheaf.Job)
 		}
 	}
 	workload.SetMeta(job, delivery.Meta, d.String())
-	t.reporter = startReporter(ctx, t.client, id, destinationName(req), !req.On.Standing)
+	t.reporter = &reporter{client: t.client, run: id, destination: destinationName(req), isTemporary: !req.On.Standing,
+		uploads: t.in.Out.Uploads}
+	t.reporter.start(ctx)
 }
 
 // destinationName says where the outputs of a command go, for people on other machines.
@@ -197,6 +199,7 @@ func destinationName(req *request.Request) string {
 // Attach makes a submission download the files of its partitions, and move them into place.
 func (t *Transport) Attach(s *target.Submission) {
 	d := downloader{client: t.client, run: s.ID, layout: t.receiver.layout, out: t.in.Out.Dir, scratch: t.scratch,
+		isFetching: &t.reporter.isFetching,
 		exactModes: workload.CallerUmask == workload.UsualUmask || needsUmask(t.in.Work, workload.CallerUmask)}
 	if d.maxBytes, d.direct = math.MaxInt64, t.direct; t.in.Out.Uploads != nil {
 		d.maxBytes = t.in.Out.Uploads.MaxBytes()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"time"
@@ -17,7 +18,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/place/outdir"
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/data/bucket"
-	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/internal/delivery"
 	"github.com/sheaf-run/agent/internal/filelock"
 	"github.com/sheaf-run/agent/sheaf"
@@ -66,14 +66,14 @@ func offerBucket(ctx context.Context, in target.Inputs, id sheaf.RunID, dir stri
 
 // describe returns a file that the node of a record has sent.
 func (d *directUploads) describe(r api.Record, f sheaf.File) (outdir.File, error) {
-	if d == nil || !strings.HasPrefix(f.Path, d.dir) {
+	if d == nil || !strings.HasPrefix(f.Path, d.dir) || path.Clean(f.Path) != f.Path {
 		return outdir.File{}, fmt.Errorf("its node has not returned %q", f.Path)
 	}
 	name, execution := strings.TrimPrefix(f.Path, d.dir), sheaf.NewExecutionID(d.run.ID, r.Partition, r.Attempt)
 	complete := func(ctx context.Context) (string, error) {
 		return d.bucket.Complete(ctx, name, d.run.ID, execution, f.Object)
 	}
-	return outdir.File{Name: name, Size: f.Size, Complete: complete}, output.CheckPath(name)
+	return outdir.File{Name: name, Size: f.Size, Complete: complete}, nil
 }
 
 // close removes the uploads that this run has left, and those of killed commands. The command has placed so many partitions. d may be nil.

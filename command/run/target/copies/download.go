@@ -14,6 +14,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -24,7 +25,6 @@ import (
 	"github.com/sheaf-run/agent/command/run/target"
 	"github.com/sheaf-run/agent/command/run/workload"
 	"github.com/sheaf-run/agent/command/term/progress"
-	"github.com/sheaf-run/agent/data/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -71,6 +71,7 @@ type downloader struct {
 	exactModes bool           // tasks have the caller's umask
 	maxBytes   int64          // of one call of fetchBatch, beyond its first partition
 	direct     *directUploads // nil without -direct
+	isFetching *atomic.Bool   // see [reporter]
 }
 
 // fetchBatch downloads the outputs of the first of some partitions that have succeeded, as many as fit. It waits for those that are
@@ -80,7 +81,7 @@ func (l downloader) fetchBatch(ctx context.Context, partitions []int) map[int]*d
 	var retrier progress.Retrier
 	for len(pending) > 0 {
 		maps.Copy(downloads, l.fetch(ctx, pending))
-		pending = slices.DeleteFunc(pending, func(partition int) bool { return downloads[partition] == nil || !downloads[partition].isUnavailable() })
+		pending = slices.DeleteFunc(pending, func(i int) bool { return downloads[i] == nil || !downloads[i].isUnavailable() })
 		if len(pending) == 0 {
 			break
 		}
@@ -100,6 +101,8 @@ func (l downloader) fetchBatch(ctx context.Context, partitions []int) map[int]*d
 
 // fetch makes one attempt at downloading the outputs of partitions, in their order until it has maxBytes.
 func (l downloader) fetch(ctx context.Context, partitions []int) map[int]*download {
+	l.isFetching.Store(true)
+	defer l.isFetching.Store(false)
 	var ranges sheaf.Ranges
 	for _, partition := range slices.Sorted(slices.Values(partitions)) {
 		ranges = ranges.Add(partition)
@@ -122,7 +125,7 @@ func (l downloader) fetch(ctx context.Context, partitions []int) map[int]*downlo
 		case size >= l.maxBytes:
 			delete(downloads, partition)
 		case complete[partition] && d.record.ExitCode == 0:
-			size += output.Manifest{Files: d.record.Files}.StoredBytes()
+			size += sheaf.StoredBytes(d.record.Files)
 			l.start(ctx, &group, d)
 		default:
 			downloads[partition] = &download{errs: []error{cmp.Or[error](err, sheaf.Unavailable.New("the output was lost with its node"))}}

@@ -4,9 +4,11 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sheaf-run/agent/api"
+	"github.com/sheaf-run/agent/command/run/place/outbucket"
 	"github.com/sheaf-run/agent/internal/wait"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -18,6 +20,8 @@ const (
 	maxReported = 5000
 	// reportRetryDelay is the delay after a report has found no leader.
 	reportRetryDelay = time.Second
+	// busyInterval is the time between two reports that the command is busy. Nodes stop waiting for one that is silent for long.
+	busyInterval = 30 * time.Second
 	// lastReportTimeout bounds the reports at the end of the command. Without them, nodes only keep more.
 	lastReportTimeout = 2 * time.Second
 )
@@ -28,6 +32,9 @@ type reporter struct {
 	run         sheaf.RunID
 	destination string
 	isTemporary bool
+	uploads     *outbucket.Queue // nil without a bucket
+	// isFetching is set during downloads. A command that only waits, as for a lost output, must not hold back the task that it waits for.
+	isFetching atomic.Bool
 
 	wake  chan struct{}
 	stop  context.CancelFunc
@@ -38,22 +45,24 @@ type reporter struct {
 	count        int   // of all that were placed
 }
 
-// startReporter reports in the background, also after ctx is done. close must follow.
-func startReporter(ctx context.Context, client *api.Client, run sheaf.RunID, destination string, isTemporary bool) *reporter {
-	r := &reporter{client: client, run: run, destination: destination, isTemporary: isTemporary, wake: make(chan struct{}, 1),
-		ended: make(chan struct{})}
+// start reports in the background, also after ctx is done. close must follow.
+func (r *reporter) start(ctx context.Context) {
+	r.wake, r.ended = make(chan struct{}, 1), make(chan struct{})
 	ctx, r.stop = context.WithCancel(context.WithoutCancel(ctx))
 	go func() {
 		defer close(r.ended)
-		for ctx.Err() == nil {
+		for ticks := time.Tick(busyInterval); ctx.Err() == nil; {
 			select {
+			case <-ticks:
+				if r.isFetching.Load() || r.uploads != nil && r.uploads.Len() > 0 {
+					_ = r.client.Placed(ctx, string(r.run), api.PlacedRequest{}) // the next one may arrive
+				}
 			case <-r.wake:
 				_ = wait.Sleep(ctx, r.flush(ctx)) // the loop checks ctx
 			case <-ctx.Done():
 			}
 		}
 	}()
-	return r
 }
 
 func (r *reporter) add(partition int, isPlaced bool) {
