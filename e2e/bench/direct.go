@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	directObjects, directObjectBytes = 96, 500_000
+	directObjects, directObjectBytes = 96, 1_000_000
 	// directTarget is the time of eight nodes, in times that of two.
 	directTarget = 0.35
 	// relayedTarget is the percentage of the outputs that may cross the link of the user, or that of the leader and holder.
@@ -84,7 +84,7 @@ func (b *bench) direct(ctx context.Context) error {
 	return s.directMemory(ctx)
 }
 
-// directMemory compares a node's peak memory for one object, and then for a larger one.
+// directMemory compares a node's peak memory for one object, and then for a larger one. Both fill the buffers for parts.
 func (s shellBench) directMemory(ctx context.Context) error {
 	l, err := s.startLANWith(ctx, "agent", lanOptions{nodes: 1, start: (*lan).startPool})
 	if err != nil {
@@ -92,7 +92,7 @@ func (s shellBench) directMemory(ctx context.Context) error {
 	}
 	defer l.stop()
 	var peaks []float64
-	for i, size := range []int{200e6, 2000e6} {
+	for i, size := range []int{1e9, 4e9} {
 		if _, err := l.measure(ctx, bucketOutputs{fmt.Sprint("large", i), 1, s.scaled(size)}.job()); err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (s shellBench) directMemory(ctx context.Context) error {
 		}
 		peaks = append(peaks, megabytes(peak))
 	}
-	s.add(Figure{Key: "direct.memory", Name: "a node's memory for an object of 2 GB, in times that for 200 MB", Value: peaks[1] / peaks[0],
+	s.add(Figure{Key: "direct.memory", Name: "a node's memory for an object of 4 GB, in times that for 1 GB", Value: peaks[1] / peaks[0],
 		Unit: "x", Target: 1.2, AtMost: true, Detail: fmt.Sprintf("%.0f and %.0f MB", peaks[1], peaks[0])})
 	return nil
 }
