@@ -30,6 +30,11 @@ func (c *Client) DeletePool(ctx context.Context, name string) error {
 	return c.send(ctx, http.MethodDelete, poolPath(name), nil, nil)
 }
 
+// ReportEnded tells the leader that a node of a pool is gone.
+func (c *Client) ReportEnded(ctx context.Context, pool string, ended sheaf.EndedLaunch) error {
+	return c.send(ctx, http.MethodPost, poolPath(pool)+"/ended", nil, ended)
+}
+
 // ReportLauncher tells the leader what the launcher of a pool is doing. The leader forgets a report after 90 seconds.
 func (c *Client) ReportLauncher(ctx context.Context, pool string, report sheaf.LauncherReport) error {
 	return c.send(ctx, http.MethodPut, poolPath(pool)+"/launcher", nil, report)

@@ -64,3 +64,17 @@ func (s *Server) ReportLauncher(pool string, report sheaf.LauncherReport) error 
 	t.Evaluator.ReportLauncher(pool, report)
 	return nil
 }
+
+// ReportEnded ends the lease of a pool's node whose process is gone.
+func (s *Server) ReportEnded(ctx context.Context, pool string, ended sheaf.EndedLaunch) error {
+	t, err := s.currentTerm()
+	if err != nil {
+		return err
+	}
+	for n := range t.Snapshot().Nodes() {
+		if n.Transient != nil && n.Transient.Pool == pool && ended.Launch != "" && n.Attributes[sheaf.LaunchAttribute] == ended.Launch {
+			return t.Liveness.Ended(ctx, n, ended.OutOfMemory)
+		}
+	}
+	return nil // it has left in order, or never joined
+}

@@ -105,6 +105,7 @@ type PoolStatus struct {
 	Excluded []ExcludedRun   `json:"excluded,omitempty"` // runs whose work does not count
 	Report   *LauncherReport `json:"report,omitempty"`   // nil if no launcher is running
 	Summary  string          `json:"summary"`            // what is being started, or why nothing is
+	Shapes   []ShapeDemand   `json:"shapes,omitempty"`   // divides Desired, if its pods are made to measure
 }
 
 // PoolMember is a ready node of a pool.
@@ -113,6 +114,14 @@ type PoolMember struct {
 	Launch string `json:"launch,omitempty"` // ID of the launch that started it
 	// Mismatch explains why the node can take none of the work that counts for its pool, although the template can.
 	Mismatch string `json:"mismatch,omitempty"`
+	IsBusy   bool   `json:"busy,omitempty"` // it has work
+}
+
+// EndedLaunch is a launcher's report that a node's process is gone. The leader need not wait for its lease.
+type EndedLaunch struct {
+	Launch string `json:"launch"` // its name
+	// OutOfMemory is the execution that ran alone when the node was killed for its memory. That fails instead of being lost.
+	OutOfMemory ExecutionID `json:"out_of_memory,omitempty"`
 }
 
 // ExcludedRun is a run of a pool's namespaces whose waiting work does not count for it.

@@ -122,6 +122,8 @@ var endpoints = []endpoint{
 	jsonEndpoint("DELETE", "/v1/pool/{pool}", WriteNodes, scopeGlobal, "Delete a pool; its nodes stay", 0, (*API).deletePool),
 	jsonEndpoint("PUT", "/v1/pool/{pool}/launcher", WriteNodes, scopeGlobal, "Report what the launcher of a pool is doing",
 		maxSmallBody, (*API).reportLauncher),
+	jsonEndpoint("POST", "/v1/pool/{pool}/ended", WriteNodes, scopeGlobal, "Report that a node of a pool is gone", maxSmallBody,
+		(*API).reportEnded),
 	// Anyone may list the regions' names: callers need them to name a region, and their permissions differ by region.
 	jsonEndpoint("GET", "/v1/regions", Anyone, scopeGlobal, "List the names of the regions", 0, (*API).regionNames),
 	jsonEndpoint("GET", "/v1/regions/status", ReadAgent, scopeGlobal,

@@ -50,6 +50,13 @@ func (a *API) deletePool(ctx context.Context, in *PoolParams) (*struct{}, error)
 	return nil, a.Server.DeletePool(ctx, in.Pool)
 }
 
+func (a *API) reportEnded(ctx context.Context, in *struct {
+	PoolParams
+	Body sheaf.EndedLaunch
+}) (*struct{}, error) {
+	return nil, a.Server.ReportEnded(ctx, in.Pool, in.Body)
+}
+
 func (a *API) reportLauncher(_ context.Context, in *struct {
 	PoolParams
 	Body sheaf.LauncherReport

@@ -80,11 +80,13 @@ type Pool struct {
 	Counted  map[sheaf.RunID]bool    // runs whose waiting work counts for it
 	Excluded map[sheaf.RunID]string  // other runs that wait, with the reason
 	Mismatch map[sheaf.NodeID]string // its nodes that can take none of the work that counts
+	Busy     map[sheaf.NodeID]bool   // its nodes that have work
 
 	spec     sheaf.Pool
 	template scheduler.Node
 	load     float64
-	isProbed bool // work has passed it over; it gets one more node, whose launch shows when it works again
+	shapes   []shapeLoad // of a pool of pods
+	isProbed bool        // work has passed it over; it gets one more node, whose launch shows when it works again
 	useful   map[sheaf.NodeID]bool
 }
 
@@ -111,7 +113,7 @@ func Compute(cluster Cluster) map[string]*Pool {
 	c := calculator{cluster, map[string]*Pool{}, map[sheaf.NodeID]float64{}, map[string]state.Amounts{}}
 	for _, p := range c.Pools {
 		c.pools[p.Name] = &Pool{Counted: map[sheaf.RunID]bool{}, Excluded: map[sheaf.RunID]string{}, Mismatch: map[sheaf.NodeID]string{},
-			spec: p, template: Template(p, c.LogLevel), useful: map[sheaf.NodeID]bool{}}
+			spec: p, template: Template(p, c.LogLevel), useful: map[sheaf.NodeID]bool{}, Busy: map[sheaf.NodeID]bool{}}
 	}
 	for i := range c.Work {
 		c.Work[i].measure()
@@ -154,8 +156,8 @@ func (c *calculator) addRunning(w Work) (running int) {
 		slots := w.slots(n)
 		count := min(assigned, slots)
 		if p := c.poolOf(n); p != nil {
-			p.load += float64(count) / float64(p.slots(w))
-			p.useful[id] = true
+			p.addLoad(w, count)
+			p.useful[id], p.Busy[id] = true, true
 		} else if w.Kind != scheduler.Split { // a split takes no slot
 			count = c.take(id, slots, count)
 		}
@@ -251,12 +253,12 @@ func (c *calculator) addWaiting(w Work, running int) {
 	c.exclude(w, "it counts for pool "+p.spec.Name)
 	delete(p.Excluded, w.Run)
 	p.Counted[w.Run] = true
-	p.load += float64(waiting) / float64(p.slots(w))
+	p.addLoad(w, waiting)
 	for _, n := range nodes {
 		if c.poolOf(n.Node) != p {
 			continue
 		}
-		if reason, ok := reasons[n.ID]; ok && !slices.Contains(passingCodes, reason.Code) {
+		if reason, ok := reasons[n.ID]; ok && !slices.Contains(passingCodes, reason.Code) && !n.IsPod() {
 			p.Mismatch[n.ID] = reason.Text
 		} else {
 			p.useful[n.ID] = true

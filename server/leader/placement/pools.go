@@ -139,6 +139,7 @@ func (e *Evaluator) Pools(visible func(namespace string) bool) []sheaf.PoolStatu
 	list := []sheaf.PoolStatus{}
 	for p := range snap.Pools() {
 		status := e.poolStatus(snap, p, demands[p.Name])
+		status.Shapes = slices.DeleteFunc(status.Shapes, func(s sheaf.ShapeDemand) bool { return !visible(s.Shape.Namespace) })
 		for _, id := range slices.Sorted(maps.Keys(demands[p.Name].Excluded)) {
 			if ns := snap.Run(id).Job.Namespace; len(status.Excluded) < maxExcluded && slices.Contains(p.Namespaces, ns) && visible(ns) {
 				status.Excluded = append(status.Excluded, sheaf.ExcludedRun{Run: id, Namespace: ns, Reason: demands[p.Name].Excluded[id]})
@@ -151,11 +152,11 @@ func (e *Evaluator) Pools(visible func(namespace string) bool) []sheaf.PoolStatu
 
 func (e *Evaluator) poolStatus(snap *state.Snapshot, p *state.Pool, d *demand.Pool) sheaf.PoolStatus {
 	s := sheaf.PoolStatus{Pool: p.Pool, Version: p.Modified, Group: launchGroup(snap.Cluster().ID, p.Name), Needed: d.Needed,
-		Desired: min(d.Needed, p.Max), Nodes: []sheaf.PoolMember{}}
+		Desired: min(d.Needed, p.Max), Nodes: []sheaf.PoolMember{}, Shapes: d.Shapes()}
 	for n := range snap.Nodes() {
 		if n.Transient != nil && n.Transient.Pool == p.Name && n.Status == sheaf.NodeReady && n.Joined {
 			s.Nodes = append(s.Nodes,
-				sheaf.PoolMember{Name: n.Name, Launch: n.Attributes[sheaf.LaunchAttribute], Mismatch: d.Mismatch[n.ID]})
+				sheaf.PoolMember{Name: n.Name, Launch: n.Attributes[sheaf.LaunchAttribute], Mismatch: d.Mismatch[n.ID], IsBusy: d.Busy[n.ID]})
 		}
 	}
 	e.pools.mu.Lock()

@@ -1,0 +1,127 @@
+package sheaf
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+)
+
+const (
+	// ShapeAttribute is the attribute of a node that is a pod of one shape. It has the key of that shape, or AnyShape in the template of a
+	// pool whose pods are made to measure.
+	ShapeAttribute = "pool.shape"
+	// AnyShape stands for every shape that fits into a template.
+	AnyShape = "*"
+
+	// podMemoryPerCore is the memory of a task that states none.
+	podMemoryPerCore Size = 2 << 30
+)
+
+// podScratch are the directories that every pod empties for each task.
+var podScratch = []string{"/run", "/tmp", "/var/tmp"}
+
+// PodShape is what cannot change during the life of a pod. Tasks of one shape share pods, one at a time.
+type PodShape struct {
+	Namespace string     `json:"namespace"` // of Sheaf
+	Driver    string     `json:"driver"`    // that the pod stands in for
+	Image     string     `json:"image"`     // as the job names it
+	Mounts    []PodMount `json:"mounts"`    // by path
+	Cores     int        `json:"cores"`     // of a task
+	Memory    Size       `json:"memory"`    // the most that a task may use
+	// HasLimit says that each attempt has its own limit of memory, up to Memory.
+	HasLimit bool         `json:"has_limit,omitempty"`
+	Disk     Size         `json:"disk,omitempty"`    // of a task; 0 leaves it to Kubernetes
+	Devices  []PoolDevice `json:"devices,omitempty"` // of a task
+}
+
+// PodMount is a directory of a pod that each task gets anew.
+type PodMount struct {
+	Path     string `json:"path"`                // absolute
+	ReadOnly bool   `json:"read_only,omitempty"` // it has inputs or secrets
+}
+
+// ShapeDemand is the part of a pool's demand that needs pods of one shape.
+type ShapeDemand struct {
+	Shape   PodShape `json:"shape"`   // of the pods
+	Desired int      `json:"desired"` // pods, within the pool's max
+}
+
+// ShapeOf returns the shape of the pods for a job's task.
+func ShapeOf(job *Job) PodShape {
+	t, r := &job.Task, job.Task.Resources
+	image, _ := t.Config["image"].(string)
+	s := PodShape{Namespace: cmp.Or(job.Namespace, DefaultNamespace), Driver: t.Driver, Image: TrimImageScheme(image),
+		Mounts: podMounts(job), Cores: cmp.Or(r.Cores, (r.CPU+templateMHz-1)/templateMHz, 1)}
+	s.HasLimit = r.Limits().Memory > 0 && !r.IsUnstated("memory")
+	if s.Memory = r.Memory; !s.HasLimit {
+		s.Memory = Size(s.Cores) * podMemoryPerCore
+	}
+	s.Memory = max(s.Memory, job.Retry.MaxMemory)
+	if !r.IsUnstated("disk") {
+		s.Disk = r.Limits().Disk
+	}
+	for _, d := range r.Devices {
+		s.Devices = append(s.Devices, PoolDevice{Kind: d.Kind(), Count: d.Count})
+	}
+	return s
+}
+
+func podMounts(job *Job) (mounts []PodMount) {
+	add := func(dir string, isReadOnly bool) {
+		if path.IsAbs(dir) && !slices.ContainsFunc(mounts, func(m PodMount) bool { return m.Path == dir }) {
+			mounts = append(mounts, PodMount{dir, isReadOnly})
+		}
+	}
+	for _, in := range job.Inputs {
+		if w := job.Task.Workspace; w == nil || !slices.Contains([]string{w.Project, w.Shared, w.Items}, in.Name) {
+			add(in.Mount, true)
+		}
+	}
+	for _, out := range job.Outputs {
+		add(out.Path, false)
+	}
+	for _, secret := range job.Task.Secrets {
+		add(path.Dir(secret.File), true)
+	}
+	for _, dir := range podScratch {
+		add(dir, false)
+	}
+	slices.SortFunc(mounts, func(a, b PodMount) int { return cmp.Compare(a.Path, b.Path) })
+	return mounts
+}
+
+// Key identifies a shape.
+func (s PodShape) Key() string {
+	text, _ := json.Marshal(s) // it has only plain values
+	sum := sha256.Sum256(text)
+	return fmt.Sprintf("%x", sum[:8])
+}
+
+// CheckPodTask returns why no pod can run a job's task, or nil.
+func CheckPodTask(job *Job) error {
+	t := &job.Task
+	image, _ := t.Config["image"].(string)
+	_, _, isArchive := CutArchive(image)
+	switch {
+	case !t.IsContainer():
+		return Invalid.New("a pod needs a task with an image").WithHint(`write driver = "containerd" and config { image = "…" }`)
+	case isArchive:
+		return Invalid.New("Kubernetes cannot load an archive").WithHint("push the image to a registry")
+	case t.Config[EntrypointArgument] == nil:
+		return Invalid.New("Kubernetes does not reveal the entrypoint of an image").WithHint("set entrypoint in the task's config")
+	case t.HasWritableRoot():
+		return Invalid.New("tasks share a pod in turn, so its root is not writable").WithHint("write to an output, or to /tmp")
+	case t.Config[RegistrySecret] != nil:
+		return Invalid.New("Kubernetes pulls the image itself").WithHint("replace registry_secret by imagePullSecrets in a -pod file")
+	case t.Worker != nil && len(podMounts(job)) > len(podScratch):
+		return Invalid.New("the mounts of a pod cannot change under a worker").
+			WithHint("leave the worker out, or use agent run -worker with local files")
+	}
+	return nil
+}
+
+// IsPod reports whether a node is a pod of one shape, or the template of such pods.
+func (n *Node) IsPod() bool { return n.Transient != nil && n.Attributes[ShapeAttribute] != "" }
