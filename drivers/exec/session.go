@@ -250,7 +250,8 @@ func (e *execution) kill(signal syscall.Signal) {
 		e.command.Signal(signal)
 		return
 	}
-	spareRuntime := e.command != nil && signal != syscall.SIGKILL // it would pass the signal on, and the task would get it twice
+	// A runtime would pass the signal on, and the task would get it twice.
+	spareRuntime := e.command != nil && e.command.Dir == "" && signal != syscall.SIGKILL
 	if !e.foreground && !spareRuntime {
 		_ = syscall.Kill(-e.pid, signal)
 		return

@@ -1,0 +1,30 @@
+// Package pod has what a launcher and the agent in its pods agree on.
+package pod
+
+import (
+	"strconv"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+const (
+	// Root is a pod's one volume. Each mount of its shape is a directory of it, so that files get there by a link or a rename.
+	Root = "/.sheaf"
+	// AgentFile is the agent, which the pod's image lacks.
+	AgentFile = Root + "/agent"
+	// TokenFile has the join token until the client has read it, and ConfigFile the client's configuration.
+	TokenFile, ConfigFile = Root + "/token", Root + "/client.hcl"
+	// SettingsVariable has the [Settings] as JSON, and DiskVariable the bytes above which Kubernetes evicts the pod.
+	SettingsVariable, DiskVariable = "SHEAF_POD", "SHEAF_POD_DISK"
+	// RunningPrefix precedes the ID of the running execution in the container's last message.
+	RunningPrefix = "running "
+)
+
+// Settings are what a launcher tells the client in a pod.
+type Settings struct {
+	Shape  sheaf.PodShape
+	Digest string // of its image
+}
+
+// MountDir returns the directory of a shape's mount, relative to Root.
+func MountDir(index int) string { return "mounts/" + strconv.Itoa(index) }

@@ -1,0 +1,116 @@
+// Package relay is the one pod through which all others get the agent, and reach a server outside of Kubernetes. Their TLS passes through
+// it and through one `kubectl exec`, which may be replaced at any time.
+package relay
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/yamux"
+
+	"github.com/sheaf-run/agent/internal/pod"
+	"github.com/sheaf-run/agent/internal/tunnel"
+)
+
+const (
+	// Name and PipeName follow `agent plugin`.
+	Name, PipeName = "pod-relay", "pod-pipe"
+	// RPCPort and AgentPort are for the other pods.
+	RPCPort, AgentPort = "7611", "7610"
+	// LauncherTimeout is how long the relay outlives its launcher. Kubernetes then deletes all that it owns.
+	LauncherTimeout = time.Minute
+
+	pipeAddress = "127.0.0.1:7613"
+	// startTimeout is how long a pipe waits for the relay to listen.
+	startTimeout = 10 * time.Second
+)
+
+// Main runs the relay.
+func Main() int {
+	var listeners []net.Listener
+	for _, address := range []string{":" + RPCPort, ":" + AgentPort, pipeAddress} {
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return 1
+		}
+		listeners = append(listeners, l)
+	}
+	var current atomic.Pointer[yamux.Session]
+	go serve(listeners[0], func(c net.Conn) {
+		if s := current.Load(); s != nil {
+			if stream, err := s.Open(); err == nil {
+				tunnel.Splice(c, stream)
+			}
+		}
+	})
+	files := &http.Server{ReadHeaderTimeout: LauncherTimeout,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, pod.AgentFile) })}
+	go func() { _ = files.Serve(listeners[1]) }() // the other pods report that they cannot reach it
+	go serve(listeners[2], func(c net.Conn) {
+		s := newSession(c, yamux.Client)
+		if old := current.Swap(s); old != nil {
+			_ = old.Close() // it may be broken
+		}
+		<-s.CloseChan()
+	})
+	for seen := time.Now(); time.Since(seen) < LauncherTimeout; time.Sleep(time.Second) {
+		if s := current.Load(); s != nil && !s.IsClosed() {
+			seen = time.Now()
+		}
+	}
+	return 0
+}
+
+// serve handles each connection concurrently, and then closes it.
+func serve(l net.Listener, handle func(net.Conn)) {
+	for {
+		c, err := l.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer c.Close()
+			handle(c)
+		}()
+	}
+}
+
+// PipeMain joins stdin and stdout to the relay of this pod.
+func PipeMain() int {
+	c, err := net.Dial("tcp", pipeAddress)
+	for began := time.Now(); err != nil && time.Since(began) < startTimeout; {
+		time.Sleep(50 * time.Millisecond)
+		c, err = net.Dial("tcp", pipeAddress)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	go func() {
+		defer c.Close()
+		_, _ = io.Copy(c, os.Stdin) // any end is that of the pipe
+	}()
+	_, _ = io.Copy(os.Stdout, c)
+	return 0
+}
+
+// Forward connects the pods behind a pipe to a server, until the pipe ends. It reports whether the relay has ever answered.
+func Forward(pipe io.ReadWriteCloser, server string) bool {
+	s := newSession(pipe, yamux.Server)
+	defer s.Close()
+	if _, err := s.Ping(); err != nil {
+		return false
+	}
+	serve(s, func(stream net.Conn) {
+		if c, err := net.Dial("tcp", server); err == nil {
+			tunnel.Splice(stream, c)
+		}
+	})
+	return true
+}
