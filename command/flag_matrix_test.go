@@ -43,6 +43,7 @@ var flagSamples = map[string]string{
 // runSamples has the values for the flags that only `agent run` has, or that have another meaning or default there.
 var runSamples = map[string]string{
 	"image": "docker-archive:missing.tar", "done": "more", "done-by": "a",
+	"kubectl": "-nteam", "pod": "missing.yaml", "relay-image": "other",
 	"project": "more", "nodes": "2", "walltime": "1h", "sbatch": "-pshort", "advertise": "login", "ignore": "more",
 	"n": "2", "on": "moon", "gpus": "99", "retries": "1", "timeout": "1m", "tolerate": "1", "stop-after": "1", "conda": "missing.yml",
 }

@@ -43,7 +43,7 @@ const (
 // Kind adds the flags of this target, and returns its row.
 func Kind(flags *pflag.FlagSet) target.Kind {
 	binaries := flags.StringArray("agent-binary", nil,
-		"with -on ssh or -via: the agent's `FILE` for hosts of another architecture; may be repeated")
+		"with -on ssh, -on kubernetes or -via: the agent's `FILE` for hosts of another architecture; may be repeated")
 	hostCache := flags.String("host-cache", "",
 		"with -on ssh: hosts keep the files that they get in this `PATH`, below their home unless it is absolute")
 	return target.Kind{

@@ -1,0 +1,57 @@
+package kube
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+func TestPlan(t *testing.T) {
+	a, b := sheaf.PodShape{Image: "a"}, sheaf.PodShape{Image: "b"}
+	for _, tt := range []struct {
+		name, pods     string // all of shape a
+		wantA, wantB   int
+		create, remove string
+	}{
+		{"from nothing", "", 2, 1, "[a a b]", "[]"},
+		{"idle pods stay while there is room", "idle1 idle2", 0, 1, "[b]", "[]"},
+		{"at max, an idle pod of another shape leaves", "busy idle1 idle2", 1, 1, "[]", "[idle1]"},
+		{"a busy pod never does", "busy busy busy", 2, 1, "[]", "[]"},
+		{"one that leaves already makes the room", "leaving idle1 idle2", 0, 1, "[]", "[]"},
+	} {
+		pool := sheaf.PoolStatus{Pool: sheaf.Pool{Max: 3}, Nodes: []sheaf.PoolMember{{Launch: "busy", IsBusy: true}},
+			Shapes: []sheaf.ShapeDemand{{Shape: a, Desired: tt.wantA}, {Shape: b, Desired: tt.wantB}}}
+		var pods []podStatus
+		for name := range strings.FieldsSeq(tt.pods) {
+			var p podStatus
+			p.Metadata.Name, p.Metadata.Labels = name, map[string]string{shapeLabel: a.Key()}
+			if name == "leaving" {
+				p.Metadata.DeletionTimestamp = time.Now()
+			}
+			pods = append(pods, p)
+		}
+		shapes, remove := plan(pool, pods)
+		var create []string
+		for _, s := range shapes {
+			create = append(create, s.Image)
+		}
+		if fmt.Sprint(create) != tt.create || fmt.Sprint(remove) != tt.remove {
+			t.Errorf("%s: got %v and %v, want %s created and %s removed", tt.name, create, remove, tt.create, tt.remove)
+		}
+	}
+}
+
+func TestMerge(t *testing.T) {
+	base := object{"containers": list{object{"name": "task", "env": list{"a"}, "limits": object{"cpu": 1, "memory": 2}}},
+		"volumes": list{"own"}}
+	patch := object{"containers": list{object{"env": list{"b"}, "limits": object{"cpu": 4}}}, "volumes": list{"theirs"}, "priority": 1}
+	got, _ := json.Marshal(merge(base, patch))
+	const want = `{"containers":[{"env":["a","b"],"limits":{"cpu":4,"memory":2},"name":"task"}],"priority":1,"volumes":["own","theirs"]}`
+	if string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
