@@ -109,7 +109,7 @@ func TestPages(t *testing.T) {
 		// These have no examples, and would share their machines with docs/security.md and README.md.
 		isNamesake := filepath.Base(f) == "SECURITY.md" || strings.HasSuffix(f, "docs/README.md")
 		return isNamesake || f == guideFile || f == regionsFile || f == membersFile || f == recipesFile ||
-			filepath.Base(f) == "python.md" // see e2e/python
+			filepath.Base(f) == "python.md" || filepath.Base(f) == "pods.md" // see e2e/python and e2e/kubernetes
 	})
 	var machines []machine
 	for i, f := range files {

@@ -1,0 +1,124 @@
+//go:build kubernetes
+
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-containerregistry/pkg/name"
+	"github.com/google/go-containerregistry/pkg/registry"
+	"github.com/google/go-containerregistry/pkg/v1/remote"
+
+	"github.com/sheaf-run/agent/drivers/containerd/containerdtest"
+	"github.com/sheaf-run/agent/e2e/harness"
+)
+
+// timeout bounds a script, and the removal of what it has left.
+const timeout = 3 * time.Minute
+
+// ownRegistry is where the kubelet of with-cluster finds the images of Docker Hub. It is empty for another cluster.
+var ownRegistry = os.Getenv("SHEAF_TEST_REGISTRY")
+
+func TestMain(m *testing.M) {
+	harness.Suite{Tools: []string{"kubectl"}, Setup: func() error {
+		if os.Getenv("SHEAF_TEST_KUBECONFIG") == "" {
+			return errors.New("run these tests with make kubernetes-test")
+		}
+		if ownRegistry == "" {
+			return nil
+		}
+		l, err := net.Listen("tcp", ownRegistry)
+		if err == nil {
+			go func() { _ = http.Serve(l, registry.New(registry.Logger(log.New(io.Discard, "", 0)))) }()
+		}
+		return err
+	}}.Main(m)
+}
+
+func push(t *testing.T, ref string, image containerdtest.Image) {
+	t.Helper()
+	if ownRegistry == "" {
+		return
+	}
+	tag, err := name.NewTag(ownRegistry + "/" + ref)
+	if err == nil {
+		err = remote.Write(tag, containerdtest.Build(t, image))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func busybox(t *testing.T) containerdtest.Image {
+	image := containerdtest.Busybox(t)
+	for _, applet := range strings.Fields("awk chmod cp gunzip mv timeout uname wget") {
+		image.Links["bin/"+applet] = "busybox"
+	}
+	return image
+}
+
+// team is a user with a directory and a namespace.
+type team struct {
+	t              *testing.T
+	dir, namespace string
+}
+
+// prelude defines k, which is the administrator's kubectl, and run, which is the user's command. Its pods request little, so that
+// several fit on a small machine.
+const prelude = `k() { kubectl -n $NAMESPACE "$@"; }
+user=(-on kubernetes -kubectl "--as user -n $NAMESPACE" -pod ../small.yaml)
+run() { agent run "${user[@]}" "$@"; }
+await() { until eval "$1" &> /dev/null; do sleep 0.5; done; }
+workers() { k get pods -l sheaf-shape -o name "$@"; }
+`
+
+// newTeam creates a namespace, which must be empty again when the test has ended.
+func newTeam(t *testing.T) *team {
+	t.Parallel()
+	pause := busybox(t)
+	push(t, "library/busybox:1.37", pause)
+	pause.Entrypoint = []string{"sleep", "1000000"}
+	push(t, "library/pause:1", pause)
+	u := &team{t, harness.TempDir(t), fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), os.Getpid())}
+	harness.WriteFile(t, u.dir+"/small.yaml", "spec: {containers: [{resources: {requests: {cpu: 10m, memory: 100Mi}}}]}")
+	harness.WriteFile(t, u.dir+"/work/.keep", "")
+	u.run(`k create namespace $NAMESPACE
+		k label namespace $NAMESPACE pod-security.kubernetes.io/enforce=restricted
+		k create rolebinding user --clusterrole edit --user user
+		await 'k get serviceaccount default'`)
+	t.Cleanup(func() {
+		u.run(`await '[ -z "$(k get pods,jobs,secrets -o name)" ]'; k delete namespace $NAMESPACE --wait=false`)
+	})
+	return u
+}
+
+// run runs a script that must succeed, and print some texts.
+func (u *team) run(script string, texts ...string) {
+	u.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "bash", "-ec", prelude+script)
+	cmd.Dir, cmd.WaitDelay = u.dir+"/work", time.Second
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+os.Getenv("SHEAF_TEST_KUBECONFIG"), "NAMESPACE="+u.namespace, "HOME="+u.dir,
+		"PATH="+harness.Dir+":"+os.Getenv("PATH"))
+	out, err := cmd.CombinedOutput()
+	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		u.t.Fatalf("%s\ngot %v and\n%s", script, err, out)
+	}
+	for _, text := range texts {
+		if !strings.Contains(string(out), text) {
+			u.t.Errorf("%s\ngot\n%s\nwant %q", script, out, text)
+		}
+	}
+}
