@@ -251,7 +251,7 @@ kubernetes-test: system-packages ## test -on kubernetes with a real kubelet, und
 	$(GO) mod download # the cluster has no network
 	$(AS_ROOT) SHEAF_TEST_KUBECONFIG="$${SHEAF_TEST_KUBECONFIG:-}" \
 	  e2e/pools/with-conda kubelet 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 etcd' \
-	  e2e/kubernetes/with-cluster $(LONG_TEST) -tags $(TAGS),kubernetes -parallel 3 -timeout 30m ./e2e/kubernetes
+	  e2e/kubernetes/with-cluster $(LONG_TEST) -tags $(TAGS),kubernetes -parallel 2 -timeout 30m ./e2e/kubernetes
 
 python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter; run 500 jobs of Snakemake
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long

@@ -9,7 +9,7 @@ const waiting = `agent run "${user[@]}" -image busybox:1.37 -j 2 -sweep i=1..2 -
 	'echo item {i} is $SHEAF_EXECUTION_ID > /tmp/up; until [ -e /tmp/go ]; do sleep 0.5; done; cat /tmp/up' > printed & command=$!
 each() { for pod in $(workers --field-selector status.phase=Running); do k exec $pod -c task -- "$@" && echo; done; }
 running() { await '[ $(each test -e /tmp/up | wc -l) = 2 ]'; }
-finish() { while kill -0 $command 2> /dev/null; do each touch /tmp/go &> /dev/null || true; sleep 0.5; done; wait $command; }
+finish() { while kill -0 $command 2> /dev/null; do each touch /tmp/go &> /dev/null || true; sleep 2; done; wait $command; }
 running
 `
 

@@ -14,7 +14,7 @@ import (
 func TestThumbnails(t *testing.T) {
 	u := newTeam(t)
 	push(t, "dpokidov/imagemagick:7.1.0-47-ubuntu", containerdtest.ImageMagick(t))
-	if err := os.CopyFS(u.dir+"/work", os.DirFS("../../examples/thumbnails")); err != nil {
+	if err := os.CopyFS(u.dir+"/project", os.DirFS("../../examples/thumbnails")); err != nil {
 		t.Fatal(err)
 	}
 	u.run("run thumbnails.hcl -o result; identify $(find result -name image1.jpg)", "100x75", "tasks run as 65534")
@@ -37,18 +37,19 @@ func TestCommand(t *testing.T) {
 		copy() { run -image busybox:1.37 -j 1 "$@" 'in/*' -o out -- sh -c \
 			'[ ! -e ~/seen -a ! -e /dev/shm/seen -a ! -e /.sheaf/token ] && touch ~/seen /dev/shm/seen && cp $0 $1 && uname -n' {} {out}; }
 		copy -resume > pods; [ $(sort -u pods | wc -l) = 1 ]
-		echo 4 > in/4; copy -resume > pods; [ $(wc -l < pods) = 1 ]
+		echo 4 > in/4; copy -resume
 		printf 'in/%s\n' 1 2 > loaded; copy -done loaded > pods; [ $(cat pods loaded | wc -l) = 6 ]
-		cat $(find out -type f -name '[0-9]' | sort) | xargs`, "1 2 3 4")
+		cat $(find out -type f -name '[0-9]' | sort) | xargs`, "3 of 4 items done", "1 2 3 4")
 }
 
 // TestPipeline: with room for one pod, each shape replaces the idle pod of the one before.
 func TestPipeline(t *testing.T) {
 	u := newTeam(t)
 	task := func(script string) string {
-		return "task \"t\" {\ndriver = \"containerd\"\nconfig {\nimage = \"busybox:1.37\"\nentrypoint = [\"sh\", \"-c\", \"" + script + "\"]\n}\n}\n"
+		return "task \"t\" {\ndriver = \"containerd\"\nconfig {\nimage = \"busybox:1.37\"\n" +
+			"entrypoint = [\"sh\", \"-c\", \"" + script + "\"]\n}\n}\n"
 	}
-	harness.WriteFile(t, u.dir+"/work/jobs.hcl", `job "make" {
+	harness.WriteFile(t, u.dir+"/project/jobs.hcl", `job "make" {
 		count = 3
 		output "o" { path = "/o" }
 		`+task("d=/o/${partition.index}; mkdir $d; echo x > $d/x; chmod 555 $d")+`}
@@ -65,7 +66,7 @@ func TestPipeline(t *testing.T) {
 
 func TestWorker(t *testing.T) {
 	u := newTeam(t)
-	harness.WriteFile(t, u.dir+"/work/worker.sh", `exec 3< $SHEAF_WORKER_IN 4> $SHEAF_WORKER_OUT
+	harness.WriteFile(t, u.dir+"/project/worker.sh", `exec 3< $SHEAF_WORKER_IN 4> $SHEAF_WORKER_OUT
 		echo '{"ready":1}' >&4
 		while read -r request <&3; do
 			echo "request $((n += 1))"

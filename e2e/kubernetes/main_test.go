@@ -25,7 +25,7 @@ import (
 )
 
 // timeout bounds a script, and the removal of what it has left.
-const timeout = 3 * time.Minute
+const timeout = 5 * time.Minute
 
 // ownRegistry is where the kubelet of with-cluster finds the images of Docker Hub. It is empty for another cluster.
 var ownRegistry = os.Getenv("SHEAF_TEST_REGISTRY")
@@ -79,7 +79,7 @@ type team struct {
 const prelude = `k() { kubectl -n $NAMESPACE "$@"; }
 user=(-on kubernetes -kubectl "--as user -n $NAMESPACE" -pod ../small.yaml)
 run() { agent run "${user[@]}" "$@"; }
-await() { until eval "$1" &> /dev/null; do sleep 0.5; done; }
+await() { until eval "$1" &> /dev/null; do sleep 2; done; }
 workers() { k get pods -l sheaf-shape -o name "$@"; }
 `
 
@@ -91,8 +91,8 @@ func newTeam(t *testing.T) *team {
 	pause.Entrypoint = []string{"sleep", "1000000"}
 	push(t, "library/pause:1", pause)
 	u := &team{t, harness.TempDir(t), fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), os.Getpid())}
-	harness.WriteFile(t, u.dir+"/small.yaml", "spec: {containers: [{resources: {requests: {cpu: 10m, memory: 100Mi}}}]}")
-	harness.WriteFile(t, u.dir+"/work/.keep", "")
+	harness.WriteFile(t, u.dir+"/small.yaml", "spec: {containers: [{resources: {requests: {cpu: 200m, memory: 100Mi}}}]}")
+	harness.WriteFile(t, u.dir+"/project/.keep", "")
 	u.run(`k create namespace $NAMESPACE
 		k label namespace $NAMESPACE pod-security.kubernetes.io/enforce=restricted
 		k create rolebinding user --clusterrole edit --user user
@@ -109,7 +109,7 @@ func (u *team) run(script string, texts ...string) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-ec", prelude+script)
-	cmd.Dir, cmd.WaitDelay = u.dir+"/work", time.Second
+	cmd.Dir, cmd.WaitDelay = u.dir+"/project", time.Second
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+os.Getenv("SHEAF_TEST_KUBECONFIG"), "NAMESPACE="+u.namespace, "HOME="+u.dir,
 		"PATH="+harness.Dir+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()

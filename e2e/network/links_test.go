@@ -162,27 +162,27 @@ func twoNamespaces(c *cluster, t *testing.T) {
 	c.checkCopies("sent by peers of the other namespace", m.links["client-2"].Out+m.links["client-3"].Out, modelBytes, 0, 0.2)
 }
 
-// evictedFile: a peer continues to serve a file that its cache has deleted.
+// evictedFile: a peer stops offering a file that its cache has deleted, so that its space is free. Others get it from the holder.
 func evictedFile(c *cluster, t *testing.T) {
-	c.readFromPeer("evicted", cacheBytes+1, func(peer *harness.Agent) {
+	c.readFromPeer("evicted", cacheBytes+1, 0, 0.05, func(peer *harness.Agent) {
 		harness.WaitFor(t, "the file is evicted", func() bool { return len(largeFiles(peer, "cache", cacheBytes)) == 0 })
 	})
 }
 
 // corruptPeer: the wrong blocks of a peer reach no task.
 func corruptPeer(c *cluster, _ *testing.T) {
-	c.readFromPeer("corrupt", modelBytes, func(peer *harness.Agent) { c.corrupt(peer, "cache") })
+	c.readFromPeer("corrupt", modelBytes, 0.05, 2.5, func(peer *harness.Agent) { c.corrupt(peer, "cache") })
 }
 
-// readFromPeer has one client fetch a file, and two more after a change to the first.
-func (c *cluster) readFromPeer(name string, size int, change func(peer *harness.Agent)) {
+// readFromPeer has one client fetch a file, and two more after a change to the first. That sends a number of copies within bounds.
+func (c *cluster) readFromPeer(name string, size int, minCopies, maxCopies float64, change func(peer *harness.Agent)) {
 	const offerTime = 30 * time.Second
 	dir := harness.RandomFiles(c.T, 1, size)
 	read, start := readAll(c.compute(name, dir, "1", 1), dir, 2), time.Now()
 	c.run(name+"-early", on("2"), read)
 	change(c.Clients[1])
 	if m := c.run(name+"-late", on("3-4"), read, "retry { attempts = 1 }"); time.Since(start) < offerTime {
-		c.checkCopies("sent by the peer", m.links["client-2"].Out, size, 0.05, 2.5)
+		c.checkCopies("sent by the peer", m.links["client-2"].Out, size, minCopies, maxCopies)
 	}
 }
 

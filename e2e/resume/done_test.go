@@ -41,7 +41,8 @@ func TestDoneItems(t *testing.T) {
 			want: "-done-by"},
 		"other directory, relative list": {line: once + `once c/* -- echo; cd c; exits 2 agent run -done ../L "$PWD/*" -- echo`,
 			stdout: "c/a\nc/b\n", want: "and write -done L"},
-		"other directory, piped paths": {line: `here=$PWD; load() { printf "$here/c/%s\n" a gone | agent run -done $here/L -- echo {/}; }; ` +
+		"other directory, piped paths": {line: `here=$PWD; ` +
+			`load() { printf "$here/c/%s\n" a gone | agent run -j1 -done $here/L -- echo {/}; }; ` +
 			`load; cd /; exits 2 load`, stdout: "a\ngone\n", want: "cd /"},
 		"other path of an item": {line: once + `ln -s c link; once link/a -- echo; exits 2 once c/a -- echo`, stdout: "link/a\n",
 			want: "another path"},
