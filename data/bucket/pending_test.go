@@ -52,7 +52,7 @@ func TestSweepSparesOthers(t *testing.T) {
 	defer func(before time.Duration) { markerLifetime = before }(markerLifetime)
 	markerLifetime = time.Since(began) + time.Second
 	time.Sleep(markerLifetime + time.Second)
-	for _, name := range []string{"a", "foreign"} {
+	for _, name := range []string{"a", "foreign", probeName} {
 		if _, err := b.BeginProbe(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}

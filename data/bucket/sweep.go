@@ -22,7 +22,7 @@ type upload struct {
 }
 
 // SweepUploads aborts the pending uploads of a run whose names it may abort, and reports whether the run has others. It aborts each by
-// its ID, and only if the run has marked its name shortly before it began, and no other run has.
+// its ID, and only if the run has marked its name shortly before it began, and later than any other run.
 func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort func(name string) bool) (hasOthers bool, err error) {
 	own, err := b.listUploads(ctx, markerName(run, ""))
 	if err != nil || len(own) == 0 {
@@ -46,9 +46,11 @@ func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort fun
 		}
 	}
 	all = slices.DeleteFunc(all, func(u upload) bool {
-		precedes := func(mark time.Time) bool { return !u.began.Before(mark) }
-		isRecent := func(mark time.Time) bool { return precedes(mark) && u.began.Sub(mark) <= markerLifetime }
-		return !slices.ContainsFunc(ownMarks[u.name], isRecent) || slices.ContainsFunc(othersMarks[u.name], precedes) || !mayAbort(u.name)
+		if u.name == probeName { // a test of the permission, whose reply was lost. Nobody completes one
+			return false
+		}
+		own, others := lastMark(ownMarks[u.name], u), lastMark(othersMarks[u.name], u)
+		return !own.After(others) || u.began.Sub(own) > markerLifetime || !mayAbort(u.name)
 	})
 	if err := b.abortAll(ctx, all); err != nil {
 		return false, err
@@ -58,6 +60,16 @@ func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort fun
 		return name != probeName && !mayAbort(name)
 	})
 	return len(done) < len(own), b.abortAll(ctx, done)
+}
+
+// lastMark returns the last of some times that does not follow the beginning of an upload, or the zero time.
+func lastMark(marks []time.Time, u upload) (last time.Time) {
+	for _, mark := range marks {
+		if !mark.After(u.began) && mark.After(last) {
+			last = mark
+		}
+	}
+	return last
 }
 
 // listUploads lists the uploads whose names have a prefix.
