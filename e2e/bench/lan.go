@@ -81,7 +81,8 @@ func (s shellBench) startLANWith(ctx context.Context, binary string, o lanOption
 		err = o.start(l, ctx)
 	}
 	for host := userHost; err == nil && o.rate > 0 && host < len(l.hosts); host++ {
-		_, err = measureCommand(l.enter(ctx, switchHost, "bash", "-ec", fmt.Sprintln("set --", host, l.hosts[host].PID(), o.rate)+capScript))
+		_, err = measureCommand(l.enter(ctx, switchHost, "bash", "-ec",
+			fmt.Sprintln("set --", host, l.hosts[host].PID(), o.rate)+capScript))
 	}
 	if err != nil {
 		l.stop()

@@ -17,7 +17,8 @@ func (l *lan) startPool(ctx context.Context) error {
 	}
 	for host := firstNode; err == nil && host < len(l.hosts); host++ {
 		_, err = l.startDaemon(context.WithoutCancel(ctx), host,
-			fmt.Sprintf("echo '%s' > node.hcl; exec $agent pool join -token-file %s/token -config node.hcl", l.clientBlock(`"exec"`), l.dir))
+			fmt.Sprintf("echo '%s' > node.hcl; exec $agent pool join -token-file %s/token -config node.hcl",
+				l.clientBlock(`"exec"`), l.dir))
 	}
 	if err != nil {
 		return err

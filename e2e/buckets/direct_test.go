@@ -228,7 +228,8 @@ func TestDirectFallsBack(t *testing.T) {
 	for i, tt := range []struct{ access, want string }{
 		{"", "does not allow writing"},
 		{s3test.ClientBlock(t, other.URL.String()), "means another bucket"},
-		{strings.Replace(s.clientBlock(s.endpoint), "writable", "server_side_encryption = \"AES256\"\nwritable", 1), "server_side_encryption"},
+		{strings.Replace(s.clientBlock(s.endpoint), "writable", "server_side_encryption = \"AES256\"\nwritable", 1),
+			"server_side_encryption"},
 	} {
 		s.config = s.writeConfig(tt.access)
 		node, run := s.addNode(), fmt.Sprint("run", i)

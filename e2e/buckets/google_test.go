@@ -17,8 +17,9 @@ func TestGoogle(t *testing.T) {
 		"shapes": TestShapes, "out within the glob": TestOutWithinTheGlob, "replaced": TestReplacedObject,
 		"prune again": TestPruneChecksAgain, "prune after failure": TestPruneAfterFailedUpload, "prune after edit": TestPruneAfterEdit,
 		"prune needs 404": TestPruneNeeds404, "large": TestLargeObjectAndContentType, "done": TestDone, "consumed": TestConsumedItems,
-		"interrupt": TestInterrupt, "ranges and parts": TestFaultsOfRangesAndParts, "nightly": TestNightlyInFreshHomes, "oracle": TestOracle,
-		"pipeline": TestPipeline, "globs": TestGlobsAsInADirectory, "tables": TestTablesAndSharedObjects, "one object": TestErrorsOfOneObject,
+		"interrupt": TestInterrupt, "ranges and parts": TestFaultsOfRangesAndParts, "nightly": TestNightlyInFreshHomes,
+		"oracle": TestOracle, "pipeline": TestPipeline, "globs": TestGlobsAsInADirectory,
+		"tables": TestTablesAndSharedObjects, "one object": TestErrorsOfOneObject,
 		"direct": TestDirect, "direct histories": TestDirectHistories,
 	} {
 		t.Run(name, test)
@@ -28,8 +29,8 @@ func TestGoogle(t *testing.T) {
 func TestAzureIsRejected(t *testing.T) {
 	t.Parallel()
 	u := newUser(t)
-	for _, args := range []string{"run 'az://c/*' -- true", "run -sweep i=1 -o abfss://c@a/x -- touch {out}", "run -rows az://c/t.csv -- true",
-		"run -resume -with az://c/x -sweep i=1 -- true", "job run -local -o az://c/x -exec -- true"} {
+	for _, args := range []string{"run 'az://c/*' -- true", "run -sweep i=1 -o abfss://c@a/x -- touch {out}",
+		"run -rows az://c/t.csv -- true", "run -resume -with az://c/x -sweep i=1 -- true", "job run -local -o az://c/x -exec -- true"} {
 		u.run(2, "agent "+args, "is in Azure Storage, which is not supported")
 	}
 }
@@ -73,9 +74,11 @@ func TestUserCredentials(t *testing.T) {
 	})
 	const withoutKeys, read = "unset AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY; ", " agent run 's3://lake/a*' -- cat"
 	u.run(0, withoutKeys+"AWS_CONTAINER_CREDENTIALS_FULL_URI="+u.endpoint+"/pod"+read)
-	p := u.start(withoutKeys + `printf '%s\n' '[profile work]' sso_account_id=1 sso_role_name=r sso_region=us-east-1 sso_start_url=x > config
+	p := u.start(withoutKeys + `printf '%s\n' '[profile work]' sso_account_id=1 sso_role_name=r sso_region=us-east-1 \
+		sso_start_url=x > config
 		AWS_CONFIG_FILE=config AWS_PROFILE=work` + read)
-	if err := p.Wait(); err == nil || !strings.Contains(p.stderr.String(), "aws sso login") || strings.Contains(p.stderr.String(), "client") {
+	err := p.Wait()
+	if err == nil || !strings.Contains(p.stderr.String(), "aws sso login") || strings.Contains(p.stderr.String(), "client") {
 		t.Errorf("got %v and %s, want advice to log in", err, &p.stderr)
 	}
 }

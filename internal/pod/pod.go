@@ -12,10 +12,14 @@ const (
 	Root = "/.sheaf"
 	// AgentFile is the agent, which the pod's image lacks.
 	AgentFile = Root + "/agent"
-	// TokenFile has the join token until the client has read it, and ConfigFile the client's configuration.
-	TokenFile, ConfigFile = Root + "/token", Root + "/client.hcl"
-	// SettingsVariable has the [Settings] as JSON, and DiskVariable the bytes above which Kubernetes evicts the pod.
-	SettingsVariable, DiskVariable = "SHEAF_POD", "SHEAF_POD_DISK"
+	// TokenFile has the join token until the client has read it.
+	TokenFile = Root + "/token"
+	// ConfigFile is the client's configuration.
+	ConfigFile = Root + "/client.hcl"
+	// SettingsVariable has the [Settings] as JSON.
+	SettingsVariable = "SHEAF_POD"
+	// DiskVariable has the bytes above which Kubernetes evicts the pod.
+	DiskVariable = "SHEAF_POD_DISK"
 	// RunningPrefix precedes the ID of the running execution in the container's last message.
 	RunningPrefix = "running "
 )

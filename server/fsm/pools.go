@@ -14,8 +14,9 @@ func (c *SetOperator) level() (uint32, string) {
 	if c.Quota != nil {
 		return level.Teams, "quotas"
 	}
+	isGoogle := func(source string) bool { return strings.HasPrefix(source, "gs://") }
 	if pool := (sheaf.Pool{}); c.Pool != nil && json.Unmarshal(c.Pool.PoolJson, &pool) == nil &&
-		(len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, func(s string) bool { return strings.HasPrefix(s, "gs://") })) {
+		(len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, isGoogle)) {
 		return level.Buckets, "pools with writable buckets or gs://"
 	}
 	if c.Pool != nil {

@@ -18,10 +18,14 @@ import (
 )
 
 const (
-	// Name and PipeName follow `agent plugin`.
-	Name, PipeName = "pod-relay", "pod-pipe"
-	// RPCPort and AgentPort are for the other pods.
-	RPCPort, AgentPort = "7611", "7610"
+	// Name follows `agent plugin` for [Main].
+	Name = "pod-relay"
+	// PipeName does so for [PipeMain].
+	PipeName = "pod-pipe"
+	// RPCPort is where the other pods reach the server.
+	RPCPort = "7611"
+	// AgentPort is where they get the agent.
+	AgentPort = "7610"
 	// LauncherTimeout is how long the relay outlives its launcher. Kubernetes then deletes all that it owns.
 	LauncherTimeout = time.Minute
 

@@ -155,8 +155,8 @@ func (e *Evaluator) poolStatus(snap *state.Snapshot, p *state.Pool, d *demand.Po
 		Desired: min(d.Needed, p.Max), Nodes: []sheaf.PoolMember{}, Shapes: d.Shapes()}
 	for n := range snap.Nodes() {
 		if n.Transient != nil && n.Transient.Pool == p.Name && n.Status == sheaf.NodeReady && n.Joined {
-			s.Nodes = append(s.Nodes,
-				sheaf.PoolMember{Name: n.Name, Launch: n.Attributes[sheaf.LaunchAttribute], Mismatch: d.Mismatch[n.ID], IsBusy: d.Busy[n.ID]})
+			s.Nodes = append(s.Nodes, sheaf.PoolMember{Name: n.Name, Launch: n.Attributes[sheaf.LaunchAttribute],
+				Mismatch: d.Mismatch[n.ID], IsBusy: d.Busy[n.ID]})
 		}
 	}
 	e.pools.mu.Lock()
