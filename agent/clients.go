@@ -178,6 +178,9 @@ func (a *Agent) clientConfig(i int, name, address string, dialer wire.Dialer) (c
 		if a.opts.Job != nil && d == "containerd" { // the user's variables lead to their logins, and credential helpers need them
 			env = slices.Concat(os.Environ(), env, []string{schema.UserLoginsVariable + "=1"})
 		}
+		if d == "exec" && cc.Exec != nil && cc.Exec.InheritEnv != nil && *cc.Exec.InheritEnv {
+			env = append(env, localexec.PassToTasks(os.Environ())...)
+		}
 		conf.Drivers = append(conf.Drivers, client.Driver{Name: d, Command: []string{exe, "plugin", d}, Env: env,
 			Socket: cc.driverSocket(d), InProcess: a.opts.Job != nil && (d == "exec" || d == "apptainer")})
 	}

@@ -145,6 +145,8 @@ type ClientConfig struct {
 type ExecConfig struct {
 	Users     string `hcl:"users,optional"`      // range of user IDs, from which each namespace gets one
 	HideFiles *bool  `hcl:"hide_files,optional"` // hide the agent's files from tasks; default: with ACLs, if that closes no directory
+	// InheritEnv gives tasks the agent's variables, except its own and its credentials for buckets.
+	InheritEnv *bool `hcl:"inherit_env,optional"`
 }
 
 // over returns e with the settings of earlier that it lacks. Either may be nil.
@@ -152,7 +154,8 @@ func (e *ExecConfig) over(earlier *ExecConfig) *ExecConfig {
 	if e == nil || earlier == nil {
 		return cmp.Or(e, earlier)
 	}
-	return &ExecConfig{Users: cmp.Or(e.Users, earlier.Users), HideFiles: cmp.Or(e.HideFiles, earlier.HideFiles)}
+	return &ExecConfig{Users: cmp.Or(e.Users, earlier.Users), HideFiles: cmp.Or(e.HideFiles, earlier.HideFiles),
+		InheritEnv: cmp.Or(e.InheritEnv, earlier.InheritEnv)}
 }
 
 // ACLConfig configures access control for the API.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/gossip"
 	"github.com/sheaf-run/agent/internal/pki"
+	"github.com/sheaf-run/agent/internal/seal"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -192,7 +193,7 @@ func (a *Agent) setupTLS() error {
 		}
 	}
 	if keys != nil {
-		if info, err := os.Stat(keys.Files().Key); err == nil && info.Mode().Perm()&0o077 != 0 {
+		if info, err := os.Stat(keys.Files().Key); err == nil && !seal.IsPrivate(info) {
 			a.log.Warn("others on this machine can read the private key; run chmod 600", "file", keys.Files().Key,
 				"mode", info.Mode().Perm())
 		}

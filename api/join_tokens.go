@@ -15,6 +15,8 @@ type JoinTokenRequest struct {
 	TTL        sheaf.Duration `json:"ttl,omitempty"`        // how long clients may join; default: 24h
 	// Servers are the RPC addresses (host:port) that its clients dial; default: those of all servers.
 	Servers []string `json:"servers,omitempty"`
+	// Shape, if set, admits only pods of the shape with this key.
+	Shape string `json:"shape,omitempty" maxLength:"64"`
 }
 
 // NewJoinToken is a token that was just created.

@@ -12,10 +12,11 @@ import (
 // unknownKey captures a key of a job that the servers have rejected.
 var unknownKey = regexp.MustCompile(`(?m)^` + sheaf.MsgUnknownKey + `("\w+")$`)
 
-// withStatedResources returns the request to repeat if servers up to 0.7.0 have rejected a job's unstated resources.
+// withStatedResources returns the request to repeat if servers up to 0.7.0 have rejected the record of what a job states.
 func withStatedResources(body any, err error) (repeat any, ok bool) {
 	e, isAPIError := errors.AsType[*sheaf.Error](err)
-	if !isAPIError || !strings.Contains(e.Msg, sheaf.MsgUnknownKey+`"unstated"`) {
+	isUnknown := func(key string) bool { return strings.Contains(e.Msg, sheaf.MsgUnknownKey+key) }
+	if !isAPIError || !isUnknown(`"unstated"`) && !isUnknown(`"network_stated"`) {
 		return nil, false
 	}
 	switch req := body.(type) {

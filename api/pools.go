@@ -39,3 +39,23 @@ func (c *Client) ReportEnded(ctx context.Context, pool string, ended sheaf.Ended
 func (c *Client) ReportLauncher(ctx context.Context, pool string, report sheaf.LauncherReport) error {
 	return c.send(ctx, http.MethodPut, poolPath(pool)+"/launcher", nil, report)
 }
+
+// ReportShape pins the image of the runs that wait for a shape of a pool's pods, or fails them.
+func (c *Client) ReportShape(ctx context.Context, pool string, report sheaf.ShapeReport) error {
+	return c.send(ctx, http.MethodPost, poolPath(pool)+"/shape", nil, report)
+}
+
+// PullSecretRequest names a shape of a pool's demand.
+type PullSecretRequest struct {
+	Shape string `json:"shape"` // its key
+}
+
+// PullSecret is the login for the registry of a shape's image.
+type PullSecret struct {
+	Value string `json:"value"` // user:password, or the JSON of a docker config
+}
+
+// PullSecret returns the registry_secret of the runs that need a shape of a pool's pods.
+func (c *Client) PullSecret(ctx context.Context, pool, shape string) (PullSecret, error) {
+	return call[PullSecret](ctx, c, http.MethodPost, poolPath(pool)+"/pull-secret", nil, PullSecretRequest{shape})
+}

@@ -53,5 +53,8 @@ func (h *handler) Receive(ctx context.Context, m *wire.FromServer) error {
 		now := time.Now()
 		t.assigned.Store(&now)
 	}
+	if t != nil && m.GetLease().GetRetired() {
+		t.retired.Store(true)
+	}
 	return h.Executor.Receive(ctx, m)
 }

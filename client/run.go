@@ -109,6 +109,7 @@ func (c *Client) assemble(ctx context.Context, p *components) error {
 	if err != nil {
 		return err
 	}
+	spaces.WorkerDirs = c.cfg.WorkerDirs
 	if c.copies != nil {
 		spaces.Copies = c.copies.Path
 	}

@@ -25,6 +25,8 @@ import (
 const (
 	// activityInterval is the interval between checks whether to leave.
 	activityInterval = 50 * time.Millisecond
+	// retiredIdle replaces Idle for a client that takes no new runs. It bridges the gaps within a run.
+	retiredIdle = time.Second
 	// evictTimeout is how long tasks that were stopped at the end of the grace period may take to exit, and their checkpoints to be pushed.
 	evictTimeout = 2 * time.Minute
 	// leaveTimeout limits the last message to the leader. Without it the node is lost a moment later.
@@ -59,6 +61,16 @@ type Transient struct {
 
 	assigned atomic.Pointer[time.Time] // when work last arrived
 	leaving  atomic.Bool               // it has stopped gracefully
+	retired  atomic.Bool               // it takes no new runs
+	executor atomic.Pointer[executor.Executor]
+}
+
+// Retire makes the client start no further task, and leave once its results are delivered. It returns when the queue is returned.
+func (t *Transient) Retire() {
+	t.retired.Store(true)
+	if e := t.executor.Load(); e != nil {
+		e.Link.ReturnQueue(context.Background()) // it has a timeout
+	}
 }
 
 // Servers implements Discovery.
@@ -116,6 +128,7 @@ func (c relayedConn) NewStream(ctx context.Context, desc *grpc.StreamDesc, metho
 
 // runTransient serves the leader's calls, and returns when the client must stop.
 func (c *Client) runTransient(ctx context.Context, interrupted <-chan struct{}, e *executor.Executor) error {
+	c.cfg.Transient.executor.Store(e)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g, ctx := errgroup.WithContext(ctx)
@@ -267,6 +280,8 @@ func (t *Transient) leaveReason(signalled bool, busy, now time.Time) string {
 		return "time is up"
 	case t.Idle > 0 && now.Sub(busy) >= t.Idle:
 		return "idle"
+	case t.retired.Load() && now.Sub(busy) >= retiredIdle:
+		return "retired"
 	}
 	return ""
 }

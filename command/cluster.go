@@ -16,7 +16,8 @@ import (
 
 func (e *env) clusterCommands() *cobra.Command {
 	return newGroup("cluster", "Create a secure cluster with one command a machine",
-		e.clusterInit(), e.clusterJoin(), e.clusterToken(), e.clusterStatus(), e.clusterRevoke(), e.clusterRemove())
+		e.clusterInit(), e.clusterJoin(), e.clusterToken(), e.clusterStatus(), e.clusterRevoke(), e.clusterRemove(),
+		clusterExport(e), clusterImport(e))
 }
 
 func (e *env) clusterToken() *cobra.Command {

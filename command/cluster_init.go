@@ -28,6 +28,7 @@ const firstRegion = "main"
 func (e *env) clusterInit() *cobra.Command {
 	var flags machineFlags
 	var keys, federate string
+	var hidesTokens bool
 	c := newCommand("init", "Make this machine the first server of a secure cluster",
 		"Creates a CA and all keys, writes the configuration, and starts the agent. It prints the commands with which further machines\n"+
 			"join. -region names the region; default: "+firstRegion+". After an interruption, repeat the command.\n\n"+
@@ -64,6 +65,9 @@ func (e *env) clusterInit() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if hidesTokens {
+				return m.start(c.Context(), e, flags.foreground)
+			}
 			isNew := m.Dir.Has(membership.BootstrapFile)
 			if flags.foreground {
 				e.printNextSteps(c.Context(), m, isNew)
@@ -74,6 +78,7 @@ func (e *env) clusterInit() *cobra.Command {
 			return err
 		})
 	flags.bind(c)
+	c.Flags().BoolVar(&hidesTokens, "hide-tokens", false, "print no commands for further machines, because others can read the output")
 	c.Flags().StringVar(&keys, "keys", "", "take the keys from the backup in `DIR`, to restore a cluster")
 	c.Flags().StringVar(&federate, "federate", "", "join the federation of the server at `HOST`")
 	return c

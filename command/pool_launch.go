@@ -13,6 +13,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/admin/launch"
+	"github.com/sheaf-run/agent/command/admin/launch/kube"
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/ignored"
@@ -27,7 +28,8 @@ import (
 const launchTokenTTL = 48 * time.Hour
 
 func poolApply(e *env) *cobra.Command {
-	return e.apiCommand("apply FILE", "Create or change a pool",
+	var ifMissing bool
+	c := e.apiCommand("apply FILE", "Create or change a pool",
 		"Stores the pools of a file, or of stdin for -. The leader then computes how many nodes each should have. "+
 			"Applying a pool again resumes its paused launcher.\n\n"+
 			"  pool \"spot\" {\n    max = 20\n    node {\n      cores  = 8\n      memory = \"32GiB\"\n    }\n"+
@@ -49,15 +51,27 @@ func poolApply(e *env) *cobra.Command {
 				if len(pool.Namespaces) == 0 && namespace != "" {
 					pool.Namespaces = []string{namespace}
 				}
+				if ifMissing {
+					if _, err := client.Pool(ctx, pool.Name); err == nil {
+						continue
+					} else if sheaf.ClassOf(err) != sheaf.NotFound {
+						return err
+					}
+				}
 				if err := client.PutPool(ctx, pool); err != nil {
 					return fmt.Errorf("pool %s: %w", pool.Name, err)
 				}
 				if err := e.ui.Resultf(pool.WithDefaults(), pool.Name, "stored pool %s", pool.Name); err != nil {
 					return err
 				}
+				if pool.HasPods() && !pool.Launcher.OpenNetwork {
+					e.ui.Hintf(`its tasks have their pod's network; those that state network = "none" need open_network in the launcher`)
+				}
 			}
 			return nil
 		})
+	c.Flags().BoolVar(&ifMissing, "if-missing", false, "leave pools unchanged that are stored already")
+	return c
 }
 
 func poolList(e *env) *cobra.Command {
@@ -117,7 +131,7 @@ func poolRun(e *env) *cobra.Command {
 	c := e.apiCommand("run POOL", "Start the nodes that a pool needs",
 		"Runs the launcher of a stored pool with your own credentials, until it is interrupted. It starts nodes while work waits, "+
 			"and cancels queued launches that are no longer needed. Nodes leave by themselves when they are idle. "+
-			"Stopping it cancels nothing, and the next one finds the launches again; only nodes over SSH leave with it.",
+			"Stopping it cancels nothing, and the next one finds the launches again; only pods and nodes over SSH leave with it.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			if tokenFile != "" && len(servers) > 0 {
 				return exit.Usagef("-server has no effect with -token-file: the token has the addresses")
@@ -129,6 +143,17 @@ func poolRun(e *env) *cobra.Command {
 			agents, err := launch.OpenBinaries(binaries)
 			if err != nil {
 				return exit.Usagef("%v", err)
+			}
+			pool, err := client.Pool(ctx, name)
+			switch {
+			case err != nil:
+				return err
+			case pool.HasPods() && tokenFile != "":
+				return exit.Usagef("-token-file does not work for pods: each shape gets its own token\nuse a management token instead")
+			case pool.HasPods():
+				e.hostsAgent.Store(true) // its nodes take time to leave
+				e.ui.Hintf("supplying pool %s with up to %s", name, output.Count(pool.Max, "pod"))
+				return supplyPods(ctx, e.ui, &kube.Supplier{Client: client, Pool: name, Servers: servers, Binaries: agents})
 			}
 			ssh := &launch.SSH{Connector: launch.Connector{Binaries: agents, Serve: tunnel.ForwardPipe, OnCopy: func(string) {}}}
 			defer ssh.Close()
@@ -160,8 +185,19 @@ func poolRun(e *env) *cobra.Command {
 	c.Flags().StringVar(&tokenFile, "token-file", "", "give the nodes the join token in `FILE`; default: create tokens")
 	c.Flags().StringArrayVar(&servers, "server", nil,
 		"`HOST:PORT` at which the nodes reach a server's RPC port; may be repeated; default: all servers")
-	c.Flags().StringArrayVar(&binaries, "agent-binary", nil, "for SSH hosts of another architecture: the agent's `FILE`; may be repeated")
+	c.Flags().StringArrayVar(&binaries, "agent-binary", nil,
+		"for hosts and pods of another architecture: the agent's `FILE`; may be repeated")
 	return c
+}
+
+// supplyPods runs the launcher "kubernetes" until it is interrupted.
+func supplyPods(ctx context.Context, ui *output.UI, s *kube.Supplier) error {
+	s.LeaveTimeout = launch.LeaveTimeout
+	s.Say = func(text string) { fmt.Fprintln(ui.Stderr, time.Now().Format(time.DateTime), output.Escape(text)) }
+	if err := s.Run(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
 }
 
 // tokenFromFile returns a function that reads a join token from a file, which may be replaced meanwhile. Without a file it returns nil.
@@ -198,6 +234,8 @@ func newLauncher(p sheaf.PoolStatus, node launch.Node, ssh *launch.SSH) (launch.
 	case l.Kind == sheaf.LauncherSSH:
 		ssh.Configure(node, l.Hosts)
 		return ssh, nil
+	case l.Kind == sheaf.LauncherKubernetes:
+		return nil, exit.Usagef("pool %s has the launcher %q now\nstart this command again", p.Name, l.Kind)
 	case l.Kind != sheaf.LauncherSlurm:
 		return nil, exit.Usagef("this version has no launcher %q\nupgrade it", l.Kind)
 	}

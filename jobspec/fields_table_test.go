@@ -147,6 +147,7 @@ var fieldDecisions = map[string]decision{
 	"Task.Resources.Disk":           {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Pids":           {level.First, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Unlimited":      {level.Commands, placement, verbatim, inPoolKey, copied, printed},
+	"Task.NetworkStated":            {level.First, placement, verbatim, inPoolKey, copied, notPrinted}, // see unstated_test.go
 	"Task.Resources.Unstated":       {level.First, placement, verbatim, inPoolKey, copied, notPrinted}, // see unstated_test.go
 	"Task.Resources.Devices.Name":   {level.Items, placement, verbatim, inPoolKey, copied, printed},
 	"Task.Resources.Devices.Count":  {level.Items, placement, verbatim, inPoolKey, copied, printed},

@@ -27,6 +27,7 @@ func (b *block) task(t *sheaf.Task) {
 	b.boolArg("await_background", &t.AwaitBackground)
 	b.traceArg(t)
 	b.stringArg("network", &t.Network)
+	t.NetworkStated = t.Network == sheaf.NetworkNone && t.IsContainer()
 	b.singleBlock("resources", 0, func(in *block) { in.resources(&t.Resources) })
 	b.reportUnknown()
 }
@@ -191,7 +192,9 @@ func (w *writer) task(j *sheaf.Job, t *sheaf.Task) {
 	w.boolArg("checkpoint", t.Checkpoint, false)
 	w.boolArg("await_background", t.AwaitBackground, false)
 	w.boolArg("trace", t.IsTraced(), true)
-	w.stringArg("network", t.Network, sheaf.NetworkNone)
+	if t.NetworkStated || t.Network != sheaf.NetworkNone {
+		w.arg("network", quote(t.Network))
+	}
 	w.resources(j, t)
 	w.close()
 }

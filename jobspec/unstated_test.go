@@ -60,3 +60,17 @@ func TestUnstatedInJSON(t *testing.T) {
 		}
 	}
 }
+
+// TestStatedNetwork: a pool of pods must tell a task that needs isolation from one that has the default.
+func TestStatedNetwork(t *testing.T) {
+	for line, want := range map[string]bool{"": false, `network = "host"`: false, `network = "none"`: true} {
+		source := []byte("job \"j\" {\ntask \"t\" {\ndriver = \"containerd\"\nconfig { image = \"i\" }\n" + line + "\n}\n}")
+		for range 2 { // as written, and as printed
+			job, _, err := Eval(Source{Name: "j.hcl", Data: source}, Options{})
+			if err != nil || job.Task.NetworkStated != want || job.Stated().StatesNetwork() {
+				t.Fatalf("%s: got %+v and %v, want NetworkStated %t", source, job, err, want)
+			}
+			source = Write(job)
+		}
+	}
+}

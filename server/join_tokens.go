@@ -18,8 +18,8 @@ import (
 const maxTokenServers = 32
 
 // CreateJoinToken creates a token for a pool, and returns it with its encoded form, which contains the secret. Without servers it has the
-// addresses of the raft configuration.
-func (s *Server) CreateJoinToken(ctx context.Context, pool string, namespaces, servers []string,
+// addresses of the raft configuration. shape is "", unless the token is for pods.
+func (s *Server) CreateJoinToken(ctx context.Context, pool, shape string, namespaces, servers []string,
 	ttl time.Duration) (sheaf.JoinToken, string, error) {
 	if len(servers) > maxTokenServers {
 		return sheaf.JoinToken{}, "", sheaf.Invalid.Errorf("the token has %d server addresses", len(servers)).WithField("servers").
@@ -43,7 +43,7 @@ func (s *Server) CreateJoinToken(ctx context.Context, pool string, namespaces, s
 	}
 	digest := sha256.Sum256([]byte(token.Secret))
 	if _, err := s.write(ctx,
-		&fsm.WriteJoinToken{Id: token.ID, Pool: pool, Namespaces: namespaces, SecretDigest: digest[:],
+		&fsm.WriteJoinToken{Id: token.ID, Pool: pool, Shape: shape, Namespaces: namespaces, SecretDigest: digest[:],
 			TtlMs: ttl.Milliseconds()}); err != nil {
 		return sheaf.JoinToken{}, "", err
 	}

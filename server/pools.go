@@ -73,7 +73,7 @@ func (s *Server) ReportEnded(ctx context.Context, pool string, ended sheaf.Ended
 	}
 	for n := range t.Snapshot().Nodes() {
 		if n.Transient != nil && n.Transient.Pool == pool && ended.Launch != "" && n.Attributes[sheaf.LaunchAttribute] == ended.Launch {
-			return t.Liveness.Ended(ctx, n, ended.OutOfMemory)
+			return t.Liveness.Ended(ctx, n, ended)
 		}
 	}
 	return nil // it has left in order, or never joined

@@ -41,3 +41,10 @@ func (t *Task) ClearsEntrypoint() bool {
 	}
 	return false
 }
+
+// UsesImageEntrypoint reports whether the task is a container without an entrypoint of its own.
+func (t *Task) UsesImageEntrypoint() bool {
+	decoded, _ := t.Config[EntrypointArgument].([]any)
+	built, _ := t.Config[EntrypointArgument].([]string)
+	return t.IsContainer() && len(decoded)+len(built) == 0
+}

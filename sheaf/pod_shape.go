@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"time"
 )
 
 const (
@@ -15,6 +16,12 @@ const (
 	ShapeAttribute = "pool.shape"
 	// AnyShape stands for every shape that fits into a template.
 	AnyShape = "*"
+	// DigestAttribute has the digest of a pod's image.
+	DigestAttribute = "pool.digest"
+	// OpenNetworkAttribute is set on pods that take tasks with [Task.NetworkStated].
+	OpenNetworkAttribute = "pool.open_network"
+	// PodLease is the least time for which a pod may be out of reach. All pods share one connection, which may be cut.
+	PodLease = 45 * time.Second
 
 	// podMemoryPerCore is the memory of a task that states none.
 	podMemoryPerCore Size = 2 << 30
@@ -35,6 +42,12 @@ type PodShape struct {
 	HasLimit bool         `json:"has_limit,omitempty"`
 	Disk     Size         `json:"disk,omitempty"`    // of a task; 0 leaves it to Kubernetes
 	Devices  []PoolDevice `json:"devices,omitempty"` // of a task
+	// PullSecret names the secret with the login for the image's registry.
+	PullSecret string `json:"pull_secret,omitempty"`
+	// WritableRoot says that the task may change the image's files, so that its pod runs no second one.
+	WritableRoot bool `json:"writable_root,omitempty"`
+	// NeedsEntrypoint says that the task runs the image's own entrypoint, which only the registry reveals.
+	NeedsEntrypoint bool `json:"needs_entrypoint,omitempty"`
 }
 
 // PodMount is a directory of a pod that each task gets anew.
@@ -47,6 +60,17 @@ type PodMount struct {
 type ShapeDemand struct {
 	Shape   PodShape `json:"shape"`   // of the pods
 	Desired int      `json:"desired"` // pods, within the pool's max
+	// Digest is that to which the runs have pinned the image. Without one they wait for a [ShapeReport].
+	Digest string  `json:"digest,omitempty"`
+	Runs   []RunID `json:"runs"` // that need these pods
+}
+
+// ShapeReport is what a launcher has found out for the runs of a [ShapeDemand].
+type ShapeReport struct {
+	Shape  string  `json:"shape"`                            // its key
+	Runs   []RunID `json:"runs"`                             // those that need another shape by now are ignored
+	Digest string  `json:"digest,omitempty" maxLength:"256"` // that the image's name has now
+	Error  string  `json:"error,omitempty"`                  // why no such pod can start; it fails the runs
 }
 
 // ShapeOf returns the shape of the pods for a job's task.
@@ -57,8 +81,10 @@ func ShapeOf(job *Job) PodShape {
 		Mounts: podMounts(job), Cores: cmp.Or(r.Cores, (r.CPU+templateMHz-1)/templateMHz, 1)}
 	s.HasLimit = r.Limits().Memory > 0 && !r.IsUnstated("memory")
 	if s.Memory = r.Memory; !s.HasLimit {
-		s.Memory = Size(s.Cores) * podMemoryPerCore
+		s.Memory = max(r.Memory, Size(s.Cores)*podMemoryPerCore)
 	}
+	s.PullSecret, _ = t.Config[RegistrySecret].(string)
+	s.WritableRoot, s.NeedsEntrypoint = t.HasWritableRoot(), t.UsesImageEntrypoint()
 	s.Memory = max(s.Memory, job.Retry.MaxMemory)
 	if !r.IsUnstated("disk") {
 		s.Disk = r.Limits().Disk
@@ -110,15 +136,6 @@ func CheckPodTask(job *Job) error {
 		return Invalid.New("a pod needs a task with an image").WithHint(`write driver = "containerd" and config { image = "…" }`)
 	case isArchive:
 		return Invalid.New("Kubernetes cannot load an archive").WithHint("push the image to a registry")
-	case t.Config[EntrypointArgument] == nil:
-		return Invalid.New("Kubernetes does not reveal the entrypoint of an image").WithHint("set entrypoint in the task's config")
-	case t.HasWritableRoot():
-		return Invalid.New("tasks share a pod in turn, so its root is not writable").WithHint("write to an output, or to /tmp")
-	case t.Config[RegistrySecret] != nil:
-		return Invalid.New("Kubernetes pulls the image itself").WithHint("replace registry_secret by imagePullSecrets in a -pod file")
-	case t.Worker != nil && len(podMounts(job)) > len(podScratch):
-		return Invalid.New("the mounts of a pod cannot change under a worker").
-			WithHint("leave the worker out, or use agent run -worker with local files")
 	}
 	return nil
 }

@@ -10,6 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+
 	"github.com/sheaf-run/agent/internal/schemes"
 )
 
@@ -35,9 +39,10 @@ const (
 
 // The kinds of launchers.
 const (
-	LauncherCommand = "command"
-	LauncherSlurm   = "slurm"
-	LauncherSSH     = "ssh"
+	LauncherCommand    = "command"
+	LauncherKubernetes = "kubernetes"
+	LauncherSlurm      = "slurm"
+	LauncherSSH        = "ssh"
 )
 
 // Pool describes transient clients of one kind, so that the leader can tell how many of them the waiting work needs.
@@ -76,7 +81,7 @@ type PoolDevice struct {
 
 // PoolLauncher configures `agent pool run`. Servers only store it.
 type PoolLauncher struct {
-	Kind string `json:"kind"` // LauncherCommand, LauncherSlurm or LauncherSSH
+	Kind string `json:"kind"` // LauncherCommand, LauncherKubernetes, LauncherSlurm or LauncherSSH
 	// Config is the configuration file of the clients; default: one that follows the template.
 	Config string `json:"config,omitempty"`
 
@@ -91,12 +96,21 @@ type PoolLauncher struct {
 
 	// Hosts are the machines of the kind "ssh". Each runs one node.
 	Hosts []string `json:"hosts,omitempty"`
+
+	// Kubectl holds further options of kubectl, for the kind "kubernetes".
+	Kubectl    []string `json:"kubectl,omitempty"`
+	Pod        string   `json:"pod,omitempty"`         // YAML that is merged into each pod
+	RelayImage string   `json:"relay_image,omitempty"` // a copy of busybox
+	// OpenNetwork admits tasks that state network = "none", although they have their pod's network.
+	OpenNetwork bool `json:"open_network,omitempty"`
 }
 
 // PoolStatus is a pool with its demand, as the leader sees it.
 type PoolStatus struct {
 	Pool
 	Version uint64 `json:"version"` // increases whenever the pool is applied
+	// Revision identifies the template and the launcher. It is empty below level 17.
+	Revision string `json:"revision,omitempty"`
 	// Group labels the launches of this pool of this cluster. It is a valid name in Slurm, Kubernetes and clouds.
 	Group    string          `json:"group"`
 	Desired  int             `json:"desired"`            // total number of nodes that the pool should have
@@ -122,6 +136,8 @@ type EndedLaunch struct {
 	Launch string `json:"launch"` // its name
 	// OutOfMemory is the execution that ran alone when the node was killed for its memory. That fails instead of being lost.
 	OutOfMemory ExecutionID `json:"out_of_memory,omitempty"`
+	// IsOOMKilled says that the node was killed for its memory. Its other partitions then run alone.
+	IsOOMKilled bool `json:"oom_killed,omitempty"`
 }
 
 // ExcludedRun is a run of a pool's namespaces whose waiting work does not count for it.
@@ -146,11 +162,40 @@ func (p Pool) WithDefaults() Pool {
 	if len(p.Namespaces) == 0 {
 		p.Namespaces = []string{DefaultNamespace}
 	}
-	if len(p.Node.Drivers) == 0 {
+	if len(p.Node.Drivers) == 0 && p.HasPods() {
+		p.Node.Drivers = []string{"containerd", "apptainer"}
+	} else if len(p.Node.Drivers) == 0 {
 		p.Node.Drivers = []string{"exec", "wasm"}
 	}
 	p.Idle, p.Node.Datacenter = cmp.Or(p.Idle, defaultPoolIdle), cmp.Or(p.Node.Datacenter, "dc1")
 	return p
+}
+
+// HasPods reports whether the pool's nodes are pods of each task's own image.
+func (p Pool) HasPods() bool { return p.Launcher != nil && p.Launcher.Kind == LauncherKubernetes }
+
+// revisionMark precedes the revision at the end of a launch's name.
+const revisionMark = "-rev"
+
+// Fingerprint returns the value of [PoolStatus.Revision].
+func (p Pool) Fingerprint() string {
+	text, _ := json.Marshal([]any{p.Node, p.Launcher}) // they have only plain values
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:3])
+}
+
+// WithRevision returns the name of a launch that shows the revision of its pool, if there is one.
+func WithRevision(launch, revision string) string {
+	if revision == "" {
+		return launch
+	}
+	return launch + revisionMark + revision
+}
+
+// HasOtherRevision reports whether the name of a launch shows another revision than this one.
+func HasOtherRevision(launch, revision string) bool {
+	start := len(launch) - len(revision)
+	return revision != "" && start > 0 && strings.HasSuffix(launch[:start], revisionMark) && launch[start:] != revision
 }
 
 // Validate returns the first error of a pool that has its defaults.
@@ -206,8 +251,12 @@ func (n PoolNode) validate() error {
 func (l *PoolLauncher) validate() error {
 	switch {
 	case l == nil:
-	case l.Kind != LauncherCommand && l.Kind != LauncherSlurm && l.Kind != LauncherSSH:
-		return Invalid.Errorf("unknown launcher %q", l.Kind).WithField("launcher").WithHint(`use "slurm", "ssh" or "command"`)
+	case !slices.Contains([]string{LauncherCommand, LauncherKubernetes, LauncherSlurm, LauncherSSH}, l.Kind):
+		return Invalid.Errorf("unknown launcher %q", l.Kind).WithField("launcher").WithHint(`use "kubernetes", "slurm", "ssh" or "command"`)
+	case l.Kind != LauncherKubernetes && (len(l.Kubectl) > 0 || l.Pod+l.RelayImage != "" || l.OpenNetwork):
+		return Invalid.New(`only the launcher "kubernetes" has kubectl, pod, relay_image and open_network`).WithField("launcher")
+	case l.Kind == LauncherKubernetes && (l.Start+l.List+l.Cancel+l.Dir != "" || len(l.Sbatch) > 0):
+		return Invalid.New(`the launcher "kubernetes" has no scripts, sbatch and dir`).WithField("launcher")
 	case l.Kind == LauncherSSH && (l.Start+l.List+l.Cancel+l.Dir != "" || len(l.Sbatch) > 0):
 		return Invalid.New(`the launcher "ssh" has only the settings hosts and config`).WithField("launcher")
 	case l.Kind == LauncherSSH:
@@ -279,6 +328,12 @@ func (p Pool) Template() *Node {
 	}
 	maps.Copy(n.Attributes, t.Attributes)
 	n.Attributes[CoreMHzAttribute] = strconv.Itoa(mhz)
+	if p.HasPods() {
+		n.Attributes[ShapeAttribute] = AnyShape
+		if p.Launcher.OpenNetwork {
+			n.Attributes[OpenNetworkAttribute] = "true"
+		}
+	}
 	var devices []NodeDevice
 	for _, d := range t.Devices {
 		devices = append(devices, NodeDevice{Kind: Device{Name: d.Kind}.Kind(), Model: d.Model, Memory: d.Memory, Count: d.Count})

@@ -16,7 +16,10 @@ type Task struct {
 	KillTimeout Duration          `json:"kill_timeout"`          // after which it is killed; default: 5s
 	Checkpoint  bool              `json:"checkpoint,omitempty"`  // see CheckpointVariable
 	Network     string            `json:"network"`               // NetworkNone, NetworkHost or NetworkBridge
-	Resources   Resources         `json:"resources"`
+	// NetworkStated says that a container's NetworkNone is no default. Pods cannot enforce it, and take such a task only if their pool
+	// allows that.
+	NetworkStated bool      `json:"network_stated,omitempty"`
+	Resources     Resources `json:"resources"`
 
 	Workspace *Workspace `json:"workspace,omitempty"`
 	Worker    *Worker    `json:"worker,omitempty"`

@@ -36,14 +36,19 @@ func (j *Job) HasUnstated() bool {
 	return slices.ContainsFunc(j.Tasks(), func(t *Task) bool { return len(t.Resources.Unstated) > 0 })
 }
 
-// Stated returns a copy of the job in which all amounts are stated. It is the job as versions up to 0.7.0 know it.
+// StatesNetwork reports whether a task of the job has [Task.NetworkStated].
+func (j *Job) StatesNetwork() bool {
+	return slices.ContainsFunc(j.Tasks(), func(t *Task) bool { return t.NetworkStated })
+}
+
+// Stated returns a copy of the job in which defaults look like stated values. It is the job as versions up to 0.7.0 know it.
 func (j *Job) Stated() *Job {
 	stated := *j
-	stated.Task.Resources.Unstated = nil
 	if j.Reduce != nil {
-		reduce := *j.Reduce
-		reduce.Task.Resources.Unstated = nil
-		stated.Reduce = &reduce
+		stated.Reduce = new(*j.Reduce)
+	}
+	for _, t := range stated.Tasks() {
+		t.Resources.Unstated, t.NetworkStated = nil, false
 	}
 	return &stated
 }

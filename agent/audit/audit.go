@@ -83,6 +83,9 @@ func (l *Log) open() error {
 	info, err := f.Stat()
 	if err == nil && info.Mode().Perm()&0o077 != 0 {
 		err = f.Chmod(0o600)
+		if errors.Is(err, os.ErrPermission) && info.Mode().Perm()&0o007 == 0 { // an earlier user has passed it on by its group
+			err = nil
+		}
 	}
 	size := int64(0)
 	if err == nil {

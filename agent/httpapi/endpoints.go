@@ -124,6 +124,10 @@ var endpoints = []endpoint{
 		maxSmallBody, (*API).reportLauncher),
 	jsonEndpoint("POST", "/v1/pool/{pool}/ended", WriteNodes, scopeGlobal, "Report that a node of a pool is gone", maxSmallBody,
 		(*API).reportEnded),
+	jsonEndpoint("POST", "/v1/pool/{pool}/shape", ManageACL, scopeGlobal, "Report the digest of a shape's image, or why its pods fail",
+		maxSmallBody, (*API).reportShape),
+	jsonEndpoint("POST", "/v1/pool/{pool}/pull-secret", ManageACL, scopeGlobal, "Get the registry_secret that a shape's pods need",
+		maxSmallBody, (*API).pullSecret),
 	// Anyone may list the regions' names: callers need them to name a region, and their permissions differ by region.
 	jsonEndpoint("GET", "/v1/regions", Anyone, scopeGlobal, "List the names of the regions", 0, (*API).regionNames),
 	jsonEndpoint("GET", "/v1/regions/status", ReadAgent, scopeGlobal,

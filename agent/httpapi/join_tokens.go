@@ -47,7 +47,7 @@ func (a *API) createJoinToken(ctx context.Context, in *struct{ Body api.JoinToke
 	if len(req.Namespaces) == 0 {
 		req.Namespaces = []string{sheaf.DefaultNamespace}
 	}
-	token, encoded, err := a.Server.CreateJoinToken(ctx, req.Pool, req.Namespaces, req.Servers,
+	token, encoded, err := a.Server.CreateJoinToken(ctx, req.Pool, req.Shape, req.Namespaces, req.Servers,
 		cmp.Or(time.Duration(req.TTL), defaultJoinTTL))
 	return &Body[api.NewJoinToken]{Body: api.NewJoinToken{JoinToken: token, Token: encoded}}, err
 }

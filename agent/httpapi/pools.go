@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 
+	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/internal/acl"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -62,4 +63,22 @@ func (a *API) reportLauncher(_ context.Context, in *struct {
 	Body sheaf.LauncherReport
 }) (*struct{}, error) {
 	return nil, a.Server.ReportLauncher(in.Pool, in.Body)
+}
+
+func (a *API) reportShape(ctx context.Context, in *struct {
+	PoolParams
+	Body sheaf.ShapeReport
+}) (*struct{}, error) {
+	return nil, a.Server.ReportShape(ctx, in.Pool, in.Body)
+}
+
+func (a *API) pullSecret(ctx context.Context, in *struct {
+	PoolParams
+	Body api.PullSecretRequest
+}) (*Body[api.PullSecret], error) {
+	if err := a.verifyRead(ctx, false); err != nil {
+		return nil, err
+	}
+	value, err := a.Server.PullSecret(in.Pool, in.Body.Shape)
+	return &Body[api.PullSecret]{Body: api.PullSecret{Value: string(value)}}, err
 }

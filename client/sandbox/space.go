@@ -37,6 +37,8 @@ import (
 type Root struct {
 	// Copies, unless it is "", is a directory in scratch space for the inputs that would have to be copied here.
 	Copies string
+	// WorkerDirs has directories that are mounted already, by their targets, for a client in a pod. Its one worker uses those.
+	WorkerDirs map[string]string
 
 	dir      string
 	released atomic.Uint64

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,7 +26,8 @@ const workersDir = "+workers"
 // WorkerSpace is the directories of a worker, whose mounts cannot change while it runs. It has a fixed directory for each directory of
 // an execution's [Space]. The files of each execution are renamed into them, and afterwards back.
 type WorkerSpace struct {
-	copiesDir string // has the fixed directories for those in Root.Copies
+	copiesDir string            // has the fixed directories for those in Root.Copies
+	mounted   map[string]string // Root.WorkerDirs
 
 	Dir     string
 	Scratch string
@@ -40,7 +42,7 @@ type move struct {
 // NewWorkerSpace returns a space that does not exist yet.
 func (r *Root) NewWorkerSpace() *WorkerSpace {
 	dir := filepath.Join(r.dir, workersDir, strconv.FormatUint(r.released.Add(1), 10))
-	return &WorkerSpace{Dir: dir, Scratch: filepath.Join(dir, "scratch"), copiesDir: r.newCopiesDir()}
+	return &WorkerSpace{Dir: dir, Scratch: filepath.Join(dir, "scratch"), copiesDir: r.newCopiesDir(), mounted: r.WorkerDirs}
 }
 
 // Bind points the mounts of an execution's own directories at the fixed ones. Further calls change nothing. s may be nil.
@@ -56,6 +58,7 @@ func (w *WorkerSpace) Bind(s *Space) {
 		} else if !isOutput && !sheaf.PathWithin(m.GetSource(), s.dir) {
 			continue
 		}
+		fixed = cmp.Or(w.mounted[m.GetTarget()], fixed)
 		s.moves = append(s.moves, move{own: m.GetSource(), fixed: fixed, target: m.GetTarget(), writable: !m.GetReadOnly()})
 		s.Mounts[i] = &driverpb.Mount{Source: fixed, Target: m.GetTarget(), ReadOnly: m.GetReadOnly()}
 	}
@@ -68,7 +71,9 @@ func (s *Space) HasSharedMounts() bool { return s != nil && len(s.moves) < len(s
 func (w *WorkerSpace) Create(s *Space, mounts []*driverpb.Mount) error {
 	err := errors.Join(os.MkdirAll(w.Scratch, 0o755), os.Chmod(w.Dir, 0o700))
 	for _, m := range s.boundMoves() {
-		err = errors.Join(err, os.MkdirAll(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))
+		if w.mounted[m.target] == "" {
+			err = errors.Join(err, os.MkdirAll(m.fixed, 0o777), os.Chmod(m.fixed, 0o777))
+		}
 		for _, nested := range m.nested(mounts) {
 			info, statErr := os.Lstat(filepath.Join(m.own, nested))
 			if statErr == nil && info.IsDir() { // a staged mount point

@@ -61,8 +61,11 @@ func defaultEnv(tmp string) []string {
 	if name != "" {
 		list = append(list, "USER="+name, "LOGNAME="+name)
 	}
-	return list
+	return override(list, inheritedEnv())
 }
+
+// inheritedEnv returns the variables of the client, with inherit_env.
+var inheritedEnv = sync.OnceValue(func() []string { return localexec.Inherited(os.Environ()) })
 
 // currentUser returns the home directory and the name of the programs' user; "" if there is none.
 var currentUser = sync.OnceValues(func() (home, name string) {

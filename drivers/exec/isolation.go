@@ -142,6 +142,7 @@ func (t *slot) switchUser(user uint32) error {
 	_, _ = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0)
 	name := "sheaf-" + strconv.FormatUint(uint64(user), 10)
 	t.user, t.defaultEnv = user, []string{"PATH=" + localexec.DefaultPath, "HOME=/tmp", "TMPDIR=/tmp", "USER=" + name, "LOGNAME=" + name}
+	t.defaultEnv = override(t.defaultEnv, inheritedEnv())
 	return nil
 }
 

@@ -33,13 +33,18 @@ func (m mounts) find(x *driverpb.Mount) int {
 // backing returns where this process may write the files of a mount, even if that is read-only.
 func backing(index int) string { return filepath.Join(pod.Root, pod.MountDir(index)) }
 
+// isWorkerDir reports whether the client itself moves the files of each partition into and out of a mount, while a worker runs.
+func (m mounts) isWorkerDir(index int) bool {
+	return slices.ContainsFunc(m.list, func(x *driverpb.Mount) bool { return x.GetSource() == backing(index) })
+}
+
 // fill links the inputs. Sheaf's own directories, which are below /run, become symbolic links.
 func (m mounts) fill() error {
 	for _, x := range m.list {
 		var err error
 		if i := m.find(x); i < 0 {
 			err = os.Symlink(x.GetSource(), x.GetTarget())
-		} else if x.GetReadOnly() {
+		} else if x.GetReadOnly() && !m.isWorkerDir(i) {
 			err = linkTree(x.GetSource(), backing(i))
 		}
 		if err != nil {
@@ -68,7 +73,7 @@ func linkTree(from, to string) error {
 // collect moves the outputs to their directories.
 func (m mounts) collect() (err error) {
 	for _, x := range m.list {
-		if i := m.find(x); i >= 0 && !x.GetReadOnly() {
+		if i := m.find(x); i >= 0 && !x.GetReadOnly() && !m.isWorkerDir(i) {
 			err = errors.Join(err, m.each(i, func(name string) error {
 				return move(filepath.Join(backing(i), name), filepath.Join(x.GetSource(), name))
 			}))
@@ -89,6 +94,9 @@ func move(from, to string) error {
 // clear removes all that a task can have written outside of the client's directories.
 func (m mounts) clear() (err error) {
 	for i := range m.shape {
+		if m.isWorkerDir(i) {
+			continue
+		}
 		err = errors.Join(err, m.each(i, func(name string) error { return rmtree.Tree(filepath.Join(backing(i), name)) }))
 	}
 	shared, _ := os.ReadDir("/dev/shm") // it may be missing

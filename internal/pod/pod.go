@@ -20,14 +20,18 @@ const (
 	SettingsVariable = "SHEAF_POD"
 	// DiskVariable has the bytes above which Kubernetes evicts the pod.
 	DiskVariable = "SHEAF_POD_DISK"
+	// UserName follows `agent plugin` for the process that looks up a user of the image.
+	UserName = "pod-user"
 	// RunningPrefix precedes the ID of the running execution in the container's last message.
 	RunningPrefix = "running "
 )
 
 // Settings are what a launcher tells the client in a pod.
 type Settings struct {
-	Shape  sheaf.PodShape
-	Digest string // of its image
+	Shape      sheaf.PodShape
+	Attributes map[string]string // of its node
+	// Entrypoint and Cmd are those of the image, if the shape needs them.
+	Entrypoint, Cmd []string
 }
 
 // MountDir returns the directory of a shape's mount, relative to Root.

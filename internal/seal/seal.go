@@ -113,8 +113,8 @@ func Load(path string) (*Keys, error) {
 	if !info.Mode().IsRegular() || info.Size() > maxFile {
 		return nil, invalid(errors.New("it is not a key file"))
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 {
-		return nil, invalid(fmt.Errorf("other users can read it: its mode is %04o", mode))
+	if !IsPrivate(info) {
+		return nil, invalid(fmt.Errorf("other users can read it: its mode is %04o", info.Mode().Perm()))
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -43,6 +43,7 @@ type Dialer struct {
 	proxy func(*url.URL) (*url.URL, error)
 	first atomic.Int64 // index of the server to try first
 
+	isPlain  bool         // its clients make their own handshake
 	gone     func()       // nil unless it is tethered
 	accepted atomic.Int64 // 1 + index of the last server that accepted a connection
 }
@@ -172,8 +173,8 @@ func (d *Dialer) connectTo(ctx context.Context, address string) (net.Conn, error
 	} else if conn, err = connectProxy(ctx, proxy, address); err != nil {
 		err = fmt.Errorf("proxy %s: %w", proxy.Host, err)
 	}
-	if err != nil {
-		return nil, err
+	if err != nil || d.isPlain {
+		return conn, err
 	}
 	return wire.OpenTransient(ctx, conn, d.tls)
 }

@@ -36,17 +36,33 @@ func ForwardPipe(ctx context.Context, pipe io.ReadWriteCloser, token string, lea
 	var failure atomic.Pointer[error]
 	err = ServePipe(ctx, pipe, token, leave, func(client net.Conn) {
 		defer client.Close()
-		server, index, err := d.connect(ctx)
+		server, err := d.ConnectForClient(ctx)
 		if err != nil {
 			failure.Store(&err)
 			return
 		}
 		reached.Store(true)
-		d.first.Store(int64((index + 1) % len(parsed.Servers))) // only the client sees whether this server has a leader
 		Splice(client, server)
 	})
 	if last := failure.Load(); last != nil && !reached.Load() {
 		return *last
 	}
 	return err
+}
+
+// ConnectForClient returns a connection to a server, for a client that cannot dial itself. Each call tries another server first: only
+// the client sees whether one has a leader.
+func (d *Dialer) ConnectForClient(ctx context.Context) (net.Conn, error) {
+	server, index, err := d.connect(ctx)
+	if err == nil {
+		d.first.Store(int64((index + 1) % len(d.token.Servers)))
+	}
+	return server, err
+}
+
+// NewPlainDialer returns a dialer for [Dialer.ConnectForClient] whose clients make their own handshake, with TLS up to the server.
+func NewPlainDialer(servers []string) *Dialer {
+	d, _ := NewDialer(Token{Servers: servers}, nil) // only a CA can be invalid
+	d.isPlain = true
+	return d
 }

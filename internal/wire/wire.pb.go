@@ -2858,6 +2858,7 @@ type Lease struct {
 	// How long a client gathers results while more executions of the run are queued there. It increases with the number
 	// of clients. 0 changes nothing.
 	GatherMs      uint32 `protobuf:"varint,3,opt,name=gather_ms,json=gatherMs,proto3" json:"gather_ms,omitempty"`
+	Retired       bool   `protobuf:"varint,4,opt,name=retired,proto3" json:"retired,omitempty"` // the pool of this transient client was changed, so it leaves as soon as it has no work
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2911,6 +2912,13 @@ func (x *Lease) GetGatherMs() uint32 {
 		return x.GatherMs
 	}
 	return 0
+}
+
+func (x *Lease) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
 }
 
 type TakeBack struct {
@@ -9583,11 +9591,12 @@ const file_wire_proto_rawDesc = "" +
 	"\x05start\x18\x04 \x03(\v2\x19.sheaf.wire.v1.ExecutionsR\x05start\x12\x19\n" +
 	"\bdata_key\x18\x05 \x01(\fR\adataKey\x12\x17\n" +
 	"\atime_ms\x18\x06 \x01(\x03R\x06timeMs\x121\n" +
-	"\x06report\x18\a \x03(\v2\x19.sheaf.wire.v1.ExecutionsR\x06report\"[\n" +
+	"\x06report\x18\a \x03(\v2\x19.sheaf.wire.v1.ExecutionsR\x06report\"u\n" +
 	"\x05Lease\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x19\n" +
 	"\blease_ms\x18\x02 \x01(\rR\aleaseMs\x12\x1b\n" +
-	"\tgather_ms\x18\x03 \x01(\rR\bgatherMs\"`\n" +
+	"\tgather_ms\x18\x03 \x01(\rR\bgatherMs\x12\x18\n" +
+	"\aretired\x18\x04 \x01(\bR\aretired\"`\n" +
 	"\bTakeBack\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03run\x18\x02 \x01(\tR\x03run\x12\x1e\n" +

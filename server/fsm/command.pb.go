@@ -227,6 +227,8 @@ type Command struct {
 	//	*Command_WriteJoinToken
 	//	*Command_WriteUpload
 	//	*Command_WriteMember
+	//	*Command_NodeOutOfMemory
+	//	*Command_RejectTask
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -636,6 +638,24 @@ func (x *Command) GetWriteMember() *WriteMember {
 	return nil
 }
 
+func (x *Command) GetNodeOutOfMemory() *NodeOutOfMemory {
+	if x != nil {
+		if x, ok := x.Body.(*Command_NodeOutOfMemory); ok {
+			return x.NodeOutOfMemory
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRejectTask() *RejectTask {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RejectTask); ok {
+			return x.RejectTask
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -800,6 +820,14 @@ type Command_WriteMember struct {
 	WriteMember *WriteMember `protobuf:"bytes,71,opt,name=write_member,json=writeMember,proto3,oneof"`
 }
 
+type Command_NodeOutOfMemory struct {
+	NodeOutOfMemory *NodeOutOfMemory `protobuf:"bytes,72,opt,name=node_out_of_memory,json=nodeOutOfMemory,proto3,oneof"`
+}
+
+type Command_RejectTask struct {
+	RejectTask *RejectTask `protobuf:"bytes,73,opt,name=reject_task,json=rejectTask,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -879,6 +907,10 @@ func (*Command_WriteJoinToken) isCommand_Body() {}
 func (*Command_WriteUpload) isCommand_Body() {}
 
 func (*Command_WriteMember) isCommand_Body() {}
+
+func (*Command_NodeOutOfMemory) isCommand_Body() {}
+
+func (*Command_RejectTask) isCommand_Body() {}
 
 // WriteUpload records a step of an upload, or deletes those that are no longer used. It may have up to 1 MiB.
 type WriteUpload struct {
@@ -1596,6 +1628,7 @@ type WriteJoinToken struct {
 	Namespaces    []string               `protobuf:"bytes,4,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	SecretDigest  []byte                 `protobuf:"bytes,5,opt,name=secret_digest,json=secretDigest,proto3" json:"secret_digest,omitempty"` // SHA-256
 	TtlMs         int64                  `protobuf:"varint,6,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
+	Shape         string                 `protobuf:"bytes,7,opt,name=shape,proto3" json:"shape,omitempty"` // level 17: its clients are pods of the shape with this key
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1670,6 +1703,13 @@ func (x *WriteJoinToken) GetTtlMs() int64 {
 		return x.TtlMs
 	}
 	return 0
+}
+
+func (x *WriteJoinToken) GetShape() string {
+	if x != nil {
+		return x.Shape
+	}
+	return ""
 }
 
 // WriteMember adds a member, records what one has reported, or removes one. A member with that name and key is updated, and spends no token.
@@ -4550,6 +4590,112 @@ func (x *AcceptRegion) GetEpoch() uint32 {
 	return 0
 }
 
+// NodeOutOfMemory records why a transient node was lost. The partitions that it ran continue alone, or fail if they were alone. Level 17.
+type NodeOutOfMemory struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeOutOfMemory) Reset() {
+	*x = NodeOutOfMemory{}
+	mi := &file_command_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeOutOfMemory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeOutOfMemory) ProtoMessage() {}
+
+func (x *NodeOutOfMemory) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeOutOfMemory.ProtoReflect.Descriptor instead.
+func (*NodeOutOfMemory) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *NodeOutOfMemory) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+// RejectTask fails a run because no pod can start for its current task. Level 17.
+type RejectTask struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Run           string                 `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	Kind          wire.Kind              `protobuf:"varint,2,opt,name=kind,proto3,enum=sheaf.wire.v1.Kind" json:"kind,omitempty"` // partition, or reduce
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RejectTask) Reset() {
+	*x = RejectTask{}
+	mi := &file_command_proto_msgTypes[52]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RejectTask) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RejectTask) ProtoMessage() {}
+
+func (x *RejectTask) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[52]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RejectTask.ProtoReflect.Descriptor instead.
+func (*RejectTask) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{52}
+}
+
+func (x *RejectTask) GetRun() string {
+	if x != nil {
+		return x.Run
+	}
+	return ""
+}
+
+func (x *RejectTask) GetKind() wire.Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return wire.Kind(0)
+}
+
+func (x *RejectTask) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 // BeginPack creates the run of a pack, before a node stores anything of it.
 type WriteUpload_BeginPack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4563,7 +4709,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4575,7 +4721,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[51]
+	mi := &file_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4777,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4643,7 +4789,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[52]
+	mi := &file_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4692,7 +4838,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4704,7 +4850,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +4897,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4763,7 +4909,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4942,7 @@ type WriteQuota_Amount struct {
 
 func (x *WriteQuota_Amount) Reset() {
 	*x = WriteQuota_Amount{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4808,7 +4954,7 @@ func (x *WriteQuota_Amount) String() string {
 func (*WriteQuota_Amount) ProtoMessage() {}
 
 func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4995,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +5007,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4894,7 +5040,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4906,7 +5052,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5085,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4951,7 +5097,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4985,7 +5131,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4997,7 +5143,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5041,7 +5187,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5053,7 +5199,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5102,7 +5248,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\xd9\x14\n" +
+	"wire.proto\"\xe4\x15\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -5152,7 +5298,10 @@ const file_command_proto_rawDesc = "" +
 	"\x0fconfirm_notices\x184 \x01(\v2\x1c.sheaf.fsm.v1.ConfirmNoticesH\x00R\x0econfirmNotices\x12H\n" +
 	"\x10write_join_token\x18F \x01(\v2\x1c.sheaf.fsm.v1.WriteJoinTokenH\x00R\x0ewriteJoinToken\x12>\n" +
 	"\fwrite_upload\x185 \x01(\v2\x19.sheaf.fsm.v1.WriteUploadH\x00R\vwriteUpload\x12>\n" +
-	"\fwrite_member\x18G \x01(\v2\x19.sheaf.fsm.v1.WriteMemberH\x00R\vwriteMemberB\x06\n" +
+	"\fwrite_member\x18G \x01(\v2\x19.sheaf.fsm.v1.WriteMemberH\x00R\vwriteMember\x12L\n" +
+	"\x12node_out_of_memory\x18H \x01(\v2\x1d.sheaf.fsm.v1.NodeOutOfMemoryH\x00R\x0fnodeOutOfMemory\x12;\n" +
+	"\vreject_task\x18I \x01(\v2\x18.sheaf.fsm.v1.RejectTaskH\x00R\n" +
+	"rejectTaskB\x06\n" +
 	"\x04body\"\xd1\x04\n" +
 	"\vWriteUpload\x12D\n" +
 	"\n" +
@@ -5236,7 +5385,7 @@ const file_command_proto_rawDesc = "" +
 	"\aboot_id\x18\x02 \x01(\tR\x06bootId\x12\x16\n" +
 	"\x06region\x18\x03 \x01(\tR\x06region\x12\x1d\n" +
 	"\n" +
-	"key_digest\x18\x04 \x01(\tR\tkeyDigest\"\xa8\x01\n" +
+	"key_digest\x18\x04 \x01(\tR\tkeyDigest\"\xbe\x01\n" +
 	"\x0eWriteJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12\x12\n" +
@@ -5245,7 +5394,8 @@ const file_command_proto_rawDesc = "" +
 	"namespaces\x18\x04 \x03(\tR\n" +
 	"namespaces\x12#\n" +
 	"\rsecret_digest\x18\x05 \x01(\fR\fsecretDigest\x12\x15\n" +
-	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\"\xdd\x01\n" +
+	"\x06ttl_ms\x18\x06 \x01(\x03R\x05ttlMs\x12\x14\n" +
+	"\x05shape\x18\a \x01(\tR\x05shape\"\xdd\x01\n" +
 	"\vWriteMember\x12\x1f\n" +
 	"\vmember_json\x18\x01 \x01(\fR\n" +
 	"memberJson\x12\x16\n" +
@@ -5500,7 +5650,14 @@ const file_command_proto_rawDesc = "" +
 	"\fAcceptRegion\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\rR\x05epochB'Z%github.com/sheaf-run/agent/server/fsmb\x06proto3"
+	"\x05epoch\x18\x03 \x01(\rR\x05epoch\"%\n" +
+	"\x0fNodeOutOfMemory\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\"]\n" +
+	"\n" +
+	"RejectTask\x12\x10\n" +
+	"\x03run\x18\x01 \x01(\tR\x03run\x12'\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05errorB'Z%github.com/sheaf-run/agent/server/fsmb\x06proto3"
 
 var (
 	file_command_proto_rawDescOnce sync.Once
@@ -5515,7 +5672,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -5571,23 +5728,25 @@ var file_command_proto_goTypes = []any{
 	(*RegionSilent)(nil),           // 51: sheaf.fsm.v1.RegionSilent
 	(*RemoveRegion)(nil),           // 52: sheaf.fsm.v1.RemoveRegion
 	(*AcceptRegion)(nil),           // 53: sheaf.fsm.v1.AcceptRegion
-	(*WriteUpload_BeginPack)(nil),  // 54: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 55: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 56: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 57: sheaf.fsm.v1.WriteUpload.Expire
-	(*WriteQuota_Amount)(nil),      // 58: sheaf.fsm.v1.WriteQuota.Amount
-	(*ChangeNode_Drain)(nil),       // 59: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 60: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 61: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 62: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 63: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 64: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 65: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 66: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 67: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 68: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 69: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 70: sheaf.wire.v1.AccessChanges
+	(*NodeOutOfMemory)(nil),        // 54: sheaf.fsm.v1.NodeOutOfMemory
+	(*RejectTask)(nil),             // 55: sheaf.fsm.v1.RejectTask
+	(*WriteUpload_BeginPack)(nil),  // 56: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 57: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 58: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 59: sheaf.fsm.v1.WriteUpload.Expire
+	(*WriteQuota_Amount)(nil),      // 60: sheaf.fsm.v1.WriteQuota.Amount
+	(*ChangeNode_Drain)(nil),       // 61: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 62: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 63: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 64: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 65: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 66: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 67: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 68: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 69: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 70: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 71: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 72: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
@@ -5630,51 +5789,54 @@ var file_command_proto_depIdxs = []int32{
 	12, // 37: sheaf.fsm.v1.Command.write_join_token:type_name -> sheaf.fsm.v1.WriteJoinToken
 	4,  // 38: sheaf.fsm.v1.Command.write_upload:type_name -> sheaf.fsm.v1.WriteUpload
 	13, // 39: sheaf.fsm.v1.Command.write_member:type_name -> sheaf.fsm.v1.WriteMember
-	54, // 40: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	55, // 41: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	56, // 42: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	57, // 43: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 44: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 45: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	9,  // 46: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	14, // 47: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
-	19, // 48: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	64, // 49: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	65, // 50: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	23, // 51: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	66, // 52: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	67, // 53: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	68, // 54: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	68, // 55: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 56: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	68, // 57: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	69, // 58: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	66, // 59: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	66, // 60: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 61: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	39, // 62: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	15, // 63: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
-	38, // 64: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
-	58, // 65: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	58, // 66: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	59, // 67: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	60, // 68: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	61, // 69: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	62, // 70: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	68, // 71: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	43, // 72: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	44, // 73: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	63, // 74: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	70, // 75: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	68, // 76: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	68, // 77: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	64, // 78: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	65, // 79: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	80, // [80:80] is the sub-list for method output_type
-	80, // [80:80] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	54, // 40: sheaf.fsm.v1.Command.node_out_of_memory:type_name -> sheaf.fsm.v1.NodeOutOfMemory
+	55, // 41: sheaf.fsm.v1.Command.reject_task:type_name -> sheaf.fsm.v1.RejectTask
+	56, // 42: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	57, // 43: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	58, // 44: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	59, // 45: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 46: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	7,  // 47: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	9,  // 48: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	14, // 49: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
+	19, // 50: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	66, // 51: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	67, // 52: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	23, // 53: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	68, // 54: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	69, // 55: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	70, // 56: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	70, // 57: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 58: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	70, // 59: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	71, // 60: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	68, // 61: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	68, // 62: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 63: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	39, // 64: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	15, // 65: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
+	38, // 66: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
+	60, // 67: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	60, // 68: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	61, // 69: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	62, // 70: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	63, // 71: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	64, // 72: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	70, // 73: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	43, // 74: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	44, // 75: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	65, // 76: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	72, // 77: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	70, // 78: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	70, // 79: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	66, // 80: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	67, // 81: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	68, // 82: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
+	83, // [83:83] is the sub-list for method output_type
+	83, // [83:83] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5723,6 +5885,8 @@ func file_command_proto_init() {
 		(*Command_WriteJoinToken)(nil),
 		(*Command_WriteUpload)(nil),
 		(*Command_WriteMember)(nil),
+		(*Command_NodeOutOfMemory)(nil),
+		(*Command_RejectTask)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*WriteUpload_BeginPack_)(nil),
@@ -5743,7 +5907,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

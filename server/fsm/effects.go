@@ -68,6 +68,8 @@ func (c *SetOperator) effects(e *Effects)    { e.Nodes = c.Quota != nil }
 func (c *WriteStanding) effects(e *Effects)  { e.Standing = c }
 func (*RaiseLevel) effects(e *Effects)       { e.Level = true }
 
+func (*NodeOutOfMemory) effects(e *Effects) { e.Nodes, e.EndsAnyRun, e.Kills = true, true, true }
+
 func (c *StartStanding) effects(e *Effects) {
 	changesRun(c, e)
 	e.ReadsResults = len(c.Reads) > 0

@@ -13,7 +13,12 @@ import (
 // expiredJoinTokenTTL is how long an expired token without nodes is kept, so that its users learn that it has expired.
 const expiredJoinTokenTTL = 24 * time.Hour
 
-func (*WriteJoinToken) level() (uint32, string) { return level.Pools, "join tokens" }
+func (c *WriteJoinToken) level() (uint32, string) {
+	if c.Shape != "" {
+		return level.Pods, "join tokens of pods"
+	}
+	return level.Pools, "join tokens"
+}
 
 // writeJoinToken creates or revokes a join token. The leader disconnects the clients of a revoked token, and their nodes are then lost.
 func (s *step) writeJoinToken(c *WriteJoinToken) error {
@@ -35,7 +40,7 @@ func (s *step) writeJoinToken(c *WriteJoinToken) error {
 			WithHint("clients can share a token; revoke unused ones with `agent pool revoke ID`")
 	}
 	s.PutJoinToken(&state.JoinToken{ID: c.Id, Pool: c.Pool, Namespaces: slices.Compact(slices.Sorted(slices.Values(c.Namespaces))),
-		Secret: c.SecretDigest, CreatedMs: s.TimeMs(), ExpiresMs: s.TimeMs() + c.TtlMs})
+		Shape: c.Shape, Secret: c.SecretDigest, CreatedMs: s.TimeMs(), ExpiresMs: s.TimeMs() + c.TtlMs})
 	return nil
 }
 

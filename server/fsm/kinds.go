@@ -43,7 +43,7 @@ var kinds = [...]kind{
 	newKind(13, (*step).retryRun, (*RetryRun).level, (*RetryRun).effects),
 	newKind(14, (*step).invalidateOutput, anyLevel, (*InvalidateOutput).effects),
 	newKind(15, (*step).sealResult, anyLevel, (*SealResult).effects),
-	newKind(16, (*step).setImageDigest, anyLevel, noEffects),
+	newKind(16, (*step).setImageDigest, anyLevel, changesRun),
 	newKind(17, (*step).nodePrepareFailed, anyLevel, (*NodePrepareFailed).effects),
 	newKind(18, (*step).advanceTime, anyLevel, changesNodesAndAnyRun),
 	newKind(19, (*step).deleteRun, (*DeleteRun).level, (*DeleteRun).effects),
@@ -69,6 +69,8 @@ var kinds = [...]kind{
 	newKind(70, (*step).writeJoinToken, (*WriteJoinToken).level, noEffects),
 	newKind(53, (*step).writeUpload, (*WriteUpload).level, (*WriteUpload).effects),
 	newKind(71, (*step).writeMember, (*WriteMember).level, noEffects),
+	newKind(72, (*step).nodeOutOfMemory, podsLevel, (*NodeOutOfMemory).effects),
+	newKind(73, (*step).rejectTask, podsLevel, changesRunAndKills),
 }
 
 // newKind returns the row for commands with a body of type T.
@@ -109,6 +111,7 @@ func (*FollowAccess) isBody()       {}
 func (*InvalidateOutput) isBody()   {}
 func (*MoveOutputs) isBody()        {}
 func (*NodeLost) isBody()           {}
+func (*NodeOutOfMemory) isBody()    {}
 func (*NodePrepareFailed) isBody()  {}
 func (*NoteConflict) isBody()       {}
 func (*PutChunk) isBody()           {}
@@ -117,6 +120,7 @@ func (*ReapRuns) isBody()           {}
 func (*RegionSilent) isBody()       {}
 func (*RegisterJob) isBody()        {}
 func (*RegisterNode) isBody()       {}
+func (*RejectTask) isBody()         {}
 func (*Release) isBody()            {}
 func (*RemoveRegion) isBody()       {}
 func (*RetryRun) isBody()           {}

@@ -63,6 +63,7 @@ func (s *step) registerNode(c *RegisterNode) error {
 			return sheaf.Conflict.Errorf("node %s cannot change between lasting and transient", n.ID).WithField("node")
 		}
 		n.Number, n.Session, n.Eligible, n.Registered, n.Drain = old.Number, old.Session+1, old.Eligible, old.Registered, old.Drain
+		n.Retired = old.Retired
 		if s.hasExecutions(n.Number) {
 			n.Joined = false
 			n.NewBoot = old.NewBoot || old.BootID != c.BootId
@@ -70,6 +71,8 @@ func (s *step) registerNode(c *RegisterNode) error {
 		if old.BootID != c.BootId {
 			s.clearPrepareMarks(n.Number)
 		}
+	} else {
+		s.retireLateNode(n)
 	}
 	s.PutNode(n)
 	if n.Remote != "" {
@@ -141,6 +144,7 @@ func (s *step) nodeLost(c *NodeLost) error {
 		defer s.DeleteNode(&n)
 	} else {
 		ending = endLoss{reason: reason}
+		s.noteLostPartitions(&n)
 	}
 	for _, id := range s.LiveRuns() {
 		before := s.Peek(id)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -14,15 +15,19 @@ func (c *SetOperator) level() (uint32, string) {
 	if c.Quota != nil {
 		return level.Teams, "quotas"
 	}
+	if c.Pool == nil {
+		return level.First, ""
+	}
+	var pool sheaf.Pool
+	_ = json.Unmarshal(c.Pool.PoolJson, &pool) // Apply reports the error
 	isGoogle := func(source string) bool { return strings.HasPrefix(source, "gs://") }
-	if pool := (sheaf.Pool{}); c.Pool != nil && json.Unmarshal(c.Pool.PoolJson, &pool) == nil &&
-		(len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, isGoogle)) {
+	switch {
+	case pool.HasPods():
+		return level.Pods, `pools with the launcher "kubernetes"`
+	case len(pool.Node.Writable) > 0 || slices.ContainsFunc(pool.Node.Sources, isGoogle):
 		return level.Buckets, "pools with writable buckets or gs://"
 	}
-	if c.Pool != nil {
-		return level.Pools, "pools"
-	}
-	return level.First, ""
+	return level.Pools, "pools"
 }
 
 // writePool stores or deletes a pool. The leader has validated it.
@@ -47,6 +52,44 @@ func (s *step) writePool(c *WritePool) error {
 		return err
 	}
 	s.PutPool(pool)
+	if s.Level() >= level.Pods && (old == nil || old.Fingerprint() != pool.Fingerprint()) {
+		s.retireNodes(pool.Name)
+	}
+	return nil
+}
+
+// retireNodes keeps later runs off the nodes that a pool's launcher has started. Nobody would replace the other nodes.
+func (s *step) retireNodes(pool string) {
+	for _, old := range s.Nodes() {
+		if old.Transient != nil && old.Transient.Pool == pool && old.Attributes[sheaf.LaunchAttribute] != "" && old.Retired == 0 {
+			n := *old
+			n.Retired = s.Index()
+			s.PutNode(&n)
+		}
+	}
+}
+
+// retireLateNode keeps all runs off a new node whose pool has changed while it was starting.
+func (s *step) retireLateNode(n *state.Node) {
+	if n.Transient == nil || s.Level() < level.Pods {
+		return
+	}
+	if pool := s.Pool(n.Transient.Pool); pool != nil && sheaf.HasOtherRevision(n.Attributes[sheaf.LaunchAttribute], pool.Fingerprint()) {
+		const beforeAllRuns = 1
+		n.Retired = beforeAllRuns
+	}
+}
+
+func (s *step) rejectTask(c *RejectTask) error {
+	r := s.Run(sheaf.RunID(c.Run))
+	if r == nil {
+		return s.runNotFound(c.Run)
+	}
+	isCurrent := (c.Kind == wire.Kind_KIND_REDUCE) == (r.Status == sheaf.RunReducing) && r.Status != sheaf.RunMerging
+	if isCurrent && !r.Status.Terminal() && r.Stop == state.StopNone {
+		s.failPrepare(r, ": "+truncate(c.Error, maxMessage))
+		s.advance(r)
+	}
 	return nil
 }
 

@@ -25,6 +25,10 @@ func anyLevel[T any](T) (uint32, string) { return level.First, "" }
 
 func regionsLevel[T any](T) (uint32, string) { return level.Regions, "runs over several regions" }
 
+func podsLevel[T any](T) (uint32, string) {
+	return level.Pods, "reports of launchers about nodes and images"
+}
+
 func (*FollowAccess) level() (uint32, string)   { return level.Regions, "shared access rules" }
 func (*ConfirmNotices) level() (uint32, string) { return level.Starts, "notifications" }
 
@@ -137,6 +141,9 @@ func jobJSONLevel(jobJSON []byte) (uint32, string) {
 	var job sheaf.Job
 	if json.Unmarshal(jobJSON, &job) != nil {
 		return level.First, "" // Apply reports the error
+	}
+	if job.StatesNetwork() {
+		return level.Pods, "jobs that state their network"
 	}
 	if job.Publish != nil && job.Publish.Direct { // level.ForJob leaves this out: older clients keep their outputs
 		return level.Buckets, "jobs that publish with direct"

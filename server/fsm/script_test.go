@@ -252,6 +252,14 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", NodeJson: fmt.Appendf(nil,
 			`{"id":%q,"name":%[1]q,"drivers":[{"name":"mock","healthy":true}],"transient":{"pool":%q,"namespaces":["default"]}}`,
 			arg(1), arg(2))})
+	case "launched": // NODE POOL LAUNCH
+		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", NodeJson: fmt.Appendf(nil,
+			`{"id":%q,"name":%[1]q,"transient":{"pool":%q,"namespaces":["default"]},"attributes":{"pool.launch":%q}}`,
+			arg(1), arg(2), arg(3))})
+	case "out-of-memory": // NODE
+		return fsm.NewCommand(&fsm.NodeOutOfMemory{Node: arg(1)})
+	case "reject-task": // RUN ERROR
+		return fsm.NewCommand(&fsm.RejectTask{Run: arg(1), Error: arg(2)})
 	case "join": // NODE TOKEN KEY [NAMESPACE]
 		namespaces := ""
 		if arg(4) != "" {

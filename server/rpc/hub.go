@@ -295,6 +295,14 @@ func (h *Hub) free(ctx context.Context, n *state.Node, free []*wire.Executions) 
 	return nil
 }
 
+// leaseMs returns the length of a node's lease. n may be nil.
+func (h *Hub) leaseMs(n *state.Node) uint32 {
+	if n != nil && n.IsPod() {
+		return uint32(max(h.Lease, sheaf.PodLease).Milliseconds())
+	}
+	return uint32(h.Lease.Milliseconds())
+}
+
 // Ping sends a message to a node that gossip reports dead: on a broken stream the write fails, which ends the session.
 func (h *Hub) Ping(node sheaf.NodeID) {
 	h.mu.Lock()

@@ -117,9 +117,11 @@ func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 	s.hub.mu.Lock()
 	sessions := len(s.hub.sessions)
 	s.hub.mu.Unlock()
+	n := s.hub.Snapshot().Node(s.node)
+	lease := &wire.Lease{Sequence: p.Sequence, LeaseMs: s.hub.leaseMs(n), GatherMs: uint32(batchDelay(sessions).Milliseconds()),
+		Retired: n != nil && n.Retired != 0}
 	s.mu.Lock()
-	s.lease = &wire.Lease{Sequence: p.Sequence, LeaseMs: uint32(s.hub.Lease.Milliseconds()),
-		GatherMs: uint32(batchDelay(sessions).Milliseconds())}
+	s.lease = lease
 	s.mu.Unlock()
 	s.wake()
 	if err := s.checkIncomplete(); err != nil {

@@ -189,7 +189,7 @@ func (s *session) serve(ctx context.Context, st stream, hello *wire.Hello) error
 	}
 	h.Renew(s.node, now)
 	if err := st.Send(&wire.FromServer{Body: &wire.FromServer_Welcome{Welcome: &wire.Welcome{
-		Term: h.Term, LeaseMs: uint32(h.Lease.Milliseconds()), Kill: rec.Kill, Start: rec.Start, Report: rec.Report,
+		Term: h.Term, LeaseMs: h.leaseMs(h.Snapshot().Node(s.node)), Kill: rec.Kill, Start: rec.Start, Report: rec.Report,
 		DataKey: h.tokens.Public(), TimeMs: h.NowMs(),
 	}}}); err != nil {
 		return err

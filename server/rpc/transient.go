@@ -30,6 +30,9 @@ func registration(ctx context.Context, snap *state.Snapshot, n *sheaf.Node, req 
 		return nil, token.Admits(nil, "", 0)
 	}
 	n.Transient.Pool, n.Transient.Namespaces, n.Transient.Token = token.Pool, token.Namespaces, token.ID
+	if token.Shape != "" && n.Attributes[sheaf.ShapeAttribute] != token.Shape {
+		return nil, sheaf.Denied.Errorf("join token %s admits only pods of the shape %s", token.ID, token.Shape)
+	}
 	n.Address = "" // nobody dials it
 	n.Sources = slices.DeleteFunc(n.Sources, func(s sheaf.NodeSource) bool { return s.Scheme == "file" && !s.Shared })
 	var err error

@@ -116,6 +116,8 @@ func rejectNode(r *Request, n *Node, required *match.Requirement) (Code, string)
 		return Down, "is considered dead by gossip, and is being checked"
 	case !n.Eligible:
 		return Ineligible, "is ineligible for new work"
+	case n.Exclusion != "":
+		return Ineligible, n.Exclusion
 	case !n.Joined:
 		return Joining, "is registered, but not connected yet"
 	}

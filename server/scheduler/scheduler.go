@@ -28,6 +28,7 @@ type Node struct {
 	Unreached    bool   // no server has connected to it yet
 	ProbeError   string // why the latest attempt to do so has failed; empty before the first has ended
 	RejectReason string // why its client takes no work at present; empty if it does
+	Exclusion    string // why the leader keeps this run off it; empty if it does not
 	PrepareError string // why this run cannot be prepared there; empty if it can
 	Outdated     bool   // the run needs a newer version of the client
 	LogLevel     uint32 // the level of the cluster's log

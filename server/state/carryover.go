@@ -16,6 +16,12 @@ type Carryover struct {
 	// Interruptions counts losses on transient clients and stops without a new checkpoint, in this Generation of the run.
 	Interruptions uint32 `json:"interruptions,omitempty"`
 	Generation    uint32 `json:"generation,omitempty"`
+	// LostOn is the number of the transient node with which an attempt was last lost, and WasAlone says that it ran no other partition.
+	// Its launcher reports later why it has died.
+	LostOn   uint32 `json:"lostOn,omitempty"`
+	WasAlone bool   `json:"wasAlone,omitempty"`
+	// RunsAlone is set once a node has died for lack of memory during an attempt.
+	RunsAlone bool `json:"runsAlone,omitempty"`
 }
 
 // Checkpoint is the saved state of a task.
@@ -43,6 +49,11 @@ func (t *Txn) Carryover(r *RunTxn, partition uint32) Carryover {
 		}
 	}
 	return Carryover{Run: r.ID, Partition: partition}
+}
+
+// Carryovers returns those of a run, by partition.
+func (t *Txn) Carryovers(run sheaf.RunID) []*Carryover {
+	return list[*Carryover](t, tableCarryovers, byID, nameKey(run))
 }
 
 // PutCarryover stores c, which belongs to r.

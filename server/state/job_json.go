@@ -7,13 +7,22 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// JobJSONAt returns an encoded job as a log of some level can store it. Below [level.Measured], all its resources are stated.
+// JobJSONAt returns an encoded job as a log of some level can store it. Lower levels do not record which settings are only defaults.
 func JobJSONAt(logLevel uint32, jobJSON []byte) []byte {
-	var job sheaf.Job
-	if logLevel >= level.Measured || json.Unmarshal(jobJSON, &job) != nil || !job.HasUnstated() {
+	job := new(sheaf.Job)
+	switch {
+	case logLevel >= level.Pods || json.Unmarshal(jobJSON, job) != nil:
+		return jobJSON
+	case logLevel < level.Measured && job.HasUnstated():
+		job = job.Stated()
+	case job.StatesNetwork():
+		for _, t := range job.Tasks() {
+			t.NetworkStated = false
+		}
+	default:
 		return jobJSON
 	}
-	stated, err := json.Marshal(job.Stated())
+	stored, err := json.Marshal(job)
 	must(err) // the job was decoded from JSON
-	return stated
+	return stored
 }

@@ -12,8 +12,9 @@ type JoinToken struct {
 	ID         string   `json:"id"`
 	Pool       string   `json:"pool"`
 	Namespaces []string `json:"namespaces"`
-	Secret     []byte   `json:"secret"`  // its SHA-256
-	CreatedMs  int64    `json:"created"` // cluster time
+	Shape      string   `json:"shape,omitempty"` // its clients are pods of the shape with this key
+	Secret     []byte   `json:"secret"`          // its SHA-256
+	CreatedMs  int64    `json:"created"`         // cluster time
 	ExpiresMs  int64    `json:"expires"`
 }
 

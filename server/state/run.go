@@ -24,6 +24,8 @@ type Run struct {
 	Backups int `json:"backups,omitempty"`
 	// Carryovers is the number of partitions that have a [Carryover].
 	Carryovers int `json:"carryovers,omitempty"`
+	// HasSoloPartitions is set once one of them has RunsAlone.
+	HasSoloPartitions bool `json:"solo,omitempty"`
 	// SharedFiles is set if the run reads files, and only from shared directories. So it does not depend on the node that listed them.
 	SharedFiles bool `json:"sharedFiles,omitempty"`
 

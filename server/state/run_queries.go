@@ -217,12 +217,15 @@ func (r *Run) CurrentTask() *sheaf.Task {
 	return &r.Job.Task
 }
 
-// IsPinned reports whether a node has resolved the image or module of the current task.
-func (r *Run) IsPinned() bool {
+// IsPinned reports whether the digest of the current task's image or module is known.
+func (r *Run) IsPinned() bool { return r.CurrentDigest() != "" }
+
+// CurrentDigest returns the digest of the current task's image or module, or "".
+func (r *Run) CurrentDigest() string {
 	if r.Status == sheaf.RunReducing {
-		return r.Reduce.Image != ""
+		return r.Reduce.Image
 	}
-	return r.Image != ""
+	return r.Image
 }
 
 // Warnings returns the warnings of a run: those of its split, and those about its images, its setup and its working directory.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
 )
 
 // Command is the launcher that runs three shell scripts.
@@ -29,7 +31,7 @@ func (c *Command) Start(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	name := c.Group + "-" + strings.ToLower(rand.Text()[:8])
+	name := sheaf.WithRevision(c.Group+"-"+strings.ToLower(rand.Text()[:8]), c.Revision)
 	_, err = c.run(ctx, "start", c.StartScript, token+"\n", "SHEAF_LAUNCH="+name, "SHEAF_JOIN_CONFIG="+c.Config,
 		"SHEAF_JOIN_ARGS="+strings.Join(append([]string{"-launch", name}, c.Args...), " "))
 	return name, err

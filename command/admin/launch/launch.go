@@ -39,6 +39,9 @@ type Launch struct {
 	Message string // the scheduler's reason for the state
 }
 
+// OOMKilled begins the message of a failed launch whose node was killed for its memory.
+const OOMKilled = "OOMKilled"
+
 // State is the state of a launch.
 type State string
 
@@ -54,6 +57,7 @@ const (
 // Node describes the nodes that a launcher starts.
 type Node struct {
 	Group    string // labels the launches of the pool
+	Revision string // of the pool
 	Template sheaf.PoolNode
 	Lifetime time.Duration // 0: unlimited
 	Args     []string      // of `agent pool join`, besides -token-file, -config and -launch
@@ -65,7 +69,7 @@ type Node struct {
 // NodeFor describes the nodes of a pool.
 func NodeFor(p sheaf.PoolStatus, token func(context.Context) (string, error)) Node {
 	n := Node{Group: p.Group, Template: p.Node, Lifetime: time.Duration(p.Lifetime), Token: token, Config: clientConfig(p.Pool),
-		Args: []string{"-idle", time.Duration(p.Idle).String()}}
+		Revision: p.Revision, Args: []string{"-idle", time.Duration(p.Idle).String()}}
 	if n.Lifetime > 0 {
 		n.Args = append(n.Args, "-until", n.Lifetime.String())
 	}

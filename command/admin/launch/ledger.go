@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wait"
@@ -53,10 +54,11 @@ type Event struct {
 // entry is a launch that has not ended.
 type entry struct {
 	Launch
-	since  time.Time
-	joined time.Time // when its node was first seen
-	round  int       // the ledger's round when the launch began
-	listed bool      // it has been in a list
+	since      time.Time
+	joined     time.Time // when its node was first seen
+	round      int       // the ledger's round when the launch began
+	isOutdated bool      // it began before the template or the launcher was changed
+	listed     bool      // it has been in a list
 	// pending is set until the launch has succeeded or failed. It is not set for one that was running when the ledger first listed it.
 	pending bool
 }
@@ -66,9 +68,10 @@ type ledger struct {
 	maxFailures int
 	emit        func(Event)
 
-	pool     sheaf.PoolStatus
-	launches map[string]*entry
-	starting int // calls of Start in progress
+	pool      sheaf.PoolStatus
+	launches  map[string]*entry
+	oomKilled []string // launches whose end the leader has yet to learn
+	starting  int      // calls of Start in progress
 
 	// round increases with each failure that counts. Launches that began before it fail for the same cause, and do not count again.
 	round, failures int
@@ -112,6 +115,12 @@ func (l *ledger) observePool(now time.Time, pool sheaf.PoolStatus) {
 	if pool.Version != l.pool.Version {
 		l.round++
 		l.resetFailures()
+	}
+	if l.pool.Version != 0 && pool.Fingerprint() != l.pool.Fingerprint() {
+		l.touch(now)
+		for _, e := range l.launches {
+			e.isOutdated = true
+		}
 	}
 	if len(pool.Nodes) < len(l.pool.Nodes) {
 		l.touch(now)
@@ -208,6 +217,9 @@ func (l *ledger) observeLaunch(now time.Time, x Launch) {
 	e := l.launches[x.Name]
 	if x.State == Done || x.State == Failed {
 		delete(l.launches, x.Name)
+		if e != nil && x.State == Failed && strings.HasPrefix(x.Message, OOMKilled) {
+			l.oomKilled = append(l.oomKilled, x.Name)
+		}
 		if e != nil && e.pending && x.State == Failed {
 			reason := cmp.Or(x.Message, "the launcher gives no reason")
 			l.fail(now, e.round, x.Name, fmt.Errorf("it ended before its node joined: %s", reason))
@@ -269,8 +281,8 @@ func (l *ledger) toStart(now time.Time) int {
 	return n
 }
 
-// toCancel returns the launches to cancel, after a list: those that can never run, and the newest queued ones that no work has needed
-// for a while.
+// toCancel returns the launches to cancel, after a list: those that can never run, queued ones of an earlier revision, and the newest
+// queued ones that no work has needed for a while.
 func (l *ledger) toCancel(now time.Time) (names []string) {
 	total, _ := l.supply()
 	surplus := total - l.pool.Desired
@@ -284,7 +296,8 @@ func (l *ledger) toCancel(now time.Time) (names []string) {
 		surplus = 0
 	}
 	for _, e := range l.newestFirst() {
-		if e.State == Rejected || e.State == Queued && surplus > 0 {
+		isOutdated := e.isOutdated || sheaf.HasOtherRevision(e.Name, l.pool.Revision)
+		if e.State == Rejected || e.State == Queued && (surplus > 0 || isOutdated) {
 			names = append(names, e.Name)
 			surplus--
 		}

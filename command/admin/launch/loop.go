@@ -111,6 +111,7 @@ func (l *Loop) reconcile(ctx context.Context) (starts int, err error) {
 	}
 	if err == nil {
 		l.ledger.observePool(time.Now(), pool)
+		l.reportKills(request)
 		err = l.report(request, pool.Report)
 	}
 	if err != nil {
@@ -164,6 +165,14 @@ func (l *Loop) cancel(ctx context.Context, names []string) {
 		}
 		l.ledger.observeCancel(time.Now(), name, err)
 	}
+}
+
+// reportKills reports the nodes that were killed for their memory, before others start and get their partitions.
+func (l *Loop) reportKills(ctx context.Context) {
+	for _, name := range l.ledger.oomKilled {
+		_ = l.Client.ReportEnded(ctx, l.Pool, sheaf.EndedLaunch{Launch: name, IsOOMKilled: true}) // or else it counts as any other loss
+	}
+	l.ledger.oomKilled = nil
 }
 
 // report sends the launcher's report if the leader has another one, or may soon forget it.

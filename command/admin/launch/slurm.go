@@ -169,6 +169,9 @@ func (s *Slurm) describe(j job) Launch {
 		return Launch{Name: id, State: Done}
 	case "FAILED", "CANCELLED", "TIMEOUT", "NODE_FAIL", "BOOT_FAIL", "DEADLINE", "OUT_OF_MEMORY", "PREEMPTED", "SPECIAL_EXIT":
 		message := fmt.Sprintf("Slurm reports %s (%s)", state, reason)
+		if state == "OUT_OF_MEMORY" {
+			message = OOMKilled + ": " + message
+		}
 		if f, err := os.Open(log); err == nil {
 			defer f.Close()
 			message += ": " + fileTail(f, "")

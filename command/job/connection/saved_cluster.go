@@ -25,7 +25,8 @@ import (
 const (
 	// savedServerName is in the certificates of a saved cluster's servers, and of none of its clients.
 	savedServerName = "server.global.sheaf"
-	maxSavedBytes   = 64 << 10
+	// MaxSavedBytes bounds the file, which has one CA.
+	MaxSavedBytes = 64 << 10
 	// The addresses are refreshed while there are fewer than enoughServers, and after refreshAge.
 	enoughServers  = 3
 	refreshAge     = 24 * time.Hour
@@ -52,7 +53,7 @@ func ReadSavedCluster() (*SavedCluster, error) {
 	}
 	var content []byte
 	if err == nil {
-		content, err = userfile.ReadFile(path, maxSavedBytes)
+		content, err = userfile.ReadFile(path, MaxSavedBytes)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the saved cluster: %w", err)
@@ -60,6 +61,11 @@ func ReadSavedCluster() (*SavedCluster, error) {
 	if mode := info.Mode().Perm(); !userfile.IsPrivate(uint32(mode)) {
 		return nil, exit.Usagef("others can read the token in %s (mode %o): run `chmod 600` on the file", path, mode)
 	}
+	return ParseSavedCluster(path, content)
+}
+
+// ParseSavedCluster parses the content of such a file.
+func ParseSavedCluster(path string, content []byte) (*SavedCluster, error) {
 	const begin = "-----BEGIN"
 	settings, ca, hasCA := bytes.Cut(dialect.ToUTF8(content), []byte(begin))
 	saved := &SavedCluster{CA: append([]byte(begin), ca...)}
@@ -77,12 +83,17 @@ func ReadSavedCluster() (*SavedCluster, error) {
 	return saved, nil
 }
 
+// Encode returns the content of the file.
+func (c *SavedCluster) Encode() []byte {
+	return fmt.Appendf(nil, "address = %s\ntoken = %s\n%s", c.Address, c.Token, c.CA)
+}
+
 // Save replaces the file atomically.
 func (c *SavedCluster) Save() error {
 	path := cmp.Or(userfile.RealPath(SavedClusterFile()), SavedClusterFile())
 	err := durable.MkdirAll(filepath.Dir(path), 0o700)
 	if err == nil {
-		err = durable.WriteFile(path, fmt.Appendf(nil, "address = %s\ntoken = %s\n%s", c.Address, c.Token, c.CA))
+		err = durable.WriteFile(path, c.Encode())
 	}
 	if err != nil {
 		return fmt.Errorf("save the address and the token of the cluster: %w", err)

@@ -55,8 +55,6 @@ type Options struct {
 	MoreJobs []*sheaf.Job
 	// NoDrivers keeps tasks from running, also those of the unfinished runs in DataDir.
 	NoDrivers bool
-	// Lease, if set, is how long a node may be out of reach.
-	Lease time.Duration
 	// HTTPPort is the port of the API; 0 picks a free one.
 	HTTPPort int
 	// Engine, if set, starts the containers. [PrepareContainers] sets it, unless HasChosenEngine says that the caller has.
@@ -177,9 +175,6 @@ func checkLoopback(ctx context.Context) error {
 func newAgent(job *sheaf.Job, opts Options, serverDir, clientDir string) (*agent.Agent, error) {
 	conf := agent.DevConfig("", agent.Ports{HTTP: opts.HTTPPort})
 	conf.Server.Retention = &agent.RetentionConfig{Age: maxRunAge}
-	if opts.Lease > 0 {
-		conf.Server.Heartbeat = &agent.HeartbeatConfig{Lease: opts.Lease.String()}
-	}
 	if opts.NoDrivers {
 		conf.Client.Drivers = []string{}
 	} else if !slices.Contains(conf.Client.Drivers, "apptainer") && (opts.Engine != nil || schema.FindOCIRuntime() != "") {

@@ -140,13 +140,20 @@ func (f *Image) parseName() (err error) {
 	return nil
 }
 
-// Apply turns the exec task of a job into one of a container, which has the host's network like any other command. The container also
-// sees hostPaths. Without an image, the job stays as it is.
+// Apply turns the exec tasks of a job into containers, which have the host's network like any other command. They also
+// see hostPaths. Without an image, the job stays as it is.
 func (f *Image) Apply(job *sheaf.Job, driver string, hostPaths []string) {
 	if !f.IsSet() {
 		return
 	}
-	t := &job.Task
+	for _, t := range job.Tasks() {
+		if t.Driver == Exec {
+			f.applyToTask(t, driver, hostPaths)
+		}
+	}
+}
+
+func (f *Image) applyToTask(t *sheaf.Task, driver string, hostPaths []string) {
 	t.Driver = driver
 	t.Network = sheaf.NetworkHost
 	t.Config["image"] = sheaf.EscapeTemplate(f.Name)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/hashicorp/yamux"
 
-	"github.com/sheaf-run/agent/internal/pod"
 	"github.com/sheaf-run/agent/internal/tunnel"
 )
 
@@ -26,6 +25,8 @@ const (
 	RPCPort = "7611"
 	// AgentPort is where they get the agent.
 	AgentPort = "7610"
+	// OwnProgram is the file that [ServeAgent] sends.
+	OwnProgram = "/proc/self/exe"
 	// LauncherTimeout is how long the relay outlives its launcher. Kubernetes then deletes all that it owns.
 	LauncherTimeout = time.Minute
 
@@ -46,16 +47,13 @@ func Main() int {
 		listeners = append(listeners, l)
 	}
 	var current atomic.Pointer[yamux.Session]
-	go serve(listeners[0], func(c net.Conn) {
+	go ServeRPC(listeners[0], func() (net.Conn, error) {
 		if s := current.Load(); s != nil {
-			if stream, err := s.Open(); err == nil {
-				tunnel.Splice(c, stream)
-			}
+			return s.Open()
 		}
+		return nil, net.ErrClosed
 	})
-	files := &http.Server{ReadHeaderTimeout: LauncherTimeout,
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, pod.AgentFile) })}
-	go func() { _ = files.Serve(listeners[1]) }() // the other pods report that they cannot reach it
+	go ServeAgent(listeners[1])
 	go serve(listeners[2], func(c net.Conn) {
 		s := newSession(c, yamux.Client)
 		if old := current.Swap(s); old != nil {
@@ -105,16 +103,28 @@ func PipeMain() int {
 }
 
 // Forward connects the pods behind a pipe to a server, until the pipe ends. It reports whether the relay has ever answered.
-func Forward(pipe io.ReadWriteCloser, server string) bool {
+func Forward(pipe io.ReadWriteCloser, dial func() (net.Conn, error)) bool {
 	s := newSession(pipe, yamux.Server)
 	defer s.Close()
 	if _, err := s.Ping(); err != nil {
 		return false
 	}
-	serve(s, func(stream net.Conn) {
-		if c, err := net.Dial("tcp", server); err == nil {
-			tunnel.Splice(stream, c)
+	ServeRPC(s, dial)
+	return true
+}
+
+// ServeRPC joins each connection of a listener to a new one, until the listener is closed.
+func ServeRPC(l net.Listener, dial func() (net.Conn, error)) {
+	serve(l, func(client net.Conn) {
+		if server, err := dial(); err == nil {
+			tunnel.Splice(client, server)
 		}
 	})
-	return true
+}
+
+// ServeAgent hands the program of this process to the pods, until the listener is closed.
+func ServeAgent(l net.Listener) {
+	files := &http.Server{ReadHeaderTimeout: LauncherTimeout,
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, OwnProgram) })}
+	_ = files.Serve(l) // the pods report that they cannot reach it
 }

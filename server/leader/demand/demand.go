@@ -28,6 +28,8 @@ type Work struct {
 	Pin      sheaf.NodeID
 	Assigned map[sheaf.NodeID]int // executions on nodes, running or queued
 	Ready    int                  // executions that may be placed now
+	Solo     int                  // executions that need a whole node each
+	Digest   string               // of its image, once that is pinned
 	Blocked  string               // why it has none that are ready, if it waits for something other than nodes
 	// Limit returns the run's parallelism with so many suitable nodes; 0 means no limit.
 	Limit func(nodes int) int
@@ -67,6 +69,7 @@ func (w *Work) slots(n *sheaf.Node) int {
 type Cluster struct {
 	Pools     []sheaf.Pool // by name
 	Nodes     map[sheaf.NodeID]*sheaf.Node
+	Retired   map[sheaf.NodeID]bool // ready nodes that take no new runs
 	Work      []Work
 	HasHolder bool // a lasting client accepts results
 	LogLevel  uint32
@@ -125,6 +128,11 @@ func Compute(cluster Cluster) map[string]*Pool {
 	for i, w := range c.Work {
 		c.addWaiting(w, running[i])
 	}
+	for id := range c.Retired { // its free part is of no use to new runs
+		if p := c.poolOf(c.Nodes[id]); p != nil {
+			p.load++
+		}
+	}
 	for _, p := range c.pools {
 		if c.HasHolder {
 			p.Needed = int(math.Ceil(p.load - epsilon))
@@ -156,7 +164,9 @@ func (c *calculator) addRunning(w Work) (running int) {
 		slots := w.slots(n)
 		count := min(assigned, slots)
 		if p := c.poolOf(n); p != nil {
-			p.addLoad(w, count)
+			if !c.Retired[id] {
+				p.addLoad(w, count)
+			}
 			p.useful[id], p.Busy[id] = true, true
 		} else if w.Kind != scheduler.Split { // a split takes no slot
 			count = c.take(id, slots, count)
@@ -254,6 +264,7 @@ func (c *calculator) addWaiting(w Work, running int) {
 	delete(p.Excluded, w.Run)
 	p.Counted[w.Run] = true
 	p.addLoad(w, waiting)
+	p.load += float64(min(w.Solo, waiting+running)) * (1 - 1/float64(p.slots(w)))
 	for _, n := range nodes {
 		if c.poolOf(n.Node) != p {
 			continue

@@ -19,7 +19,7 @@ func TestShapesDivideMax(t *testing.T) {
 		p := &Pool{spec: spec, template: Template(spec, 0)}
 		add := func(image string, priority, count int) {
 			job := &sheaf.Job{Priority: priority, Task: sheaf.Task{Config: map[string]any{"image": image}}}
-			p.addLoad(Work{Job: job, Limit: func(int) int { return 0 }}, count)
+			p.addLoad(Work{Digest: "sha256:1", Job: job, Limit: func(int) int { return 0 }}, count)
 		}
 		add("a", 50, 10)
 		add("b", 50, 10)

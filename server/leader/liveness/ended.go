@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/state"
@@ -14,15 +15,21 @@ import (
 
 // Ended declares a node lost immediately, because its process is gone. If that was killed for the memory of an execution, the execution
 // fails first: as a loss it would be repeated, and kill node after node.
-func (m *Monitor) Ended(ctx context.Context, n *state.Node, outOfMemory sheaf.ExecutionID) error {
+func (m *Monitor) Ended(ctx context.Context, n *state.Node, ended sheaf.EndedLaunch) error {
 	m.suspect(n.ID)
-	if failure := memoryFailure(m.Snapshot(), n, outOfMemory); failure != nil {
+	if failure := memoryFailure(m.Snapshot(), n, ended.OutOfMemory); failure != nil {
 		if _, err := m.Propose(ctx, &fsm.CommitPartitions{Results: []*wire.Results{failure}}); err != nil {
 			return err
 		}
 	}
-	m.leases.Shorten(n.ID, time.Now())
-	return nil
+	if err := m.declareLost(ctx, n.ID); err != nil {
+		return err
+	}
+	if !ended.IsOOMKilled || m.Snapshot().Level() < level.Pods {
+		return nil
+	}
+	_, err := m.Propose(ctx, &fsm.NodeOutOfMemory{Node: string(n.ID)})
+	return err
 }
 
 // memoryFailure returns the result that a node would have reported for an execution, or nil if that is not valid there.

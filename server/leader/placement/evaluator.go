@@ -59,6 +59,7 @@ type Evaluator struct {
 	loads      loadCache
 	pools      poolCache
 	shortages  shortageCache
+	solo       soloNodes
 	localities sync.Map // *scheduler.Locality by run
 }
 
@@ -126,9 +127,19 @@ func (e *Evaluator) evaluate(ctx context.Context, id sheaf.RunID) (placed int, e
 	if spare == 0 {
 		e.Limiter.Wake() // the run may have more to place than at the last division, after a delay or with faster nodes
 	}
+	if r.HasSoloPartitions {
+		nextMs = nowMs + soloInterval.Milliseconds()
+		if placements, isWaiting := e.planSolo(snap, r, min(spare, headroom(snap, r), need.Ready), nowMs); isWaiting {
+			result, err := e.Planner.Submit(ctx, planner.Plan{Run: id, Kind: wire.Kind_KIND_PARTITION, Placements: placements})
+			return result.Placed, err
+		}
+	}
 	req, kind, ok := e.request(snap, r, need, nowMs, spare, e.locality(r))
 	if !ok {
 		return 0, nil
+	}
+	if slices.ContainsFunc(req.Nodes, func(n scheduler.Node) bool { return n.Exclusion == soloExclusion }) {
+		nextMs = nowMs + soloInterval.Milliseconds()
 	}
 	plan := multiregion.Schedule(snap, r, req)
 	if r.Spread != nil && kind == wire.Kind_KIND_PARTITION && limited(snap, r) {

@@ -22,6 +22,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 		nodes = append(nodes, scheduler.Node{
 			Node: &n.Node, Joined: n.Joined, Suspected: e.Suspected(n.ID), Outdated: level.ForNode(n.Attributes) < required,
 			LogLevel: snap.Level(), TimeLeft: timeLeft(n), Unreached: !probe.IsReachable, ProbeError: probe.Problem,
+			Exclusion: e.exclusion(n, r),
 		})
 	}
 	if len(nodes) > 1 {
@@ -57,6 +58,22 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 		}
 	}
 	return nodes
+}
+
+// exclusion returns why a node gets no work of a run, or "". r is nil for a job that has no run.
+func (e *Evaluator) exclusion(n *state.Node, r *state.Run) string {
+	switch {
+	case n.Retired != 0 && (r == nil || r.Created > n.Retired):
+		return "was started before its pool was changed"
+	case r == nil:
+	case n.IsPod() && !r.IsPinned():
+		return "is a pod, and the digest of the run's image is not known yet"
+	case n.IsPod() && n.Attributes[sheaf.DigestAttribute] != r.CurrentDigest():
+		return "is a pod of another image"
+	case e.solo.owner(n.ID) != "":
+		return soloExclusion
+	}
+	return ""
 }
 
 // timeLeft returns the time until a transient client leaves; 0 if that is unknown.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/leader/demand"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/state"
@@ -73,12 +74,15 @@ func (e *Evaluator) demand(snap *state.Snapshot) (*state.Snapshot, map[string]*d
 
 func (e *Evaluator) describeCluster(snap *state.Snapshot) demand.Cluster {
 	c := demand.Cluster{Nodes: map[sheaf.NodeID]*sheaf.Node{}, HasHolder: len(e.Holders(snap)) > 0, LogLevel: snap.Level(),
-		Quotas: snap.Quotas(), Reports: map[string]sheaf.LauncherReport{}}
+		Quotas: snap.Quotas(), Reports: map[string]sheaf.LauncherReport{}, Retired: map[sheaf.NodeID]bool{}}
 	for p := range snap.Pools() {
 		c.Pools = append(c.Pools, p.Pool)
 	}
 	for n := range snap.Nodes() {
 		c.Nodes[n.ID] = &n.Node
+		if n.Retired != 0 && n.Status == sheaf.NodeReady {
+			c.Retired[n.ID] = true
+		}
 	}
 	for r := range snap.LiveRuns() {
 		if r.Status != sheaf.RunMerging && (r.Status == sheaf.RunReducing || !r.Stopping()) {
@@ -91,7 +95,9 @@ func (e *Evaluator) describeCluster(snap *state.Snapshot) demand.Cluster {
 func (e *Evaluator) describeWork(snap *state.Snapshot, r *state.Run, nowMs int64) demand.Work {
 	need := r.Need(nowMs)
 	w := demand.Work{Run: r.ID, Job: r.LocalJob(), Pin: pinnedNode(snap, r), Assigned: map[sheaf.NodeID]int{}, Ready: need.Ready,
-		Limit: r.MaxInFlight}
+		Limit: r.MaxInFlight, Digest: r.CurrentDigest()}
+	soloReady, soloRunning := soloPartitions(snap, r, nowMs)
+	w.Solo = len(soloReady) + len(soloRunning)
 	single := func(kind scheduler.Kind, x state.Exec, ready bool) {
 		w.Kind = kind
 		if ready {
@@ -153,6 +159,9 @@ func (e *Evaluator) Pools(visible func(namespace string) bool) []sheaf.PoolStatu
 func (e *Evaluator) poolStatus(snap *state.Snapshot, p *state.Pool, d *demand.Pool) sheaf.PoolStatus {
 	s := sheaf.PoolStatus{Pool: p.Pool, Version: p.Modified, Group: launchGroup(snap.Cluster().ID, p.Name), Needed: d.Needed,
 		Desired: min(d.Needed, p.Max), Nodes: []sheaf.PoolMember{}, Shapes: d.Shapes()}
+	if snap.Level() >= level.Pods {
+		s.Revision = p.Fingerprint()
+	}
 	for n := range snap.Nodes() {
 		if n.Transient != nil && n.Transient.Pool == p.Name && n.Status == sheaf.NodeReady && n.Joined {
 			s.Nodes = append(s.Nodes, sheaf.PoolMember{Name: n.Name, Launch: n.Attributes[sheaf.LaunchAttribute],

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -206,7 +207,8 @@ func (c *Controller) checkRun(ctx context.Context, id sheaf.RunID, now time.Time
 	if !ok {
 		return 0, nil
 	}
-	req.Backups, req.Pending, req.InFlight, req.ActiveBackups = r.Job.Backups, r.Need(c.Clock.NowMs()).Ready, r.InFlight(), r.Backups
+	req.Backups = hasBackups(snap, r)
+	req.Pending, req.InFlight, req.ActiveBackups = r.Need(c.Clock.NowMs()).Ready, r.InFlight(), r.Backups
 	var nodes []straggler.Node
 	req.Nodes = func() []straggler.Node {
 		nodes = c.describeNodes(snap, r)
@@ -311,4 +313,17 @@ func (c *Controller) placeBackups(ctx context.Context, snap *state.Snapshot, run
 	}
 	c.hub.BackupsPlaced(run)
 	return nil
+}
+
+// hasBackups reports whether slow partitions of a run may run twice. A task without a network allows that by default, because it can
+// have no effect. In a pod it has a network nevertheless.
+func hasBackups(snap *state.Snapshot, r *state.Run) bool {
+	if t := &r.Job.Task; r.Job.Backups && t.IsContainer() && t.Network == sheaf.NetworkNone {
+		for p := range snap.Pools() {
+			if p.HasPods() && slices.Contains(p.Namespaces, r.Job.Namespace) {
+				return false
+			}
+		}
+	}
+	return r.Job.Backups
 }

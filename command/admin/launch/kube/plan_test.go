@@ -3,6 +3,7 @@ package kube
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,24 +21,30 @@ func TestPlan(t *testing.T) {
 		{"from nothing", "", 2, 1, "[a a b]", "[]"},
 		{"idle pods stay while there is room", "idle1 idle2", 0, 1, "[b]", "[]"},
 		{"at max, an idle pod of another shape leaves", "busy idle1 idle2", 1, 1, "[]", "[idle1]"},
+		{"a pod of an earlier revision leaves", "x-revold x-revnew", 0, 0, "[]", "[x-revold]"},
+		{"so does one that has been pending for no work", "pending idle1", 1, 0, "[]", "[pending]"},
+		{"a pending one that is needed stays", "pending", 1, 0, "[]", "[]"},
 		{"a busy pod never does", "busy busy busy", 2, 1, "[]", "[]"},
 		{"one that leaves already makes the room", "leaving idle1 idle2", 0, 1, "[]", "[]"},
 	} {
-		pool := sheaf.PoolStatus{Pool: sheaf.Pool{Max: 3}, Nodes: []sheaf.PoolMember{{Launch: "busy", IsBusy: true}},
+		pool := sheaf.PoolStatus{Pool: sheaf.Pool{Max: 3}, Revision: "new", Nodes: []sheaf.PoolMember{{Launch: "busy", IsBusy: true}},
 			Shapes: []sheaf.ShapeDemand{{Shape: a, Desired: tt.wantA}, {Shape: b, Desired: tt.wantB}}}
 		var pods []podStatus
 		for name := range strings.FieldsSeq(tt.pods) {
 			var p podStatus
-			p.Metadata.Name, p.Metadata.Labels = name, map[string]string{shapeLabel: a.Key()}
+			p.Metadata.Name, p.Metadata.Labels = name, map[string]string{shapeLabel: shapeID(pool, pool.Shapes[0])}
 			if name == "leaving" {
 				p.Metadata.DeletionTimestamp = time.Now()
 			}
+			if name == "pending" {
+				p.Status.Phase = "Pending"
+			}
 			pods = append(pods, p)
 		}
-		shapes, remove := plan(pool, pods)
+		shapes, remove := plan(pool, pods, func(string) bool { return true }, time.Now())
 		var create []string
-		for _, s := range shapes {
-			create = append(create, s.Image)
+		for _, d := range pool.Shapes {
+			create = append(create, slices.Repeat([]string{d.Shape.Image}, shapes[shapeID(pool, d)])...)
 		}
 		if fmt.Sprint(create) != tt.create || fmt.Sprint(remove) != tt.remove {
 			t.Errorf("%s: got %v and %v, want %s created and %s removed", tt.name, create, remove, tt.create, tt.remove)

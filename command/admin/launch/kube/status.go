@@ -10,26 +10,31 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// shapeLabel has the key of a worker's shape.
+// shapeLabel has the [shapeID] of a worker.
 const shapeLabel = "sheaf-shape"
 
 type reason struct{ Reason, Message string }
 
-func (r reason) String() string { return strings.Trim(r.Reason+": "+r.Message, ": \n") }
+func (r reason) String() string {
+	return strings.Join(strings.Fields(strings.Trim(r.Reason+": "+r.Message, ": \n")), " ")
+}
 
 type containerStatus struct {
 	ImageID string
 	State   struct{ Waiting, Terminated reason }
 }
 
+type metadata struct {
+	Name, UID         string
+	CreationTimestamp time.Time
+	DeletionTimestamp time.Time // the end of its grace period
+	Labels            map[string]string
+}
+
 // podStatus is the part of a pod that a launcher reads.
 type podStatus struct {
-	Metadata struct {
-		Name              string
-		DeletionTimestamp time.Time // the end of its grace period
-		Labels            map[string]string
-	}
-	Status struct {
+	Metadata metadata
+	Status   struct {
 		reason
 		Phase, PodIP                             string
 		Conditions                               []struct{ Type, Status, Reason, Message string }

@@ -3,10 +3,8 @@ package kube
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/wait"
@@ -20,8 +18,8 @@ const (
 	minListInterval, maxListInterval = time.Second, 5 * time.Second
 	// maxBatch is how many pods one call creates.
 	maxBatch = 10
-	// maxFailures is how many pods may fail in a row before they join, or exceed their limits, until the command gives up.
-	maxFailures = 3
+	// reportInterval is how often an unchanged report is repeated, and maxMessage bounds its text.
+	reportInterval, maxMessage = 30 * time.Second, 1000
 	// deadPodDelay is how long a pod may seem to run after its client is gone. Its machine may have died.
 	deadPodDelay = 30 * time.Second
 	// eventsDelay is how long a pod may be pending without a reason until its events are read.
@@ -30,150 +28,159 @@ const (
 
 // workers keeps the pool supplied with pods.
 type workers struct {
-	*relayJob
-	pods   []podStatus          // that had not ended at the last list
-	joined map[string]time.Time // when the node of each pod was last seen
-	ended  map[string]bool      // the pods whose end was handled
+	*template                        // of the pool's present version
+	shapes    map[string]*shapeState // by shapeID
+	pods      []podStatus            // that had not ended at the last list
+	joined    map[string]time.Time   // when the node of each pod was last seen
+	ended     map[string]bool        // the pods whose end was handled
 
-	changed, nextList, nextCreate time.Time
-	failures, evictions           int
-	hasWorked                     bool
+	changed, nextList, nextChange, reported time.Time
+	isListStale                             bool // pods were created since the last list
+	hasWorked                               bool
+}
+
+func newWorkers(t *template) *workers {
+	return &workers{template: t, shapes: map[string]*shapeState{}, joined: map[string]time.Time{}, ended: map[string]bool{}}
 }
 
 // supply returns when ctx is done, or the pods cannot work.
 func (w *workers) supply(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx) // for the setups
+	defer cancel()
 	for wait.Sleep(ctx, pollInterval) == nil {
-		pool, err := w.Client.Pool(ctx, w.Pool.Name)
-		if err != nil {
-			return err
-		}
-		for _, n := range pool.Nodes {
-			if w.joined[n.Launch].IsZero() {
-				w.failures, w.hasWorked = 0, true
-			}
-			w.joined[n.Launch] = time.Now()
-		}
-		create, remove := plan(pool, w.pods)
-		isWanted := len(create)+len(remove) > 0 && time.Now().After(w.nextCreate)
-		if !isWanted && (len(w.pods) == 0 || time.Now().Before(w.nextList)) {
+		pool, err := w.readPool(ctx)
+		if err != nil && !isFinal(err) {
+			w.bearOutage(ctx, err)
 			continue
 		}
-		if err := w.reconcile(ctx, pool); err != nil {
+		if err == nil {
+			err = w.step(ctx, pool)
+		}
+		if err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// reconcile lists the pods, and then changes them. Nothing is created without knowing what exists.
-func (w *workers) reconcile(ctx context.Context, pool sheaf.PoolStatus) error {
-	pods, err := w.listPods(ctx, w.workers())
-	w.nextList = time.Now().Add(min(max(time.Since(w.changed)/4, minListInterval), maxListInterval))
-	if err != nil { // the relay reports a broken connection
-		w.nextCreate = w.nextList
-		return nil //nolint:nilerr // it is repeated
+// bearOutage waits after an error of the servers. It says nothing about the pods.
+func (w *workers) bearOutage(ctx context.Context, err error) {
+	if wait.Sleep(ctx, time.Second) == nil && w.reasons.add(err.Error()) {
+		w.Say("read the demand: " + err.Error())
 	}
-	if err := w.observe(ctx, pods); err != nil {
-		return err
+	for name := range w.joined {
+		w.joined[name] = time.Now()
 	}
-	create, remove := plan(pool, w.pods)
-	if len(create)+len(remove) == 0 || time.Now().Before(w.nextCreate) {
-		return nil
-	}
-	w.changed, w.nextList = time.Now(), time.Now()
-	if len(remove) > 0 && w.deletePods(ctx, remove...) != nil {
-		w.nextCreate = time.Now().Add(quotaDelay)
-	}
-	return w.createPods(ctx, create[:min(len(create), maxBatch)])
 }
 
-func (w *workers) createPods(ctx context.Context, shapes []sheaf.PodShape) error {
-	var items list
-	for _, shape := range shapes {
-		image, err := w.findImage(ctx, shape.Image)
-		if err != nil {
+func (w *workers) step(ctx context.Context, pool sheaf.PoolStatus) (err error) {
+	if !slices.Equal(pool.Launcher.Kubectl, w.first.Launcher.Kubectl) {
+		return errOtherLauncher
+	}
+	if pool.Version != w.pool.Version {
+		if w.template, err = w.newTemplate(pool); err != nil {
 			return err
 		}
-		items = append(items, w.newWorker(shape, image))
 	}
-	if len(items) == 0 {
-		return nil
-	}
-	_, err := w.create(ctx, object{"apiVersion": "v1", "kind": "List", "items": items})
-	if err == nil || ctx.Err() != nil {
-		return ctx.Err()
-	}
-	w.nextCreate = time.Now().Add(quotaDelay)
-	if isOverQuota(err) {
-		w.sayWaiting(err.Error())
-		return nil
-	}
-	return w.countFailure(fmt.Errorf("create a pod: %w", err))
-}
-
-// countFailure returns the error if no pod has worked yet, or too many have failed since.
-func (w *workers) countFailure(err error) error {
-	if w.failures++; !w.hasWorked || w.failures >= maxFailures && len(w.pods) == 0 {
+	w.observeNodes(pool)
+	if err := w.updateShapes(ctx, pool); err != nil {
 		return err
 	}
-	w.Say(err.Error())
+	create, remove := w.plan(pool)
+	isListDue := (len(w.pods) > 0 || w.isListStale) && time.Now().After(w.nextList)
+	if len(create)+len(remove) > 0 || isListDue {
+		w.reconcile(ctx)
+	}
+	w.report(ctx, pool)
 	return nil
 }
 
-// observe handles the pods that have ended or vanished, and says why others wait.
-func (w *workers) observe(ctx context.Context, pods []podStatus) error {
-	var ended []string
+func (w *workers) observeNodes(pool sheaf.PoolStatus) {
 	for _, p := range w.pods {
-		if !slices.ContainsFunc(pods, func(other podStatus) bool { return other.name() == p.name() }) {
-			_ = w.Client.ReportEnded(ctx, w.Pool.Name, sheaf.EndedLaunch{Launch: p.name()}) // otherwise its lease ends
+		if !slices.ContainsFunc(pool.Nodes, func(n sheaf.PoolMember) bool { return n.Launch == p.name() }) {
+			continue
 		}
-	}
-	w.pods = slices.DeleteFunc(slices.Clone(pods), func(p podStatus) bool { return p.hasEnded() || p.isOverdue() })
-	for _, p := range pods {
-		switch {
-		case p.hasEnded():
-			ended = append(ended, p.name())
-			if err := w.handleEnd(ctx, p); err != nil {
-				return err
-			}
-		case !p.isLeaving() && !w.joined[p.name()].IsZero() && time.Since(w.joined[p.name()]) > deadPodDelay:
-			ended = append(ended, p.name())
-		case p.isPending():
-			w.sayWaiting(p.waitsFor())
+		if s := w.shapes[p.shape()]; s != nil && w.joined[p.name()].IsZero() {
+			s.failures, w.hasWorked = 0, true
 		}
+		w.joined[p.name()] = time.Now()
 	}
-	i := slices.IndexFunc(w.pods, func(p podStatus) bool { return p.isPending() && p.waitsFor() == "" })
-	if i >= 0 && time.Since(w.changed) > eventsDelay {
-		w.sayWaiting(w.lastWarning(ctx, w.pods[i].name()))
-	}
-	if len(ended) > 0 {
-		_ = w.deletePods(ctx, ended...) // the next list has them again
-	}
-	return nil
 }
 
-func (w *workers) handleEnd(ctx context.Context, p podStatus) error {
-	if w.ended[p.name()] {
-		return nil
+func (w *workers) plan(pool sheaf.PoolStatus) (create map[string]int, remove []string) {
+	if time.Now().Before(w.nextChange) {
+		return nil, nil
 	}
-	w.ended[p.name()], w.changed = true, time.Now()
-	if err := w.Client.ReportEnded(ctx, w.Pool.Name, sheaf.EndedLaunch{Launch: p.name(), OutOfMemory: p.outOfMemory()}); err != nil {
-		return err
+	return plan(pool, w.pods, func(id string) bool { return w.shapes[id].isReady() }, time.Now())
+}
+
+// reconcile lists the pods, and then changes them. Nothing is created without knowing what exists.
+func (w *workers) reconcile(ctx context.Context) {
+	pods, err := w.listPods(ctx, w.workerGroup())
+	w.nextList = time.Now().Add(min(max(time.Since(w.changed)/4, minListInterval), maxListInterval))
+	if err != nil {
+		w.reasons.add(err.Error()) // the relay reports a broken connection
+		w.nextChange = w.nextList
+		return
 	}
-	// An evicted client leaves in order, and then only an event has the reason.
-	failure := cmp.Or(w.lastWarning(ctx, p.name(), "reason=Evicted"), p.failure())
-	switch {
-	case failure == "", p.outOfMemory() != "", p.isLeaving(): // a failed task says more
-	case strings.Contains(failure, "ephemeral"), strings.Contains(failure, "OOMKilled"):
-		if w.evictions++; w.evictions == maxFailures {
-			return errors.New("pod after pod exceeds its limits: " + failure + "\nraise -memory, or ephemeral-storage with -pod")
-		}
-		fallthrough
-	case !w.joined[p.name()].IsZero():
-		w.Say(fmt.Sprintf("pod %s has ended, and its task starts again: %s", p.name(), failure))
+	pool, err := w.readPool(ctx) // the list may have taken long
+	if err != nil || pool.Version != w.pool.Version {
+		return // the next step handles both
+	}
+	w.observeNodes(pool)
+	w.observePods(ctx, pods)
+	create, remove := w.plan(pool)
+	if len(create)+len(remove) == 0 {
+		return
+	}
+	w.changed, w.nextList, w.isListStale = time.Now(), time.Now(), true
+	if len(remove) > 0 && w.remove(ctx, "pods", remove...) != nil {
+		w.nextChange = time.Now().Add(retryDelay)
+	}
+	for id, count := range create {
+		w.createPods(ctx, id, min(count, maxBatch))
+	}
+}
+
+func (w *workers) createPods(ctx context.Context, id string, count int) {
+	s := w.shapes[id]
+	var pods []object
+	for range count {
+		pods = append(pods, w.newWorker(s.setup))
+	}
+	switch _, err := w.create(ctx, false, pods...); {
+	case err == nil || ctx.Err() != nil:
+	case isOverQuota(err):
+		s.notBefore = time.Now().Add(retryDelay)
+		w.sayWaiting(err.Error())
 	default:
-		w.nextCreate = time.Now().Add(quotaDelay)
-		return w.countFailure(fmt.Errorf("pod %s has ended before it could work: %s", p.name(), failure))
+		w.countFailure(id, fmt.Errorf("create a pod: %w", err))
 	}
-	return nil
+}
+
+// report tells the leader why pods wait, for `pool status` and `job explain`.
+func (w *workers) report(ctx context.Context, pool sheaf.PoolStatus) {
+	var report sheaf.LauncherReport
+	for _, p := range w.pods {
+		if p.isPending() {
+			report.Queued++
+		} else if w.joined[p.name()].IsZero() {
+			report.Starting++
+		}
+	}
+	if len(pool.Shapes) == 0 {
+		w.reasons.clear()
+	}
+	message := w.reasons.latest()
+	if w.countSetups() > 0 {
+		message = cmp.Or(message, "an image is being pulled")
+	}
+	report.Message = fmt.Sprintf("%.*s", maxMessage, message)
+	if pool.Report != nil && *pool.Report == report && time.Since(w.reported) < reportInterval {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	w.reported = time.Now()
+	_ = w.Client.ReportLauncher(ctx, w.Pool, report) // it is repeated
 }

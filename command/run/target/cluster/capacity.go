@@ -35,7 +35,8 @@ func findCapacity(ctx context.Context, ui *output.UI, client *api.Client, req *r
 	if err != nil && !isDenied {
 		return c, err
 	}
-	present := slices.DeleteFunc(nodes, func(n sheaf.Node) bool { return n.Status != sheaf.NodeReady })
+	// A pod serves only its own shape, so its pool's template counts instead.
+	present := slices.DeleteFunc(nodes, func(n sheaf.Node) bool { return n.Status != sheaf.NodeReady || n.IsPod() })
 	var templates []sheaf.Node
 	if !isDenied && req.On.Standing {
 		templates = poolNodes(ctx, client)

@@ -83,6 +83,9 @@ func (t *Target) loadJobs(ctx context.Context) (all, jobs []*sheaf.Job, err erro
 	if jobs, err = pipeline.Prepare(builder, all, req.Jobspec.Only); err != nil {
 		return nil, nil, err
 	}
+	for _, job := range jobs {
+		req.Image.Apply(job, request.Containerd, nil)
+	}
 	out := req.Output
 	if err := cmp.Or(pipeline.CheckDir(t.env.UI, jobs, out.Dir), pipeline.CheckBucket(t.env.UI, jobs, out.Bucket)); err != nil {
 		return nil, nil, err
