@@ -31,7 +31,8 @@ pool "kubernetes" {
               - name: client
                 image: registry.example.org/tasks:1
                 command: [/usr/bin/agent]
-                args: [pool, join, -token-file, /join/token, -config, /join/client.hcl$(printf ', "%s"' $SHEAF_JOIN_ARGS)]
+                args: [pool, join, -token-file, /join/token, -config, /join/env.hcl,
+                  -config, /join/client.hcl$(printf ', "%s"' $SHEAF_JOIN_ARGS)]
                 resources: {limits: {cpu: "2", memory: 4Gi}}
                 env: [{name: HOME, value: /tmp}]
                 securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
@@ -45,14 +46,23 @@ pool "kubernetes" {
       metadata:
         name: $SHEAF_LAUNCH
         ownerReferences: [{apiVersion: batch/v1, kind: Job, name: $SHEAF_LAUNCH, uid: "$uid"}]
+      stringData: {env.hcl: "client {\n exec { inherit_env = true }\n}\n"} # tasks get the image's variables
       data: {token: $token, client.hcl: $(printf %s "$SHEAF_JOIN_CONFIG" | base64 | tr -d '\n')}
       END
     EOF
 
+    # Each Job's state is followed by its pod's reason. After OOMKilled, the partitions of that node run alone.
     list = <<-EOF
-      kubectl -n sheaf get jobs -l "sheaf-group=$SHEAF_LAUNCH_GROUP" -o go-template='{{range .items}}{{.metadata.name}}
-        {{- if .status.succeeded}} done{{else if .status.failed}} failed see kubectl -n sheaf logs job/{{.metadata.name}}
-        {{- else if .status.ready}} running{{else}} queued{{end}}{{"\n"}}{{end}}'
+      kubectl -n sheaf get jobs,pods -l "sheaf-group=$SHEAF_LAUNCH_GROUP" -o go-template='
+        {{- range $job := .items}}{{if eq .kind "Job"}}{{.metadata.name}}
+          {{- if .status.succeeded}} done{{else if .status.failed}} failed{{else if .status.ready}} running{{else}} queued{{end}}
+          {{- range $.items}}{{if eq .kind "Pod"}}{{if eq (index .metadata.labels "job-name") $job.metadata.name}}
+            {{- range .status.containerStatuses}}{{range .state}}{{with .reason}} {{.}}{{end}}{{end}}{{end}}
+            {{- range .status.conditions}}{{if eq .type "PodScheduled"}}{{with .message}} {{.}}{{end}}{{end}}{{end}}
+          {{- end}}{{end}}{{end}}
+          {{- if .status.failed}} (see kubectl -n sheaf logs job/{{.metadata.name}})
+          {{- else if not .status.active}} it has no pod (see kubectl -n sheaf describe job/{{.metadata.name}}){{end}}{{"\n"}}
+        {{- end}}{{end}}'
     EOF
 
     # If the pod has just started, its client gets SIGTERM and leaves in order.

@@ -5,7 +5,7 @@ kind: Namespace
 metadata:
   name: sheaf
   labels:
-    pod-security.kubernetes.io/warn: baseline
+    pod-security.kubernetes.io/warn: restricted
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -129,6 +129,12 @@ spec:
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 90
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534
+        runAsGroup: 65534
+        fsGroup: 65534 # may read the keys, and write the volume
+        fsGroupChangePolicy: OnRootMismatch
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -178,7 +184,9 @@ spec:
             requests:
               cpu: "1"
               memory: 1Gi
-          # Root without capabilities: it owns the keys, which nobody else may read.
+            limits:
+              cpu: "4"
+              memory: 8Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -202,7 +210,7 @@ spec:
         - name: keys
           secret:
             secretName: sheaf-server
-            defaultMode: 0400
+            defaultMode: 0440
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
@@ -243,6 +251,12 @@ spec:
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 90
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65534
+        runAsGroup: 65534
+        fsGroup: 65534 # may read the keys, and write the volume
+        fsGroupChangePolicy: OnRootMismatch
       containers:
         - name: agent
           image: ghcr.io/sheaf-run/agent:VERSION
@@ -283,7 +297,9 @@ spec:
             requests:
               cpu: 500m
               memory: 1Gi
-          # Root without capabilities: it owns the keys, which nobody else may read.
+            limits:
+              cpu: "4"
+              memory: 8Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -307,7 +323,7 @@ spec:
         - name: keys
           secret:
             secretName: sheaf-store
-            defaultMode: 0400
+            defaultMode: 0440
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
