@@ -40,7 +40,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 .PHONY: help version build demo test test-system test-launchers test-consensus test-turn test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
 .PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
-.PHONY: mutation-test ipfs-test nfs-test bench-nfs
+.PHONY: kubernetes-tools test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs
 .PHONY: network-test safety-test race-test pool-test kubernetes-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*##/\t/' | column -ts $$'\t'
@@ -246,12 +246,21 @@ pool-test: system-packages ## test SSH, Slurm, Apptainer and Kubernetes at full 
 	$(AS_ROOT) e2e/pools/with-conda kube-apiserver 'kubernetes-server=1.34 kubernetes-client=1.34 etcd' \
 	  $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 30m ./e2e/pools -run Kubernetes
 
-kubernetes-test: system-packages ## test -on kubernetes with a real kubelet, under faults; needs micromamba and cgroup v1, or SHEAF_TEST_KUBECONFIG
+WITH_KUBERNETES = $(AS_ROOT) SHEAF_TEST_KUBECONFIG="$${SHEAF_TEST_KUBECONFIG:-}" \
+  e2e/pools/with-conda kubelet 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 etcd' e2e/kubernetes/with-cluster
+
+kubernetes-tools: system-tools # which downloads all modules: the cluster has no network
 	tools/install-missing /usr/lib/cni/bridge=containernetworking-plugins openssl
-	$(GO) mod download # the cluster has no network
-	$(AS_ROOT) SHEAF_TEST_KUBECONFIG="$${SHEAF_TEST_KUBECONFIG:-}" \
-	  e2e/pools/with-conda kubelet 'kubernetes-server=1.34 kubernetes-node=1.34 kubernetes-client=1.34 etcd' \
-	  e2e/kubernetes/with-cluster $(LONG_TEST) -tags $(TAGS),kubernetes -parallel 2 -timeout 30m ./e2e/kubernetes
+
+test-pods: kubernetes-tools ## run the README's job on Kubernetes, both ways; needs micromamba, and cgroup v1 or SHEAF_TEST_KUBECONFIG
+	@$(WITH_KUBERNETES) $(RUN_TESTS) \
+	  "-count 1 -tags $(TAGS),kubernetes -run TestManual$(if $(SHEAF_TEST_KUBECONFIG),,|TestInstallation)" ./e2e/kubernetes
+
+kubernetes-test: kubernetes-tools ## test pods with a real kubelet, under faults; needs the same, and takes ten minutes
+	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -parallel 2 -timeout 40m ./e2e/kubernetes
+
+bench-kubernetes: kubernetes-tools ## compare -on kubernetes with an Indexed Job, and measure it with 50 pods; takes ten minutes
+	$(WITH_KUBERNETES) $(LONG_TEST) -tags $(TAGS),kubernetes -timeout 1h ./e2e/kubernetes -run '^$$' -bench . -benchtime 1x
 
 python-test: system-packages ## install the Python package from a wheel and from Git, and follow its page on every target and in Jupyter; run 500 jobs of Snakemake
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/python -long

@@ -27,6 +27,8 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2 # for Kubo, which Debian and Ubuntu lack
       # Tests without root create user namespaces, which Ubuntu restricts.
       - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      # The tests' own Kubernetes needs cgroup v1.
+      - run: kind create cluster --kubeconfig "$RUNNER_TEMP/kube" && echo "SHEAF_TEST_KUBECONFIG=$RUNNER_TEMP/kube" >> "$GITHUB_ENV"
       - run: ${{ inputs.command || '.ci/run' }}
 
   portable:

@@ -50,7 +50,8 @@ func TestRejectedKeysStopTheRun(t *testing.T) {
 		}
 		return isRejected
 	})
-	const command = "agent run -j 2 -resume 's3://lake/in/*' -- 'echo ran {/} >&2'"
+	// In order, a stop would hide the line of an item that has overtaken the rejected one.
+	const command = "agent run -j 2 -unordered -resume 's3://lake/in/*' -- 'echo ran {/} >&2'"
 	first := u.run(1, command, "your credentials have expired")
 	if got := reads.Load(); got > 150 {
 		t.Errorf("got %d requests, want the run to stop", got)

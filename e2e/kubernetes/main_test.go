@@ -40,13 +40,34 @@ func TestMain(m *testing.M) {
 		}
 		l, err := net.Listen("tcp", ownRegistry)
 		if err == nil {
-			go func() { _ = http.Serve(l, registry.New(registry.Logger(log.New(io.Discard, "", 0)))) }()
+			go func() { _ = http.Serve(l, newRegistry()) }()
 		}
 		return err
 	}}.Main(m)
 }
 
-func push(t *testing.T, ref string, image containerdtest.Image) {
+// newRegistry returns a registry whose manifests below private/ need the login team:password.
+func newRegistry() http.Handler {
+	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		isPull := strings.HasPrefix(r.UserAgent(), "containerd")
+		if user, password, _ := r.BasicAuth(); isPull && strings.HasPrefix(r.URL.Path, "/v2/private/") && user+":"+password != "team:password" {
+			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		images.ServeHTTP(w, r)
+	})
+}
+
+// needOwnCluster skips a test that builds its own images, or serves its pods.
+func needOwnCluster(t testing.TB) {
+	if ownRegistry == "" {
+		t.Skip("another cluster cannot reach the registry and the services of this test")
+	}
+}
+
+func push(t testing.TB, ref string, image containerdtest.Image) {
 	t.Helper()
 	if ownRegistry == "" {
 		return
@@ -60,9 +81,9 @@ func push(t *testing.T, ref string, image containerdtest.Image) {
 	}
 }
 
-func busybox(t *testing.T) containerdtest.Image {
+func busybox(t testing.TB) containerdtest.Image {
 	image := containerdtest.Busybox(t)
-	for _, applet := range strings.Fields("awk chmod cp gunzip mv timeout uname wget") {
+	for _, applet := range strings.Fields("awk chmod cp gunzip tr mv timeout uname wget") {
 		image.Links["bin/"+applet] = "busybox"
 	}
 	return image
@@ -70,8 +91,9 @@ func busybox(t *testing.T) containerdtest.Image {
 
 // team is a user with a directory and a namespace.
 type team struct {
-	t              *testing.T
+	t              testing.TB
 	dir, namespace string
+	timeout        time.Duration
 }
 
 // prelude defines k, which is the administrator's kubectl, and run, which is the user's command. Its pods request little, so that
@@ -80,17 +102,26 @@ const prelude = `k() { kubectl -n $NAMESPACE "$@"; }
 user=(-on kubernetes -kubectl "--as user -n $NAMESPACE" -pod ../small.yaml)
 run() { agent run "${user[@]}" "$@"; }
 await() { until eval "$1" &> /dev/null; do sleep 2; done; }
+exits() { local want=$1 got=0; shift; "$@" || got=$?; [ $got = $want ]; }
+select_namespace() {
+	k config view --raw --flatten > ../config; export KUBECONFIG=$PWD/../config
+	kubectl config set-context --current --namespace $NAMESPACE
+}
 workers() { k get pods -l sheaf-shape -o name "$@"; }
 `
 
-// newTeam creates a namespace, which must be empty again when the test has ended.
 func newTeam(t *testing.T) *team {
 	t.Parallel()
+	return createTeam(t)
+}
+
+// createTeam creates a namespace, which must be empty again when the test has ended.
+func createTeam(t testing.TB) *team {
 	pause := busybox(t)
 	push(t, "library/busybox:1.37", pause)
 	pause.Entrypoint = []string{"sleep", "1000000"}
 	push(t, "library/pause:1", pause)
-	u := &team{t, harness.TempDir(t), fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), os.Getpid())}
+	u := &team{t, harness.TempDir(t), fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), os.Getpid()), timeout}
 	harness.WriteFile(t, u.dir+"/small.yaml", "spec: {containers: [{resources: {requests: {cpu: 200m, memory: 100Mi}}}]}")
 	harness.WriteFile(t, u.dir+"/project/.keep", "")
 	u.run(`k create namespace $NAMESPACE
@@ -104,14 +135,14 @@ func newTeam(t *testing.T) *team {
 }
 
 // run runs a script that must succeed, and print some texts.
-func (u *team) run(script string, texts ...string) {
+func (u *team) run(script string, texts ...string) string {
 	u.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	ctx, cancel := context.WithTimeout(context.Background(), u.timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-ec", prelude+script)
 	cmd.Dir, cmd.WaitDelay = u.dir+"/project", time.Second
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+os.Getenv("SHEAF_TEST_KUBECONFIG"), "NAMESPACE="+u.namespace, "HOME="+u.dir,
-		"PATH="+harness.Dir+":"+os.Getenv("PATH"))
+		"XDG_CONFIG_HOME=", "PATH="+harness.Dir+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		u.t.Fatalf("%s\ngot %v and\n%s", script, err, out)
@@ -121,4 +152,5 @@ func (u *team) run(script string, texts ...string) {
 			u.t.Errorf("%s\ngot\n%s\nwant %q", script, out, text)
 		}
 	}
+	return string(out)
 }

@@ -45,8 +45,7 @@ var pageSetups = map[string]pageSetup{
 	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
 		after: map[string]string{"Standing pools": `timeout 20 sh -c 'until [ -e /run/squeue-called ]; do sleep 0.1; done'
 			systemctl is-active launcher; systemctl stop launcher`}},
-	"kubernetes": {varying: []string{"Kubernetes"}}, // e2e/pools checks it with a real API server
-	"splitting":  {example: true},
+	"splitting": {example: true},
 	"results": {example: true,
 		after: map[string]string{"Publishing": "[ $(cat /opt/buckets/results/thumbnails/*/*/outputs/pictures/* | wc -l) = 100 ]"}},
 	"buckets": {after: map[string]string{
@@ -109,7 +108,7 @@ func TestPages(t *testing.T) {
 		// These have no examples, and would share their machines with docs/security.md and README.md.
 		isNamesake := filepath.Base(f) == "SECURITY.md" || strings.HasSuffix(f, "docs/README.md")
 		return isNamesake || f == guideFile || f == regionsFile || f == membersFile || f == recipesFile ||
-			filepath.Base(f) == "python.md" || filepath.Base(f) == "pods.md" // see e2e/python and e2e/kubernetes
+			slices.Contains([]string{"python.md", "pods.md", "kubernetes.md"}, filepath.Base(f)) // see e2e/python, kubernetes and pools
 	})
 	var machines []machine
 	for i, f := range files {

@@ -60,7 +60,7 @@ type pod struct {
 		Labels    map[string]string
 	}
 	Spec struct {
-		SecurityContext struct{ RunAsUser, RunAsGroup uint32 }
+		SecurityContext struct{ RunAsUser, RunAsGroup, FSGroup uint32 }
 		Containers      []struct {
 			Image         string
 			Command, Args []string
@@ -258,7 +258,7 @@ func (k *kubelet) start(p *runningPod) bool {
 		{Type: "bind", Source: filepath.Join(k.dir, "hosts"), Destination: "/etc/hosts", Options: []string{"rbind", "ro"}},
 	}
 	for _, m := range c.VolumeMounts {
-		source, mode := k.volume(dir, p.Spec.Volumes[slices.IndexFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == m.Name })])
+		source, mode := k.volume(dir, p.Spec.Volumes[slices.IndexFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == m.Name })], p.Spec.SecurityContext.FSGroup)
 		if source == "" {
 			return false
 		}
@@ -325,7 +325,7 @@ func (k *kubelet) rootFS(dir string, p *runningPod) string {
 }
 
 // volume prepares a volume, and returns its directory and "ro" or "rw". The directory is empty if the volume's object is missing.
-func (k *kubelet) volume(podDir string, v volume) (dir, mode string) {
+func (k *kubelet) volume(podDir string, v volume, group uint32) (dir, mode string) {
 	dir = filepath.Join(podDir, "volumes", v.Name)
 	if v.PersistentVolumeClaim != nil {
 		dir = filepath.Join(k.dir, "claims", v.PersistentVolumeClaim.ClaimName)
@@ -357,6 +357,7 @@ func (k *kubelet) volume(podDir string, v volume) (dir, mode string) {
 	for name, data := range files { // symlinks into a hidden directory, as a kubelet makes them
 		harness.WriteFile(k.t, filepath.Join(dir, "..data", name), data)
 		must(k.t, os.Chmod(filepath.Join(dir, "..data", name), source.DefaultMode))
+		must(k.t, os.Chown(filepath.Join(dir, "..data", name), 0, int(group)))
 		must(k.t, os.Symlink("..data/"+name, filepath.Join(dir, name)))
 	}
 	return dir, "ro"

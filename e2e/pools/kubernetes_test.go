@@ -71,7 +71,7 @@ func TestKubernetes(t *testing.T) {
 	} {
 		harness.WriteFile(t, filepath.Join(o.home, name), content)
 	}
-	page := harness.ReadFile(t, "../../docs/kubernetes.md")
+	_, page, _ := strings.Cut(harness.ReadFile(t, "../../docs/kubernetes.md"), "## Three servers")
 	example := regexp.MustCompile("(?s)```sh\n(.*?)```\n\n```text\n…\n(.*?)```").FindStringSubmatch(page)
 	if got := o.run(example[1]); !strings.HasSuffix(got, example[2]) {
 		t.Errorf("got\n%s\nwant it to end with %q", got, example[2])
