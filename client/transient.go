@@ -25,7 +25,7 @@ import (
 const (
 	// activityInterval is the interval between checks whether to leave.
 	activityInterval = 50 * time.Millisecond
-	// retiredIdle replaces Idle for a client that takes no new runs. It bridges the gaps within a run.
+	// retiredIdle replaces Idle for a client that takes no further work. Some may be on its way.
 	retiredIdle = time.Second
 	// evictTimeout is how long tasks that were stopped at the end of the grace period may take to exit, and their checkpoints to be pushed.
 	evictTimeout = 2 * time.Minute
@@ -61,7 +61,7 @@ type Transient struct {
 
 	assigned atomic.Pointer[time.Time] // when work last arrived
 	leaving  atomic.Bool               // it has stopped gracefully
-	retired  atomic.Bool               // it takes no new runs
+	retired  atomic.Bool               // it takes no further work
 	executor atomic.Pointer[executor.Executor]
 }
 

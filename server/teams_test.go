@@ -39,7 +39,7 @@ func (h *host) addPool(t *testing.T, name string, namespaces ...string) {
 	if err := h.PutPool(t.Context(), sheaf.Pool{Name: name, Max: 1, Namespaces: namespaces, Node: node}); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := h.CreateJoinToken(t.Context(), name, namespaces, nil, time.Hour); err != nil {
+	if _, _, err := h.CreateJoinToken(t.Context(), name, "", namespaces, nil, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 }

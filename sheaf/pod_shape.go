@@ -136,6 +136,8 @@ func CheckPodTask(job *Job) error {
 		return Invalid.New("a pod needs a task with an image").WithHint(`write driver = "containerd" and config { image = "…" }`)
 	case isArchive:
 		return Invalid.New("Kubernetes cannot load an archive").WithHint("push the image to a registry")
+	case t.Worker != nil && t.HasWritableRoot():
+		return Invalid.New("a pod with a writable root cannot replace its worker").WithHint("write to an output, or to /tmp")
 	}
 	return nil
 }

@@ -110,6 +110,7 @@ func (m mounts) clear() (err error) {
 
 // each calls do for the entries of a mount, except those that lead to another one.
 func (m mounts) each(index int, do func(name string) error) error {
+	_ = os.Chmod(backing(index), 0o777) // a task may have protected it; one of another user cannot have
 	entries, err := os.ReadDir(backing(index))
 	for _, e := range entries {
 		seen := filepath.Join(m.shape[index].Path, e.Name())

@@ -57,7 +57,8 @@ func BenchmarkWidth(b *testing.B) {
 	needOwnCluster(b)
 	u := createTeam(b)
 	u.timeout = 20 * time.Minute
-	out := u.run(`sed -i s/200m/10m/ ../small.yaml; mkdir ../bin
+	out := u.run(`mkdir ../bin; tiny='resources: {requests: {cpu: 10m, memory: 50Mi}}'
+		echo "spec: {containers: [{$tiny}], initContainers: [{name: agent, $tiny}]}" > ../small.yaml
 		printf '#!/bin/sh\necho "$*" >> ~/calls; exec %s "$@"\n' $(command -v kubectl) > ../bin/kubectl; chmod +x ../bin/kubectl
 		PATH=~/bin:$PATH agent run "${user[@]}" -image busybox:1.37 -j 50 -sweep i=1..50 -- sleep 7777{i} & command=$!
 		await '[ $(pgrep -cf "^sleep 7777") = 50 ]'

@@ -46,7 +46,7 @@ func TestMemoryAndDisk(t *testing.T) {
 			"spec": {"limits": [{"type": "Container", "default": {"ephemeral-storage": "150Mi"}}]}}'
 		status=0; run -image busybox:1.37 -j 1 -memory 64M -sweep i=memory,disk,fine -- sh -c 'case {i} in
 			memory) awk "BEGIN { for (s = 1; i++ < 29;) s = s s }" ;;
-			disk) head -c 100000000 /dev/zero > /tmp/large; sleep 100 ;;
+			disk) head -c 100000000 /dev/zero > /tmp/large; sleep 1000 ;;
 			esac; echo {i} has ended' || status=$?
 		[ $status = 3 ]`, "fine has ended", "2 of 3 failed", "out of disk", "over -memory 64M")
 }

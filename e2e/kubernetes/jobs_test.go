@@ -64,7 +64,7 @@ func TestPipeline(t *testing.T) {
 	harness.WriteFile(t, u.dir+"/project/jobs.hcl", `job "make" {
 		count = 3
 		output "o" { path = "/o" }
-		`+task("d=/o/${partition.index}; mkdir $d; echo x > $d/x; chmod 555 $d")+`}
+		`+task("d=/o/${partition.index}; mkdir $d; echo x > $d/x; chmod 555 $d /o")+`}
 	job "count" {
 		count = 1
 		input "in" {
@@ -158,7 +158,7 @@ func TestBucketToBucket(t *testing.T) {
 		configure() { k create secret generic aws --from-file $1; }
 		echo 'spec: {volumes: [{name: aws, secret: {secretName: aws}}], containers: [{volumeMounts: [{name: aws, mountPath: /aws}],
 		  env: [{name: AWS_CONFIG_FILE, value: /aws/config}], resources: {requests: {cpu: 200m}}}]}' > ../keys.yaml
-		{ `+s3test.Scenario+` } 2>&1 | grep -v ^note; k delete secret aws`, s3test.ScenarioOutput)
+		{ `+s3test.Scenario+` } 2>&1 | grep -E "^(ran |[a-c]:|[A-Z]+$)"; k delete secret aws`, s3test.ScenarioOutput)
 }
 
 func TestPython(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -51,7 +52,8 @@ func newRegistry() http.Handler {
 	images := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		isPull := strings.HasPrefix(r.UserAgent(), "containerd")
-		if user, password, _ := r.BasicAuth(); isPull && strings.HasPrefix(r.URL.Path, "/v2/private/") && user+":"+password != "team:password" {
+		user, password, _ := r.BasicAuth()
+		if isPull && strings.HasPrefix(r.URL.Path, "/v2/private/") && user+":"+password != "team:password" {
 			w.Header().Set("WWW-Authenticate", `Basic realm="test"`)
 			w.WriteHeader(http.StatusUnauthorized)
 			return
@@ -86,8 +88,12 @@ func busybox(t testing.TB) containerdtest.Image {
 	for _, applet := range strings.Fields("awk chmod cp gunzip tr mv timeout uname wget") {
 		image.Links["bin/"+applet] = "busybox"
 	}
+	image.Files["bin/bash"] = []byte("#!/bin/sh\nexec sh \"$@\"\n") // for shell lines
 	return image
 }
+
+// pushBase keeps the digest of busybox the same while other tests resume their runs.
+var pushBase sync.Once
 
 // team is a user with a directory and a namespace.
 type team struct {
@@ -117,10 +123,12 @@ func newTeam(t *testing.T) *team {
 
 // createTeam creates a namespace, which must be empty again when the test has ended.
 func createTeam(t testing.TB) *team {
-	pause := busybox(t)
-	push(t, "library/busybox:1.37", pause)
-	pause.Entrypoint = []string{"sleep", "1000000"}
-	push(t, "library/pause:1", pause)
+	pushBase.Do(func() {
+		pause := busybox(t)
+		push(t, "library/busybox:1.37", pause)
+		pause.Entrypoint = []string{"sleep", "1000000"}
+		push(t, "library/pause:1", pause)
+	})
 	u := &team{t, harness.TempDir(t), fmt.Sprintf("%s-%d", strings.ToLower(t.Name()), os.Getpid()), timeout}
 	harness.WriteFile(t, u.dir+"/small.yaml", "spec: {containers: [{resources: {requests: {cpu: 200m, memory: 100Mi}}}]}")
 	harness.WriteFile(t, u.dir+"/project/.keep", "")

@@ -75,8 +75,11 @@ func TestLauncher(t *testing.T) {
 		agent pool run pods &> ../launcher.log & echo $! > ../launcher.pid`)
 	defer u.run(`for p in launcher agent; do kill $(cat ../$p.pid); await "! kill -0 $(cat ../$p.pid)"; done`)
 	u.run(tool+`tool | tee first; exits 3 agent run -on cluster -image team/missing:1 -- true; tool | diff first -
-		sed 's/# more/\nnetwork = "none"/' job.hcl > isolated.hcl; exits 5 agent job run isolated.hcl`,
+		sed 's/# more/\nnetwork = "none"/' job.hcl > isolated.hcl; exits 5 agent job plan isolated.hcl`,
 		"old first", "ErrImagePull", "open_network")
+	u.run(tool + `sed 's/"tool" {/"long" {\ncount = 1000/; s/echo/sleep 1; echo/; s/# more/\nresources { memory = 64 }/' job.hcl > long.hcl
+		agent job run -detach long.hcl
+		await "agent job logs long | grep old"; tool; agent job stop long`)
 	pushVersion("new")
 	u.run(tool+"tool; sed s/first/second/ pool.hcl | agent pool apply -; tool", "new first", "new second")
 }

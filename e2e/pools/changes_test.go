@@ -75,8 +75,8 @@ func TestOversizedItem(t *testing.T) {
 		"if [ {n} = 2 ]; then echo >> "+s.home+"/kills; kill -KILL $CLIENT; fi; sleep 1; echo finished {n}")
 	cmd.Dir, cmd.Env = harness.TempDir(t), s.env
 	out, _ := cmd.CombinedOutput()
-	if cmd.ProcessState.ExitCode() != 3 || strings.Count(string(out), "\nfinished") < 2 || !strings.Contains(string(out), "1 of 4 failed") ||
-		!strings.Contains(string(out), "out of memory") {
+	if cmd.ProcessState.ExitCode() != 3 || strings.Count(string(out), "\nfinished") < 2 ||
+		!strings.Contains(string(out), "1 of 4 failed") || !strings.Contains(string(out), "out of memory") {
 		t.Errorf("got %v and\n%s\nwant only item 2 to fail, for its memory", cmd.ProcessState, out)
 	}
 	if got := len(harness.ReadFile(t, s.home, "kills")); got != 2 {

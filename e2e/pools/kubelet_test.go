@@ -258,7 +258,8 @@ func (k *kubelet) start(p *runningPod) bool {
 		{Type: "bind", Source: filepath.Join(k.dir, "hosts"), Destination: "/etc/hosts", Options: []string{"rbind", "ro"}},
 	}
 	for _, m := range c.VolumeMounts {
-		source, mode := k.volume(dir, p.Spec.Volumes[slices.IndexFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == m.Name })], p.Spec.SecurityContext.FSGroup)
+		named := slices.IndexFunc(p.Spec.Volumes, func(v volume) bool { return v.Name == m.Name })
+		source, mode := k.volume(dir, p.Spec.Volumes[named], p.Spec.SecurityContext.FSGroup)
 		if source == "" {
 			return false
 		}

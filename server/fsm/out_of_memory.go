@@ -33,15 +33,15 @@ func (s *step) nodeOutOfMemory(c *NodeOutOfMemory) error {
 	for _, id := range s.LiveRuns() {
 		for _, lost := range s.Carryovers(id) {
 			if lost.LostOn == n.Number {
-				s.blameForMemory(s.Run(id), *lost, n)
+				s.isolateOrFail(s.Run(id), *lost, n)
 			}
 		}
 	}
 	return nil
 }
 
-// blameForMemory makes a partition run alone after its node has died for lack of memory, or fails it if it has done so already.
-func (s *step) blameForMemory(r *state.RunTxn, c state.Carryover, n *state.Node) {
+// isolateOrFail makes a partition run alone after its node has died for lack of memory, or fails it if it has done so already.
+func (s *step) isolateOrFail(r *state.RunTxn, c state.Carryover, n *state.Node) {
 	if r.Status != sheaf.RunRunning || r.Stopping() {
 		return
 	}

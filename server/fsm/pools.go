@@ -58,25 +58,24 @@ func (s *step) writePool(c *WritePool) error {
 	return nil
 }
 
-// retireNodes keeps later runs off the nodes that a pool's launcher has started. Nobody would replace the other nodes.
+// retireNodes keeps further work off the nodes that a pool's launcher has started. Nobody would replace the other nodes.
 func (s *step) retireNodes(pool string) {
 	for _, old := range s.Nodes() {
-		if old.Transient != nil && old.Transient.Pool == pool && old.Attributes[sheaf.LaunchAttribute] != "" && old.Retired == 0 {
+		if old.Transient != nil && old.Transient.Pool == pool && old.Attributes[sheaf.LaunchAttribute] != "" && !old.Retired {
 			n := *old
-			n.Retired = s.Index()
+			n.Retired = true
 			s.PutNode(&n)
 		}
 	}
 }
 
-// retireLateNode keeps all runs off a new node whose pool has changed while it was starting.
+// retireLateNode does so for a new node whose pool has changed while it was starting.
 func (s *step) retireLateNode(n *state.Node) {
 	if n.Transient == nil || s.Level() < level.Pods {
 		return
 	}
 	if pool := s.Pool(n.Transient.Pool); pool != nil && sheaf.HasOtherRevision(n.Attributes[sheaf.LaunchAttribute], pool.Fingerprint()) {
-		const beforeAllRuns = 1
-		n.Retired = beforeAllRuns
+		n.Retired = true
 	}
 }
 

@@ -24,7 +24,8 @@ func (s *step) registerJob(c *RegisterJob) error {
 			return s.sameShare(old, c.Share)
 		}
 		// The first submission may have come before the level rose.
-		if !bytes.Equal(old.JobJSON, c.JobJson) && !bytes.Equal(old.JobJSON, state.JobJSONAt(level.Chains, c.JobJson)) {
+		isSameAt := func(logLevel uint32) bool { return bytes.Equal(old.JobJSON, state.JobJSONAt(logLevel, c.JobJson)) }
+		if !isSameAt(level.Newest) && !isSameAt(level.Buckets) && !isSameAt(level.Chains) {
 			return sheaf.Conflict.New("run " + c.Run + " exists with another job").WithField("id").WithHint("choose another ID")
 		}
 		s.reply.Existing, s.reply.Status = true, old.Status

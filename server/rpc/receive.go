@@ -119,7 +119,7 @@ func (s *session) handleHeartbeat(ctx context.Context, p *wire.Pulse) error {
 	s.hub.mu.Unlock()
 	n := s.hub.Snapshot().Node(s.node)
 	lease := &wire.Lease{Sequence: p.Sequence, LeaseMs: s.hub.leaseMs(n), GatherMs: uint32(batchDelay(sessions).Milliseconds()),
-		Retired: n != nil && n.Retired != 0}
+		Retired: n != nil && n.Retired}
 	s.mu.Lock()
 	s.lease = lease
 	s.mu.Unlock()

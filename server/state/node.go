@@ -14,8 +14,8 @@ type Node struct {
 	NewBoot bool `json:"newBoot,omitempty"`
 	// KeyDigest is the SHA-256 of the key with which a transient client has joined, in hexadecimal.
 	KeyDigest string `json:"keyDigest,omitempty"`
-	// Retired is the raft index at which the pool of a launched node was changed, or 0. The node takes no run that was created later.
-	Retired uint64 `json:"retired,omitempty"`
+	// Retired is set for a launched node whose pool was changed. It takes no further work.
+	Retired bool `json:"retired,omitempty"`
 	// Remote is the name of the region that this row represents, in the federation. It is empty for a client. A region gets partitions and
 	// returns results like a node.
 	Remote string `json:"remote,omitempty"`

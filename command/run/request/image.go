@@ -140,15 +140,20 @@ func (f *Image) parseName() (err error) {
 	return nil
 }
 
-// Apply turns the exec tasks of a job into containers, which have the host's network like any other command. They also
-// see hostPaths. Without an image, the job stays as it is.
+// Apply turns the exec task of a job into one of a container, which has the host's network like any other command. The container also
+// sees hostPaths. Without an image, the job stays as it is.
 func (f *Image) Apply(job *sheaf.Job, driver string, hostPaths []string) {
-	if !f.IsSet() {
-		return
+	if f.IsSet() {
+		f.applyToTask(&job.Task, driver, hostPaths)
 	}
+}
+
+// ApplyToJobspec is Apply for tasks that were written as plain programs, and so expect an empty, writable working directory.
+func (f *Image) ApplyToJobspec(job *sheaf.Job) {
 	for _, t := range job.Tasks() {
-		if t.Driver == Exec {
-			f.applyToTask(t, driver, hostPaths)
+		if f.IsSet() && t.Driver == Exec {
+			f.applyToTask(t, Containerd, nil)
+			t.Config[sheaf.CwdArgument] = "/tmp" // unless the task has files, which bring their own
 		}
 	}
 }

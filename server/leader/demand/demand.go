@@ -69,7 +69,7 @@ func (w *Work) slots(n *sheaf.Node) int {
 type Cluster struct {
 	Pools     []sheaf.Pool // by name
 	Nodes     map[sheaf.NodeID]*sheaf.Node
-	Retired   map[sheaf.NodeID]bool // ready nodes that take no new runs
+	Retired   map[sheaf.NodeID]bool // ready nodes that take no further work
 	Work      []Work
 	HasHolder bool // a lasting client accepts results
 	LogLevel  uint32
@@ -128,7 +128,7 @@ func Compute(cluster Cluster) map[string]*Pool {
 	for i, w := range c.Work {
 		c.addWaiting(w, running[i])
 	}
-	for id := range c.Retired { // its free part is of no use to new runs
+	for id := range c.Retired { // its free part is of no use
 		if p := c.poolOf(c.Nodes[id]); p != nil {
 			p.load++
 		}

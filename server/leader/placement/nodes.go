@@ -63,7 +63,7 @@ func (e *Evaluator) describeNodes(snap *state.Snapshot, job *sheaf.Job, r *state
 // exclusion returns why a node gets no work of a run, or "". r is nil for a job that has no run.
 func (e *Evaluator) exclusion(n *state.Node, r *state.Run) string {
 	switch {
-	case n.Retired != 0 && (r == nil || r.Created > n.Retired):
+	case n.Retired:
 		return "was started before its pool was changed"
 	case r == nil:
 	case n.IsPod() && !r.IsPinned():

@@ -80,7 +80,7 @@ func (e *Evaluator) describeCluster(snap *state.Snapshot) demand.Cluster {
 	}
 	for n := range snap.Nodes() {
 		c.Nodes[n.ID] = &n.Node
-		if n.Retired != 0 && n.Status == sheaf.NodeReady {
+		if n.Retired && n.Status == sheaf.NodeReady {
 			c.Retired[n.ID] = true
 		}
 	}

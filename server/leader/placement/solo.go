@@ -103,7 +103,9 @@ func (e *Evaluator) soloCandidates(snap *state.Snapshot, r *state.Run, taken []s
 		}
 	}
 	slots, _ := scheduler.Feasible(req)
-	nodes := slices.DeleteFunc(req.Nodes, func(n scheduler.Node) bool { return slots[n.ID] == 0 || n.Region || slices.Contains(taken, n.ID) })
+	nodes := slices.DeleteFunc(req.Nodes, func(n scheduler.Node) bool {
+		return slots[n.ID] == 0 || n.Region || slices.Contains(taken, n.ID)
+	})
 	executions := map[sheaf.NodeID]int{}
 	for other := range snap.LiveRuns() {
 		for _, n := range nodes {

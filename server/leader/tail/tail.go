@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -319,8 +318,8 @@ func (c *Controller) placeBackups(ctx context.Context, snap *state.Snapshot, run
 // have no effect. In a pod it has a network nevertheless.
 func hasBackups(snap *state.Snapshot, r *state.Run) bool {
 	if t := &r.Job.Task; r.Job.Backups && t.IsContainer() && t.Network == sheaf.NetworkNone {
-		for p := range snap.Pools() {
-			if p.HasPods() && slices.Contains(p.Namespaces, r.Job.Namespace) {
+		for n := range snap.Nodes() {
+			if n.IsPod() && n.Attributes[sheaf.DigestAttribute] == r.Image {
 				return false
 			}
 		}

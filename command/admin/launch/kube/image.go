@@ -72,8 +72,8 @@ type prober struct {
 	image, pullSecret string
 }
 
-// replaceUser returns the user for an image that the kubelet has rejected. It cannot tell whether a name stands for root, so the agent looks
-// that up in the image.
+// replaceUser returns the user for an image that the kubelet has rejected. It cannot tell whether a name stands for root, so the agent
+// looks that up in the image.
 func (p prober) replaceUser(ctx context.Context, rejection string) object {
 	if _, rest, hasName := strings.Cut(rejection, "non-numeric user ("); hasName && p.awaitStart(ctx) == nil {
 		name, _, _ := strings.Cut(rest, ")")

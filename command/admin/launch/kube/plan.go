@@ -1,6 +1,7 @@
 package kube
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,13 +11,16 @@ import (
 // maxSurplus is how long a pod that no work needs may be pending. A running one leaves by itself.
 const maxSurplus = time.Minute
 
-// plan returns how many pods to create now, by [shapeID], and the pods that must leave. pods have not ended. Only shapes that are ready get
-// new ones.
-func plan(pool sheaf.PoolStatus, pods []podStatus, isReady func(id string) bool, now time.Time) (create map[string]int, remove []string) {
+// plan returns how many pods to create now, by [shapeID], and the pods that must leave once they are idle. pods have not ended. Only shapes
+// that are ready get new ones.
+func plan(pool sheaf.PoolStatus, pods []podStatus, draining map[string]bool, isReady func(id string) bool,
+	now time.Time) (create map[string]int, remove []string) {
 	surplus, leaving := map[string]int{}, 0
 	for _, p := range pods {
 		if p.isLeaving() {
 			leaving++
+		} else if draining[p.name()] {
+			remove = append(remove, p.name())
 		} else {
 			surplus[p.shape()]++
 		}
@@ -36,14 +40,27 @@ func plan(pool sheaf.PoolStatus, pods []podStatus, isReady func(id string) bool,
 			create[id] = count
 		}
 	}
+	idleFirst := func(a, b podStatus) int { return cmp.Compare(busyNode(pool, a.name()), busyNode(pool, b.name())) }
+	if shortfall > 0 {
+		pods = slices.SortedStableFunc(slices.Values(pods), idleFirst)
+	}
 	for _, p := range pods {
-		isBusy := slices.ContainsFunc(pool.Nodes, func(n sheaf.PoolMember) bool { return n.Launch == p.name() && n.IsBusy })
 		isStuck := p.isPending() && now.Sub(p.Metadata.CreationTimestamp) > maxSurplus
 		mustLeave := len(remove) < shortfall || isStuck || sheaf.HasOtherRevision(p.name(), pool.Revision)
-		if mustLeave && surplus[p.shape()] > 0 && !isBusy && !p.isLeaving() {
+		if mustLeave && surplus[p.shape()] > 0 && !draining[p.name()] && !p.isLeaving() {
 			surplus[p.shape()]--
 			remove = append(remove, p.name())
 		}
 	}
 	return create, remove
+}
+
+// busyNode returns the name of a pod's node if that has work, or "".
+func busyNode(pool sheaf.PoolStatus, pod string) string {
+	for _, n := range pool.Nodes {
+		if n.Launch == pod && n.IsBusy {
+			return n.Name
+		}
+	}
+	return ""
 }

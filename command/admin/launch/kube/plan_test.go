@@ -24,10 +24,12 @@ func TestPlan(t *testing.T) {
 		{"a pod of an earlier revision leaves", "x-revold x-revnew", 0, 0, "[]", "[x-revold]"},
 		{"so does one that has been pending for no work", "pending idle1", 1, 0, "[]", "[pending]"},
 		{"a pending one that is needed stays", "pending", 1, 0, "[]", "[]"},
-		{"a busy pod never does", "busy busy busy", 2, 1, "[]", "[]"},
+		{"without one, a busy pod drains", "busy busy busy", 2, 1, "[]", "[busy]"},
+		{"and no second one meanwhile", "busy busy draining", 2, 1, "[]", "[draining]"},
 		{"one that leaves already makes the room", "leaving idle1 idle2", 0, 1, "[]", "[]"},
 	} {
-		pool := sheaf.PoolStatus{Pool: sheaf.Pool{Max: 3}, Revision: "new", Nodes: []sheaf.PoolMember{{Launch: "busy", IsBusy: true}},
+		pool := sheaf.PoolStatus{Pool: sheaf.Pool{Max: 3}, Revision: "new",
+			Nodes:  []sheaf.PoolMember{{Name: "n", Launch: "busy", IsBusy: true}},
 			Shapes: []sheaf.ShapeDemand{{Shape: a, Desired: tt.wantA}, {Shape: b, Desired: tt.wantB}}}
 		var pods []podStatus
 		for name := range strings.FieldsSeq(tt.pods) {
@@ -41,7 +43,7 @@ func TestPlan(t *testing.T) {
 			}
 			pods = append(pods, p)
 		}
-		shapes, remove := plan(pool, pods, func(string) bool { return true }, time.Now())
+		shapes, remove := plan(pool, pods, map[string]bool{"draining": true}, func(string) bool { return true }, time.Now())
 		var create []string
 		for _, d := range pool.Shapes {
 			create = append(create, slices.Repeat([]string{d.Shape.Image}, shapes[shapeID(pool, d)])...)

@@ -29,6 +29,7 @@ func (w *workers) observePods(ctx context.Context, pods []podStatus) {
 	maps.DeleteFunc(w.ended, func(name string, _ bool) bool { return !isListed[name] })
 	w.pods = slices.DeleteFunc(slices.Clone(pods), func(p podStatus) bool { return p.hasEnded() || p.isOverdue() })
 	w.isListStale = false
+	maps.DeleteFunc(w.draining, func(name string, _ bool) bool { return !isListed[name] })
 	var ended []string
 	now := time.Now() // handling an end takes time
 	for _, p := range pods {
@@ -38,6 +39,9 @@ func (w *workers) observePods(ctx context.Context, pods []podStatus) {
 			w.handleEnd(ctx, p)
 		case !p.isLeaving() && !seen.IsZero() && now.Sub(seen) > deadPodDelay:
 			ended = append(ended, p.name())
+		case p.obstacle() != "" && !p.isLeaving() && now.Sub(p.Metadata.CreationTimestamp) > obstacleTimeout:
+			ended = append(ended, p.name())
+			w.countFailure(p.shape(), errors.New("a pod cannot start: "+p.obstacle()))
 		case p.isPending():
 			w.sayWaiting(p.waitsFor())
 		}
@@ -69,10 +73,10 @@ func (w *workers) handleEnd(ctx context.Context, p podStatus) {
 	failure := cmp.Or(w.lastWarning(ctx, p.name(), "reason=Evicted"), p.failure())
 	switch s := w.shapes[p.shape()]; {
 	case failure == "", isBlamed, p.isLeaving(), s == nil: // a failed task says more
-	case strings.Contains(failure, "ephemeral"):
+	case strings.Contains(failure, "ephemeral"), p.Status.Reason == "DeadlineExceeded":
 		s.evictions++
 		if s.evictions >= maxFailures {
-			s.verdict = errors.New("pod after pod exceeds its disk: " + failure + "\nraise -disk, or the job's disk")
+			s.verdict = errors.New("pod after pod exceeds its limits: " + failure + "\nraise its disk, or its deadline")
 		}
 		fallthrough
 	case !w.joined[p.name()].IsZero():

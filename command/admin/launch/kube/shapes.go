@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxFailures is how often the pods of a shape may fail in a row before they join, or exceed their disk, until its runs fail.
+	// maxFailures is how often the pods of a shape may fail in a row before they join, or exceed their limits, until its runs fail.
 	maxFailures = 3
 	// maxSetups is how many shapes are set up concurrently. Each may have a probe, besides the pool's max.
 	maxSetups = 8
@@ -19,6 +19,7 @@ const (
 // shapeState is what a supplier remembers of a shape that has a demand or pods.
 type shapeState struct {
 	setup               *shapeSetup // nil if it needs a new one
+	isPinned            bool        // its runs have a digest
 	failures, evictions int
 	notBefore           time.Time // of the next setup or pod
 	verdict             error     // why its runs must fail
@@ -38,7 +39,7 @@ func (w *workers) updateShapes(ctx context.Context, pool sheaf.PoolStatus) error
 		id := shapeID(pool, d)
 		isNeeded[id] = true
 		if w.shapes[id] == nil {
-			w.shapes[id] = &shapeState{}
+			w.shapes[id] = &shapeState{isPinned: d.Digest != ""}
 		}
 		if err := w.updateShape(ctx, id, d); err != nil {
 			return err
@@ -116,6 +117,7 @@ func (w *workers) countFailure(id string, err error) {
 	s.failures++
 	s.notBefore = time.Now().Add(time.Duration(min(s.failures, maxFailures)) * retryDelay)
 	_, isObstacle := errors.AsType[obstacleError](err)
+	isObstacle = isObstacle && !s.isPinned // that image exists, so its registry may only be busy
 	isFirstPod := w.Command != nil && !w.hasWorked
 	if isFirstPod || (isObstacle || s.failures >= maxFailures) && !w.hasRunningPod(id) {
 		s.verdict = err

@@ -22,6 +22,8 @@ const (
 	reportInterval, maxMessage = 30 * time.Second, 1000
 	// deadPodDelay is how long a pod may seem to run after its client is gone. Its machine may have died.
 	deadPodDelay = 30 * time.Second
+	// obstacleTimeout is how long Kubernetes may retry a container that it cannot create.
+	obstacleTimeout = time.Minute
 	// eventsDelay is how long a pod may be pending without a reason until its events are read.
 	eventsDelay = 10 * time.Second
 )
@@ -33,6 +35,7 @@ type workers struct {
 	pods      []podStatus            // that had not ended at the last list
 	joined    map[string]time.Time   // when the node of each pod was last seen
 	ended     map[string]bool        // the pods whose end was handled
+	draining  map[string]bool        // those that take no further work
 
 	changed, nextList, nextChange, reported time.Time
 	isListStale                             bool // pods were created since the last list
@@ -40,7 +43,8 @@ type workers struct {
 }
 
 func newWorkers(t *template) *workers {
-	return &workers{template: t, shapes: map[string]*shapeState{}, joined: map[string]time.Time{}, ended: map[string]bool{}}
+	return &workers{template: t, shapes: map[string]*shapeState{}, joined: map[string]time.Time{}, ended: map[string]bool{},
+		draining: map[string]bool{}}
 }
 
 // supply returns when ctx is done, or the pods cannot work.
@@ -86,7 +90,7 @@ func (w *workers) step(ctx context.Context, pool sheaf.PoolStatus) (err error) {
 	if err := w.updateShapes(ctx, pool); err != nil {
 		return err
 	}
-	create, remove := w.plan(pool)
+	create, remove := w.makeRoom(ctx, pool)
 	isListDue := (len(w.pods) > 0 || w.isListStale) && time.Now().After(w.nextList)
 	if len(create)+len(remove) > 0 || isListDue {
 		w.reconcile(ctx)
@@ -107,11 +111,28 @@ func (w *workers) observeNodes(pool sheaf.PoolStatus) {
 	}
 }
 
-func (w *workers) plan(pool sheaf.PoolStatus) (create map[string]int, remove []string) {
+// makeRoom drains the busy pods that must leave. It returns the pods to create, and the idle ones to remove.
+func (w *workers) makeRoom(ctx context.Context, pool sheaf.PoolStatus) (create map[string]int, remove []string) {
 	if time.Now().Before(w.nextChange) {
 		return nil, nil
 	}
-	return plan(pool, w.pods, func(id string) bool { return w.shapes[id].isReady() }, time.Now())
+	create, surplus := plan(pool, w.pods, w.draining, func(id string) bool { return w.shapes[id].isReady() }, time.Now())
+	for _, name := range surplus {
+		if node := busyNode(pool, name); node == "" {
+			remove = append(remove, name)
+		} else if !w.draining[name] {
+			w.draining[name] = w.drain(ctx, node) == nil
+		}
+	}
+	return create, remove
+}
+
+// drain keeps further work off a node. A long run would otherwise never let it become idle.
+func (w *workers) drain(ctx context.Context, node string) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := w.Client.SetEligibility(ctx, node, false)
+	return err
 }
 
 // reconcile lists the pods, and then changes them. Nothing is created without knowing what exists.
@@ -129,7 +150,7 @@ func (w *workers) reconcile(ctx context.Context) {
 	}
 	w.observeNodes(pool)
 	w.observePods(ctx, pods)
-	create, remove := w.plan(pool)
+	create, remove := w.makeRoom(ctx, pool)
 	if len(create)+len(remove) == 0 {
 		return
 	}

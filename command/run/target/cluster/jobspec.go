@@ -84,7 +84,7 @@ func (t *Target) loadJobs(ctx context.Context) (all, jobs []*sheaf.Job, err erro
 		return nil, nil, err
 	}
 	for _, job := range jobs {
-		req.Image.Apply(job, request.Containerd, nil)
+		req.Image.ApplyToJobspec(job)
 	}
 	out := req.Output
 	if err := cmp.Or(pipeline.CheckDir(t.env.UI, jobs, out.Dir), pipeline.CheckBucket(t.env.UI, jobs, out.Bucket)); err != nil {
