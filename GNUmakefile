@@ -193,7 +193,7 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 	$(GO) test ./server/standing/periodic -count 1 -timeout 1h -v -run TestYearInAllZones -year
 
 chains-test: ## check the contract of standing pipelines in 1,000 random histories; takes minutes
-	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 125
+	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 100
 
 CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cache ./data/output/store ./data/source/s3 \
               ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"net/url"
 
@@ -34,6 +35,8 @@ type StandingStart struct {
 	Params map[string]string `json:"params,omitempty"` // values of the job's parameters
 	Hold   bool              `json:"hold,omitempty"`   // start the run paused
 	Rerun  bool              `json:"rerun,omitempty"`  // reuse no outputs of earlier runs
+	// Slice, instead of Params, starts the slice with these values. If it has run before, it keeps its scheduled time.
+	Slice sheaf.Params `json:"slice,omitempty"`
 }
 
 func standingPath(name, subpath string) string {
@@ -76,4 +79,26 @@ func (c *Client) StartStanding(ctx context.Context, namespace, name string, req 
 // DeleteStanding deletes a standing job. Its runs stay.
 func (c *Client) DeleteStanding(ctx context.Context, namespace, name string) error {
 	return c.send(ctx, http.MethodDelete, standingPath(name, ""), namespaceParams(namespace), nil)
+}
+
+// StandingWithSlices is like [Client.Standing], and lists the finished slices too.
+func (c *Client) StandingWithSlices(ctx context.Context, namespace, name string) (sheaf.Standing, error) {
+	params := url.Values{"all": {"true"}}
+	maps.Copy(params, namespaceParams(namespace))
+	return call[sheaf.Standing](ctx, c, http.MethodGet, standingPath(name, ""), params, nil)
+}
+
+// PlanBackfill returns what some slices of a standing job need next. It starts nothing.
+func (c *Client) PlanBackfill(ctx context.Context, namespace, name string, req sheaf.BackfillRequest) (sheaf.BackfillPlan, error) {
+	return call[sheaf.BackfillPlan](ctx, c, http.MethodPost, standingPath(name, "/backfill"), namespaceParams(namespace), req)
+}
+
+// SliceName names a slice of a standing job.
+type SliceName struct {
+	Params sheaf.Params `json:"params"` // its values
+}
+
+// SkipSlice gives up a slice of a standing job, until it is started or a result above it changes.
+func (c *Client) SkipSlice(ctx context.Context, namespace, name string, values sheaf.Params) error {
+	return c.send(ctx, http.MethodPost, standingPath(name, "/skip"), namespaceParams(namespace), SliceName{values})
 }

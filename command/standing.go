@@ -27,10 +27,17 @@ func (e *env) standingCommand(use, short, long string,
 }
 
 func (e *env) standingStatus() *cobra.Command {
-	return e.standingCommand("status NAME", "Show a standing job's next start, latest run and skipped starts", "Shows a standing job.",
+	var all bool
+	c := e.standingCommand("status NAME", "Show a standing job's next start, latest run and skipped starts",
+		"Shows a standing job, with its slices that are not done.",
 		func(ctx context.Context, client *api.Client, name string) (sheaf.Standing, error) {
+			if all {
+				return client.StandingWithSlices(ctx, "", name)
+			}
 			return client.Standing(ctx, "", name)
 		})
+	c.Flags().BoolVar(&all, "all", false, "list the finished slices too")
+	return c
 }
 
 func (e *env) standingPause() *cobra.Command {
@@ -107,6 +114,8 @@ func (e *env) standingList() *cobra.Command {
 			}
 			if job.Blocked != "" && !job.Paused {
 				status = "blocked"
+			} else if job.NeedRepair > 0 && status != string(sheaf.RunFailed) {
+				status += fmt.Sprintf(", %d not done", job.NeedRepair)
 			}
 			return []string{job.Namespace, job.Name, describeSchedule(job), next, run, status}
 		},
@@ -146,6 +155,7 @@ func printStanding(ui *output.UI, job sheaf.Standing) error {
 	if len(job.Unread) > 0 {
 		ui.Printf("waiting to be read: %s, first that of run %s\n", output.Count(len(job.Unread), "result"), job.Unread[0])
 	}
+	printSlices(ui, job)
 	for _, s := range job.Skipped {
 		ui.Printf("skipped %s: %s\n", s.Due.Local().Format("2006-01-02 15:04"), output.Escape(s.Reason))
 	}
@@ -207,6 +217,8 @@ func describeStartCause(cause *sheaf.StartedBy) string {
 		return fmt.Sprintf(", repeats %s because a result was lost or deleted", cause.Replaces)
 	case len(cause.Changed) > 0:
 		return ", started by a change of " + strings.Join(cause.Changed, ", ")
+	case cause.Cause == sheaf.CauseChange:
+		return ", started by a new result"
 	case cause.DueMs > 0:
 		return ", scheduled for " + time.UnixMilli(cause.DueMs).Local().Format("2006-01-02 15:04")
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/standing"
 	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
@@ -18,8 +19,8 @@ func (s *Server) PutStanding(ctx context.Context, job sheaf.Job) (sheaf.Standing
 	if err != nil {
 		return sheaf.Standing{}, err
 	}
-	standing, err := s.writeStanding(ctx, c)
-	return standing, s.nameHome(&job, err)
+	stored, err := s.writeStanding(ctx, c)
+	return stored, s.nameHome(&job, err)
 }
 
 // CheckStanding returns the error with which PutStanding would reject a job, after the earlier ones were stored.
@@ -111,7 +112,7 @@ func (s *Server) writeStanding(ctx context.Context, c *fsm.WriteStanding) (sheaf
 	}
 	snap := s.store.Snapshot()
 	if x := snap.Standing(c.Namespace, c.Name); x != nil {
-		return snap.Describe(x), nil
+		return s.DescribeStanding(snap, x, OpenSlices), nil
 	}
 	return sheaf.Standing{Namespace: c.Namespace, Name: c.Name}, nil
 }
@@ -120,6 +121,7 @@ func (s *Server) writeStanding(ctx context.Context, c *fsm.WriteStanding) (sheaf
 type StandingStart struct {
 	ID     sheaf.RunID
 	Params map[string]string          // values of the job's parameters
+	Slice  sheaf.Params               // instead of Params: the slice to repeat
 	Hold   bool                       // start the run paused
 	Rerun  bool                       // reuse no outputs of earlier runs
 	Check  func(job *sheaf.Job) error // of the run; nil checks nothing
@@ -130,6 +132,9 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	id := opts.ID
 	snap := s.store.Snapshot()
 	if r := snap.Run(id); r != nil { // the job may have been changed or deleted since
+		if len(opts.Slice) > 0 { // it has chosen the values itself
+			opts.Params = r.Job.GivenParameters()
+		}
 		if !r.Standing.Repeats(r.Job, namespace, name, opts.Params) {
 			return RunResult{}, sheaf.AnotherStart(id)
 		}
@@ -137,22 +142,14 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	}
 	x := snap.Standing(namespace, name)
 	if x == nil {
-		return RunResult{}, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, name).WithField("name").
-			WithHint("`agent standing list` lists them")
-	}
-	job, err := x.Job().SetParameters(opts.Params)
-	if err != nil {
-		return RunResult{}, err
+		return RunResult{}, fsm.ErrNoStanding(namespace, name)
 	}
 	t, err := s.currentTerm()
 	if err != nil {
 		return RunResult{}, err
 	}
-	if job, err = t.Triggers.PinNewest(x, job, true); err != nil {
-		return RunResult{}, err
-	}
-	run, err := periodic.JobForRun(job, s.scheduleTime(ctx))
-	if err == nil && opts.Check != nil && len(opts.Params) > 0 { // the defaults were checked with the job
+	run, slice, err := t.Triggers.Prepare(x, standing.Start{Time: s.scheduleTime(ctx), ByRequest: true, Params: opts.Params, Slice: opts.Slice})
+	if err == nil && opts.Check != nil && len(opts.Params)+len(opts.Slice) > 0 { // the defaults were checked with the job
 		err = opts.Check(run)
 	}
 	if err != nil {
@@ -165,7 +162,7 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	data := t.Triggers.InputDigests(ctx, x, run)
 	reply, done, err := s.change(ctx, id, &fsm.StartStanding{
 		Namespace: namespace, Name: name, Version: x.Version, Run: string(id), JobJson: b, Home: s.federationName(), Data: data,
-		Held: opts.Hold, Rerun: opts.Rerun, Submitter: s.submitter(ctx), StillBlocked: t.Triggers.StaysBlocked(x),
+		Held: opts.Hold, Rerun: opts.Rerun, Submitter: s.submitter(ctx), StillBlocked: t.Triggers.StaysBlocked(x), Slice: slice,
 	})
 	done.Created = err == nil && !reply.Existing
 	return done, err

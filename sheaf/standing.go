@@ -34,6 +34,11 @@ type Standing struct {
 	Unread    []RunID         `json:"unread,omitempty"`    // runs of other jobs whose results wait for a run of this one, oldest first
 	// Blocked explains why its trigger has been unable to read new data for a minute or more, or is empty.
 	Blocked string `json:"blocked,omitempty"`
+	// NotDone counts its slices that are begun and not done, and NeedRepair those among them that have failed or are blocked.
+	NotDone    int `json:"not_done,omitempty"`
+	NeedRepair int `json:"need_repair,omitempty"` // see NotDone
+	// Slices lists those that are not done, or on request all, the newest last; only when a single job is read.
+	Slices []Slice `json:"slices,omitempty"`
 	// Followers names the standing jobs that its results start; only when a single job is read.
 	Followers []string `json:"followers,omitempty"`
 }
@@ -42,6 +47,8 @@ type Standing struct {
 type StandingInput struct {
 	Name   string `json:"name"`   // of the input
 	Source string `json:"source"` // its URL
+	// Match says which result each slice reads, if the job has several to choose from; only when a single job is read or stored.
+	Match string `json:"match,omitempty"`
 }
 
 // Watch describes the leader's latest poll of the data of a job with a trigger.

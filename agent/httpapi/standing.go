@@ -25,13 +25,13 @@ type StandingParams struct {
 func watchStanding(s *state.Snapshot) (uint64, <-chan struct{}) { return s.Index(), s.WatchStanding() }
 
 // describeStanding returns what callers may know of a standing job.
-func (a *API) describeStanding(ctx context.Context, snap *state.Snapshot, x *state.Standing) sheaf.Standing {
-	out := a.visibleStanding(ctx, snap.Describe(x))
+func (a *API) describeStanding(ctx context.Context, snap *state.Snapshot, x *state.Standing, detail server.SliceDetail) sheaf.Standing {
+	out := a.visibleStanding(ctx, a.Server.DescribeStanding(snap, x, detail))
 	if out.Next != nil {
 		out.Delayed = a.Server.ScheduleProblem()
 	}
 	out.Watch = a.Server.TriggerStatus(x.Namespace, x.Name)
-	if out.Blocked != "" && out.Watch != nil && x.BlockedBy == "" { // below level 14, only the leader has the reason
+	if x.Unreadable && out.Watch != nil && x.BlockedBy == "" { // below level 14, only the leader has the reason
 		out.Blocked = cmp.Or(out.Watch.Problem, out.Blocked)
 	}
 	return out
@@ -63,15 +63,17 @@ func (a *API) listStanding(ctx context.Context, in *struct {
 		},
 		troubled: func(x *state.Standing) bool {
 			r := snap.Run(x.Run)
-			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed
+			return x.FailedMs > 0 || r != nil && r.Status == sheaf.RunFailed && (x.Slices == nil || r.Job.Params() == nil) ||
+				x.Slices.NeedsRepair()
 		},
-		describe: func(x *state.Standing) sheaf.Standing { return a.describeStanding(ctx, snap, x) },
+		describe: func(x *state.Standing) sheaf.Standing { return a.describeStanding(ctx, snap, x, server.CountSlices) },
 	}.page(ctx, in.TroubledParams, headers)
 }
 
 func (a *API) getStanding(ctx context.Context, in *struct {
 	ReadParams
 	StandingParams
+	All bool `query:"all" doc:"list all slices, and not only those that are not done"`
 }) (*Body[sheaf.Standing], error) {
 	namespace := orDefault(in.Namespace)
 	snap, headers, err := a.snapshotForRead(ctx, in.ReadParams, watchStanding)
@@ -83,7 +85,11 @@ func (a *API) getStanding(ctx context.Context, in *struct {
 		return nil, sheaf.NotFound.Errorf("namespace %q has no standing job %q", namespace, in.Name).WithField("name").
 			WithHint("`agent standing list` lists them")
 	}
-	out := a.describeStanding(ctx, snap, x)
+	detail := server.OpenSlices
+	if in.All {
+		detail = server.AllSlices
+	}
+	out := a.describeStanding(ctx, snap, x, detail)
 	out.Job = x.Job()
 	for _, follower := range snap.Followers(namespace, x.Name) {
 		out.Followers = append(out.Followers, follower.Name)
@@ -185,6 +191,9 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 	if err := sheaf.CheckName("job", in.Name); err != nil {
 		return nil, err
 	}
+	if len(in.Body.Params) > 0 && len(in.Body.Slice) > 0 {
+		return nil, sheaf.Invalid.New("a start has either params or a slice").WithField("slice")
+	}
 	id := in.Body.ID
 	if id == "" {
 		id = api.NewRunID(in.Name)
@@ -206,7 +215,7 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 		}
 		return jobspec.Check(job, nil)
 	}
-	opts := server.StandingStart{ID: id, Params: in.Body.Params, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
+	opts := server.StandingStart{ID: id, Params: in.Body.Params, Slice: in.Body.Slice, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
 	got, err := a.Server.StartStanding(ctx, namespace, in.Name, opts)
 	if err == nil {
 		err = a.protectHold(ctx, got)
@@ -229,4 +238,27 @@ func (a *API) deleteStanding(ctx context.Context, in *StandingParams) (*struct{}
 		return nil, err
 	}
 	return nil, a.Server.DeleteStanding(ctx, namespace, in.Name, aclFrom(ctx).IsManagement())
+}
+
+func (a *API) planBackfill(ctx context.Context, in *struct {
+	StandingParams
+	Body sheaf.BackfillRequest
+}) (*Body[sheaf.BackfillPlan], error) {
+	namespace := orDefault(in.Namespace)
+	if err := cmp.Or(checkNamespace(ctx, namespace), a.verifyRead(ctx, false)); err != nil {
+		return nil, err
+	}
+	plan, err := a.Server.PlanBackfill(ctx, namespace, in.Name, in.Body)
+	return &Body[sheaf.BackfillPlan]{Body: plan}, err
+}
+
+func (a *API) skipSlice(ctx context.Context, in *struct {
+	StandingParams
+	Body api.SliceName
+}) (*struct{}, error) {
+	namespace := orDefault(in.Namespace)
+	if err := checkNamespace(ctx, namespace); err != nil {
+		return nil, err
+	}
+	return nil, a.Server.SkipSlice(ctx, namespace, in.Name, in.Body.Params)
 }

@@ -229,6 +229,10 @@ type Command struct {
 	//	*Command_WriteMember
 	//	*Command_NodeOutOfMemory
 	//	*Command_RejectTask
+	//	*Command_UpdateSlice
+	//	*Command_BlockSlice
+	//	*Command_SkipSlice
+	//	*Command_ForgetSlices
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -656,6 +660,42 @@ func (x *Command) GetRejectTask() *RejectTask {
 	return nil
 }
 
+func (x *Command) GetUpdateSlice() *UpdateSlice {
+	if x != nil {
+		if x, ok := x.Body.(*Command_UpdateSlice); ok {
+			return x.UpdateSlice
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetBlockSlice() *BlockSlice {
+	if x != nil {
+		if x, ok := x.Body.(*Command_BlockSlice); ok {
+			return x.BlockSlice
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSkipSlice() *SkipSlice {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SkipSlice); ok {
+			return x.SkipSlice
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetForgetSlices() *ForgetSlices {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ForgetSlices); ok {
+			return x.ForgetSlices
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -828,6 +868,22 @@ type Command_RejectTask struct {
 	RejectTask *RejectTask `protobuf:"bytes,73,opt,name=reject_task,json=rejectTask,proto3,oneof"`
 }
 
+type Command_UpdateSlice struct {
+	UpdateSlice *UpdateSlice `protobuf:"bytes,74,opt,name=update_slice,json=updateSlice,proto3,oneof"`
+}
+
+type Command_BlockSlice struct {
+	BlockSlice *BlockSlice `protobuf:"bytes,75,opt,name=block_slice,json=blockSlice,proto3,oneof"`
+}
+
+type Command_SkipSlice struct {
+	SkipSlice *SkipSlice `protobuf:"bytes,76,opt,name=skip_slice,json=skipSlice,proto3,oneof"`
+}
+
+type Command_ForgetSlices struct {
+	ForgetSlices *ForgetSlices `protobuf:"bytes,77,opt,name=forget_slices,json=forgetSlices,proto3,oneof"`
+}
+
 func (*Command_Bootstrap) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -911,6 +967,14 @@ func (*Command_WriteMember) isCommand_Body() {}
 func (*Command_NodeOutOfMemory) isCommand_Body() {}
 
 func (*Command_RejectTask) isCommand_Body() {}
+
+func (*Command_UpdateSlice) isCommand_Body() {}
+
+func (*Command_BlockSlice) isCommand_Body() {}
+
+func (*Command_SkipSlice) isCommand_Body() {}
+
+func (*Command_ForgetSlices) isCommand_Body() {}
 
 // WriteUpload records a step of an upload, or deletes those that are no longer used. It may have up to 1 MiB.
 type WriteUpload struct {
@@ -1146,10 +1210,11 @@ type StartStanding struct {
 	Reads     []string `protobuf:"bytes,16,rep,name=reads,proto3" json:"reads,omitempty"`         // of a change without a run: the runs whose results need none, or get none because of skip
 	Submitter string   `protobuf:"bytes,20,opt,name=submitter,proto3" json:"submitter,omitempty"` // level 8: of a start by request
 	// The fields below need level 14.
-	Latest        string `protobuf:"bytes,21,opt,name=latest,proto3" json:"latest,omitempty"`                                  // not empty: the command counts only if this is still the job's latest run
-	Cause         string `protobuf:"bytes,22,opt,name=cause,proto3" json:"cause,omitempty"`                                    // with changed: why a run starts although the data are the same
-	Replaces      string `protobuf:"bytes,23,opt,name=replaces,proto3" json:"replaces,omitempty"`                              // with cause: the run that it repeats
-	StillBlocked  bool   `protobuf:"varint,24,opt,name=still_blocked,json=stillBlocked,proto3" json:"still_blocked,omitempty"` // a job that is blocked stays so: it has only handled other data
+	Latest        string       `protobuf:"bytes,21,opt,name=latest,proto3" json:"latest,omitempty"`                                  // not empty: the command counts only if this is still the job's latest run
+	Cause         string       `protobuf:"bytes,22,opt,name=cause,proto3" json:"cause,omitempty"`                                    // with changed: why a run starts although the data are the same
+	Replaces      string       `protobuf:"bytes,23,opt,name=replaces,proto3" json:"replaces,omitempty"`                              // with cause: the run that it repeats
+	StillBlocked  bool         `protobuf:"varint,24,opt,name=still_blocked,json=stillBlocked,proto3" json:"still_blocked,omitempty"` // a job that is blocked stays so: it has only handled other data
+	Slice         *SliceRecord `protobuf:"bytes,25,opt,name=slice,proto3" json:"slice,omitempty"`                                    // level 18
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1329,6 +1394,13 @@ func (x *StartStanding) GetStillBlocked() bool {
 		return x.StillBlocked
 	}
 	return false
+}
+
+func (x *StartStanding) GetSlice() *SliceRecord {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
 }
 
 type InputDigest struct {
@@ -4696,6 +4768,351 @@ func (x *RejectTask) GetError() string {
 	return ""
 }
 
+// SliceRecord says for which slice a run stands. What it leaves out follows from the run.
+type SliceRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ValuesJson    []byte                 `protobuf:"bytes,1,opt,name=values_json,json=valuesJson,proto3" json:"values_json,omitempty"` // sheaf.Params
+	OriginJson    []byte                 `protobuf:"bytes,2,opt,name=origin_json,json=originJson,proto3" json:"origin_json,omitempty"` // state.Lineage
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SliceRecord) Reset() {
+	*x = SliceRecord{}
+	mi := &file_command_proto_msgTypes[53]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SliceRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SliceRecord) ProtoMessage() {}
+
+func (x *SliceRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[53]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SliceRecord.ProtoReflect.Descriptor instead.
+func (*SliceRecord) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{53}
+}
+
+func (x *SliceRecord) GetValuesJson() []byte {
+	if x != nil {
+		return x.ValuesJson
+	}
+	return nil
+}
+
+func (x *SliceRecord) GetOriginJson() []byte {
+	if x != nil {
+		return x.OriginJson
+	}
+	return nil
+}
+
+// UpdateSlice lets a run stand for newer results with the same files. This command and the next three need level 18.
+type UpdateSlice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Modified      uint64                 `protobuf:"varint,3,opt,name=modified,proto3" json:"modified,omitempty"` // of the standing job that the leader saw; after any change the command does not count
+	Slice         *SliceRecord           `protobuf:"bytes,4,opt,name=slice,proto3" json:"slice,omitempty"`
+	Base          string                 `protobuf:"bytes,5,opt,name=base,proto3" json:"base,omitempty"` // the key of the slice whose last run that is
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateSlice) Reset() {
+	*x = UpdateSlice{}
+	mi := &file_command_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateSlice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateSlice) ProtoMessage() {}
+
+func (x *UpdateSlice) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateSlice.ProtoReflect.Descriptor instead.
+func (*UpdateSlice) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *UpdateSlice) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *UpdateSlice) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *UpdateSlice) GetModified() uint64 {
+	if x != nil {
+		return x.Modified
+	}
+	return 0
+}
+
+func (x *UpdateSlice) GetSlice() *SliceRecord {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
+}
+
+func (x *UpdateSlice) GetBase() string {
+	if x != nil {
+		return x.Base
+	}
+	return ""
+}
+
+// BlockSlice records whether a slice is blocked.
+type BlockSlice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Modified      uint64                 `protobuf:"varint,3,opt,name=modified,proto3" json:"modified,omitempty"` // as in UpdateSlice
+	Slice         *SliceRecord           `protobuf:"bytes,4,opt,name=slice,proto3" json:"slice,omitempty"`
+	Blocked       bool                   `protobuf:"varint,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BlockSlice) Reset() {
+	*x = BlockSlice{}
+	mi := &file_command_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BlockSlice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BlockSlice) ProtoMessage() {}
+
+func (x *BlockSlice) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BlockSlice.ProtoReflect.Descriptor instead.
+func (*BlockSlice) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *BlockSlice) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *BlockSlice) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *BlockSlice) GetModified() uint64 {
+	if x != nil {
+		return x.Modified
+	}
+	return 0
+}
+
+func (x *BlockSlice) GetSlice() *SliceRecord {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
+}
+
+func (x *BlockSlice) GetBlocked() bool {
+	if x != nil {
+		return x.Blocked
+	}
+	return false
+}
+
+func (x *BlockSlice) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+// SkipSlice gives a slice up, until it is started or a result above it changes.
+type SkipSlice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Slice         *SliceRecord           `protobuf:"bytes,3,opt,name=slice,proto3" json:"slice,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipSlice) Reset() {
+	*x = SkipSlice{}
+	mi := &file_command_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipSlice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipSlice) ProtoMessage() {}
+
+func (x *SkipSlice) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipSlice.ProtoReflect.Descriptor instead.
+func (*SkipSlice) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *SkipSlice) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *SkipSlice) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SkipSlice) GetSlice() *SliceRecord {
+	if x != nil {
+		return x.Slice
+	}
+	return nil
+}
+
+// ForgetSlices removes finished slices.
+type ForgetSlices struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Namespace     string                 `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // of the state that the leader saw; slices that have changed since then stay
+	Keys          []string               `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetSlices) Reset() {
+	*x = ForgetSlices{}
+	mi := &file_command_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetSlices) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetSlices) ProtoMessage() {}
+
+func (x *ForgetSlices) ProtoReflect() protoreflect.Message {
+	mi := &file_command_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetSlices.ProtoReflect.Descriptor instead.
+func (*ForgetSlices) Descriptor() ([]byte, []int) {
+	return file_command_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *ForgetSlices) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *ForgetSlices) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ForgetSlices) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *ForgetSlices) GetKeys() []string {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 // BeginPack creates the run of a pack, before a node stores anything of it.
 type WriteUpload_BeginPack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4709,7 +5126,7 @@ type WriteUpload_BeginPack struct {
 
 func (x *WriteUpload_BeginPack) Reset() {
 	*x = WriteUpload_BeginPack{}
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4721,7 +5138,7 @@ func (x *WriteUpload_BeginPack) String() string {
 func (*WriteUpload_BeginPack) ProtoMessage() {}
 
 func (x *WriteUpload_BeginPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[53]
+	mi := &file_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4777,7 +5194,7 @@ type WriteUpload_CommitPack struct {
 
 func (x *WriteUpload_CommitPack) Reset() {
 	*x = WriteUpload_CommitPack{}
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4789,7 +5206,7 @@ func (x *WriteUpload_CommitPack) String() string {
 func (*WriteUpload_CommitPack) ProtoMessage() {}
 
 func (x *WriteUpload_CommitPack) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[54]
+	mi := &file_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4838,7 +5255,7 @@ type WriteUpload_Put struct {
 
 func (x *WriteUpload_Put) Reset() {
 	*x = WriteUpload_Put{}
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4850,7 +5267,7 @@ func (x *WriteUpload_Put) String() string {
 func (*WriteUpload_Put) ProtoMessage() {}
 
 func (x *WriteUpload_Put) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[55]
+	mi := &file_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4897,7 +5314,7 @@ type WriteUpload_Expire struct {
 
 func (x *WriteUpload_Expire) Reset() {
 	*x = WriteUpload_Expire{}
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4909,7 +5326,7 @@ func (x *WriteUpload_Expire) String() string {
 func (*WriteUpload_Expire) ProtoMessage() {}
 
 func (x *WriteUpload_Expire) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[56]
+	mi := &file_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4942,7 +5359,7 @@ type WriteQuota_Amount struct {
 
 func (x *WriteQuota_Amount) Reset() {
 	*x = WriteQuota_Amount{}
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4954,7 +5371,7 @@ func (x *WriteQuota_Amount) String() string {
 func (*WriteQuota_Amount) ProtoMessage() {}
 
 func (x *WriteQuota_Amount) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[57]
+	mi := &file_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4995,7 +5412,7 @@ type ChangeNode_Drain struct {
 
 func (x *ChangeNode_Drain) Reset() {
 	*x = ChangeNode_Drain{}
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5007,7 +5424,7 @@ func (x *ChangeNode_Drain) String() string {
 func (*ChangeNode_Drain) ProtoMessage() {}
 
 func (x *ChangeNode_Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[58]
+	mi := &file_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5040,7 +5457,7 @@ type ChangeNode_EndDrain struct {
 
 func (x *ChangeNode_EndDrain) Reset() {
 	*x = ChangeNode_EndDrain{}
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5052,7 +5469,7 @@ func (x *ChangeNode_EndDrain) String() string {
 func (*ChangeNode_EndDrain) ProtoMessage() {}
 
 func (x *ChangeNode_EndDrain) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[59]
+	mi := &file_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5085,7 +5502,7 @@ type ChangeNode_Purge struct {
 
 func (x *ChangeNode_Purge) Reset() {
 	*x = ChangeNode_Purge{}
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5097,7 +5514,7 @@ func (x *ChangeNode_Purge) String() string {
 func (*ChangeNode_Purge) ProtoMessage() {}
 
 func (x *ChangeNode_Purge) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[60]
+	mi := &file_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5131,7 +5548,7 @@ type ChangeNode_Tell struct {
 
 func (x *ChangeNode_Tell) Reset() {
 	*x = ChangeNode_Tell{}
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5143,7 +5560,7 @@ func (x *ChangeNode_Tell) String() string {
 func (*ChangeNode_Tell) ProtoMessage() {}
 
 func (x *ChangeNode_Tell) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[61]
+	mi := &file_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5187,7 +5604,7 @@ type AdoptOutputs_Source struct {
 
 func (x *AdoptOutputs_Source) Reset() {
 	*x = AdoptOutputs_Source{}
-	mi := &file_command_proto_msgTypes[62]
+	mi := &file_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5199,7 +5616,7 @@ func (x *AdoptOutputs_Source) String() string {
 func (*AdoptOutputs_Source) ProtoMessage() {}
 
 func (x *AdoptOutputs_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_command_proto_msgTypes[62]
+	mi := &file_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5248,7 +5665,7 @@ var File_command_proto protoreflect.FileDescriptor
 const file_command_proto_rawDesc = "" +
 	"\n" +
 	"\rcommand.proto\x12\fsheaf.fsm.v1\x1a\n" +
-	"wire.proto\"\xe4\x15\n" +
+	"wire.proto\"\xde\x17\n" +
 	"\aCommand\x12\x17\n" +
 	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x127\n" +
 	"\tbootstrap\x18\x02 \x01(\v2\x17.sheaf.fsm.v1.BootstrapH\x00R\tbootstrap\x12A\n" +
@@ -5301,7 +5718,13 @@ const file_command_proto_rawDesc = "" +
 	"\fwrite_member\x18G \x01(\v2\x19.sheaf.fsm.v1.WriteMemberH\x00R\vwriteMember\x12L\n" +
 	"\x12node_out_of_memory\x18H \x01(\v2\x1d.sheaf.fsm.v1.NodeOutOfMemoryH\x00R\x0fnodeOutOfMemory\x12;\n" +
 	"\vreject_task\x18I \x01(\v2\x18.sheaf.fsm.v1.RejectTaskH\x00R\n" +
-	"rejectTaskB\x06\n" +
+	"rejectTask\x12>\n" +
+	"\fupdate_slice\x18J \x01(\v2\x19.sheaf.fsm.v1.UpdateSliceH\x00R\vupdateSlice\x12;\n" +
+	"\vblock_slice\x18K \x01(\v2\x18.sheaf.fsm.v1.BlockSliceH\x00R\n" +
+	"blockSlice\x128\n" +
+	"\n" +
+	"skip_slice\x18L \x01(\v2\x17.sheaf.fsm.v1.SkipSliceH\x00R\tskipSlice\x12A\n" +
+	"\rforget_slices\x18M \x01(\v2\x1a.sheaf.fsm.v1.ForgetSlicesH\x00R\fforgetSlicesB\x06\n" +
 	"\x04body\"\xd1\x04\n" +
 	"\vWriteUpload\x12D\n" +
 	"\n" +
@@ -5342,7 +5765,7 @@ const file_command_proto_rawDesc = "" +
 	"\n" +
 	"WHAT_PAUSE\x10\x01\x12\x0f\n" +
 	"\vWHAT_RESUME\x10\x02\x12\x0f\n" +
-	"\vWHAT_DELETE\x10\x03\"\xa7\x04\n" +
+	"\vWHAT_DELETE\x10\x03\"\xd8\x04\n" +
 	"\rStartStanding\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -5365,7 +5788,8 @@ const file_command_proto_rawDesc = "" +
 	"\x06latest\x18\x15 \x01(\tR\x06latest\x12\x14\n" +
 	"\x05cause\x18\x16 \x01(\tR\x05cause\x12\x1a\n" +
 	"\breplaces\x18\x17 \x01(\tR\breplaces\x12#\n" +
-	"\rstill_blocked\x18\x18 \x01(\bR\fstillBlocked\";\n" +
+	"\rstill_blocked\x18\x18 \x01(\bR\fstillBlocked\x12/\n" +
+	"\x05slice\x18\x19 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\";\n" +
 	"\vInputDigest\x12\x14\n" +
 	"\x05input\x18\x01 \x01(\tR\x05input\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\"g\n" +
@@ -5657,7 +6081,35 @@ const file_command_proto_rawDesc = "" +
 	"RejectTask\x12\x10\n" +
 	"\x03run\x18\x01 \x01(\tR\x03run\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.sheaf.wire.v1.KindR\x04kind\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05errorB'Z%github.com/sheaf-run/agent/server/fsmb\x06proto3"
+	"\x05error\x18\x03 \x01(\tR\x05error\"O\n" +
+	"\vSliceRecord\x12\x1f\n" +
+	"\vvalues_json\x18\x01 \x01(\fR\n" +
+	"valuesJson\x12\x1f\n" +
+	"\vorigin_json\x18\x02 \x01(\fR\n" +
+	"originJson\"\xa0\x01\n" +
+	"\vUpdateSlice\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bmodified\x18\x03 \x01(\x04R\bmodified\x12/\n" +
+	"\x05slice\x18\x04 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\x12\x12\n" +
+	"\x04base\x18\x05 \x01(\tR\x04base\"\xbd\x01\n" +
+	"\n" +
+	"BlockSlice\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bmodified\x18\x03 \x01(\x04R\bmodified\x12/\n" +
+	"\x05slice\x18\x04 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\x12\x18\n" +
+	"\ablocked\x18\x05 \x01(\bR\ablocked\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"n\n" +
+	"\tSkipSlice\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12/\n" +
+	"\x05slice\x18\x03 \x01(\v2\x19.sheaf.fsm.v1.SliceRecordR\x05slice\"j\n" +
+	"\fForgetSlices\x12\x1c\n" +
+	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04keys\x18\x04 \x03(\tR\x04keysB'Z%github.com/sheaf-run/agent/server/fsmb\x06proto3"
 
 var (
 	file_command_proto_rawDescOnce sync.Once
@@ -5672,7 +6124,7 @@ func file_command_proto_rawDescGZIP() []byte {
 }
 
 var file_command_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_command_proto_msgTypes = make([]protoimpl.MessageInfo, 68)
 var file_command_proto_goTypes = []any{
 	(WriteStanding_What)(0),        // 0: sheaf.fsm.v1.WriteStanding.What
 	(RetryRun_Which)(0),            // 1: sheaf.fsm.v1.RetryRun.Which
@@ -5730,23 +6182,28 @@ var file_command_proto_goTypes = []any{
 	(*AcceptRegion)(nil),           // 53: sheaf.fsm.v1.AcceptRegion
 	(*NodeOutOfMemory)(nil),        // 54: sheaf.fsm.v1.NodeOutOfMemory
 	(*RejectTask)(nil),             // 55: sheaf.fsm.v1.RejectTask
-	(*WriteUpload_BeginPack)(nil),  // 56: sheaf.fsm.v1.WriteUpload.BeginPack
-	(*WriteUpload_CommitPack)(nil), // 57: sheaf.fsm.v1.WriteUpload.CommitPack
-	(*WriteUpload_Put)(nil),        // 58: sheaf.fsm.v1.WriteUpload.Put
-	(*WriteUpload_Expire)(nil),     // 59: sheaf.fsm.v1.WriteUpload.Expire
-	(*WriteQuota_Amount)(nil),      // 60: sheaf.fsm.v1.WriteQuota.Amount
-	(*ChangeNode_Drain)(nil),       // 61: sheaf.fsm.v1.ChangeNode.Drain
-	(*ChangeNode_EndDrain)(nil),    // 62: sheaf.fsm.v1.ChangeNode.EndDrain
-	(*ChangeNode_Purge)(nil),       // 63: sheaf.fsm.v1.ChangeNode.Purge
-	(*ChangeNode_Tell)(nil),        // 64: sheaf.fsm.v1.ChangeNode.Tell
-	(*AdoptOutputs_Source)(nil),    // 65: sheaf.fsm.v1.AdoptOutputs.Source
-	(*wire.ManifestChunk)(nil),     // 66: sheaf.wire.v1.ManifestChunk
-	(*wire.ManifestSeal)(nil),      // 67: sheaf.wire.v1.ManifestSeal
-	(wire.Kind)(0),                 // 68: sheaf.wire.v1.Kind
-	(*wire.Results)(nil),           // 69: sheaf.wire.v1.Results
-	(*wire.Executions)(nil),        // 70: sheaf.wire.v1.Executions
-	(*wire.SealResultRequest)(nil), // 71: sheaf.wire.v1.SealResultRequest
-	(*wire.AccessChanges)(nil),     // 72: sheaf.wire.v1.AccessChanges
+	(*SliceRecord)(nil),            // 56: sheaf.fsm.v1.SliceRecord
+	(*UpdateSlice)(nil),            // 57: sheaf.fsm.v1.UpdateSlice
+	(*BlockSlice)(nil),             // 58: sheaf.fsm.v1.BlockSlice
+	(*SkipSlice)(nil),              // 59: sheaf.fsm.v1.SkipSlice
+	(*ForgetSlices)(nil),           // 60: sheaf.fsm.v1.ForgetSlices
+	(*WriteUpload_BeginPack)(nil),  // 61: sheaf.fsm.v1.WriteUpload.BeginPack
+	(*WriteUpload_CommitPack)(nil), // 62: sheaf.fsm.v1.WriteUpload.CommitPack
+	(*WriteUpload_Put)(nil),        // 63: sheaf.fsm.v1.WriteUpload.Put
+	(*WriteUpload_Expire)(nil),     // 64: sheaf.fsm.v1.WriteUpload.Expire
+	(*WriteQuota_Amount)(nil),      // 65: sheaf.fsm.v1.WriteQuota.Amount
+	(*ChangeNode_Drain)(nil),       // 66: sheaf.fsm.v1.ChangeNode.Drain
+	(*ChangeNode_EndDrain)(nil),    // 67: sheaf.fsm.v1.ChangeNode.EndDrain
+	(*ChangeNode_Purge)(nil),       // 68: sheaf.fsm.v1.ChangeNode.Purge
+	(*ChangeNode_Tell)(nil),        // 69: sheaf.fsm.v1.ChangeNode.Tell
+	(*AdoptOutputs_Source)(nil),    // 70: sheaf.fsm.v1.AdoptOutputs.Source
+	(*wire.ManifestChunk)(nil),     // 71: sheaf.wire.v1.ManifestChunk
+	(*wire.ManifestSeal)(nil),      // 72: sheaf.wire.v1.ManifestSeal
+	(wire.Kind)(0),                 // 73: sheaf.wire.v1.Kind
+	(*wire.Results)(nil),           // 74: sheaf.wire.v1.Results
+	(*wire.Executions)(nil),        // 75: sheaf.wire.v1.Executions
+	(*wire.SealResultRequest)(nil), // 76: sheaf.wire.v1.SealResultRequest
+	(*wire.AccessChanges)(nil),     // 77: sheaf.wire.v1.AccessChanges
 }
 var file_command_proto_depIdxs = []int32{
 	10, // 0: sheaf.fsm.v1.Command.bootstrap:type_name -> sheaf.fsm.v1.Bootstrap
@@ -5791,52 +6248,60 @@ var file_command_proto_depIdxs = []int32{
 	13, // 39: sheaf.fsm.v1.Command.write_member:type_name -> sheaf.fsm.v1.WriteMember
 	54, // 40: sheaf.fsm.v1.Command.node_out_of_memory:type_name -> sheaf.fsm.v1.NodeOutOfMemory
 	55, // 41: sheaf.fsm.v1.Command.reject_task:type_name -> sheaf.fsm.v1.RejectTask
-	56, // 42: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
-	57, // 43: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
-	58, // 44: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
-	59, // 45: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
-	0,  // 46: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
-	7,  // 47: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
-	9,  // 48: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
-	14, // 49: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
-	19, // 50: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
-	66, // 51: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	67, // 52: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	23, // 53: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
-	68, // 54: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
-	69, // 55: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
-	70, // 56: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
-	70, // 57: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
-	1,  // 58: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
-	70, // 59: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
-	71, // 60: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
-	68, // 61: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
-	68, // 62: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
-	2,  // 63: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
-	39, // 64: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
-	15, // 65: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
-	38, // 66: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
-	60, // 67: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	60, // 68: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
-	61, // 69: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
-	62, // 70: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
-	63, // 71: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
-	64, // 72: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
-	70, // 73: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
-	43, // 74: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
-	44, // 75: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
-	65, // 76: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
-	72, // 77: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
-	70, // 78: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
-	70, // 79: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
-	66, // 80: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
-	67, // 81: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
-	68, // 82: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
-	83, // [83:83] is the sub-list for method output_type
-	83, // [83:83] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	57, // 42: sheaf.fsm.v1.Command.update_slice:type_name -> sheaf.fsm.v1.UpdateSlice
+	58, // 43: sheaf.fsm.v1.Command.block_slice:type_name -> sheaf.fsm.v1.BlockSlice
+	59, // 44: sheaf.fsm.v1.Command.skip_slice:type_name -> sheaf.fsm.v1.SkipSlice
+	60, // 45: sheaf.fsm.v1.Command.forget_slices:type_name -> sheaf.fsm.v1.ForgetSlices
+	61, // 46: sheaf.fsm.v1.WriteUpload.begin_pack:type_name -> sheaf.fsm.v1.WriteUpload.BeginPack
+	62, // 47: sheaf.fsm.v1.WriteUpload.commit_pack:type_name -> sheaf.fsm.v1.WriteUpload.CommitPack
+	63, // 48: sheaf.fsm.v1.WriteUpload.put:type_name -> sheaf.fsm.v1.WriteUpload.Put
+	64, // 49: sheaf.fsm.v1.WriteUpload.expire:type_name -> sheaf.fsm.v1.WriteUpload.Expire
+	0,  // 50: sheaf.fsm.v1.WriteStanding.what:type_name -> sheaf.fsm.v1.WriteStanding.What
+	7,  // 51: sheaf.fsm.v1.StartStanding.data:type_name -> sheaf.fsm.v1.InputDigest
+	56, // 52: sheaf.fsm.v1.StartStanding.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	9,  // 53: sheaf.fsm.v1.ConfirmNotices.problems:type_name -> sheaf.fsm.v1.NoticeProblem
+	14, // 54: sheaf.fsm.v1.WriteMember.cluster_token:type_name -> sheaf.fsm.v1.WriteClusterToken
+	19, // 55: sheaf.fsm.v1.RegisterJob.share:type_name -> sheaf.fsm.v1.Share
+	71, // 56: sheaf.fsm.v1.PutChunk.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	72, // 57: sheaf.fsm.v1.SealManifest.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	23, // 58: sheaf.fsm.v1.ApplyPlan.placements:type_name -> sheaf.fsm.v1.Placement
+	73, // 59: sheaf.fsm.v1.Placement.kind:type_name -> sheaf.wire.v1.Kind
+	74, // 60: sheaf.fsm.v1.CommitPartitions.results:type_name -> sheaf.wire.v1.Results
+	75, // 61: sheaf.fsm.v1.Release.free:type_name -> sheaf.wire.v1.Executions
+	75, // 62: sheaf.fsm.v1.Release.lost:type_name -> sheaf.wire.v1.Executions
+	1,  // 63: sheaf.fsm.v1.RetryRun.which:type_name -> sheaf.fsm.v1.RetryRun.Which
+	75, // 64: sheaf.fsm.v1.InvalidateOutput.outputs:type_name -> sheaf.wire.v1.Executions
+	76, // 65: sheaf.fsm.v1.SealResult.request:type_name -> sheaf.wire.v1.SealResultRequest
+	73, // 66: sheaf.fsm.v1.SetImageDigest.kind:type_name -> sheaf.wire.v1.Kind
+	73, // 67: sheaf.fsm.v1.NodePrepareFailed.kind:type_name -> sheaf.wire.v1.Kind
+	2,  // 68: sheaf.fsm.v1.WriteSecret.what:type_name -> sheaf.fsm.v1.WriteSecret.What
+	39, // 69: sheaf.fsm.v1.SetOperator.autopilot:type_name -> sheaf.fsm.v1.Autopilot
+	15, // 70: sheaf.fsm.v1.SetOperator.pool:type_name -> sheaf.fsm.v1.WritePool
+	38, // 71: sheaf.fsm.v1.SetOperator.quota:type_name -> sheaf.fsm.v1.WriteQuota
+	65, // 72: sheaf.fsm.v1.WriteQuota.limit:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	65, // 73: sheaf.fsm.v1.WriteQuota.guarantee:type_name -> sheaf.fsm.v1.WriteQuota.Amount
+	66, // 74: sheaf.fsm.v1.ChangeNode.drain:type_name -> sheaf.fsm.v1.ChangeNode.Drain
+	67, // 75: sheaf.fsm.v1.ChangeNode.end_drain:type_name -> sheaf.fsm.v1.ChangeNode.EndDrain
+	68, // 76: sheaf.fsm.v1.ChangeNode.purge:type_name -> sheaf.fsm.v1.ChangeNode.Purge
+	69, // 77: sheaf.fsm.v1.ChangeNode.tell:type_name -> sheaf.fsm.v1.ChangeNode.Tell
+	75, // 78: sheaf.fsm.v1.MoveOutputs.outputs:type_name -> sheaf.wire.v1.Executions
+	43, // 79: sheaf.fsm.v1.WriteACL.put_policies:type_name -> sheaf.fsm.v1.ACLPolicy
+	44, // 80: sheaf.fsm.v1.WriteACL.put_tokens:type_name -> sheaf.fsm.v1.ACLToken
+	70, // 81: sheaf.fsm.v1.AdoptOutputs.sources:type_name -> sheaf.fsm.v1.AdoptOutputs.Source
+	77, // 82: sheaf.fsm.v1.FollowAccess.changes:type_name -> sheaf.wire.v1.AccessChanges
+	75, // 83: sheaf.fsm.v1.ChangeShare.assign:type_name -> sheaf.wire.v1.Executions
+	75, // 84: sheaf.fsm.v1.ChangeShare.drop:type_name -> sheaf.wire.v1.Executions
+	71, // 85: sheaf.fsm.v1.ChangeShare.chunk:type_name -> sheaf.wire.v1.ManifestChunk
+	72, // 86: sheaf.fsm.v1.ChangeShare.seal:type_name -> sheaf.wire.v1.ManifestSeal
+	73, // 87: sheaf.fsm.v1.RejectTask.kind:type_name -> sheaf.wire.v1.Kind
+	56, // 88: sheaf.fsm.v1.UpdateSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	56, // 89: sheaf.fsm.v1.BlockSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	56, // 90: sheaf.fsm.v1.SkipSlice.slice:type_name -> sheaf.fsm.v1.SliceRecord
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_command_proto_init() }
@@ -5887,6 +6352,10 @@ func file_command_proto_init() {
 		(*Command_WriteMember)(nil),
 		(*Command_NodeOutOfMemory)(nil),
 		(*Command_RejectTask)(nil),
+		(*Command_UpdateSlice)(nil),
+		(*Command_BlockSlice)(nil),
+		(*Command_SkipSlice)(nil),
+		(*Command_ForgetSlices)(nil),
 	}
 	file_command_proto_msgTypes[1].OneofWrappers = []any{
 		(*WriteUpload_BeginPack_)(nil),
@@ -5907,7 +6376,7 @@ func file_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_command_proto_rawDesc), len(file_command_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   63,
+			NumMessages:   68,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

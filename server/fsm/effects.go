@@ -26,9 +26,15 @@ type Effects struct {
 	Restarted     sheaf.NodeID       // came back without its executions
 	PrepareFailed *NodePrepareFailed // a failure that may be the node's fault
 
-	Standing     *WriteStanding // names a standing job that was created, changed or deleted
-	ReadsResults bool           // a standing job has handled results without a run
-	Level        bool           // may raise the level of the log
+	Standing *WriteStanding // names a standing job that was created, changed or deleted
+	Slices   StandingName   // names a standing job whose slices have changed without a run
+	Level    bool           // may raise the level of the log
+}
+
+// StandingName is a command that names a standing job.
+type StandingName interface {
+	GetNamespace() string
+	GetName() string
 }
 
 // Effects returns what c may change. It does not depend on the state.
@@ -56,6 +62,8 @@ func changesRunAndKills[T interface{ GetRun() string }](c T, e *Effects) {
 	e.Kills = true
 }
 
+func changesSlices[T StandingName](c T, e *Effects) { e.Slices = c }
+
 func changesNodes[T any](_ T, e *Effects) { e.Nodes = true }
 
 func changesNodesAndAnyRun[T any](_ T, e *Effects) { e.Nodes, e.EndsAnyRun = true, true }
@@ -72,7 +80,9 @@ func (*NodeOutOfMemory) effects(e *Effects) { e.Nodes, e.EndsAnyRun, e.Kills = t
 
 func (c *StartStanding) effects(e *Effects) {
 	changesRun(c, e)
-	e.ReadsResults = len(c.Reads) > 0
+	if len(c.Reads) > 0 {
+		e.Slices = c
+	}
 }
 
 func (c *PutChunk) effects(e *Effects) {

@@ -61,6 +61,7 @@ var laterScript = []string{
 	"level 12",
 	"member first",
 	"level 17", "out-of-memory n3", "reject-task c no-image",
+	"level 18", "slice update thumbs 1", "slice block thumbs 2", "slice skip thumbs 2", "slice forget thumbs 1",
 }
 
 // runGolden runs a script and returns its log.

@@ -71,6 +71,10 @@ var kinds = [...]kind{
 	newKind(71, (*step).writeMember, (*WriteMember).level, noEffects),
 	newKind(72, (*step).nodeOutOfMemory, podsLevel, (*NodeOutOfMemory).effects),
 	newKind(73, (*step).rejectTask, podsLevel, changesRunAndKills),
+	newKind(74, (*step).updateSlice, slicesLevel, changesSlices),
+	newKind(75, (*step).blockSlice, slicesLevel, changesSlices),
+	newKind(76, (*step).skipSlice, slicesLevel, changesSlices),
+	newKind(77, (*step).forgetSlices, slicesLevel, changesSlices),
 }
 
 // newKind returns the row for commands with a body of type T.
@@ -99,6 +103,7 @@ func (*AcceptRegion) isBody()       {}
 func (*AdoptOutputs) isBody()       {}
 func (*AdvanceTime) isBody()        {}
 func (*ApplyPlan) isBody()          {}
+func (*BlockSlice) isBody()         {}
 func (*Bootstrap) isBody()          {}
 func (*CancelRun) isBody()          {}
 func (*ChangeNode) isBody()         {}
@@ -108,6 +113,7 @@ func (*CommitPartitions) isBody()   {}
 func (*ConfirmNotices) isBody()     {}
 func (*DeleteRun) isBody()          {}
 func (*FollowAccess) isBody()       {}
+func (*ForgetSlices) isBody()       {}
 func (*InvalidateOutput) isBody()   {}
 func (*MoveOutputs) isBody()        {}
 func (*NodeLost) isBody()           {}
@@ -129,7 +135,9 @@ func (*SealResult) isBody()         {}
 func (*SetImageDigest) isBody()     {}
 func (*SetNodeEligibility) isBody() {}
 func (*SetOperator) isBody()        {}
+func (*SkipSlice) isBody()          {}
 func (*StartStanding) isBody()      {}
+func (*UpdateSlice) isBody()        {}
 func (*WriteACL) isBody()           {}
 func (*WriteJoinToken) isBody()     {}
 func (*WriteMember) isBody()        {}

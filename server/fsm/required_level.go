@@ -25,6 +25,8 @@ func anyLevel[T any](T) (uint32, string) { return level.First, "" }
 
 func regionsLevel[T any](T) (uint32, string) { return level.Regions, "runs over several regions" }
 
+func slicesLevel[T any](T) (uint32, string) { return level.Slices, "slices of standing jobs" }
+
 func podsLevel[T any](T) (uint32, string) {
 	return level.Pods, "reports of launchers about nodes and images"
 }
@@ -118,6 +120,8 @@ func (c *WriteStanding) level() (uint32, string) {
 
 func (c *StartStanding) level() (uint32, string) {
 	switch required, feature := jobJSONLevel(c.JobJson); {
+	case c.Slice != nil:
+		return slicesLevel(c)
 	case c.Latest != "" || c.Cause != "" || c.Replaces != "" || c.StillBlocked:
 		return level.Chains, "repeated runs and blocked jobs"
 	case required > level.Teams:

@@ -282,7 +282,11 @@ func (s *step) finish(r *state.RunTxn, status sheaf.RunStatus, reason string) {
 	row.Reduce.Drop()
 	s.dropBackups(r)
 	s.notifyEnd(r)
-	s.offerResult(r.Run)
+	if s.Level() >= level.Slices {
+		s.recordEnd(r.Run)
+	} else {
+		s.offerResult(r.Run)
+	}
 	s.releaseDependents(r)
 }
 

@@ -256,6 +256,15 @@ func (s *script) command(f []string, arg func(int) string) *fsm.Command {
 		return fsm.NewCommand(&fsm.RegisterNode{BootId: "a", NodeJson: fmt.Appendf(nil,
 			`{"id":%q,"name":%[1]q,"transient":{"pool":%q,"namespaces":["default"]},"attributes":{"pool.launch":%q}}`,
 			arg(1), arg(2), arg(3))})
+	case "slice": // update, block, skip or forget; JOB DAY
+		values := sheaf.Params{"day": arg(3)}
+		slice := fsm.NewSliceRecord(values, nil)
+		return fsm.NewCommand(map[string]fsm.Body{
+			"update": &fsm.UpdateSlice{Namespace: "default", Name: arg(2), Modified: 1000, Slice: slice},
+			"block":  &fsm.BlockSlice{Namespace: "default", Name: arg(2), Modified: 1000, Slice: slice, Blocked: true, Reason: "gone"},
+			"skip":   &fsm.SkipSlice{Namespace: "default", Name: arg(2), Slice: slice},
+			"forget": &fsm.ForgetSlices{Namespace: "default", Name: arg(2), Index: 1000, Keys: []string{state.SliceKey(values)}},
+		}[arg(1)])
 	case "out-of-memory": // NODE
 		return fsm.NewCommand(&fsm.NodeOutOfMemory{Node: arg(1)})
 	case "reject-task": // RUN ERROR

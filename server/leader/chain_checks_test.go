@@ -28,7 +28,7 @@ func (w *chainSim) checkStart(run *chainRun) {
 	}
 	for _, earlier := range w.runsOf(run.job) {
 		for i, read := range earlier.reads {
-			if earlier.day == run.day && read.day == run.reads[i].day && read.number > run.reads[i].number {
+			if earlier.day == run.day && earlier.shop == run.shop && read.day == run.reads[i].day && read.number > run.reads[i].number {
 				w.t.Errorf("OLDER: run %s reads %s after %s", run.id, run.reads[i].id, read.id)
 			}
 		}
@@ -121,16 +121,17 @@ func (w *chainSim) checkContract(excuses bool) {
 	for _, j := range w.jobs {
 		x := w.standing(j.name)
 		events, _ := w.notifications(j.name)
-		isShown := x.FailedMs > 0 || snap.Run(x.Run) != nil && snap.Run(x.Run).Status == sheaf.RunFailed
+		isShown := x.FailedMs > 0 || w.isBlocked(j.name) || snap.Run(x.Run) != nil && snap.Run(x.Run).Status == sheaf.RunFailed
 		isExcused := excuses && (x.Paused || isShown && len(events) > 0 && events[len(events)-1] == "failed" ||
 			strings.ContainsFunc(j.follows+j.lookups, func(up rune) bool { return excused[up] }))
 		if excused[rune(j.name[0])] = isExcused; isExcused || !j.isTriggered() {
 			continue
 		}
-		status := fmt.Sprint(x.Unread, x.Read, events, w.term.Triggers.Status("default", j.name).Problem)
+		_, unread := w.chainEnv().Status(x)
+		status := fmt.Sprint(unread, events, w.term.Triggers.Status("default", j.name).Problem)
 		if got := w.newest(j.name, ""); got.content != want[j.name] {
 			w.t.Errorf("STALE: job %s: got %q of run %s, want %q: %s", j.name, got.content, got.id, want[j.name], status)
-		} else if !excuses && (isShown || len(x.Unread) > 0 && snap.Level() >= level.Chains) {
+		} else if !excuses && (isShown || len(unread) > 0 && snap.Level() >= level.Chains) {
 			w.t.Errorf("ALARM: job %s is up to date, but has failed or waits: %s", j.name, status)
 		}
 	}
@@ -168,7 +169,7 @@ func (w *chainSim) wantEvents(name, want, message string) {
 	if got := strings.Join(events, " "); got != want || !strings.Contains(messages, message) {
 		w.t.Errorf("job %s: got the events %q with %q, want %q with %q", name, got, messages, want, message)
 	}
-	if got := w.standing(name).Unreadable; got != strings.HasSuffix(want, "failed") {
+	if got := w.isBlocked(name); got != strings.HasSuffix(want, "failed") {
 		w.t.Errorf("job %s: got blocked %v after the events %q", name, got, want)
 	}
 }

@@ -185,7 +185,7 @@ func TestLostDay(t *testing.T) {
 		delete(days, "3")
 		w.wantDays(days)
 		w.wantRuns(6, 6, 6, 5)
-		w.wantEvents("d", "failed recovered", "day=3")
+		w.wantEvents("d", "failed", "day=3")
 	})
 }
 

@@ -16,7 +16,9 @@ import (
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/standing"
 	"github.com/sheaf-run/agent/server/standing/periodic"
+	"github.com/sheaf-run/agent/server/state"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -36,24 +38,31 @@ func (w *chainSim) submitWith(name string, edit func(*sheaf.Job)) {
 
 // request does what Server.StartStanding does. Without digests, their survey has timed out.
 func (w *chainSim) request(name, day string, digests bool) {
-	x := w.standing(name)
-	job := x.Job()
+	values := sheaf.Params{}
 	if day != "" {
-		job, _ = job.SetParameters(map[string]string{"day": day})
+		values["day"] = day
 	}
-	job, err := w.term.Triggers.PinNewest(x, job, true)
-	if err == nil {
-		job, err = periodic.JobForRun(job, time.Now())
-	}
+	w.requestWith(name, values, digests)
+}
+
+func (w *chainSim) requestWith(name string, values sheaf.Params, digests bool) {
+	w.startWith(name, standing.Start{Params: values}, digests)
+	w.pass(time.Second)
+}
+
+func (w *chainSim) startWith(name string, start standing.Start, digests bool) {
+	x := w.standing(name)
+	start.Time, start.ByRequest = time.Now(), true
+	job, slice, err := w.term.Triggers.Prepare(x, start)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	c := &fsm.StartStanding{Namespace: "default", Name: name, Version: x.Version, Run: string(sheaf.NewRunID(name))}
+	c := &fsm.StartStanding{Namespace: "default", Name: name, Version: x.Version, Run: string(sheaf.NewRunID(name)), Slice: slice}
 	if c.JobJson, _ = json.Marshal(job); digests {
 		c.Data = w.term.Triggers.InputDigests(w.t.Context(), x, job)
 	}
 	w.apply(c)
-	w.pass(time.Second)
+	synctest.Wait()
 }
 
 func (w *chainSim) wantSomeResult(name, days string) {
@@ -215,11 +224,11 @@ func TestInvalidDay(t *testing.T) {
 		w.pass(10 * time.Second)
 		w.wantSomeResult("b", "12")
 		w.pass(2 * time.Minute)
-		w.wantEvents("b", "failed recovered failed", "leads out of the folder")
+		w.wantEvents("b", "failed failed", "leads out of the folder")
 	})
 }
 
-// TestDeletedDay: it was skipped without a notification.
+// TestDeletedDay: it was skipped without a notification, and is made again.
 func TestDeletedDay(t *testing.T) {
 	jobs := []chainJob{{dated: true}, {follows: "a", dayFrom: "a"}, {follows: "b", dayFrom: "b", seconds: 20}}
 	directed(t, "queued", jobs, func(w *chainSim) {
@@ -227,8 +236,8 @@ func TestDeletedDay(t *testing.T) {
 		w.pass(15 * time.Second)
 		w.try(&fsm.DeleteRun{Run: string(w.newest("b", "4").id)})
 		w.settle()
-		w.wantSomeResult("c", "12356")
-		w.wantEvents("c", "failed recovered", "the run was deleted")
+		w.wantSomeResult("c", "123456")
+		w.wantEvents("c", "", "")
 	})
 }
 
@@ -332,7 +341,8 @@ func TestLostRunWithCovers(t *testing.T) {
 		w.startDays()
 		w.settle()
 		for _, r := range w.runsOf("d") {
-			if len(w.store.Snapshot().Run(r.id).Covers) > 0 {
+			isOther := func(s *state.Slice) bool { return s.Last.Run != r.id }
+			if len(w.standing("d").Slices.Without(isOther).All) > 1 {
 				w.loseResult(r.id)
 			}
 		}

@@ -139,7 +139,7 @@ func TestDeletedBranch(t *testing.T) {
 		w.settle()
 		w.startDay("3")
 		w.settle()
-		w.wantEvents("e", "failed", "deleted")
+		w.wantEvents("e", "failed failed", "day=3 is blocked: job \"d\" is deleted")
 	})
 	jobs = []chainJob{{bucket: 1}, {follows: "a"}, {follows: "a", schedule: true}, {follows: "bc"}}
 	directed(t, "also scheduled", jobs, func(w *chainSim) {

@@ -12,7 +12,7 @@ import (
 	"github.com/sheaf-run/agent/server/fsm"
 )
 
-var chainSeeds = flag.Uint64("chain-seeds", 1, "how many histories of each of its eight kinds TestChains plays")
+var chainSeeds = flag.Uint64("chain-seeds", 1, "how many histories of each of its ten kinds TestChains plays")
 
 // plainJobs draws jobs that follow each other, and change their result with each input.
 func plainJobs(r *rand.Rand) []chainJob {
@@ -227,6 +227,8 @@ func TestChains(t *testing.T) {
 		"flood":    {level.Newest, plainJobs, func(w *chainSim) { w.flood("") }},
 		"backfill": {level.Newest, backfilledJobs, func(w *chainSim) { w.backfill(w.rand.IntN(5)) }},
 		"tables":   {level.Newest, dailyJobs, (*chainSim).changeTables},
+		"feeds":    {level.Newest, feedJobs, (*chainSim).playFeeds},
+		"feeds14":  {level.Chains, feedJobs, (*chainSim).playFeeds},
 		"days":     {level.Newest, dailyJobs, (*chainSim).failDay},
 	} {
 		for seed := range *chainSeeds {

@@ -39,18 +39,21 @@ type chainJob struct {
 	polls    bool   // its bucket is in on_change
 	dayFrom  string // the input from which it takes the parameter day
 	dated    bool   // its starts set that parameter
+	weekdays string // it is a dated feed with this field of cron; its schedule never fires within a history
+	hasShops bool   // it has the parameter shop too
 	keep     int
 	attempts int
 
 	broken  bool
 	badDay  string
 	version int
+	code    string // changes its results
 }
 
 func (j *chainJob) isTriggered() bool { return j.polls || j.follows != "" }
 
 func (j *chainJob) compute(bucket int, inputs map[string]string) string {
-	sum := sha256.Sum256(fmt.Append(nil, j.name, bucket, inputs))
+	sum := sha256.Sum256(fmt.Append(nil, j.name+j.code, bucket, inputs))
 	if j.coarse {
 		return fmt.Sprint(sum[0] % 2)
 	}
@@ -59,17 +62,17 @@ func (j *chainJob) compute(bucket int, inputs map[string]string) string {
 
 // chainRun is the model's record of a run. It outlives the run.
 type chainRun struct {
-	id        sheaf.RunID
-	number    int // in the order of starts
-	job, day  string
-	scheduled bool
-	reads     []*chainRun
-	inputs    map[string]string // the contents of those that it follows
-	content   string
-	end       time.Time
-	broken    bool
-	succeeded bool
-	node      string
+	id             sheaf.RunID
+	number         int // in the order of starts
+	job, day, shop string
+	scheduled      bool
+	reads          []*chainRun
+	inputs         map[string]string // the contents of those that it follows
+	content        string
+	end            time.Time
+	broken         bool
+	succeeded      bool
+	node           string
 }
 
 // chainSim runs the loops for standing jobs and the retention on a state machine, and plays the nodes and the user.
@@ -80,6 +83,8 @@ type chainSim struct {
 	byID    map[sheaf.RunID]*chainRun
 	nodes   []string // those that are up
 	joined  int
+
+	wasUpgraded bool
 }
 
 func (w *chainSim) job(name string) *chainJob { return w.jobs[name[0]-'a'] }
@@ -176,9 +181,8 @@ func (w *chainSim) record(r *state.Run) {
 	j := w.job(r.Job.Name)
 	run := &chainRun{id: r.ID, number: len(w.history), job: j.name, inputs: map[string]string{}, scheduled: r.Standing.DueMs > 0,
 		end: time.Now().Add(time.Duration(j.seconds) * time.Second)}
-	for _, p := range r.Job.Parameters {
-		run.day = *p.Value
-	}
+	run.day, _ = r.Job.Params().Get("day")
+	run.shop, _ = r.Job.Params().Get("shop")
 	for _, id := range r.Reads {
 		read := w.byID[id]
 		if run.reads = append(run.reads, read); strings.Contains(j.follows, read.job) {
@@ -186,8 +190,9 @@ func (w *chainSim) record(r *state.Run) {
 		}
 	}
 	run.content, run.broken = j.compute(j.bucket, run.inputs), j.broken || run.day != "" && run.day == j.badDay
-	w.note("start", r.ID, run.day, r.Reads, run.content, *r.Standing)
+	w.note("start", r.ID, run.day, run.shop, r.Reads, run.content, *r.Standing)
 	w.checkStart(run)
+	w.checkDates(run)
 	w.history, w.byID[r.ID] = append(w.history, run), run
 }
 
@@ -229,10 +234,16 @@ func (j *chainJob) spec() sheaf.Job {
 	switch {
 	case j.schedule:
 		job.Periodic = &sheaf.Periodic{Cron: "*/2 * * * *"}
+	case j.weekdays != "":
+		job.Periodic, job.Templated = &sheaf.Periodic{Cron: "0 23 * * " + j.weekdays}, true
+		job.Parameters = []sheaf.JobParameter{{Name: "day", Default: new("${schedule.date}")}}
 	case j.dated:
 		job.Periodic, job.Parameters = &sheaf.Periodic{Cron: "0 0 1 7 *"}, []sheaf.JobParameter{{Name: "day"}}
 	case j.dayFrom != "":
 		job.Parameters = []sheaf.JobParameter{{Name: "day", From: j.dayFrom}}
+	}
+	if j.hasShops {
+		job.Parameters = append(job.Parameters, sheaf.JobParameter{Name: "shop", From: j.dayFrom})
 	}
 	return job
 }

@@ -33,7 +33,10 @@ func (t *Term) followUp(e *fsm.Effects, reply *fsm.Reply, old *state.Snapshot, m
 	if x := e.Standing; x != nil {
 		t.Triggers.JobChanged(x.Namespace, x.Name)
 	}
-	if e.Standing != nil || e.ReadsResults {
+	if x := e.Slices; x != nil {
+		t.Triggers.SlicesChanged(x.GetNamespace(), x.GetName())
+	}
+	if e.Standing != nil || e.Slices != nil {
 		t.retention.StandingChanged()
 	}
 	if e.Nodes || e.Level || e.Invalidated != "" {

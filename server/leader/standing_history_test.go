@@ -317,7 +317,8 @@ func standingHistory(t *testing.T, seed uint64) {
 
 	// Everything works again, and the last result is intact.
 	w.update(func() { w.receiverDown, w.content["up-last"] = false, "last" })
-	last := w.encode(sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}}})
+	last := w.encode(sheaf.Job{Name: "up", Outputs: []sheaf.Output{{Name: "o", Path: "/o"}},
+		Parameters: []sheaf.JobParameter{{Name: "day", Value: new("last")}}})
 	w.apply(&fsm.RegisterJob{Run: "up-last", JobJson: last})
 	for _, job := range jobs {
 		w.write(fsm.WriteStanding_WHAT_RESUME, job)
@@ -342,8 +343,7 @@ func standingHistory(t *testing.T, seed uint64) {
 	}
 }
 
-// checkResults: a run has read the files of each result, or a record names it. The newest result of a day is left out only if it
-// is gone.
+// checkResults: a run has read the files of each day's newest result, unless that is gone. If it is lost, the day is blocked.
 func (w *standingSim) checkResults() {
 	read, newest := map[string]bool{}, map[string]*state.Run{}
 	day := func(r *state.Run) string { return w.content[r.ID][:1] }
@@ -356,14 +356,13 @@ func (w *standingSim) checkResults() {
 		}
 	}
 	for id, r := range w.runs {
-		if r.Job.Name != "up" || !r.Complete() || read[w.content[id]] {
+		if r.Job.Name != "up" || !r.Complete() || newest[day(r)].ID != id || w.store.Snapshot().Run(id) == nil || read[w.content[id]] {
 			continue
 		}
-		named := func(k state.SkippedStart) bool { return strings.Contains(k.Reason, "result of run "+string(id)) }
-		if !slices.ContainsFunc(w.skips["down"], named) {
+		if w.store.Snapshot().Standing("default", "down").Slices.Edit(*r.Job.Params()).Blocked == "" {
 			w.t.Errorf("result of %s: got no run and no record, want one of them", id)
 		}
-		if newest[day(r)].ID == id && !w.lost[id] && w.store.Snapshot().Run(id) != nil {
+		if !w.lost[id] {
 			w.t.Errorf("result of %s, the newest of its day: got no run, want one", id)
 		}
 	}

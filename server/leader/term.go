@@ -155,7 +155,7 @@ func New(c Config) *Term {
 	t.Triggers = standing.NewPoller(env, t.Skew, standing.Cluster{
 		Node: c.Node, Grant: t.Hub.Grant, FindReader: t.Evaluator.FindReader, Federation: c.Federation, OutputsGrace: c.OutputsGrace,
 	})
-	t.retention = retention.New(env, t.Hub, c.Retention, t.Triggers.NeededRuns)
+	t.retention = retention.New(env, t.Hub, c.Retention, standing.NeededRuns)
 	t.Schedules = standing.NewScheduler(env, t.Skew, t.Triggers, t.Tracker.HasRunning)
 	t.deadlines = &deadlineTimer{Loop: control.NewLoop(env)}
 	if c.Federation != nil {
@@ -166,6 +166,7 @@ func New(c Config) *Term {
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)
 	t.components = append(t.components,
 		t.Hub, plans, t.Liveness, t.Health, t.Regions, t.Evaluator, t.retractor, t.tails, t.Drainer, t.Conflicts, t.retention, t.adopter,
+		&standing.Pruner{Loop: control.NewLoop(env)},
 		t.Triggers, t.Schedules, t.deadlines, t.Recovery, t.Evaluator.Limiter, t.Evaluator.Preemptor, t.balancer, t.Prober,
 		notify.NewDispatcher(env, c.Post), tokenReaper{env}, grantReaper{env},
 		&nodeReaper{control.NewLoop(env)}, levelRaiser{env, c.SupportedLevel},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sheaf-run/agent/server/clock"
 	"github.com/sheaf-run/agent/server/control"
+	"github.com/sheaf-run/agent/server/fsm"
 	"github.com/sheaf-run/agent/server/scheduler"
 	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/server/state"
@@ -78,23 +79,18 @@ func (s *Scheduler) startDue(ctx context.Context, snap *state.Snapshot) (next ti
 }
 
 func (s *Scheduler) start(ctx context.Context, snap *state.Snapshot, x *state.Standing, now time.Time, limiter *startLimiter) error {
-	var pinned *sheaf.Job
-	c, err := periodic.Due(snap, x, now, func(job *sheaf.Job, start time.Time) (_ *sheaf.Job, err error) {
-		if pinned, err = s.poller.PinNewest(x, job, false); err != nil {
-			return nil, err
-		}
-		return periodic.JobForRun(pinned, start)
+	var job *sheaf.Job
+	var slice *fsm.SliceRecord
+	c, err := periodic.Due(snap, x, now, func(_ *sheaf.Job, start time.Time) (_ *sheaf.Job, err error) {
+		job, slice, err = s.poller.Prepare(x, Start{Time: start})
+		return job, err
 	})
 	if c == nil || err != nil {
 		return err
 	}
 	if len(c.JobJson) > 0 {
 		c.Run, c.Home = string(sheaf.NewRunID(x.Name)), s.poller.home
-		if pinned.Trigger != nil {
-			if job, err := periodic.JobForRun(pinned, now); err == nil {
-				c.Data = s.poller.InputDigests(ctx, x, job)
-			}
-		}
+		c.Slice, c.Data = slice, s.poller.InputDigests(ctx, x, job)
 	}
 	c.StillBlocked = s.poller.StaysBlocked(x)
 	reply, err := s.Propose(ctx, c)

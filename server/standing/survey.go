@@ -30,7 +30,6 @@ const (
 type surveyResult struct {
 	digests  []state.InputDigest
 	notReady string // why there is nothing to start on yet
-	empty    bool   // the reason is that no file matches the split
 }
 
 // encode returns the digests for a command.
@@ -76,7 +75,7 @@ func (p *Poller) survey(ctx context.Context, settings *sheaf.Trigger, job *sheaf
 		}
 	}
 	if matched == 0 && job.Split != nil && !job.Split.AllowEmpty {
-		result.notReady, result.empty = "no file matches the split yet", true
+		result.notReady = "no file matches the split yet"
 	}
 	return result, nil
 }

@@ -32,6 +32,9 @@ func (s *Snapshot) Digest() string {
 	for _, t := range slices.Concat(workTables, accessTables, capacityTables, memberTables) {
 		for x := range scan[any](s, t.name, byID, nil) {
 			row(x)
+			for _, slice := range storedSlices(x) {
+				row(slice)
+			}
 		}
 	}
 	sum := h.Sum128().Bytes()

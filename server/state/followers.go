@@ -1,9 +1,9 @@
 package state
 
 import (
-	"bytes"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -14,6 +14,7 @@ type ResultInput struct {
 	Job      string // or the ID of a run
 	Output   string
 	Followed bool // an input with results of that job is in on_change
+	Leads    bool // it is followed, and a parameter comes from it or from no such input
 }
 
 // ResultInputs returns the job's inputs that read results. The caller must not change them.
@@ -24,16 +25,44 @@ func (x *Standing) Follows(name string) bool {
 	return slices.ContainsFunc(x.resultInputs, func(in ResultInput) bool { return in.Followed && in.Job == name })
 }
 
-// decodeResultInputs completes a row before it is stored.
-func (x *Standing) decodeResultInputs() {
-	if x.resultInputs != nil || !bytes.Contains(x.JobJSON, []byte(`"inputs"`)) { // saves decoding the job
+// IsLedBy reports whether x has a slice for each slice of a job.
+func (x *Standing) IsLedBy(name string) bool {
+	return slices.ContainsFunc(x.resultInputs, func(in ResultInput) bool { return in.Leads && in.Job == name })
+}
+
+// timeUse says where a job refers to its scheduled time, besides the defaults of its parameters; 0 if its work does not depend on that.
+type timeUse uint8
+
+const (
+	timeInTasks timeUse = iota + 1
+	timeInInputs
+)
+
+// decodeJob completes a row before it is stored.
+func (x *Standing) decodeJob() {
+	if x.isDecoded {
 		return
 	}
+	x.isDecoded = true
 	job := x.Job()
-	followed := job.Follows()
+	followed, hasFrom := job.Follows(), false
 	for _, in := range job.Inputs {
 		if name, output, ok := sheaf.CutResult(in.Source); ok {
-			x.resultInputs = append(x.resultInputs, ResultInput{in.Name, name, output, slices.Contains(followed, name)})
+			isFollowed := slices.Contains(followed, name)
+			x.resultInputs = append(x.resultInputs, ResultInput{Name: in.Name, Job: name, Output: output, Followed: isFollowed})
+			hasFrom = hasFrom || isFollowed && job.InheritsFrom(in.Name)
+		}
+	}
+	for i, in := range x.resultInputs {
+		x.resultInputs[i].Leads = in.Followed && (!hasFrom || job.InheritsFrom(in.Name))
+	}
+	for _, ref := range job.StartReferences() {
+		switch {
+		case !strings.HasPrefix(ref.Name, "schedule."):
+		case strings.HasPrefix(ref.Path, "inputs"), strings.HasPrefix(ref.Path, "split"):
+			x.timeUse = timeInInputs
+		case strings.HasPrefix(ref.Path, "task"), strings.HasPrefix(ref.Path, "reduce"):
+			x.timeUse = max(x.timeUse, timeInTasks)
 		}
 	}
 }
@@ -87,12 +116,4 @@ func (v *view) RunsAfter(r *Run) (later []*Run) {
 		later = append(later, other)
 	}
 	return later
-}
-
-// HasUnread reports whether a result waits that a run of x could read now.
-func (s *Snapshot) HasUnread(x *Standing) bool {
-	return slices.ContainsFunc(x.Unread, func(id sheaf.RunID) bool {
-		r := s.Run(id)
-		return r != nil && r.CompleteAt(s.Level())
-	})
 }

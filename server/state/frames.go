@@ -38,6 +38,7 @@ const (
 	kindStanding     = 40
 	kindNotification = 41
 	kindUpload       = 42
+	kindSlice        = 43 // of the next standing job
 	kindJoinToken    = 50
 	kindPool         = 55
 	kindUsage        = 60

@@ -32,7 +32,7 @@ var kindNames = map[byte]string{
 	kindBackup: "backups", kindCarryover: "carryovers", kindTombstone: "tombstones", kindJoinToken: "join_tokens", kindUpload: "uploads",
 	kindPool: "pools", kindUsage: "usage", kindRows: "rows", kindNotification: "notifications",
 	kindSecret: "secrets", kindStanding: "standing", kindPolicy: "acl_policies", kindToken: "acl_tokens", kindNamespace: "namespaces",
-	kindMember: "members", kindClusterToken: "cluster_tokens",
+	kindMember: "members", kindClusterToken: "cluster_tokens", kindSlice: "slices",
 }
 
 // Inspect reads a whole snapshot and summarizes it. It counts sections of unknown kinds too, and verifies every

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-memdb"
 
+	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/state/table"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -94,12 +95,25 @@ func (s *Snapshot) sections(f *frameWriter, chunks ChunkStore) error {
 func (s *Snapshot) finishSections(f *frameWriter, tables []plainTable) error {
 	for _, t := range tables {
 		for row := range scan[any](s, t.name, byID, nil) {
+			for _, slice := range storedSlices(row) {
+				if err := f.json(kindSlice, slice); err != nil {
+					return err
+				}
+			}
 			if err := f.json(t.kind, row); err != nil {
 				return err
 			}
 		}
 	}
 	return f.section(kindEnd, binary.LittleEndian.AppendUint64(nil, f.count))
+}
+
+// storedSlices returns the slices of a row that is a standing job. Together they may be too large for its section.
+func storedSlices(row any) []*Slice {
+	if x, ok := row.(*Standing); ok && x.Slices != nil {
+		return x.Slices.All
+	}
+	return nil
 }
 
 func (r *Run) persist(f *frameWriter, chunks ChunkStore) error {
@@ -189,12 +203,25 @@ type loader struct {
 	meta   meta
 	run    *Run // the run to which pages and chunks belong
 	pages  *table.Decoder
+	slices []*Slice // of the next standing job
 }
 
 func (l *loader) load(kind byte, data []byte) error {
 	switch kind {
 	case kindMeta:
 		return decodeStrict(data, &l.meta)
+	case kindSlice:
+		s := new(Slice)
+		err := decodeStrict(data, s)
+		s.complete()
+		l.slices = append(l.slices, s)
+		return err
+	case kindStanding:
+		x := new(Standing)
+		if l.meta.Level >= level.Slices {
+			x.Slices, l.slices = NewSliceTable(l.slices), nil
+		}
+		return insert(l.mem, tableStanding, data, x)
 	case kindNode:
 		return insert(l.mem, tableNodes, data, new(Node))
 	case kindRun:
@@ -262,7 +289,7 @@ func insert(mem *memdb.Txn, table string, data []byte, row any) error {
 		return err
 	}
 	if x, ok := row.(*Standing); ok {
-		x.decodeResultInputs()
+		x.decodeJob()
 	}
 	must(mem.Insert(table, row))
 	return nil

@@ -53,6 +53,7 @@ func (r *Submitter) StorePipeline(c *cobra.Command, p *pipeline.Pipeline) error 
 		}
 		stored, names = append(stored, standing), append(names, job.Name)
 		r.warnUploads(job)
+		r.hintMatches(standing)
 	}
 	if ok, err := r.UI.Encode(stored, names...); ok {
 		return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -54,6 +55,7 @@ func (r *Submitter) SubmitStanding(c *cobra.Command, job *sheaf.Job) error {
 		r.warnDuplicateStanding(c.Context(), job)
 	}
 	r.warnUploads(job)
+	r.hintMatches(standing)
 	if r.Now {
 		return r.StartStanding(c.Context(), client, standing)
 	}
@@ -67,6 +69,19 @@ func (r *Submitter) SubmitStanding(c *cobra.Command, job *sheaf.Job) error {
 	r.UI.Hintf("start a run now: %s · its runs: agent job list %s-filter 'name == %q'",
 		r.StartCommand(job), scope, standing.Name)
 	return err
+}
+
+// hintMatches says which inputs of a stored job are matched by day.
+func (r *Submitter) hintMatches(job sheaf.Standing) {
+	var matches []string
+	for _, in := range job.Inputs {
+		if in.Match != "" {
+			matches = append(matches, in.Name+" is "+in.Match)
+		}
+	}
+	if len(matches) > 0 {
+		r.UI.Hintf("inputs of %s: %s", job.Name, strings.Join(matches, "; "))
+	}
 }
 
 // StartCommand returns the command that starts a standing job, with the values of -param and those that it still needs.

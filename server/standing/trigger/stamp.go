@@ -13,14 +13,14 @@ import (
 
 // differs reports whether data differ from those of the latest start. If that start had no stamp, the first stamp that this leader
 // sees takes its place.
-func (j *Job) differs(x *state.Standing, data []state.InputDigest) bool {
+func (j *Job) differs(before, data []state.InputDigest) bool {
 	changed := false
 	for _, d := range data {
-		i := slices.IndexFunc(x.Data, func(old state.InputDigest) bool { return old.Input == d.Input })
+		i := slices.IndexFunc(before, func(old state.InputDigest) bool { return old.Input == d.Input })
 		if i < 0 {
 			return true
 		}
-		old := x.Data[i].Digest
+		old := before[i].Digest
 		switch {
 		case len(old) == sha256.Size && len(d.Digest) > sha256.Size && bytes.HasPrefix(d.Digest, old):
 			if !bytes.HasPrefix(j.firstStamped[d.Input], old) {

@@ -24,9 +24,9 @@ const (
 	// minBackoff is the delay after a failed poll. It doubles each time, up to maxBackoff or the job's own interval.
 	minBackoff = time.Second
 	maxBackoff = 10 * time.Minute
-	// failureThreshold is how long all polls must have failed before the log records it: the restart of a node or server is not worth
+	// FailureThreshold is how long all polls must have failed before the log records it: the restart of a node or server is not worth
 	// recording.
-	failureThreshold = time.Minute
+	FailureThreshold = time.Minute
 )
 
 // Job is a leader's state of a standing job with a trigger.
@@ -110,12 +110,12 @@ func (j *Job) scheduleNext(now time.Time) {
 	}
 }
 
-// Observe records the data that a poll found, and reports whether to start a run on them. busy says that a run of the job is
-// unfinished: the next one follows it.
-func (j *Job) Observe(x *state.Standing, data []state.InputDigest, busy bool, now time.Time) (start bool) {
+// Observe records the data that a poll found, and reports whether to start a run on them. before are those of the last run.
+// busy says that a run of the job is unfinished: the next one follows it.
+func (j *Job) Observe(before, data []state.InputDigest, busy bool, now time.Time) (start bool) {
 	j.lastPoll = now
 	j.scheduleNext(now)
-	if !j.differs(x, data) {
+	if !j.differs(before, data) {
 		j.Started()
 		return false
 	}
@@ -175,8 +175,8 @@ func (j *Job) Failed(reason string, now time.Time) (record bool) {
 	j.lastPoll, j.problem = now, reason
 	j.backoff = min(max(2*j.backoff, minBackoff), max(j.poll, maxBackoff))
 	j.next = now.Add(j.backoff)
-	if !j.Failing(now) && j.backoff > failureThreshold { // events have caused many polls, and the record must not wait for that
-		j.next = j.failingSince.Add(failureThreshold)
+	if !j.Failing(now) && j.backoff > FailureThreshold { // events have caused many polls, and the record must not wait for that
+		j.next = j.failingSince.Add(FailureThreshold)
 	}
 	if !j.Failing(now) || j.loggedProblem == reason {
 		return false
@@ -187,7 +187,7 @@ func (j *Job) Failed(reason string, now time.Time) (record bool) {
 
 // Failing reports whether the polls have failed for too long to be a transient outage.
 func (j *Job) Failing(now time.Time) bool {
-	return !j.failingSince.IsZero() && now.Sub(j.failingSince) >= failureThreshold
+	return !j.failingSince.IsZero() && now.Sub(j.failingSince) >= FailureThreshold
 }
 
 // SetWait records why the job does not read newer results of other jobs; "" if it does. blocked says that no work under way will change
@@ -199,7 +199,7 @@ func (j *Job) SetWait(reason string, blocked bool, now time.Time) (recordAt time
 	} else if j.blockedSince.IsZero() {
 		j.blockedSince = now
 	}
-	return j.blockedSince.Add(failureThreshold)
+	return j.blockedSince.Add(FailureThreshold)
 }
 
 // IsBlocked reports whether the latest wait was one that blocks the job.

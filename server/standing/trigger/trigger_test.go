@@ -38,7 +38,7 @@ func simulate(job *sheaf.Job, x *state.Standing, until int, content func(second 
 		second := int(now.Sub(begin) / time.Second)
 		polls = append(polls, second)
 		data := digest(content(second))
-		if j.Observe(x, data, now.Before(ends), now) {
+		if j.Observe(x.Data, data, now.Before(ends), now) {
 			started = append(started, second)
 			x.Data, ends = data, now.Add(5*time.Second)
 			j.Started()
@@ -100,7 +100,7 @@ func TestPollsAreSpread(t *testing.T) {
 		x := &state.Standing{Name: fmt.Sprint(i), Data: digest("old")}
 		j := New(x, job, false, begin)
 		first[int(j.Next().Sub(begin)/time.Second)]++
-		j.Observe(x, digest("old"), false, j.Next())
+		j.Observe(x.Data, digest("old"), false, j.Next())
 		second[int(j.Next().Sub(begin)/time.Second)-60]++
 	}
 	for s := range 60 {
@@ -113,7 +113,7 @@ func TestPollsAreSpread(t *testing.T) {
 	if wait := j.Next().Sub(begin); wait > resultsPollWindow {
 		t.Errorf("new leader: got a poll after %v, want at most %v", wait, resultsPollWindow)
 	}
-	if j.Observe(x, digest("old"), false, begin); !j.Next().IsZero() {
+	if j.Observe(x.Data, digest("old"), false, begin); !j.Next().IsZero() {
 		t.Errorf("got another poll at %v, want none", j.Next())
 	}
 }
@@ -128,15 +128,15 @@ func TestFailuresAreRecordedOnce(t *testing.T) {
 		polls++
 		if j.Failed("no such bucket", now) {
 			recorded++
-			if now.Sub(begin) < failureThreshold {
-				t.Errorf("got a record after %v, want at least %v", now.Sub(begin), failureThreshold)
+			if now.Sub(begin) < FailureThreshold {
+				t.Errorf("got a record after %v, want at least %v", now.Sub(begin), FailureThreshold)
 			}
 		}
 	}
 	if recorded != 1 || polls > 50 {
 		t.Errorf("got %d polls and %d records, want at most 50 and 1", polls, recorded)
 	}
-	if !j.Observe(x, digest("new"), false, now) {
+	if !j.Observe(x.Data, digest("new"), false, now) {
 		t.Error("got no start after the failures, want one")
 	}
 }

@@ -1,0 +1,91 @@
+package chain
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Status returns the slices of a job that have values, the newest last, and the results that wait for a run.
+func (e Env) Status(x *state.Standing) (list []sheaf.Slice, unread []sheaf.RunID) {
+	p, isListed := e.newPlanner(x), map[sheaf.RunID]bool{}
+	for _, s := range p.job.allSlices() {
+		r := p.row(p.job, s, p.offerInStep)
+		if s.Key != "" {
+			list = append(list, p.describe(r))
+		}
+		if !r.wantsNewer() {
+			continue
+		}
+		for _, up := range p.job.edges {
+			src := p.job.source(up, s)
+			isRead := src.Slice == nil || src.Good.Run == r.Last.Origin[up.name].Run || src.isLookup && r.hasNews
+			if !isRead && r.isFresh(up, &src.Good) && !isListed[src.Good.Run] {
+				isListed[src.Good.Run], unread = true, append(unread, src.Good.Run)
+			}
+		}
+	}
+	return list, unread
+}
+
+// Slice returns the slice that a user means by some values.
+func (e Env) Slice(x *state.Standing, values sheaf.Params) (_ sheaf.Slice, err error) {
+	p := e.newPlanner(x)
+	if !p.job.has(state.SliceKey(values)) {
+		if values, err = p.job.complete(values); err != nil {
+			return sheaf.Slice{}, err
+		}
+	}
+	return p.describe(p.row(p.job, state.NewSlice(values), p.offerInStep)), nil
+}
+
+// describe returns the state of a slice of any standing job.
+func (g *graph) describe(r *row) sheaf.Slice {
+	n, out := r.node, sheaf.Slice{Params: r.Values, Run: r.Last.Run}
+	p := &planner{graph: g, job: n}
+	var step *Step
+	var wait Wait
+	if n.spec().Trigger != nil && (len(n.leads) > 0 || r.hasRun() || r.Key == "") {
+		step, wait = p.examine(r)
+	}
+	switch {
+	case g.isLive(r.Last.Run):
+		out.State = sheaf.SliceRunning
+	case r.isSkipped():
+		out.State = sheaf.SliceSkipped
+	case wait.IsBlocked || step != nil && r.Blocked != "":
+		out.State, out.Reason = sheaf.SliceBlocked, cmp.Or(wait.Reason, r.Blocked)
+	case step != nil && n.standing.Paused:
+		out.State, out.Reason = sheaf.SliceWaiting, "the job is paused"
+	case step != nil || wait.Reason != "":
+		out.State, out.Reason = sheaf.SliceWaiting, cmp.Or(wait.Reason, g.env.Problem(n.name, r.Key))
+	case r.Last.Status == sheaf.RunFailed:
+		out.State = sheaf.SliceFailed
+	case r.Last.Status == sheaf.RunCancelled:
+		out.State = sheaf.SliceCancelled
+	case r.hasRun():
+		out.State, out.Outdated = sheaf.SliceDone, r.isOutdated()
+	case r.awaitsLead():
+		r.hasNews = true // so that the reason names the cause, which the job above reports itself
+		p.explain(r, &wait)
+		out.State, out.Reason = sheaf.SliceWaiting, wait.Reason
+	default:
+		out.State = sheaf.SliceMissing
+	}
+	return out
+}
+
+// awaitsLead reports whether a job above has begun the slice, and has no result for it.
+func (r *row) awaitsLead() bool {
+	return slices.ContainsFunc(r.node.leads, func(up *node) bool {
+		s := up.table.Find(r.Key)
+		return s != nil && s.Good.Run == ""
+	})
+}
+
+// isOutdated reports whether the slice's last run had older code or lookups.
+func (r *row) isOutdated() bool {
+	return r.Last.Version != r.node.standing.Version || r.missing == nil && !r.isCurrent()
+}

@@ -1,0 +1,162 @@
+package chain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/sheaf-run/agent/internal/level"
+	"github.com/sheaf-run/agent/server/scheduler"
+	"github.com/sheaf-run/agent/server/state"
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// Wait says why a slice cannot run yet.
+type Wait struct {
+	Slice     *state.Slice
+	Reason    string
+	IsBlocked bool // no work under way will end it
+}
+
+// waitFor records a reason, unless there is one.
+func (w *Wait) waitFor(format string, args ...any) {
+	w.Reason = cmp.Or(w.Reason, fmt.Sprintf(format, args...))
+}
+
+// block records a reason that comes before those of waitFor.
+func (w *Wait) block(format string, args ...any) {
+	if !w.IsBlocked {
+		w.Reason, w.IsBlocked = fmt.Sprintf(format, args...), true
+	}
+}
+
+func forValues(values sheaf.Params) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" for %.200s", values.String())
+}
+
+// explain says why the results above a slice are missing or disagree.
+func (p *planner) explain(r *row, w *Wait) {
+	jobs := cmp.Or(r.missing, r.node).above
+	p.watch(jobs...)
+	if r.missing != nil {
+		w.waitFor("job %q has no complete result%s yet", r.missing.name, forValues(r.node.source(r.missing, r.Slice).shared))
+	} else {
+		w.waitFor("its inputs are not yet from the same run of job %q", r.mixed.name)
+	}
+	if isUnbegun := !r.hasNews && !r.hasRun(); isUnbegun {
+		return
+	}
+	for _, up := range jobs {
+		if isBranch := len(up.edges) > 0; up != r.node && (isBranch || r.missing != nil) {
+			p.explainJob(r, up, w)
+		}
+	}
+}
+
+// explainJob blocks a slice if a job above it makes no progress for it.
+func (p *planner) explainJob(r *row, up *node, w *Wait) {
+	src := r.node.source(up, r.Slice)
+	s := cmp.Or(src.Slice, state.NewSlice(src.shared))
+	if src.isLookup && src.Slice == nil {
+		s = up.newest()
+	}
+	values := forValues(s.Values)
+	switch {
+	case s.HasFailed && s.Blocked == "" && (s.Key == "" || s.Last.Status == sheaf.RunFailed): // a new attempt may fail too
+		w.block("job %q has failed%s", up.name, values)
+	case p.isLive(s.Last.Run):
+	case s.Last.Status == sheaf.RunCancelled:
+		w.block("the run of job %q%s was cancelled", up.name, values)
+	case up.standing == nil:
+		w.block("%s", p.halt(up, s.Key))
+	case s.Good.Run != "" && p.row(up, s, p.offerInStep).isCurrent() && up != r.missing:
+	case p.halt(up, s.Key) != "":
+		w.block("%s", p.halt(up, s.Key))
+	case s.Key == "":
+	case len(up.leads) == 0 && s.Last.Run == "":
+		if isPassed := func(n *node) bool { return n.newestDate() > r.Date }; isPassed(up) || slices.ContainsFunc(r.node.leads, isPassed) {
+			w.block("job %q was not started%s", up.name, values)
+		}
+	case up.has(s.Key):
+		if above := p.row(up, s, p.offerInStep); above.isReady() && !above.isCurrent() && !p.isDue(above) && (r.missing == nil || !above.hasRun()) {
+			w.block("job %q needs a backfill%s", up.name, values)
+		}
+	}
+}
+
+// halt returns why a job starts no run for a slice, or "".
+func (g *graph) halt(n *node, key string) string {
+	s := n.table.Find(key)
+	switch {
+	case n.standing == nil:
+		return fmt.Sprintf("job %q is deleted, or is no standing job", n.name)
+	case n.standing.Paused:
+		return fmt.Sprintf("job %q is paused", n.name)
+	case key == "" && n.standing.Unreadable, s != nil && s.Blocked != "", g.env.Problem(n.name, key) != "":
+		return fmt.Sprintf("job %q cannot start", n.name)
+	}
+	return ""
+}
+
+// obstacle returns why a job repeats no run by itself, or "".
+func (n *node) obstacle() string {
+	switch job := n.spec(); {
+	case job.Trigger == nil:
+		return "the job has no trigger"
+	case job.Retry.Attempts == 1:
+		return "the job has attempts = 1"
+	case job.Type == sheaf.JobOps || job.Multiregion != nil:
+		return "runs on all nodes or in several regions are not repeated"
+	}
+	return ""
+}
+
+// resolve returns the runs of some reads. It waits for those that cannot be read.
+func (p *planner) resolve(reads []read, w *Wait) (runs []*state.Run, ok bool) {
+	for _, x := range reads {
+		switch r := p.Run(x.Run); {
+		case x.Run == "":
+			p.explain(&row{Slice: new(state.Slice), node: p.job, missing: x.node, hasNews: true}, w)
+		case !p.hasResult(r) || p.isUnreachable(r):
+			p.need(x, w)
+		case !hasOutput(r, x.output):
+			w.block("the result of job %q has no output %q", x.node.name, x.output)
+		default:
+			runs = append(runs, r)
+		}
+	}
+	return runs, len(runs) == len(reads)
+}
+
+// need waits for a result that is deleted, retried or unreachable, and has it made again if possible.
+func (p *planner) need(x read, w *Wait) {
+	up, r := x.node, p.Run(x.Run)
+	p.watch(up)
+	p.plan.WatchesCluster = true
+	s, obstacle := cmp.Or(up.table.Find(x.Key), new(state.Slice)), up.obstacle()
+	switch {
+	case p.isLive(s.Last.Run) || p.isLive(x.Run):
+		w.waitFor("job %q is making its result%s again", up.name, forValues(s.Values))
+		return
+	case p.isUnreachable(r) && !p.isLost(r):
+		p.plan.Recheck = scheduler.Sooner(p.plan.Recheck, p.graceLeft(r))
+		w.waitFor("a node with the result of run %s is down", x.Run)
+		return
+	case obstacle != "":
+	case s.Last.Unrepeatable || s.Last.Run != x.Run || s.Last.Status != sheaf.RunSucceeded || s.Skipped > 0 || p.Level() < level.Chains:
+		obstacle = "a run is repeated only once, and not if its start has set parameters"
+	case slices.Contains(up.above, p.job):
+		obstacle = "it is itself needed to make it again"
+	default:
+		p.plan.Remakes = appendNew(p.plan.Remakes, Remake{up.name, x.Key})
+		obstacle = p.halt(up, x.Key)
+	}
+	if obstacle == "" {
+		w.waitFor("the result of job %q%s is gone, and is made again", up.name, forValues(s.Values))
+	} else {
+		w.block("the result of job %q%s is gone, and %s", up.name, forValues(s.Values), obstacle)
+	}
+}

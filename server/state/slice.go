@@ -1,0 +1,185 @@
+package state
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/sheaf-run/agent/sheaf"
+)
+
+// RunRef names a run of a slice.
+type RunRef struct {
+	Key       string      `json:"key,omitempty"` // of the slice
+	Run       sheaf.RunID `json:"run,omitempty"`
+	Created   uint64      `json:"created,omitempty"` // as in the run; 0 if that was deleted before the slice was derived
+	Began     uint64      `json:"began,omitempty"`   // when the first job was started for the slice; it orders those of one date
+	ByRequest bool        `json:"byRequest,omitempty"`
+}
+
+// Lineage has one run of each of some jobs.
+type Lineage map[string]RunRef
+
+// SliceRun is what a slice remembers of a run, also after that is deleted.
+type SliceRun struct {
+	RunRef
+	Status       sheaf.RunStatus `json:"status,omitempty"`   // empty until it has ended
+	Version      uint64          `json:"version,omitempty"`  // of the standing job
+	Recorded     uint64          `json:"recorded,omitempty"` // the index of the last change; 0 if it was derived
+	Origin       Lineage         `json:"origin,omitempty"`   // the runs of the jobs above whose results it stands for
+	Data         []InputDigest   `json:"data,omitempty"`
+	ScheduledMs  int64           `json:"scheduled,omitempty"`    // if its job depends on that time
+	Work         string          `json:"work,omitempty"`         // then also a digest of its [Work]
+	Address      string          `json:"address,omitempty"`      // a digest of where it publishes
+	Unrepeatable bool            `json:"unrepeatable,omitempty"` // see [Run.IsRepeatable]
+}
+
+// Lineage returns the origin of a run of a job, with the run itself.
+func (r *SliceRun) Lineage(job string) Lineage {
+	all := Lineage{job: r.RunRef}
+	maps.Copy(all, r.Origin)
+	return all
+}
+
+// Slice is the work of a standing job for some values. A Slice in a table never changes.
+type Slice struct {
+	Values sheaf.Params `json:"values,omitempty"`
+	Last   SliceRun     `json:"last,omitzero"` // empty if it was only blocked or skipped
+	Good   SliceRun     `json:"good,omitzero"` // the last run that has succeeded
+
+	IsRepeated bool   `json:"repeated,omitempty"` // it has had a result before Good
+	HasFailed  bool   `json:"failed,omitempty"`   // it has failed or was blocked since its last success
+	Blocked    string `json:"blocked,omitempty"`  // the reason
+	Skipped    uint64 `json:"skipped,omitempty"`  // the index at which a user has given it up
+	Modified   uint64 `json:"modified,omitempty"`
+	ModifiedMs int64  `json:"modifiedMs,omitempty"`
+
+	// These follow from Values.
+	Key, Date, Names string `json:"-"`
+}
+
+// ShortDigest identifies a value by its JSON.
+func ShortDigest(value any) string {
+	text, err := json.Marshal(value)
+	must(err) // it is a part of a job
+	sum := sha256.Sum256(text)
+	return hex.EncodeToString(sum[:12])
+}
+
+// SliceKey identifies some values. It is empty if there are none.
+func SliceKey(values sheaf.Params) string {
+	if len(values) == 0 {
+		return ""
+	}
+	return ShortDigest(values)
+}
+
+// NewSlice returns a slice without a run.
+func NewSlice(values sheaf.Params) *Slice {
+	s := &Slice{Values: values}
+	s.complete()
+	return s
+}
+
+func (s *Slice) complete() {
+	s.Key, s.Date, s.Names = SliceKey(s.Values), s.Values.Date(), strings.Join(slices.Sorted(maps.Keys(s.Values)), " ")
+}
+
+// Record notes that a run has started or ended, or stands for other results. An older run never replaces a newer one. It changes s,
+// which must be a copy.
+func (s *Slice) Record(r SliceRun) {
+	r.Key = s.Key
+	var above uint64
+	for _, ref := range r.Origin {
+		if ref.Key == s.Key {
+			above = max(above, ref.Began)
+		}
+	}
+	r.Began = cmp.Or(above, r.Began, s.Last.Began, r.Created)
+	if r.Created >= s.Last.Created {
+		s.Last, s.Blocked, s.Skipped = r, "", 0
+		s.HasFailed = r.Status == sheaf.RunFailed || s.HasFailed && r.Status != sheaf.RunSucceeded
+	}
+	if r.Run == s.Good.Run || r.Status == sheaf.RunSucceeded && r.Created >= s.Good.Created {
+		s.IsRepeated = s.IsRepeated || s.Good.Run != "" && s.Good.Run != r.Run
+		s.Good = r
+	}
+}
+
+// CompareSlices orders slices, the newest last.
+func CompareSlices(a, b *Slice) int {
+	return cmp.Or(cmp.Compare(a.Date, b.Date), cmp.Compare(a.Last.Began, b.Last.Began), cmp.Compare(a.Key, b.Key))
+}
+
+// SliceTable has the slices of a job. It never changes.
+type SliceTable struct {
+	All      []*Slice // the newest last
+	Latest   *Slice   // whose run was started last; nil if none has one
+	Names    []string // each value of [Slice.Names]
+	Modified uint64   // the highest of a slice
+	byKey    []*Slice
+}
+
+// NewSliceTable returns the table of some slices, which are in order.
+func NewSliceTable(all []*Slice) *SliceTable {
+	return summarize(all, slices.SortedFunc(slices.Values(all), func(a, b *Slice) int { return compareKey(a, b.Key) }))
+}
+
+func compareKey(s *Slice, key string) int { return cmp.Compare(s.Key, key) }
+
+func summarize(all, byKey []*Slice) *SliceTable {
+	t := &SliceTable{All: all, byKey: byKey}
+	for _, s := range all {
+		t.Modified = max(t.Modified, s.Modified)
+		if s.Last.Run != "" && (t.Latest == nil || s.Last.Created >= t.Latest.Last.Created) {
+			t.Latest = s
+		}
+		if !slices.Contains(t.Names, s.Names) {
+			t.Names = append(t.Names, s.Names)
+		}
+	}
+	return t
+}
+
+// Find returns the slice with a key, or nil.
+func (t *SliceTable) Find(key string) *Slice {
+	if i, ok := slices.BinarySearchFunc(t.byKey, key, compareKey); ok {
+		return t.byKey[i]
+	}
+	return nil
+}
+
+// Edit returns a copy of the slice with some values, or a new one.
+func (t *SliceTable) Edit(values sheaf.Params) *Slice {
+	if s := t.Find(SliceKey(values)); s != nil {
+		return new(*s)
+	}
+	return NewSlice(values)
+}
+
+// With returns the table with a new or changed slice.
+func (t *SliceTable) With(s *Slice) *SliceTable {
+	old := t.Find(s.Key)
+	replace := func(list []*Slice, compare func(a, b *Slice) int) []*Slice {
+		list = slices.DeleteFunc(slices.Clone(list), func(other *Slice) bool { return other == old })
+		i, _ := slices.BinarySearchFunc(list, s, compare)
+		return slices.Insert(list, i, s)
+	}
+	return summarize(replace(t.All, CompareSlices), replace(t.byKey, func(a, b *Slice) int { return compareKey(a, b.Key) }))
+}
+
+// Without returns the table without some slices.
+func (t *SliceTable) Without(isRemoved func(*Slice) bool) *SliceTable {
+	return summarize(slices.DeleteFunc(slices.Clone(t.All), isRemoved), slices.DeleteFunc(slices.Clone(t.byKey), isRemoved))
+}
+
+// NeedsRepair reports whether a slice has failed or is blocked. t may be nil.
+func (t *SliceTable) NeedsRepair() bool {
+	return t != nil && slices.ContainsFunc(t.All, func(s *Slice) bool {
+		return s.Blocked != "" || s.Key != "" && s.Skipped == 0 && s.Last.Status != "" && s.Last.Status != sheaf.RunSucceeded
+	})
+}

@@ -1,0 +1,104 @@
+package sheaf
+
+import (
+	"strings"
+	"time"
+)
+
+// MaxSlices bounds the slices of a standing job. Finished ones are forgotten long before, so it limits those that are not done.
+const MaxSlices = 10_000
+
+// SliceState is the state of a [Slice].
+type SliceState string
+
+// The states of a slice.
+const (
+	SliceDone      SliceState = "done"
+	SliceSkipped   SliceState = "skipped" // by a user, here or in a job above
+	SliceMissing   SliceState = "missing" // it has no run, and only a backfill starts one
+	SliceWaiting   SliceState = "waiting"
+	SliceRunning   SliceState = "running"
+	SliceBlocked   SliceState = "blocked" // no work under way will end its wait
+	SliceFailed    SliceState = "failed"
+	SliceCancelled SliceState = "cancelled"
+)
+
+// IsOpen reports whether a slice in this state is begun and not done.
+func (s SliceState) IsOpen() bool { return s == SliceWaiting || s == SliceRunning || s.NeedsRepair() }
+
+// NeedsRepair reports whether a slice stays in this state until a user acts.
+func (s SliceState) NeedsRepair() bool {
+	return s == SliceBlocked || s == SliceFailed || s == SliceCancelled
+}
+
+// Slice is the work of a standing job for one value of each parameter, such as a day.
+type Slice struct {
+	Params   Params     `json:"params"`             // its values
+	State    SliceState `json:"state"`              // done, skipped, missing, waiting, running, blocked, failed or cancelled
+	Reason   string     `json:"reason,omitempty"`   // why it is not done
+	Run      RunID      `json:"run,omitempty"`      // its last run, which may be deleted
+	Outdated bool       `json:"outdated,omitempty"` // it is done, but by an older version of the job, or with older lookups
+}
+
+// BackfillRequest asks what some slices of a job, and of the jobs above and below it, need next.
+type BackfillRequest struct {
+	Slices   []Params `json:"slices,omitempty"`   // the oldest first; default: all that need a repair
+	Outdated bool     `json:"outdated,omitempty"` // repeat those of older code or lookups too
+	// Since is the Index of a backfill's first plan. Runs that have failed since are not repeated.
+	Since uint64 `json:"since,omitempty"`
+}
+
+// BackfillPlan is the reply to a [BackfillRequest].
+type BackfillPlan struct {
+	Index  uint64          `json:"index"`  // of the state that it follows from
+	Slices []BackfillSlice `json:"slices"` // in the order of the request
+}
+
+// BackfillSlice is what one slice needs. It is done if it has no starts and no obstacle, and is not active.
+type BackfillSlice struct {
+	Params    Params          `json:"params"`              // its values
+	Starts    []BackfillStart `json:"starts,omitempty"`    // its topmost steps that need a run
+	Active    bool            `json:"active,omitempty"`    // work is under way
+	Obstacle  string          `json:"obstacle,omitempty"`  // why it cannot be completed
+	Forgotten bool            `json:"forgotten,omitempty"` // a step that seems to be missing may have been done long ago
+}
+
+// BackfillStart is a run that a backfill needs.
+type BackfillStart struct {
+	Job    string `json:"job"`    // a standing job
+	Params Params `json:"params"` // the values of its slice
+	Reason string `json:"reason"` // missing, failed, cancelled, blocked, gone or outdated
+}
+
+// timeSuffix follows a job's name in the name of a value that is the scheduled time of its run. No parameter has a dot in its name.
+const timeSuffix = ".time"
+
+// TimeValue returns the name of the value that separates the slices of a job whose work depends on its scheduled time.
+func TimeValue(job string) string { return job + timeSuffix }
+
+// IsDate reports whether a value begins with an ISO date. Only such values are ordered.
+func IsDate(value string) bool {
+	if len(value) < len(time.DateOnly) || value[4] != '-' {
+		return false
+	}
+	_, err := time.Parse(time.DateOnly, value[:len(time.DateOnly)])
+	return err == nil
+}
+
+// Date returns the greatest of the values that is a date, or else the date of a scheduled time, or "".
+func (p *Params) Date() (date string) {
+	scheduled := ""
+	for name, value := range *p {
+		switch {
+		case !IsDate(value):
+		case strings.HasSuffix(name, timeSuffix):
+			scheduled = max(scheduled, value[:len(time.DateOnly)])
+		default:
+			date = max(date, value)
+		}
+	}
+	if date == "" {
+		return scheduled
+	}
+	return date
+}
