@@ -82,10 +82,11 @@ export interface TimelineAttempt { partition: number; start_ms: number; duration
 
 export interface Entry { name: string; escaped: string; dir?: boolean; link?: string; files: number; size: number }
 
+export interface Slice { params: Record<string, string>; state: string; reason?: string; run?: string; outdated?: boolean }
 export interface Standing {
   namespace: string; name: string; version: number; paused?: boolean; cron?: string; time_zone?: string; next?: string; run?: RunStub;
   skipped?: { due: string; reason: string }[]; reads?: string[]; on_change?: string[]; delayed?: string; undelivered?: string; job?: Job;
-  blocked?: string; followers?: string[];
+  blocked?: string; followers?: string[]; slices?: Slice[]; not_done?: number; need_repair?: number;
   inputs?: { name: string; source: string }[]; watch?: { looked?: string; next?: string; changed?: string; problem?: string };
 }
 

@@ -32,6 +32,7 @@ export function standingJobs({ query, signal }) {
 /** @param {Standing} x */
 export function outcome(x) {
   if (x.blocked && !x.paused) return badge('blocked');
+  if (x.need_repair && x.run?.status !== 'failed') return badge('failed', `${number(x.need_repair)} not done`);
   return x.run ? [runLink(x.run, badge(x.run.status)), paramsTag(x.run)] : badge('pending', 'no run');
 }
 

@@ -10,7 +10,7 @@ import { duration, fullTime, pluralize } from '../format.js';
 import { jobFacts } from './job_facts.js';
 import { elapsed, runColumns, runRow } from './run_row.js';
 import { outcome, standingActions, starts } from './standing.js';
-import { outcomesByValue } from './standing_values.js';
+import { sliceGrid } from './slices.js';
 
 const perPage = 30;
 
@@ -22,7 +22,7 @@ export function view({ root, params: { name }, query, signal }) {
   const actions = h('div', { class: 'actions' }), problem = h('div'), top = h('div'), chart = h('div'), bottom = h('div');
   const history = table('Runs', runColumns), pager = new Pager(query, 'page', () => reload());
   document.title = name + ' · Sheaf';
-  root.append(h('div', { class: 'head' }, h('h1', {}, name), actions), problem, top, outcomesByValue(name, signal), panel('History', chart, history.element, pager.element), bottom);
+  root.append(h('div', { class: 'head' }, h('h1', {}, name), actions), problem, top, sliceGrid(name, signal), panel('History', chart, history.element, pager.element), bottom);
   let shownPage = '';
   const reload = poll(signal, problem, async (pollSignal) => {
     const [standing, page, totals] = await Promise.all([read('/standing/' + encodeURIComponent(name), {}, pollSignal),
