@@ -19,9 +19,10 @@ func standingBackfill(e *env) *cobra.Command {
 	var b backfill.Backfill
 	var params flagjob.Params
 	var each, from, to string
-	c := e.apiCommand("backfill NAME", "Complete the days of a standing pipeline",
+	c := e.apiCommand("backfill NAME", "Run the missing days of a standing pipeline",
 		"Starts the topmost step of each slice that is missing, has failed, or is needed and gone, and waits for the jobs below. "+
-			"Without values, it takes every slice that has failed or is blocked. It exits with 3 if some are left, and can be repeated.\n\n"+
+			"Without values, it takes every slice that has failed or is blocked. "+
+			"It exits with 3 if some are left, and can be repeated.\n\n"+
 			"  agent standing backfill report -each day -from 2026-11-01 -to 2026-11-30",
 		func(ctx context.Context, client *api.Client, name string) error {
 			fixed, err := params.Values()

@@ -148,7 +148,8 @@ func (s *Server) StartStanding(ctx context.Context, namespace, name string, opts
 	if err != nil {
 		return RunResult{}, err
 	}
-	run, slice, err := t.Triggers.Prepare(x, standing.Start{Time: s.scheduleTime(ctx), ByRequest: true, Params: opts.Params, Slice: opts.Slice})
+	run, slice, err := t.Triggers.Prepare(x,
+		standing.Start{Time: s.scheduleTime(ctx), ByRequest: true, Params: opts.Params, Slice: opts.Slice})
 	if err == nil && opts.Check != nil && len(opts.Params)+len(opts.Slice) > 0 { // the defaults were checked with the job
 		err = opts.Check(run)
 	}

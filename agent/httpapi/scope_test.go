@@ -29,30 +29,32 @@ const packContent = "x"
 
 // requestBodies are the requests of endpoints that take the namespace in the body, or that need a body.
 var requestBodies = map[string]string{
-	"PUT /v1/jobs":                   `{"id":"hidden-2","job":` + hiddenJob + `}`,
-	"POST /v1/jobs/plan":             hiddenJob,
-	"POST /v1/inputs/preview":        `{"job":` + hiddenJob + `}`,
-	"PUT /v1/uploads":                `{"indexes":1,"packs":[{"size":1,"sha256":"` + strings.Repeat("0", 64) + `"}]}`,
-	"PUT /v1/uploads/pack":           packContent,
-	"PUT /v1/standing":               `{"job":` + hiddenStanding + `}`,
-	"POST /v1/standing/check":        `{"jobs":[` + hiddenStanding + `]}`,
-	"PATCH /v1/standing/{name}":      `{"paused":true}`,
-	"POST /v1/standing/{name}/start": `{}`,
-	"PUT /v1/quota/{namespace}":      `{"limit":{"cores":1000}}`,
-	"PUT /v1/secret/{secret}":        `{"value":"eA=="}`,
-	"PATCH /v1/job/{job}":            `{"priority":60}`,
-	"POST /v1/job/{job}/retry":       `{"failed":true}`,
-	"POST /v1/job/{job}/stop":        `{}`,
-	"POST /v1/job/{job}/hold":        `{}`,
-	"POST /v1/job/{job}/placed":      `{}`,
-	"POST /v1/job/{job}/release":     `{}`,
+	"PUT /v1/jobs":                      `{"id":"hidden-2","job":` + hiddenJob + `}`,
+	"POST /v1/jobs/plan":                hiddenJob,
+	"POST /v1/inputs/preview":           `{"job":` + hiddenJob + `}`,
+	"PUT /v1/uploads":                   `{"indexes":1,"packs":[{"size":1,"sha256":"` + strings.Repeat("0", 64) + `"}]}`,
+	"PUT /v1/uploads/pack":              packContent,
+	"PUT /v1/standing":                  `{"job":` + hiddenStanding + `}`,
+	"POST /v1/standing/check":           `{"jobs":[` + hiddenStanding + `]}`,
+	"PATCH /v1/standing/{name}":         `{"paused":true}`,
+	"POST /v1/standing/{name}/start":    `{}`,
+	"POST /v1/standing/{name}/backfill": `{}`,
+	"POST /v1/standing/{name}/skip":     `{"params":{"day":"2"}}`,
+	"PUT /v1/quota/{namespace}":         `{"limit":{"cores":1000}}`,
+	"PUT /v1/secret/{secret}":           `{"value":"eA=="}`,
+	"PATCH /v1/job/{job}":               `{"priority":60}`,
+	"POST /v1/job/{job}/retry":          `{"failed":true}`,
+	"POST /v1/job/{job}/stop":           `{}`,
+	"POST /v1/job/{job}/hold":           `{}`,
+	"POST /v1/job/{job}/placed":         `{}`,
+	"POST /v1/job/{job}/release":        `{}`,
 }
 
 const hiddenJob = `{"name":"hidden","namespace":"red","count":2,"task":{"name":"t","driver":"mock","config":{"duration":"1h"}}}`
 
 // hiddenStanding is a job that the cluster keeps.
 const hiddenStanding = `{"name":"nope","namespace":"red","count":1,"task":{"name":"t","driver":"mock","config":{"duration":"1h"}},` +
-	`"periodic":{"cron":"@yearly"}}`
+	`"periodic":{"cron":"@yearly"},"parameters":[{"name":"day","default":"1"}]}`
 
 // hiddenRetries is a job whose partitions fail and are retried after an hour.
 const hiddenRetries = `{"name":"hidden","namespace":"red","count":1,"retry":{"attempts":3,"delay":"1h","max_delay":"1h"},` +

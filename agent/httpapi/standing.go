@@ -215,7 +215,8 @@ func (a *API) startStanding(ctx context.Context, in *struct {
 		}
 		return jobspec.Check(job, nil)
 	}
-	opts := server.StandingStart{ID: id, Params: in.Body.Params, Slice: in.Body.Slice, Hold: in.Body.Hold, Rerun: in.Body.Rerun, Check: check}
+	opts := server.StandingStart{ID: id, Params: in.Body.Params, Slice: in.Body.Slice, Hold: in.Body.Hold, Rerun: in.Body.Rerun,
+		Check: check}
 	got, err := a.Server.StartStanding(ctx, namespace, in.Name, opts)
 	if err == nil {
 		err = a.protectHold(ctx, got)

@@ -180,7 +180,7 @@ func TestUnknownCommandsHalt(t *testing.T) {
 	results := field(nil, 1, field(nil, 99, []byte("x")))
 	for name, b := range map[string][]byte{
 		"another kind":                 field([]byte{8, 1}, 29, nil),
-		"a further field":              field(known, 77, []byte("x")),
+		"a further field":              field(known, 999, []byte("x")),
 		"a further field of the body":  field([]byte{8, 1}, 2, field(nil, 9, []byte("x"))),
 		"a further field further down": field([]byte{8, 1}, 10, results),
 		"no kind":                      {8, 1},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/sheaf-run/agent/internal/level"
@@ -39,14 +40,33 @@ func (s *step) storeDerivedSlices() {
 				x.Forgotten = all[len(all)-1].Date
 			}
 		}
+		x.Unread = slices.Concat(x.Unread, s.livePlainRuns(x))
 		s.PutStanding(x)
 	}
+}
+
+// livePlainRuns returns the unfinished runs of the jobs that x follows, and that have no table to record their end.
+func (s *step) livePlainRuns(x *state.Standing) (ids []sheaf.RunID) {
+	for _, in := range x.ResultInputs() {
+		if !in.Followed || s.Standing(x.Namespace, in.Job) != nil {
+			continue
+		}
+		for _, slice := range s.SliceReader(x.Namespace).Table(in.Job).All {
+			if slice.Last.Status == "" {
+				ids = append(ids, slice.Last.Run)
+			}
+		}
+	}
+	return ids
 }
 
 // withSlices returns a copy of a stored job that has slices, and knows since when it follows each job.
 func (s *step) withSlices(old *state.Standing) *state.Standing {
 	x := *old
 	x.Slices, x.Since, x.Read, x.Deleted = s.SliceReader(x.Namespace).Table(x.Name), nil, nil, state.DeletedRun{}
+	if latest := x.Slices.Latest; old.Slices == nil && latest != nil && latest.Last.Version > 0 { // it may have had a table before
+		x.Forgotten = x.Slices.All[len(x.Slices.All)-1].Date
+	}
 	for _, in := range x.ResultInputs() {
 		if !in.Followed {
 			continue
@@ -216,7 +236,8 @@ func (s *step) skipSlice(c *SkipSlice) error {
 	}
 	slice := x.Slices.Edit(c.Slice.values())
 	if r := s.Peek(slice.Last.Run); r != nil && !r.Status.Terminal() {
-		return sheaf.Conflict.Errorf("run %s is working on %s", r.ID, slice.Values.String()).WithHintf("stop it first: agent job stop %s", r.ID)
+		return sheaf.Conflict.Errorf("run %s is working on %s", r.ID, slice.Values.String()).
+			WithHintf("stop it first: agent job stop %s", r.ID)
 	}
 	if len(x.Slices.All) >= sheaf.MaxSlices && x.Slices.Find(slice.Key) == nil && len(x.Since) == 0 {
 		return errTooManySlices(x)

@@ -68,7 +68,8 @@ func (w *chainSim) checkDates(run *chainRun) {
 	}
 	for _, read := range run.reads {
 		hasEarlier := w.store.Snapshot().Level() == level.Newest && !w.wasUpgraded // lower levels forget a day with its run
-		if w.job(read.job).gives(run.day) && read.day != run.day || read.day > run.day && hasEarlier || read.shop != "" && read.shop != run.shop {
+		if w.job(read.job).gives(run.day) && read.day != run.day || read.day > run.day && hasEarlier ||
+			read.shop != "" && read.shop != run.shop {
 			w.t.Errorf("WRONG DAY: run %s for %s %s reads %s for %s %s", run.id, run.day, run.shop, read.id, read.day, read.shop)
 		}
 	}

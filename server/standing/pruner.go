@@ -71,7 +71,10 @@ func (p *Pruner) prune(ctx context.Context) error {
 
 // isDue reports whether a job or one that it follows has changed since the last pass, or it is close to its limit.
 func (p *Pruner) isDue(snap *state.Snapshot, x *state.Standing) bool {
-	return x.Modified > p.checked || len(x.Slices.All) > sheaf.MaxSlices/2 || slices.ContainsFunc(x.ResultInputs(), func(in state.ResultInput) bool {
+	if x.Modified > p.checked || len(x.Slices.All) > sheaf.MaxSlices/2 {
+		return true
+	}
+	return slices.ContainsFunc(x.ResultInputs(), func(in state.ResultInput) bool {
 		up := snap.Standing(x.Namespace, in.Job)
 		return up != nil && up.Modified > p.checked
 	})

@@ -83,10 +83,15 @@ func (q *poll) recordProblem() fsm.Body {
 			return command(w.Slice, false, "")
 		}
 	}
+	var newest *state.Slice // that has run
+	for i := len(q.x.Slices.All) - 1; i >= 0 && newest == nil; i-- {
+		if s := q.x.Slices.All[i]; s.Last.Run != "" {
+			newest = s
+		}
+	}
 	for _, problem := range q.problems {
 		due, reason := problem.since.Add(trigger.FailureThreshold), fsm.StoredReason(problem.Reason)
-		latest := q.x.Slices.Latest
-		isPassed := latest != nil && state.CompareSlices(latest, problem.Slice) > 0
+		isPassed := newest != nil && state.CompareSlices(newest, problem.Slice) > 0
 		switch {
 		case !problem.IsBlocked && !isPassed, problem.Slice.Blocked == reason:
 		case time.Now().Before(due):

@@ -59,7 +59,8 @@ func (p *Poller) Prepare(x *state.Standing, start Start) (*sheaf.Job, *fsm.Slice
 // counts only for a job that takes no value from its inputs.
 func ownValues(job *sheaf.Job, start Start) sheaf.Params {
 	own, filled := sheaf.Params{}, job
-	if inherits := slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.From != "" }); !inherits && !start.ByRequest {
+	inherits := slices.ContainsFunc(job.Parameters, func(p sheaf.JobParameter) bool { return p.From != "" })
+	if !inherits && !start.ByRequest {
 		filled, _ = periodic.Fill(job, start.Time) // the start reports the error
 	}
 	for _, p := range cmp.Or(filled, job).Parameters {

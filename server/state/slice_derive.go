@@ -118,6 +118,9 @@ func (d *SliceReader) Derive(r *Run) *Slice {
 
 func (d *SliceReader) derive(r *Run, reads map[string]sheaf.RunID) *Slice {
 	x, run := d.view.Standing(d.namespace, r.Job.Name), describeRun(r)
+	if x == nil || x.Run == "" { // the job was deleted, and its followers may have yet to read this run
+		run.Recorded = r.Created
+	}
 	var values sheaf.Params
 	for _, job := range slices.Sorted(maps.Keys(reads)) {
 		above, result := d.findResult(job, reads[job])

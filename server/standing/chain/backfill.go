@@ -174,13 +174,19 @@ func (b *backfill) repairRow(r *row, d demand) bool {
 
 // repairAbove plans the steps that a slice reads, and reports whether they are finished.
 func (b *backfill) repairAbove(r *row, needsRun bool) bool {
+	isAwaited := func(up *node) bool { // an earlier day of this backfill makes the lookup
+		since := b.pendingSince[up]
+		return since != "" && since <= r.Date && r.node.source(up, r.Slice).isLookup
+	}
+	if needsRun && slices.ContainsFunc(r.node.edges, isAwaited) { // the other feeds would start the slice too early
+		b.out.Active = true
+		return false
+	}
 	isFinished := true
 	for _, up := range r.node.edges {
 		src := r.node.source(up, r.Slice)
 		d := demand{isReadable: needsRun, isCurrent: b.req.Outdated || needsRun && r.mixed != nil && len(up.edges) > 0}
-		switch since := b.pendingSince[up]; {
-		case src.isLookup && needsRun && since != "" && since <= r.Date: // an earlier day of this backfill makes it
-			b.out.Active, isFinished = true, false
+		switch {
 		case src.Slice != nil:
 			isFinished = b.repair(up, src.Slice, d) && isFinished
 		case !needsRun:

@@ -98,9 +98,12 @@ func (n *node) newestResult(date string, values sheaf.Params) *state.Slice {
 	return nil
 }
 
+// newestDate ignores days that were skipped in advance.
 func (n *node) newestDate() string {
-	if all := n.table.All; len(all) > 0 {
-		return all[len(all)-1].Date
+	for _, s := range slices.Backward(n.table.All) {
+		if s.Last.Run != "" || s.Skipped == 0 {
+			return s.Date
+		}
 	}
 	return ""
 }

@@ -11,7 +11,7 @@ import (
 // Status returns the slices of a job that have values, the newest last, and the results that wait for a run.
 func (e Env) Status(x *state.Standing) (list []sheaf.Slice, unread []sheaf.RunID) {
 	p, isListed := e.newPlanner(x), map[sheaf.RunID]bool{}
-	for _, s := range p.job.allSlices() {
+	for _, s := range p.job.ownSlices(append(p.job.allSlices(), p.job.unfinishedAbove()...)) {
 		r := p.row(p.job, s, p.offerInStep)
 		if s.Key != "" {
 			list = append(list, p.describe(r))
@@ -67,7 +67,7 @@ func (g *graph) describe(r *row) sheaf.Slice {
 		out.State = sheaf.SliceCancelled
 	case r.hasRun():
 		out.State, out.Outdated = sheaf.SliceDone, r.isOutdated()
-	case r.awaitsLead():
+	case n.awaitsLead(r.Key):
 		r.hasNews = true // so that the reason names the cause, which the job above reports itself
 		p.explain(r, &wait)
 		out.State, out.Reason = sheaf.SliceWaiting, wait.Reason
@@ -77,12 +77,24 @@ func (g *graph) describe(r *row) sheaf.Slice {
 	return out
 }
 
-// awaitsLead reports whether a job above has begun the slice, and has no result for it.
-func (r *row) awaitsLead() bool {
-	return slices.ContainsFunc(r.node.leads, func(up *node) bool {
-		s := up.table.Find(r.Key)
-		return s != nil && s.Good.Run == ""
+// awaitsLead reports whether a job above has begun the slice with a key, and has no result for it.
+func (n *node) awaitsLead(key string) bool {
+	return slices.ContainsFunc(n.above, func(up *node) bool {
+		s := up.table.Find(key)
+		return up != n && s != nil && s.Good.Run == "" && up.hasValues() && n.inherits(up)
 	})
+}
+
+// unfinishedAbove returns the slices that the job will get once the jobs above have results for them.
+func (n *node) unfinishedAbove() (list []*state.Slice) {
+	for _, up := range n.above {
+		for _, s := range up.table.All {
+			if s.Good.Run == "" && s.Key != "" && n.inherits(up) {
+				list = append(list, s)
+			}
+		}
+	}
+	return list
 }
 
 // isOutdated reports whether the slice's last run had older code or lookups.

@@ -81,7 +81,8 @@ func (p *planner) explainJob(r *row, up *node, w *Wait) {
 			w.block("job %q was not started%s", up.name, values)
 		}
 	case up.has(s.Key):
-		if above := p.row(up, s, p.offerInStep); above.isReady() && !above.isCurrent() && !p.isDue(above) && (r.missing == nil || !above.hasRun()) {
+		above := p.row(up, s, p.offerInStep)
+		if above.isReady() && !above.isCurrent() && !p.isDue(above) && (r.missing == nil || !above.hasRun()) {
 			w.block("job %q needs a backfill%s", up.name, values)
 		}
 	}

@@ -27,7 +27,8 @@ func (c Calendar) AwaitsAll(other Calendar) bool {
 	if other == c || other == (Calendar{}) {
 		return true
 	}
-	hasHours := slices.ContainsFunc([]string{".hour}", ".time}", ".previous}"}, func(s string) bool { return strings.Contains(c.template, s) })
+	isUsed := func(s string) bool { return strings.Contains(c.template, s) }
+	hasHours := slices.ContainsFunc([]string{".hour}", ".time}", ".previous}"}, isUsed)
 	return c.template == other.template && !hasHours && slices.Equal(dayFields(c.cron), dayFields(other.cron))
 }
 
