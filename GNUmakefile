@@ -39,7 +39,7 @@ LONG_TEST = $(GO) test -tags $(TAGS) -count 1 -v
 
 .PHONY: help version build demo test test-system test-launchers test-consensus test-turn test-all test-suites current-test check lint generate command-reference time-zones pictures
 .PHONY: go-tools test-tools system-tools lint-packages system-packages
-.PHONY: simtest chains-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
+.PHONY: simtest chains-test backfill-test e2e-single e2e-buckets e2e-table cluster-test region-test upgrade-test upload-test power-test vm-test windows-test
 .PHONY: kubernetes-tools test-pods bench-kubernetes mutation-test ipfs-test nfs-test bench-nfs
 .PHONY: network-test safety-test race-test pool-test kubernetes-test remote-test python-test recipes-test bench bench-peers bench-scale packages packages-test
 help: ## list the targets
@@ -194,6 +194,9 @@ simtest: ## simulate the protocol with 10,000 seeds and five planted faults, and
 
 chains-test: ## check the contract of standing pipelines in 1,000 random histories; takes minutes
 	$(LONG_TEST) -timeout 1h ./server/leader -run TestChains -chain-seeds 100
+
+backfill-test: test-tools ## backfill a year of examples/daily on a real cluster, through faults; uses sudo
+	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e -run TestDailyBackfill -long
 
 CONCURRENT := ./agent ./api ./client/... ./command/... ./data/bucket ./data/cache ./data/output/store ./data/source/s3 \
               ./drivers/exec ./drivers/plugin ./drivers/trace ./internal/deps ./internal/federation ./internal/gossip \

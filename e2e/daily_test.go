@@ -17,10 +17,21 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-// dailyPipeline is examples/daily on three servers, two clients and a bucket.
+const dailyFile = "../examples/daily/daily.hcl"
+
+// dailyPipeline is examples/daily on a cluster with two clients and a bucket.
 type dailyPipeline struct {
 	*harness.Cluster
 	bucket *s3test.Service
+}
+
+func startDailyPipeline(t *testing.T, servers int) dailyPipeline {
+	t.Helper()
+	bucket := s3test.Start(t, "shop")
+	return dailyPipeline{harness.StartCluster(t, harness.ClusterConfig{
+		Servers: servers, Clients: 2, ClientSettings: execOnly + s3test.ClientBlock(t, bucket.URL.String()),
+		ServerSettings: "heartbeat {\n lease = \"10s\"\n grace = \"2s\"\n outputs = \"500ms\"\n}",
+	}), bucket}
 }
 
 // run runs a command that is safe to repeat during an election.
@@ -31,9 +42,16 @@ func (p dailyPipeline) run(args ...string) string {
 	})
 }
 
-func (p dailyPipeline) submit(namespace string) {
-	p.run("job", "run", "-namespace", namespace, "-var", "sales=s3://shop/sales", "-var", "reports=s3://shop/"+namespace,
-		"../examples/daily/daily.hcl")
+func (p dailyPipeline) upload(feed, day, name, content string) {
+	p.bucket.Put(p.T, "shop/"+feed+"/"+day+"/"+name, content)
+}
+
+func (p dailyPipeline) submit(namespace, file string) {
+	p.run("job", "run", "-namespace", namespace, "-var", "feeds=s3://shop", "-var", "reports=s3://shop/"+namespace, file)
+}
+
+func (p dailyPipeline) backfillDay(namespace, job, day string) {
+	p.run("standing", "backfill", "-namespace", namespace, "-each", "day", "-from", day, "-to", day, job)
 }
 
 func (p dailyPipeline) start(namespace, job, day string) {
@@ -64,43 +82,47 @@ func (p dailyPipeline) standing(name string) sheaf.Standing {
 func TestDailyPipeline(t *testing.T) {
 	t.Parallel()
 	needBrowser(t)
-	bucket := s3test.Start(t, "shop")
-	p := dailyPipeline{harness.StartCluster(t, harness.ClusterConfig{
-		Servers: 3, Clients: 2, ClientSettings: execOnly + s3test.ClientBlock(t, bucket.URL.String()),
-		ServerSettings: "heartbeat {\n lease = \"10s\"\n grace = \"2s\"\n outputs = \"2s\"\n}",
-	}), bucket}
+	p := startDailyPipeline(t, 3)
 	sales := map[string]string{
-		"2026-12-01": "bread,10\ntea,30\n", "2026-12-02": "tea,many\n", "2026-12-05": "tea,some\n",
+		"2026-12-01": "bread,10\ntea,30\n", "2026-12-02": "tea,many\n", "2026-12-06": "tea,some\n", // the 5th is missing
 		"2026-12-03": "bread,5\ntea,5\n", "2026-12-04": "bread,5\ntea,5\n", // equal files are still two days
 	}
 	days := slices.Sorted(maps.Keys(sales))
-	upload := func(day, name, rows string) { bucket.Put(t, "shop/sales/"+day+"/"+name, rows) }
-	p.submit("default")
+	keeper, victim := p.Clients[0], p.Clients[1]
+	p.run("node", "eligibility", "-disable", victim.Name)
+	const monday = "2026-11-30"
+	p.upload("catalog", monday, "a.csv", "bread,food\ncake,food\ntea,drinks\n")
+	p.submit("default", dailyFile)
+	p.backfillDay("default", "catalog", monday)
 	for _, day := range days {
-		upload(day, "a.csv", sales[day])
+		p.upload("rates", day, "usd", "2\n")
+		p.start("default", "rates", day)
+		p.upload("sales", day, "a.csv", sales[day])
 		p.start("default", "load", day)
 	}
 	harness.WaitFor(t, "the days after a failed one are published", func() bool { return p.report("default", days[3]) != "" })
-	harness.WaitFor(t, "the join is blocked", func() bool { return strings.Contains(p.standing("shares").Blocked, days[4]) })
+	harness.WaitFor(t, "the join is blocked", func() bool {
+		x := p.standing("shares")
+		return x.Blocked != "" && x.NeedRepair == 2
+	})
 	p.checkFailedDays()
 
 	// The first client gets the result of load, and the second those of the branches. It is lost before the join has read them.
-	keeper, victim := p.Clients[0], p.Clients[1]
-	p.run("node", "eligibility", "-disable", victim.Name)
 	for _, name := range []string{"products", "total", "shares"} {
 		p.run("standing", "pause", name)
 	}
-	upload(days[1], "a.csv", "bread,3\ntea,1\n")
-	upload(days[0], "late.csv", "cake,60\n")
+	p.upload("sales", days[1], "a.csv", "bread,3\ntea,1\n")
+	p.upload("sales", days[0], "late.csv", "cake,60\n")
 	p.start("default", "load", days[1])
 	p.start("default", "load", days[0])
+	harness.WaitFor(t, "load has read the new data", func() bool { return p.standing("load").NotDone == 0 })
 	p.run("node", "eligibility", "-enable", victim.Name)
 	p.run("node", "eligibility", "-disable", keeper.Name)
 	for _, name := range []string{"products", "total"} {
 		p.run("standing", "resume", name)
 		harness.WaitFor(t, name+" has caught up", func() bool {
 			x := p.standing(name)
-			return len(x.Unread) == 0 && x.Run.Status == sheaf.RunSucceeded
+			return len(x.Unread) == 0 && x.NotDone == x.NeedRepair && x.Run.Status == sheaf.RunSucceeded
 		})
 	}
 	victim.Kill()
@@ -108,30 +130,32 @@ func TestDailyPipeline(t *testing.T) {
 	p.run("standing", "resume", "shares")
 	harness.WaitFor(t, "a lost result is made again", func() bool { return p.standing("products").StartedBy.Cause == sheaf.CauseLoss })
 	p.Leader().Kill()
-	upload(days[4], "a.csv", "tea,7\n")
+	p.upload("sales", days[4], "a.csv", "tea,7\n")
 	p.start("default", "load", days[4])
 
 	p.run("namespace", "apply", "fresh")
-	p.submit("fresh")
+	p.submit("fresh", dailyFile)
+	p.backfillDay("fresh", "catalog", monday)
 	for _, day := range days {
+		p.start("fresh", "rates", day)
 		p.start("fresh", "load", day)
 		harness.WaitFor(t, "a run from nothing for "+day, func() bool { return p.report("fresh", day) != "" })
 	}
 	harness.WaitFor(t, "the join has read all results", func() bool {
 		x := p.standing("shares")
-		return len(x.Unread) == 0 && x.Blocked == "" && x.Run.Status.Terminal()
+		return x.NotDone == 0 && x.Blocked == "" && x.Run.Status.Terminal()
 	})
 	for _, day := range days {
 		if got, want := p.report("default", day), p.report("fresh", day); got != want {
 			t.Errorf("%s: got %q, want %q\n%s", day, got, want, p.run("standing", "status", "shares"))
 		}
 	}
-	if got, want := p.report("default", days[0]), "bread,10\ncake,60\ntea,30\n"; got != want {
+	if got, want := p.report("default", days[0]), "bread,food,10%,20.00\ncake,food,60%,120.00\ntea,drinks,30%,60.00\n"; got != want {
 		t.Errorf("with late data: got %q, want %q", got, want)
 	}
 }
 
-// checkFailedDays checks what users see while the second and the fifth day have failed.
+// checkFailedDays checks what users see while the 2nd and the 6th have failed, and the 5th is missing.
 func (p dailyPipeline) checkFailedDays() {
 	t := p.T
 	history := p.run("job", "list", "-filter", `status == "failed" && params.day == "2026-12-02"`)

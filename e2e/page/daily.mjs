@@ -1,4 +1,4 @@
-// Finds the failed day of the daily example, and why its join is blocked. e2e/daily_test.go has set that up.
+// Finds the failed and missing days of the daily example, and why its join is blocked. e2e/daily_test.go has set that up.
 import assert from 'node:assert/strict';
 import { PAGE, browser, open, pageErrors } from './browser.mjs';
 
@@ -7,22 +7,23 @@ const page = await open('/ui/standing/total');
 const region = (name) => page.getByRole('region', { name, exact: true });
 async function picture(name) { if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${name}.png`, fullPage: true }); }
 
-const days = region('Newest run of each value');
-await days.getByText('5 values, 2 failed').waitFor();
-const failed = days.getByRole('link').filter({ hasText: 'failed' });
-assert.deepEqual(await failed.allTextContents(), ['✕ day=2026-12-05 failed', '✕ day=2026-12-02 failed']);
+const cell = (name) => region('Slices').getByRole('cell', { name, exact: true });
+await region('Slices').getByText('5 slices, 2 not done').waitFor();
+const states = await cell(/^total day=2026-12/).evaluateAll((cells) => cells.map((c) => c.getAttribute('aria-label')));
+assert.deepEqual(states, ['06 failed', '05 missing', '04 done', '03 done', '02 failed', '01 done'].map((s) => 'total day=2026-12-' + s));
+await cell('products day=2026-12-02 done').waitFor();
 assert.match(await page.getByRole('group', { name: 'Command' }).textContent(), /^awk -F,/, "the script is the user's own");
 await picture('days');
 
-await failed.last().click();
+await cell('total day=2026-12-02 failed').getByRole('link').click();
 await page.getByText('invalid amount: tea,many').first().waitFor();
 await region('Run').getByRole('link', { name: /^load-/ }).click();
 await page.getByRole('heading', { name: /^load-/ }).waitFor();
 await page.locator('.state').getByText('day=2026-12-02').waitFor();
 
 await page.goto(PAGE + '/ui/standing/shares');
-await page.getByText('Blocked: job "total" has failed for day=2026-12-05').waitFor();
-await region('Skipped starts').getByText('no matching result for day=2026-12-02').waitFor();
+await page.getByText(/^Blocked: .*job "total" has failed/).waitFor();
+for (const state of ['02 blocked', '04 done', '05 missing', '06 blocked']) await cell('shares day=2026-12-' + state).waitFor();
 await picture('blocked');
 
 await page.goto(PAGE + '/ui/pipelines');
