@@ -58,3 +58,34 @@ func TestImageAndQuota(t *testing.T) {
 		run -image busybox:1.37 -- echo finished 2> said & command=$!
 		await 'grep "exceeded quota" said'; k delete quota full; wait $command`, "finished")
 }
+
+// TestSlowSidecar: tasks began before Kubernetes had started the other containers of their pod.
+func TestSlowSidecar(t *testing.T) {
+	newTeam(t).run(`cat > ../small.yaml <<-'END'
+		{spec: {terminationGracePeriodSeconds: 1, volumes: [{name: shared, emptyDir: {}}], containers: [
+		{resources: {requests: {cpu: 200m, memory: 100Mi}}, volumeMounts: [{name: shared, mountPath: /shared}]},
+		{name: proxy, image: "pause:1", volumeMounts: [{name: shared, mountPath: /shared}],
+		lifecycle: {postStart: {exec: {command: [sh, -c, "sleep 8; echo the proxy is up > /shared/state"]}}},
+		securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}}]}}
+		END
+		run -image busybox:1.37 -- sh -c 'cat /shared/state'`, "the proxy is up")
+}
+
+func TestMissingSecret(t *testing.T) {
+	newTeam(t).run(`echo 'spec: {containers: [{resources: {requests: {cpu: 200m}}, envFrom: [{secretRef: {name: aws}}]}]}' > ../small.yaml
+		if run -image busybox:1.37 -- true; then false; fi`, "a pod cannot start", `secret "aws" not found`)
+}
+
+func TestDeadline(t *testing.T) {
+	newTeam(t).run(`echo 'spec: {activeDeadlineSeconds: 12, containers: [{resources: {requests: {cpu: 200m}}}]}' > ../small.yaml
+		if run -image busybox:1.37 -- sleep 1000; then false; fi`, "pod after pod exceeds its limits", "DeadlineExceeded")
+}
+
+// TestSizeOfHelpers: a LimitRange rejected the relay, whatever -pod said.
+func TestSizeOfHelpers(t *testing.T) {
+	newTeam(t).run(`k create -f - <<< '{"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "large"},
+			"spec": {"limits": [{"type": "Container", "min": {"memory": "200Mi"}}]}}'
+		echo 'spec: {containers: [{resources: {requests: {cpu: 200m}}}],
+			initContainers: [{name: agent, resources: {limits: {memory: 200Mi}}}]}' | tr -d '\t\n' > ../small.yaml
+		run -image busybox:1.37 -- echo admitted`, "admitted")
+}

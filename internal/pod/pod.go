@@ -16,6 +16,10 @@ const (
 	TokenFile = Root + "/token"
 	// ConfigFile is the client's configuration.
 	ConfigFile = Root + "/client.hcl"
+	// StartedFile exists once Kubernetes has started all containers of the pod.
+	StartedFile = Root + "/started"
+	// StartedName follows `agent plugin` for the startup probe, which creates that file.
+	StartedName = "pod-started"
 	// SettingsVariable has the [Settings] as JSON.
 	SettingsVariable = "SHEAF_POD"
 	// DiskVariable has the bytes above which Kubernetes evicts the pod.
