@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/sheaf-run/agent/internal/level"
 	"github.com/sheaf-run/agent/server/fsm"
+	"github.com/sheaf-run/agent/server/standing/periodic"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
@@ -33,16 +35,19 @@ func TestSliceScenarios(t *testing.T) {
 			}
 			var jobs []chainJob
 			var lines [][]string
+			logLevel := uint32(level.Newest)
 			for line := range strings.Lines(string(text)) {
 				switch words := strings.Fields(line); {
 				case len(words) == 0 || words[0] == "#":
+				case words[0] == "before-slices":
+					logLevel = level.Chains
 				case words[0] == "job":
 					jobs = append(jobs, parseScenarioJob(words[2:]))
 				default:
 					lines = append(lines, words)
 				}
 			}
-			playChain(t, 0, level.Newest, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
+			playChain(t, 0, logLevel, func(*rand.Rand) []chainJob { return jobs }, func(w *chainSim) {
 				w.pass(time.Minute)
 				for _, words := range lines {
 					w.playLine(words[0], words[1], words[2:])
@@ -94,6 +99,12 @@ func (w *chainSim) playLine(verb, name string, args []string) {
 	case "recreate":
 		w.writeJob(fsm.WriteStanding_WHAT_DELETE, w.job(name))
 		w.submit(w.job(name))
+	case "upgrade":
+		w.try(&fsm.RaiseLevel{Level: level.Newest})
+	case "run-on":
+		w.startOn(name, args)
+	case "delete-run":
+		w.try(&fsm.DeleteRun{Run: string(w.newest(name, days[0]["day"]).id)})
 	case "use-time":
 		w.submitWith(name, func(job *sheaf.Job) { job.Templated, job.Task.Env["TIME"] = true, "${schedule.time}" })
 	case "match-nothing":
@@ -115,12 +126,33 @@ func (w *chainSim) playLine(verb, name string, args []string) {
 	}
 }
 
+// startOn starts a job on any days of its inputs, such as a01 and b02, as the leader of an earlier release could.
+func (w *chainSim) startOn(name string, reads []string) {
+	x := w.standing(name)
+	job := x.Job()
+	for i, read := range reads {
+		job.Inputs[i].Source = sheaf.ResultURL(string(w.newest(read[:1], scenarioMonth+read[1:]).id), "o")
+	}
+	job, _ = w.store.Snapshot().Inherit(job)
+	job, _ = periodic.JobForRun(job, time.Now())
+	jobJSON, _ := json.Marshal(job)
+	w.apply(&fsm.StartStanding{Namespace: "default", Name: name, Version: x.Version, Run: string(sheaf.NewRunID(name)), JobJson: jobJSON,
+		Data: w.term.Triggers.InputDigests(w.t.Context(), x, job)})
+	w.pass(5 * time.Second)
+}
+
 func (w *chainSim) observeJob(verb, name string) (words []string) {
 	list, _ := w.chainEnv().Status(w.standing(name))
 	switch verb {
 	case "status":
 		for _, s := range list {
 			words = append(words, fmt.Sprint(s.Params["day"], ":", s.State))
+		}
+	case "outdated":
+		for _, s := range list {
+			if s.Outdated {
+				words = append(words, s.Params["day"])
+			}
 		}
 	case "open":
 		for _, s := range list {

@@ -137,7 +137,7 @@ func (r *row) isFresh(up *node, result *state.SliceRun) bool {
 func (r *row) hasReadNewer(up *node, result *state.SliceRun, isFresh bool) bool {
 	read := r.Last.Origin[up.name]
 	if isUnknown := read.Created == 0; isUnknown {
-		return read.Run != "" && read.Run != result.Run && !isFresh
+		return read.Run != "" && read.Run != result.Run && !isFresh && result.Created < r.Last.Created
 	}
 	return !up.isStored() && read.Run != result.Run && read.Key == result.Key && read.Created > result.Created
 }
@@ -175,8 +175,20 @@ func (r *row) wantsNewer() bool {
 	case !r.hasRun(): // before an upgrade, its runs may have expired
 		return len(n.leads) == 0 || n.standing.Run == "" || r.hasNewLookup
 	}
-	isOrphan := r.Key != "" && r.missing != nil && r.missing.standing == nil
-	return r.hasNewLookup || r.Slice == n.table.Latest && !isOrphan
+	return r.hasNewLookup || r.Slice == n.table.Latest && r.lagsBehind()
+}
+
+// lagsBehind reports whether a job above has a later result than the slice has read, or may get one.
+func (r *row) lagsBehind() bool {
+	if r.missing != nil {
+		read := r.Last.Origin[r.missing.name]
+		isForgottenAbove := read.Run != "" && read.Created == 0
+		return r.Key == "" || r.missing.standing != nil && !isForgottenAbove
+	}
+	return r.mixed != nil || slices.ContainsFunc(r.node.above, func(up *node) bool {
+		want, read := r.want[up.name], r.Last.Origin[up.name]
+		return want.Run != read.Run && (want.Key == read.Key || want.Created > read.Created)
+	})
 }
 
 // isDue reports whether the slice is to read what is above it now, for its own sake or for that of a join.
