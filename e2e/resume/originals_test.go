@@ -48,6 +48,12 @@ func TestOriginals(t *testing.T) {
 	})
 }
 
+// resumeAs defines run, which resumes a command on both items, and r, which prints the tally of that. It runs the command once.
+func resumeAs(flags, command string) string {
+	return `run() { agent run 'c/?' -j 1 -resume ` + flags + ` "$@" -- '` + announce + command + `'; }; ` +
+		`r() { run "$@" 2>&1 | ` + tally + `; }; [[ $(r) = [12]' to run: '* ]]; `
+}
+
 // TestOutputsOfPinnedTasks: a command succeeded although a pin had left a file of {out} missing or out of date.
 func TestOutputsOfPinnedTasks(t *testing.T) {
 	start := func(flags, command string) string { return "echo old >k; " + resumeAs(flags, command) }

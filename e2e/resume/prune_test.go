@@ -2,6 +2,9 @@ package resume
 
 import "testing"
 
+// copyAway continues in a copy of the project, with another home directory.
+const copyAway = "mkdir -p ~/other/deep; cp -r . ~/other/deep/copy; export HOME=~/other; cd ~/deep/copy; "
+
 // TestPrune: -prune left outputs in a copy that later steps then read, and deleted those of items that nobody had deleted.
 func TestPrune(t *testing.T) {
 	const (

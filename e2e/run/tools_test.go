@@ -7,7 +7,7 @@ import (
 )
 
 func TestScriptsWithTools(t *testing.T) {
-	needs.Programs(t, "bzip2", "localedef", "python3", "script", "strace", "xz", "zip")
+	needs.Programs(t, "bzip2", "git", "localedef", "python3", "script", "strace", "xz", "zip", "zstd")
 	t.Parallel()
 	runDirectory(t, "testdata/tools")
 }
