@@ -94,8 +94,8 @@ linters:
             - {pkg: github.com/sheaf-run/agent/client, desc: "the API's client knows HTTP alone"}
             - {pkg: github.com/sheaf-run/agent/agent, desc: "the API's client knows HTTP alone"}
         containerd:
-          files: ["**/*.go", "!**/drivers/containerd/*.go", "!**/drivers/containerd/**/*.go", "!**/drivers/apptainer/cache.go",
-                  "!**/drivers/apptainer/unpack*.go"]
+          files: ["**/*.go", "!**/drivers/containerd/*.go", "!**/drivers/containerd/**/*.go", "!**/drivers/containerexec/cache.go",
+                  "!**/drivers/containerexec/unpack*.go"]
           deny:
             - {pkg: github.com/containerd/containerd, desc: "containerd stays inside its driver; that of Apptainer uses it to unpack images"}
   exclusions:

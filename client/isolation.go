@@ -10,7 +10,7 @@ import (
 	"github.com/sheaf-run/agent/client/executor"
 	"github.com/sheaf-run/agent/client/secret"
 	"github.com/sheaf-run/agent/client/users"
-	"github.com/sheaf-run/agent/drivers/apptainer"
+	"github.com/sheaf-run/agent/drivers/containerexec"
 	"github.com/sheaf-run/agent/drivers/exec"
 	"github.com/sheaf-run/agent/sheaf"
 )
@@ -26,7 +26,7 @@ func (c Config) checkUsers() error {
 	case c.HideFiles != nil && !*c.HideFiles:
 		return sheaf.Invalid.New("the users of namespaces never see the agent's files").WithField("client.exec.hide_files").
 			WithHint("remove hide_files or users")
-	case slices.ContainsFunc(c.Drivers, func(d Driver) bool { return d.Name == apptainer.Name }):
+	case slices.ContainsFunc(c.Drivers, func(d Driver) bool { return d.Name == containerexec.Name }):
 		return sheaf.Invalid.New("the driver apptainer cannot run tasks as other users, so they could read all namespaces' files").
 			WithField("client.exec.users").WithHint("set client.drivers to a list without apptainer; containerd runs the same images")
 	case i < 0:
@@ -111,7 +111,7 @@ func (c *Client) warnExposed(drivers []sheaf.NodeDriver) {
 					"remedy", "move the hidden files elsewhere, create what tasks need beforehand, or run the agent as root")
 			}
 		}
-		if d.Name == apptainer.Name && c.hidden() != nil {
+		if d.Name == containerexec.Name && c.hidden() != nil {
 			c.cfg.Logger.Warn("apptainer tasks run as the agent's user, and can mount its files", "remedy", `set exec = "deny" in policies`)
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/sheaf-run/agent/drivers/apptainer"
 	"github.com/sheaf-run/agent/drivers/containerd"
+	"github.com/sheaf-run/agent/drivers/containerexec"
 	"github.com/sheaf-run/agent/drivers/driverpb"
 	"github.com/sheaf-run/agent/internal/engine"
 	"github.com/sheaf-run/agent/internal/localexec"
@@ -16,7 +16,7 @@ func chooseEngine(ctx context.Context, driver string, refs []string, options eng
 	fetcher := containerd.NewFetcher()
 	fetcher.UseUserLogins()
 	options.Registry = registry{fetcher}
-	withoutDaemon := apptainer.New()
+	withoutDaemon := containerexec.New()
 	withoutDaemon.CacheDir = localexec.CacheDir("images")
 	withoutDaemon.AllowOCIRuntime()
 	if driver == containerd.Name {

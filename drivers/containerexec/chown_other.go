@@ -1,6 +1,6 @@
 //go:build !amd64 && !arm64
 
-package apptainer
+package containerexec
 
 // On other architectures, the filter matches no call.
 const auditArch = 0
