@@ -13,7 +13,7 @@ import (
 )
 
 // release is the version of this source. The makefile reads this line, and python/pyproject.toml has the same number.
-const release = "0.7.0"
+const release = "0.8.0"
 
 // commitDigits is how much of a commit a version shows.
 const commitDigits = 8
@@ -29,8 +29,8 @@ func programVersion(commit string, info *debug.BuildInfo) string {
 	return strings.TrimSuffix(release+"+"+commit, "+")
 }
 
-func (e *env) showVersion() *cobra.Command {
-	return e.apiCommand("version", "Show the versions of this program and of the agent",
+func showVersion(e *env) *cobra.Command {
+	return apiCommand(e, "version", "Show the versions of this program and of the agent",
 		"Prints the version of this program and, if an agent responds, of that agent.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			versions := map[string]string{"client": e.version}
