@@ -28,8 +28,8 @@ func readText(file string, stdin io.Reader, limit int64) (string, error) {
 	return string(dialect.ToUTF8(data)), nil
 }
 
-func (e *env) aclBootstrap() *cobra.Command {
-	return e.apiCommand("bootstrap [FILE]", "Create the first management token",
+func aclBootstrap(e *env) *cobra.Command {
+	return apiCommand(e, "bootstrap [FILE]", "Create the first management token",
 		"Creates the cluster's first token, which has all permissions, and prints its secret: keep it safe. With FILE (- is stdin), "+
 			"the file's content becomes the secret, 36 to 128 characters.\n\n"+
 			"This works once. If the token is lost, run the command again: it prints the number to write to the file "+
@@ -54,8 +54,8 @@ func (e *env) aclBootstrap() *cobra.Command {
 		})
 }
 
-func (e *env) aclAuthority() *cobra.Command {
-	return e.apiCommand("authority", "Show in which region access rules are written",
+func aclAuthority(e *env) *cobra.Command {
+	return apiCommand(e, "authority", "Show in which region access rules are written",
 		"Shows the authoritative region of the federation, where policies, namespaces and global tokens are written. If this region "+
 			"keeps its own rules, it lists the policies and namespaces that differ.",
 		func(ctx context.Context, client *api.Client, _ string) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) policyApply() *cobra.Command {
+func policyApply(e *env) *cobra.Command {
 	var description string
 	c := newCommand("apply NAME FILE", "Create or replace a policy",
 		"Creates or replaces a policy with the rules in a file; - is stdin. The policy named anonymous applies to requests without "+
@@ -43,7 +43,7 @@ func (e *env) policyApply() *cobra.Command {
 	return c
 }
 
-func (e *env) policyList() *cobra.Command {
+func policyList(e *env) *cobra.Command {
 	return list[sheaf.Policy]{
 		fetch:  (*api.Client).Policies,
 		header: []string{"NAME", "DESCRIPTION"},
@@ -52,8 +52,8 @@ func (e *env) policyList() *cobra.Command {
 	}.command(e, "list", "List policies", "Lists the policies.")
 }
 
-func (e *env) policyShow() *cobra.Command {
-	return e.apiCommand("show NAME", "Show a policy with its rules", "Prints a policy's rules.",
+func policyShow(e *env) *cobra.Command {
+	return apiCommand(e, "show NAME", "Show a policy with its rules", "Prints a policy's rules.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			p, err := client.Policy(ctx, name)
 			if err != nil {
@@ -63,8 +63,9 @@ func (e *env) policyShow() *cobra.Command {
 		})
 }
 
-func (e *env) policyDelete() *cobra.Command {
-	return e.apiCommand("delete NAME", "Delete a policy", "Deletes a policy. Tokens with this policy lose the permissions that it granted.",
+func policyDelete(e *env) *cobra.Command {
+	return apiCommand(e, "delete NAME", "Delete a policy",
+		"Deletes a policy. Tokens with this policy lose the permissions that it granted.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			return client.DeletePolicy(ctx, name)
 		})

@@ -53,10 +53,10 @@ func tokenExpiry(t sheaf.Token) string {
 	return t.Expires.Format(time.RFC3339)
 }
 
-func (e *env) tokenCreate() *cobra.Command {
+func tokenCreate(e *env) *cobra.Command {
 	req := api.TokenRequest{Type: sheaf.TokenClient}
 	var management bool
-	c := e.apiCommand("create", "Create a token",
+	c := apiCommand(e, "create", "Create a token",
 		"Creates a token and prints its secret, which cannot be shown again.\n\n"+
 			"  agent acl token create -name ci -policy team-write -ttl 720h\n\n"+
 			"The token works only in this region, unless you set -global. Global tokens are created in the authoritative region of "+
@@ -83,7 +83,7 @@ func (e *env) tokenCreate() *cobra.Command {
 	return c
 }
 
-func (e *env) tokenList() *cobra.Command {
+func tokenList(e *env) *cobra.Command {
 	return list[sheaf.Token]{
 		fetch:  (*api.Client).Tokens,
 		header: []string{"ACCESSOR", "NAME", "TYPE", "POLICIES", "EXPIRES"},
@@ -94,8 +94,8 @@ func (e *env) tokenList() *cobra.Command {
 	}.command(e, "list", "List tokens", "Lists the tokens by accessor, without their secrets.")
 }
 
-func (e *env) tokenShow() *cobra.Command {
-	return e.apiCommand("show ACCESSOR", "Show a token", "Shows a token without its secret.",
+func tokenShow(e *env) *cobra.Command {
+	return apiCommand(e, "show ACCESSOR", "Show a token", "Shows a token without its secret.",
 		func(ctx context.Context, client *api.Client, accessor string) error {
 			t, err := client.Token(ctx, accessor)
 			if err != nil {
@@ -105,9 +105,9 @@ func (e *env) tokenShow() *cobra.Command {
 		})
 }
 
-func (e *env) tokenDelete() *cobra.Command {
+func tokenDelete(e *env) *cobra.Command {
 	var local bool
-	c := e.apiCommand("delete ACCESSOR", "Delete a token",
+	c := apiCommand(e, "delete ACCESSOR", "Delete a token",
 		"Deletes a token. Requests with it are rejected from then on, and its open streams are closed. A global token is deleted in "+
 			"all regions; one that cannot be reached honours it until it can. With -local, a region deletes it immediately, and "+
 			"only for itself.",
@@ -121,8 +121,8 @@ func (e *env) tokenDelete() *cobra.Command {
 	return c
 }
 
-func (e *env) tokenSelf() *cobra.Command {
-	return e.apiCommand("self", "Show the current token and its policies",
+func tokenSelf(e *env) *cobra.Command {
+	return apiCommand(e, "self", "Show the current token and its policies",
 		"Shows the token that the agent gets from you, with the rules of its policies.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			self, err := client.ACLSelf(ctx)

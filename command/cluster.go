@@ -14,15 +14,15 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) clusterCommands() *cobra.Command {
+func clusterCommands(e *env) *cobra.Command {
 	return newGroup("cluster", "Create a secure cluster with one command a machine",
-		e.clusterInit(), e.clusterJoin(), e.clusterToken(), e.clusterStatus(), e.clusterRevoke(), e.clusterRemove(),
-		clusterExport(e), clusterImport(e))
+		clusterInit(e), clusterJoin(e), clusterToken(e), clusterStatus(e), clusterRevoke(e), clusterRemove(e),
+		clusterExport(e.ui), clusterImport(e.ui))
 }
 
-func (e *env) clusterToken() *cobra.Command {
+func clusterToken(e *env) *cobra.Command {
 	var req api.ClusterTokenRequest
-	c := e.apiCommand("token ROLE", "Create a token that admits machines or a region",
+	c := apiCommand(e, "token ROLE", "Create a token that admits machines or a region",
 		"Prints the command with which a client, a server or a region joins; -q prints only the token. It cannot be shown again.\n"+
 			"Whoever has a server's token gets all keys of the cluster.",
 		func(ctx context.Context, client *api.Client, role string) error {
@@ -48,8 +48,8 @@ func (e *env) clusterToken() *cobra.Command {
 	return c
 }
 
-func (e *env) clusterStatus() *cobra.Command {
-	return e.apiCommand("status", "List the members, and the tokens that admit them",
+func clusterStatus(e *env) *cobra.Command {
+	return apiCommand(e, "status", "List the members, and the tokens that admit them",
 		"Lists the members with the expiry of their certificates, and the tokens without their secrets.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			cluster, _, err := client.Membership(ctx, api.Read{})
@@ -84,8 +84,8 @@ func (e *env) clusterStatus() *cobra.Command {
 		})
 }
 
-func (e *env) clusterRevoke() *cobra.Command {
-	return e.apiCommand("revoke TOKEN-ID", "Revoke a token that admits members", "Deletes a token. Those who have joined with it stay.",
+func clusterRevoke(e *env) *cobra.Command {
+	return apiCommand(e, "revoke TOKEN-ID", "Revoke a token that admits members", "Deletes a token. Those who have joined with it stay.",
 		func(ctx context.Context, client *api.Client, id string) error {
 			if token, err := membership.ParseToken(id); err == nil { // keep the secret out of URLs and the audit log
 				id = token.ID
@@ -97,8 +97,8 @@ func (e *env) clusterRevoke() *cobra.Command {
 		})
 }
 
-func (e *env) clusterRemove() *cobra.Command {
-	return e.apiCommand("remove NAME", "Remove a machine from the cluster",
+func clusterRemove(e *env) *cobra.Command {
+	return apiCommand(e, "remove NAME", "Remove a machine from the cluster",
 		"Frees a machine's name. A client stops and keeps its data, so drain it first if it has outputs. A server leaves\n"+
 			"raft, unless the others would have no quorum.",
 		func(ctx context.Context, client *api.Client, name string) error {

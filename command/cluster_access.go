@@ -6,9 +6,10 @@ import (
 	"github.com/sheaf-run/agent/command/files/userfile"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 )
 
-func clusterExport(e *env) *cobra.Command {
+func clusterExport(ui *output.UI) *cobra.Command {
 	return newCommand("export", "Print the saved address, token and CA",
 		"Prints ~/.config/sheaf/cluster, for `agent cluster import` on another machine. It may contain a management token.",
 		func(*cobra.Command, []string) error {
@@ -19,16 +20,16 @@ func clusterExport(e *env) *cobra.Command {
 			if saved == nil {
 				return exit.Usagef("there is no %s\nrun this on the machine of `agent cluster init`", connection.SavedClusterFile())
 			}
-			_, err = e.ui.Stdout.Write(saved.Encode())
+			_, err = ui.Stdout.Write(saved.Encode())
 			return err
 		})
 }
 
-func clusterImport(e *env) *cobra.Command {
+func clusterImport(ui *output.UI) *cobra.Command {
 	return newCommand("import", "Save the address, token and CA of a cluster",
 		"Reads the output of `agent cluster export` from stdin, and saves it for later commands. It replaces no other token.",
 		func(*cobra.Command, []string) error {
-			content, err := userfile.Read("-", e.ui.Stdin, connection.MaxSavedBytes)
+			content, err := userfile.Read("-", ui.Stdin, connection.MaxSavedBytes)
 			if err != nil {
 				return exit.Usagef("%v", err)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/sheaf-run/agent/command/admin/cluster"
 	"github.com/sheaf-run/agent/command/job/connection"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/membership"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/sheaf"
@@ -25,7 +26,7 @@ import (
 // firstRegion is the name of a region without -region.
 const firstRegion = "main"
 
-func (e *env) clusterInit() *cobra.Command {
+func clusterInit(e *env) *cobra.Command {
 	var flags machineFlags
 	var keys, federate string
 	var hidesTokens bool
@@ -70,10 +71,10 @@ func (e *env) clusterInit() *cobra.Command {
 			}
 			isNew := m.Dir.Has(membership.BootstrapFile)
 			if flags.foreground {
-				e.printNextSteps(c.Context(), m, isNew)
+				printNextSteps(c.Context(), e.ui, m, isNew)
 			}
 			if err = m.start(c.Context(), e, flags.foreground); err == nil && !flags.foreground {
-				e.printNextSteps(c.Context(), m, isNew)
+				printNextSteps(c.Context(), e.ui, m, isNew)
 			}
 			return err
 		})
@@ -213,7 +214,7 @@ func validTokens(ctx context.Context, saved *connection.SavedCluster) map[string
 
 // printNextSteps prints the commands for further machines, whose tokens follow from the management token. Unless the cluster is new, it
 // leaves out those that are no longer valid.
-func (e *env) printNextSteps(ctx context.Context, m *machine, isNew bool) {
+func printNextSteps(ctx context.Context, ui *output.UI, m *machine, isNew bool) {
 	saved, _ := connection.ReadSavedCluster() // the user may have moved it
 	ca, err := m.Dir.Certificate(membership.CAFile)
 	if err != nil || saved == nil || !isSameCA(saved.CA, pki.EncodeCertificate(ca.Raw)) {
@@ -231,23 +232,23 @@ func (e *env) printNextSteps(ctx context.Context, m *machine, isNew bool) {
 	for i, token := range tokens {
 		stored, isValid := valid[token.ID]
 		if !isNew && !isValid {
-			e.ui.Hintf("`agent cluster token %s` prints the command for a further %[1]s", token.Role)
+			ui.Hintf("`agent cluster token %s` prints the command for a further %[1]s", token.Role)
 			continue
 		}
 		if ttl, _ := membership.TokenDefaults(token.Role); !isNew && time.Until(stored.Expires) < ttl*9/10 {
 			comments[i] = fmt.Sprintf("on a further %s, until %s", token.Role, stored.Expires.Local().Format(time.DateTime))
 		}
-		e.ui.Printf("echo %s | agent cluster join %s # %s\n", token.Encode(), withoutRPCPort(m.Endpoints.RPC), comments[i])
+		ui.Printf("echo %s | agent cluster join %s # %s\n", token.Encode(), withoutRPCPort(m.Endpoints.RPC), comments[i])
 	}
-	e.ui.Hintf("%s has the management token: copy it to ~/.config/sheaf on your own machine\n"+
+	ui.Hintf("%s has the management token: copy it to ~/.config/sheaf on your own machine\n"+
 		"back up that file and %s, apart from snapshots", connection.SavedClusterFile(), m.Dir.Path("keys"))
-	e.ui.Hintf("the web page is at https://%s/ui/", m.Endpoints.HTTP)
+	ui.Hintf("the web page is at https://%s/ui/", m.Endpoints.HTTP)
 	if !runsTasks(m.conf) {
 		settings := "`client = true`"
 		if users := cluster.FreeUsers(); users != "" {
 			settings += fmt.Sprintf(" and `users = %q`", users)
 		}
-		e.ui.Hintf("this server runs no tasks, because init had no -client; "+
+		ui.Hintf("this server runs no tasks, because init had no -client; "+
 			"to change that, add %s to the cluster block in %s, and repeat init", settings, filepath.Join(m.configDir, cluster.ConfigFile))
 	}
 }

@@ -10,12 +10,13 @@ import (
 
 	"github.com/sheaf-run/agent/command/admin/cluster"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/membership"
 	"github.com/sheaf-run/agent/internal/pki"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) clusterJoin() *cobra.Command {
+func clusterJoin(e *env) *cobra.Command {
 	var flags machineFlags
 	var again bool
 	c := newCommand("join HOST", "Make this machine a server or a client of a cluster",
@@ -41,7 +42,7 @@ func (e *env) clusterJoin() *cobra.Command {
 			slow := time.AfterFunc(quietWait, func() { e.ui.Hintf("waiting for the server at %s", address) })
 			err = m.enroll(func() error {
 				if !m.Dir.IsComplete() || again && !isAdmitted(c.Context(), m, address, token) {
-					return e.joinMachine(c.Context(), m, address, token, again)
+					return joinMachine(c.Context(), e.ui, m, address, token, again)
 				}
 				return repeatJoin(c.Context(), m, address, token)
 			})
@@ -78,7 +79,7 @@ func repeatJoin(ctx context.Context, m *machine, address string, token membershi
 	return nil
 }
 
-func (e *env) joinMachine(ctx context.Context, m *machine, address string, token membership.Token, again bool) error {
+func joinMachine(ctx context.Context, ui *output.UI, m *machine, address string, token membership.Token, again bool) error {
 	switch {
 	case m.Dir.Has(membership.BootstrapFile):
 		return exit.Usagef("%s belongs to a server of a new cluster\nrepeat `agent cluster init`, or move it aside", m.Dir)
@@ -98,7 +99,7 @@ func (e *env) joinMachine(ctx context.Context, m *machine, address string, token
 	return duringElection(ctx, func() error {
 		reply, err := m.Join(ctx, address, token, admitted)
 		if err == nil && token.Role == sheaf.MemberServer && len(reply.Servers) == 2 {
-			e.ui.Warn("two servers survive the loss of neither\nadd a third")
+			ui.Warn("two servers survive the loss of neither\nadd a third")
 		}
 		return err
 	})

@@ -39,7 +39,7 @@ func (m *machine) start(ctx context.Context, e *env, foreground bool) error {
 	case err != nil:
 		return err
 	case foreground:
-		return e.startAgent(ctx, conf)
+		return startConfigured(ctx, e, conf)
 	case !cluster.HasSystemd() && m.service().Restart:
 		e.ui.Hintf("stop the agent, and start it again with: agent start -config %s", output.ShellQuote(m.configDir))
 		return nil
@@ -53,7 +53,7 @@ func (m *machine) start(ctx context.Context, e *env, foreground bool) error {
 	if err := m.awaitReady(ctx, e.ui, final); err != nil {
 		return err
 	}
-	e.describeMember(ctx, final)
+	describeMember(ctx, e.ui, final)
 	return nil
 }
 
@@ -115,7 +115,7 @@ func checkKnownRegion(ctx context.Context, conf api.Config, authoritative, name 
 }
 
 // describeMember prints the name and the usable drivers of a member whose agent is ready, and warns if the servers cannot reach it.
-func (e *env) describeMember(ctx context.Context, conf agentConfig) {
+func describeMember(ctx context.Context, ui *output.UI, conf agentConfig) {
 	conf, err := conf.Finalize()
 	if err != nil {
 		return // its files have just changed
@@ -125,13 +125,13 @@ func (e *env) describeMember(ctx context.Context, conf agentConfig) {
 		node = awaitNode(ctx, conf.Member())
 	}
 	if node == nil {
-		e.ui.Hintf("%s is a %s of the cluster", conf.Name, conf.Cluster.Role)
+		ui.Hintf("%s is a %s of the cluster", conf.Name, conf.Cluster.Role)
 		return
 	}
 	if node.Unreachable != "" {
-		e.ui.Warnf("%s gets no work that another client can take, because %s", conf.Name, node.Unreachable)
+		ui.Warnf("%s gets no work that another client can take, because %s", conf.Name, node.Unreachable)
 	}
-	e.ui.Hintf("%s is a %s of the cluster; usable drivers: %s",
+	ui.Hintf("%s is a %s of the cluster; usable drivers: %s",
 		conf.Name, conf.Cluster.Role, cmp.Or(healthyDrivers(sheaf.Node{Drivers: node.Drivers}), "none"))
 }
 

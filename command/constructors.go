@@ -26,7 +26,7 @@ func newCommand(use, short, long string, run func(c *cobra.Command, args []strin
 }
 
 // apiCommand returns a command that calls the API of the selected region.
-func (e *env) apiCommand(use, short, long string, run apiFunc) *cobra.Command {
+func apiCommand(e *env, use, short, long string, run apiFunc) *cobra.Command {
 	return newCommand(use, short, long, func(c *cobra.Command, _ []string) error {
 		client, err := e.conn.Client()
 		if err != nil {
@@ -37,7 +37,7 @@ func (e *env) apiCommand(use, short, long string, run apiFunc) *cobra.Command {
 }
 
 // partitionCommand returns a command whose argument is JOB/PARTITION, or JOB: then index is -1. It resolves `last`.
-func (e *env) partitionCommand(use, short, long string,
+func partitionCommand(e *env, use, short, long string,
 	run func(ctx context.Context, client *api.Client, run string, index int) error,
 ) *cobra.Command {
 	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
@@ -51,8 +51,8 @@ func (e *env) partitionCommand(use, short, long string,
 	})
 }
 
-// runCommand returns a command whose argument names a run. It resolves `last`, which is also the default of an optional argument.
-func (e *env) runCommand(use, short, long string, run apiFunc) *cobra.Command {
+// runIDCommand returns a command whose argument names a run. It resolves `last`, which is also the default of an optional argument.
+func runIDCommand(e *env, use, short, long string, run apiFunc) *cobra.Command {
 	return newCommand(use, short, long, func(c *cobra.Command, args []string) error {
 		name := "last"
 		if len(args) > 0 {

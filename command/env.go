@@ -9,7 +9,7 @@ import (
 	"github.com/sheaf-run/agent/command/via"
 )
 
-// env holds what all commands share. Its methods construct the commands.
+// env holds what all commands need: the streams, the global flags and the connection.
 type env struct {
 	version string
 	ui      *output.UI

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) evalList() *cobra.Command {
+func evalList(e *env) *cobra.Command {
 	return list[sheaf.Evaluation]{
 		fetch:  (*api.Client).Evaluations,
 		header: []string{"RUN", "NAMESPACE", "PRIORITY", "STATUS", "DUE", "FAILURES", "CAUSE"},

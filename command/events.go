@@ -20,11 +20,11 @@ import (
 // reconnectDelay is the delay before a broken stream is reopened.
 const reconnectDelay = time.Second
 
-func (e *env) events() *cobra.Command {
+func showEvents(e *env) *cobra.Command {
 	var opts api.EventOptions
 	var topics []string
 	var since int64
-	c := e.apiCommand("events", "Follow the cluster's events",
+	c := apiCommand(e, "events", "Follow the cluster's events",
 		"Prints the cluster's events, one per line, until interrupted.\n"+
 			"With -json, each line is an event as JSON, whose fields can be used in a filter.\n"+
 			"Topics: "+topicNames()+".",

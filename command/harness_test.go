@@ -88,13 +88,13 @@ func startAgent(t *testing.T, args ...string) string {
 // newRoot returns the root command for a command line, with these streams.
 func newRoot(stdin io.Reader, stdout, stderr io.Writer, args ...string) (*cobra.Command, *output.UI) {
 	ui := &output.UI{Stdin: stdin, Stdout: stdout, Stderr: stderr}
-	root := newEnv("test", ui).root()
+	root := rootCommand(newEnv("test", ui))
 	setArgs(root, ui, args)
 	return root, ui
 }
 
 // commandTree returns the root command, for tests that inspect commands without running them.
-func commandTree() *cobra.Command { return newEnv("test", &output.UI{}).root() }
+func commandTree() *cobra.Command { return rootCommand(newEnv("test", &output.UI{})) }
 
 // cliResult is the outcome of a command line.
 type cliResult struct {

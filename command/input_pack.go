@@ -9,12 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/sheaf-run/agent/command/files/userfile"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/data/source"
 	"github.com/sheaf-run/agent/data/source/car"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) inputPack() *cobra.Command {
+func inputPack(ui *output.UI) *cobra.Command {
 	var out string
 	c := newCommand("pack DIR", "Pack a directory into a CAR file",
 		"Packs the files below a directory into a CAR file, which jobs can read as car:///PATH, and prints its CID.\n"+
@@ -27,7 +28,7 @@ func (e *env) inputPack() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return e.ui.Resultf(map[string]string{"cid": cid, "file": out}, cid, "%s", cid)
+			return ui.Resultf(map[string]string{"cid": cid, "file": out}, cid, "%s", cid)
 		})
 	c.Flags().StringVar(&out, "o", "", "the `FILE` to write")
 	return c

@@ -7,15 +7,16 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/job/flagjob"
+	"github.com/sheaf-run/agent/command/state/localrun"
 	"github.com/sheaf-run/agent/command/term/exit"
 	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/sheaf"
 )
 
 // changeCommand returns a command that changes a run and prints its new state.
-func (e *env) changeCommand(use, short, long string,
+func changeCommand(e *env, use, short, long string,
 	change func(*api.Client, context.Context, string) (sheaf.RunStub, error)) *cobra.Command {
-	return e.runCommand(use, short, long, func(ctx context.Context, client *api.Client, id string) error {
+	return runIDCommand(e, use, short, long, func(ctx context.Context, client *api.Client, id string) error {
 		run, err := change(client, ctx, id)
 		if err != nil {
 			return err
@@ -24,21 +25,21 @@ func (e *env) changeCommand(use, short, long string,
 	})
 }
 
-func (e *env) jobHold() *cobra.Command {
-	return e.changeCommand("hold JOB", "Pause scheduling for a run",
+func jobHold(e *env) *cobra.Command {
+	return changeCommand(e, "hold JOB", "Pause scheduling for a run",
 		"Pauses a run: no more partitions start, including those that wait on nodes. Running partitions continue. `agent job "+
 			"release` resumes the run.",
 		(*api.Client).Hold)
 }
 
-func (e *env) jobRelease() *cobra.Command {
-	return e.changeCommand("release JOB", "Resume scheduling for a run", "Resumes a run that `agent job hold` has paused.",
+func jobRelease(e *env) *cobra.Command {
+	return changeCommand(e, "release JOB", "Resume scheduling for a run", "Resumes a run that `agent job hold` has paused.",
 		(*api.Client).Release)
 }
 
-func (e *env) jobUpdate() *cobra.Command {
+func jobUpdate(e *env) *cobra.Command {
 	var req api.ChangeRequest
-	c := e.changeCommand("update JOB", "Change the priority or parallelism of a run",
+	c := changeCommand(e, "update JOB", "Change the priority or parallelism of a run",
 		"Changes the scheduling of an unfinished run. A higher priority takes effect when slots become free. A lower parallelism "+
 			"stops no running partitions,\n"+
 			"but withdraws those that wait on nodes. The submitted job does not change.",
@@ -64,10 +65,10 @@ func (e *env) jobUpdate() *cobra.Command {
 	return c
 }
 
-func (e *env) jobRetry() *cobra.Command {
+func jobRetry(e *env) *cobra.Command {
 	var req api.RetryRequest
 	var partitions, memory string
-	c := e.changeCommand("retry JOB", "Run partitions again",
+	c := changeCommand(e, "retry JOB", "Run partitions again",
 		"Runs partitions again in the same run: the failed and cancelled ones, the given ones, or those whose outputs were lost.\n"+
 			"They read the files that the split listed. If an input has changed since then, submit the job again instead.",
 		func(client *api.Client, ctx context.Context, run string) (_ sheaf.RunStub, err error) {
@@ -115,8 +116,8 @@ func parsePartitions(list string) (sheaf.Ranges, error) {
 	return sheaf.ParseRanges(list)
 }
 
-func (e *env) jobStop() *cobra.Command {
-	c := e.changeCommand("stop JOB... | -filter EXPRESSION", "Cancel runs",
+func jobStop(e *env) *cobra.Command {
+	c := changeCommand(e, "stop JOB... | -filter EXPRESSION", "Cancel runs",
 		"Cancels a run: it stops running tasks and keeps committed outputs. Stopping a finished run is not an error.\n"+
 			"JOB may be . for the newest `agent run` of this directory.\n"+
 			"Of several runs it stops all that it can, even if one does not exist.\n"+
@@ -130,11 +131,11 @@ func (e *env) jobStop() *cobra.Command {
 			return client.Stop(ctx, string(r.ID))
 		},
 	}
-	return bulk.extend(e.withLocalRuns(c, e.stopLocalRun))
+	return bulk.extend(withLocalRuns(e, c, func(ctx context.Context, r *localrun.Record) error { return stopLocalRun(ctx, e.ui, r) }))
 }
 
-func (e *env) jobDelete() *cobra.Command {
-	c := e.runCommand("delete JOB | -filter EXPRESSION", "Delete finished runs",
+func jobDelete(e *env) *cobra.Command {
+	c := runIDCommand(e, "delete JOB | -filter EXPRESSION", "Delete finished runs",
 		"Deletes a finished run with its outputs and logs.\n"+
 			"With -filter it lists all finished runs that match, asks for confirmation, and deletes them.",
 		func(ctx context.Context, client *api.Client, name string) error {

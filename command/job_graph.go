@@ -9,9 +9,9 @@ import (
 	"github.com/sheaf-run/agent/command/job/plan"
 )
 
-func (e *env) jobGraph() *cobra.Command {
+func jobGraph(e *env) *cobra.Command {
 	var dot bool
-	c := e.apiCommand("graph", "Draw the chain of standing jobs",
+	c := apiCommand(e, "graph", "Draw the chain of standing jobs",
 		"Draws which standing jobs of a namespace read the results of which others, and where the other inputs come from. An arrow "+
 			"(→) marks the inputs whose changes start a run.\n\n"+
 			"The output of -dot is for Graphviz: agent job graph -dot | dot -Tsvg > jobs.svg",

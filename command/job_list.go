@@ -23,7 +23,7 @@ func runRow(r sheaf.RunStub, status string, extra ...string) []string {
 	return append([]string{string(r.ID), status, strconv.Itoa(output.Done(p)), strconv.Itoa(p.Total), strconv.Itoa(p.Failed)}, extra...)
 }
 
-func (e *env) jobList() *cobra.Command {
+func jobList(e *env) *cobra.Command {
 	return list[sheaf.RunStub]{
 		fetch:  (*api.Client).Runs,
 		header: []string{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED"},
@@ -40,9 +40,9 @@ func (e *env) jobList() *cobra.Command {
 		"Without an agent it lists your commands of `agent run`, from all machines that share your home directory.")
 }
 
-func (e *env) jobHistory() *cobra.Command {
+func jobHistory(e *env) *cobra.Command {
 	var page pageFlags
-	c := e.apiCommand("history NAME", "List the runs of a job, newest first",
+	c := apiCommand(e, "history NAME", "List the runs of a job, newest first",
 		"Lists the runs of a job, newest first. Deleted runs are not included.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			if err := sheaf.CheckName("job", name); err != nil {

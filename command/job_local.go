@@ -22,18 +22,18 @@ import (
 type localFunc func(ctx context.Context, r *localrun.Record) error
 
 // withLocalRuns makes a command about one run call local if its argument names a run of `agent run`.
-func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
+func withLocalRuns(e *env, c *cobra.Command, local localFunc) *cobra.Command {
 	viaAgent := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) != 1 {
 			return viaAgent(c, args)
 		}
-		r, err := e.findLocalRun(c.Context(), args[0])
+		r, err := findLocalRun(c.Context(), e, args[0])
 		if err != nil {
 			return err
 		}
 		if r == nil {
-			return e.hintLocalRuns(viaAgent(c, args))
+			return hintLocalRuns(e, viaAgent(c, args))
 		}
 		localrun.Confirm(c.Context(), r)
 		return silenceInterrupt(c.Context(), local(c.Context(), r))
@@ -42,7 +42,7 @@ func (e *env) withLocalRuns(c *cobra.Command, local localFunc) *cobra.Command {
 }
 
 // hintLocalRuns changes the remedy for a missing agent if the user has configured none, and has runs of `agent run`.
-func (e *env) hintLocalRuns(err error) error {
+func hintLocalRuns(e *env, err error) error {
 	if !isRefused(err) || e.conn.Config().Address != "" || len(localrun.List()) == 0 {
 		return err
 	}
@@ -51,7 +51,7 @@ func (e *env) hintLocalRuns(err error) error {
 }
 
 // findLocalRun returns the record of the run with this name, or nil if the command must query an agent instead.
-func (e *env) findLocalRun(ctx context.Context, name string) (*localrun.Record, error) {
+func findLocalRun(ctx context.Context, e *env, name string) (*localrun.Record, error) {
 	if name == localrun.Here { // no agent knows the working directory
 		return localrun.Find(name)
 	}
@@ -64,9 +64,9 @@ func (e *env) findLocalRun(ctx context.Context, name string) (*localrun.Record, 
 		return nil, err
 	}
 	if r == nil {
-		return e.findSimilarRun(ctx, name), nil
+		return findSimilarRun(ctx, e, name), nil
 	}
-	if e.prefersAgent(r, name) {
+	if prefersAgent(e, r, name) {
 		return nil, nil
 	}
 	return r, nil
@@ -74,7 +74,7 @@ func (e *env) findLocalRun(ctx context.Context, name string) (*localrun.Record, 
 
 // findSimilarRun returns the record for a job's name or the beginning of an ID, or nil. An agent would know these names too, so it returns
 // nil if one is configured or running.
-func (e *env) findSimilarRun(ctx context.Context, name string) *localrun.Record {
+func findSimilarRun(ctx context.Context, e *env, name string) *localrun.Record {
 	r := localrun.FindSimilar(name)
 	if r == nil || e.conn.Config().Address != "" {
 		return nil
@@ -90,7 +90,7 @@ func (e *env) findSimilarRun(ctx context.Context, name string) *localrun.Record 
 }
 
 // prefersAgent reports whether an agent has more details about a run than its record.
-func (e *env) prefersAgent(r *localrun.Record, name string) bool {
+func prefersAgent(e *env, r *localrun.Record, name string) bool {
 	switch {
 	case r.Detached: // only the record has its output and its exit code
 		return false
@@ -102,10 +102,10 @@ func (e *env) prefersAgent(r *localrun.Record, name string) bool {
 }
 
 // printLocalStatus is `job status` for a record.
-func (e *env) printLocalStatus(ctx context.Context, r *localrun.Record, watch, brief bool) error {
+func printLocalStatus(ctx context.Context, ui *output.UI, r *localrun.Record, watch, brief bool) error {
 	var outcome error
 	if watch {
-		if err := e.watchLocalRun(ctx, r); err != nil {
+		if err := watchLocalRun(ctx, ui, r); err != nil {
 			return err
 		}
 		outcome = r.Outcome()
@@ -115,30 +115,30 @@ func (e *env) printLocalStatus(ctx context.Context, r *localrun.Record, watch, b
 		if status == localrun.Silent {
 			status = sheaf.RunFailed
 		}
-		e.ui.Println(briefStatus(status))
+		ui.Println(briefStatus(status))
 		return outcome
 	}
-	ok, err := e.ui.Encode(r, string(r.ID))
+	ok, err := ui.Encode(r, string(r.ID))
 	if !ok {
-		r.Print(e.ui)
+		r.Print(ui)
 	}
 	return errors.Join(err, outcome)
 }
 
 // watchLocalRun prints the progress of a run whenever it has changed, until the run has ended.
-func (e *env) watchLocalRun(ctx context.Context, r *localrun.Record) error {
+func watchLocalRun(ctx context.Context, ui *output.UI, r *localrun.Record) error {
 	var shown sheaf.PartitionCounts
 	return r.Await(ctx, func() error {
-		if r.IsRunning() && r.Partitions != shown && !e.ui.Structured() {
+		if r.IsRunning() && r.Partitions != shown && !ui.Structured() {
 			shown = r.Partitions
-			e.ui.Hintf("%s  %s  %s", time.Now().Format(time.TimeOnly), r.ID, r.Progress())
+			ui.Hintf("%s  %s  %s", time.Now().Format(time.TimeOnly), r.ID, r.Progress())
 		}
 		return nil
 	})
 }
 
 // stopLocalRun is `job stop` for a record. It waits for the end of the command, so that the next one can continue the run.
-func (e *env) stopLocalRun(ctx context.Context, r *localrun.Record) error {
+func stopLocalRun(ctx context.Context, ui *output.UI, r *localrun.Record) error {
 	if r.Ended == nil {
 		if err := localrun.RequestStop(r.Path); err != nil {
 			return err
@@ -147,22 +147,22 @@ func (e *env) stopLocalRun(ctx context.Context, r *localrun.Record) error {
 	if err := r.Await(ctx, nil); err != nil {
 		return err
 	}
-	return e.ui.Resultf(r, string(r.ID), "%s  %s", r.ID, r.Progress())
+	return ui.Resultf(r, string(r.ID), "%s  %s", r.ID, r.Progress())
 }
 
 // listLocalRuns is `job list` without an agent.
-func (e *env) listLocalRuns(records []*localrun.Record) error {
+func listLocalRuns(ui *output.UI, records []*localrun.Record) error {
 	rows := [][]string{{"ID", "STATUS", "DONE", "OF", "FAILED", "SUBMITTED", "HOST", "DIRECTORY"}}
 	var ids []string
 	for _, r := range records {
 		rows = append(rows, runRow(r.RunStub, string(r.Status), output.Duration(time.Since(r.Submitted))+" ago", r.Host, r.Dir))
 		ids = append(ids, string(r.ID))
 	}
-	return e.ui.ResultTable(records, rows, ids...)
+	return ui.ResultTable(records, rows, ids...)
 }
 
 // withLocalList makes `job list` show the runs of `agent run` if no agent is configured, and none runs at the default address.
-func (e *env) withLocalList(c *cobra.Command) *cobra.Command {
+func withLocalList(e *env, c *cobra.Command) *cobra.Command {
 	viaAgent := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		err := viaAgent(c, args)
@@ -176,7 +176,7 @@ func (e *env) withLocalList(c *cobra.Command) *cobra.Command {
 			if !e.ui.Structured() && !c.Flags().Changed("via") {
 				e.ui.Hintf("no agent is running, so these are the runs of `agent run` with your home directory")
 			}
-			return e.listLocalRuns(records)
+			return listLocalRuns(e.ui, records)
 		}
 		return err
 	}
@@ -191,11 +191,11 @@ func isRefused(err error) bool {
 
 // withLocalLogs makes `job logs` print the output that a detached run has kept in its record, unless flags select a part of it. For other
 // requests it replaces . by the ID of its run.
-func (e *env) withLocalLogs(c *cobra.Command, options *api.LogOptions) *cobra.Command {
+func withLocalLogs(e *env, c *cobra.Command, options *api.LogOptions) *cobra.Command {
 	viaAgent := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name, partition, hasPartition := strings.Cut(args[0], "/")
-		r, err := e.findLocalRun(c.Context(), name)
+		r, err := findLocalRun(c.Context(), e, name)
 		if err != nil {
 			return err
 		}
@@ -206,7 +206,7 @@ func (e *env) withLocalLogs(c *cobra.Command, options *api.LogOptions) *cobra.Co
 			!slices.ContainsFunc([]string{"failed", "partition", "reduce", "attempt", "tail"}, c.Flags().Changed)
 		switch {
 		case r.Detached && isWhole:
-			return silenceInterrupt(c.Context(), e.printKeptOutput(c.Context(), r, options))
+			return silenceInterrupt(c.Context(), printKeptOutput(c.Context(), e.ui, r, options))
 		case !r.OnCluster && e.conn.LocalRun(string(r.ID)) == nil && r.Detached:
 			return exit.Usagef("the logs of the partitions of %s are gone, because another run has followed it\n"+
 				"for all that it has printed: agent job logs %[1]s", r.ID)
@@ -222,8 +222,8 @@ func (e *env) withLocalLogs(c *cobra.Command, options *api.LogOptions) *cobra.Co
 }
 
 // printKeptOutput prints the stdout or the stderr of a detached command.
-func (e *env) printKeptOutput(ctx context.Context, r *localrun.Record, options *api.LogOptions) error {
-	tail := localrun.Tail{Path: filepath.Join(r.Path, localrun.StdoutFile), To: e.ui.Stdout}
+func printKeptOutput(ctx context.Context, ui *output.UI, r *localrun.Record, options *api.LogOptions) error {
+	tail := localrun.Tail{Path: filepath.Join(r.Path, localrun.StdoutFile), To: ui.Stdout}
 	if options.Stderr {
 		tail.Path = filepath.Join(r.Path, localrun.StderrFile)
 	}
@@ -233,7 +233,7 @@ func (e *env) printKeptOutput(ctx context.Context, r *localrun.Record, options *
 	return tail.CopyNew()
 }
 
-func (e *env) jobAttach() *cobra.Command {
+func jobAttach(ui *output.UI) *cobra.Command {
 	return newCommand("attach JOB", "Follow the output of a detached run",
 		"Prints what a run of `agent run -detach` has printed, follows it until it ends, and exits with its exit code. "+
 			"JOB is its ID, or . for the newest run of this directory. Ctrl-C leaves it running.",
@@ -251,13 +251,13 @@ func (e *env) jobAttach() *cobra.Command {
 			case !r.Detached:
 				return exit.Usagef("%s was not detached, so its output goes to its own terminal\nagent job status -watch %[1]s", r.ID)
 			}
-			return silenceInterrupt(c.Context(), e.attach(c.Context(), r))
+			return silenceInterrupt(c.Context(), attach(c.Context(), ui, r))
 		})
 }
 
-func (e *env) attach(ctx context.Context, r *localrun.Record) error {
-	stdout := localrun.Tail{Path: filepath.Join(r.Path, localrun.StdoutFile), To: e.ui.Stdout}
-	stderr := localrun.Tail{Path: filepath.Join(r.Path, localrun.StderrFile), To: e.ui.Stderr}
+func attach(ctx context.Context, ui *output.UI, r *localrun.Record) error {
+	stdout := localrun.Tail{Path: filepath.Join(r.Path, localrun.StdoutFile), To: ui.Stdout}
+	stderr := localrun.Tail{Path: filepath.Join(r.Path, localrun.StderrFile), To: ui.Stderr}
 	if err := r.Await(ctx, func() error { return errors.Join(stdout.CopyNew(), stderr.CopyNew()) }); err != nil {
 		return err
 	}

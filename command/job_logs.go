@@ -11,11 +11,11 @@ import (
 	"github.com/sheaf-run/agent/command/term/ignored"
 )
 
-func (e *env) jobLogs() *cobra.Command {
+func jobLogs(e *env) *cobra.Command {
 	p := &logs.Printer{UI: e.ui, Conn: e.conn}
 	var reduce bool
 	var partitions string
-	c := e.partitionCommand("logs JOB[/PARTITION]", "Print the output of a run's tasks",
+	c := partitionCommand(e, "logs JOB[/PARTITION]", "Print the output of a run's tasks",
 		"Prints the stdout (or stderr) of a run's partitions. Each line begins with its partition and node.\n"+
 			"With -f, it follows the run until it ends; -json prints one object per line.\n"+
 			"JOB may be . for the newest run of this directory. For a run of `agent run -detach`, it prints what that has printed.",
@@ -50,5 +50,5 @@ func (e *env) jobLogs() *cobra.Command {
 	f.Uint32Var(&p.Options.Attempt, "attempt", 0, "print the output of attempt `N` instead of the latest")
 	f.IntVar(&p.Options.Tail, "tail", 0, "only the last `N` lines of each partition")
 	f.BoolVar(&p.Options.Stderr, "stderr", false, "print stderr instead of stdout")
-	return e.withLocalLogs(c, &p.Options)
+	return withLocalLogs(e, c, &p.Options)
 }

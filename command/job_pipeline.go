@@ -83,8 +83,8 @@ func connectPipeline(e *env, r *submit.Submitter, c *cobra.Command, jobs []*shea
 	if jobs, err = pipeline.Prepare(b, jobs, only); err != nil {
 		return nil, err
 	}
-	e.warnNamespaceFlag(c, jobs[0])
-	e.applyNamespace(b, jobs[0])
+	warnNamespaceFlag(e, c, jobs[0])
+	applyNamespace(e, b, jobs[0])
 	for _, job := range jobs {
 		job.Namespace = jobs[0].Namespace
 	}

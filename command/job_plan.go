@@ -18,8 +18,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) jobPlan() *cobra.Command {
-	b := e.newBuilder()
+func jobPlan(e *env) *cobra.Command {
+	b := newBuilder(e)
 	var n int
 	var diff bool
 	c := newCommand("plan FILE", "Show what a job would run",
@@ -42,14 +42,14 @@ func (e *env) jobPlan() *cobra.Command {
 			if !plan.ListsPartitions(job) {
 				ignored.Unlisted.Warn(e.ui, c)
 			}
-			e.warnNamespaceFlag(c, job)
+			warnNamespaceFlag(e, c, job)
 			if job, err = b.Params.Apply(job); err != nil {
 				return err
 			}
 			if diff && !job.Splits() {
 				return exit.Usagef("-diff compares the inputs with those of earlier runs, but the job has neither a split nor reuse")
 			}
-			return e.withPlanner(c.Context(), b, job, func(p *plan.Planner) error {
+			return withPlanner(c.Context(), e, b, job, func(p *plan.Planner) error {
 				if diff {
 					ignored.Diff.Warn(e.ui, c)
 					return p.Diff(c.Context(), job)
@@ -65,8 +65,8 @@ func (e *env) jobPlan() *cobra.Command {
 	return c
 }
 
-func (e *env) inputPreview() *cobra.Command {
-	b := e.newBuilder()
+func inputPreview(e *env) *cobra.Command {
+	b := newBuilder(e)
 	var n int
 	c := newCommand("preview FILE", "Show how the inputs would be split",
 		"Splits the inputs of a jobspec as a run would, without running it. With -json, it prints all partitions, one per line.\n"+
@@ -76,7 +76,7 @@ func (e *env) inputPreview() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return e.withPlanner(c.Context(), b, job, func(p *plan.Planner) error { return p.Preview(c.Context(), job, n) })
+			return withPlanner(c.Context(), e, b, job, func(p *plan.Planner) error { return p.Preview(c.Context(), job, n) })
 		})
 	b.BindVariables(c)
 	c.Flags().IntVar(&n, "n", 0, "show `N` partitions; default: 10, or all with -json")
@@ -85,7 +85,7 @@ func (e *env) inputPreview() *cobra.Command {
 
 // withPlanner calls use with a planner for the job's home region. If no address is configured and no agent responds at the default
 // one, it starts a temporary agent.
-func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Job, use func(*plan.Planner) error) error {
+func withPlanner(ctx context.Context, e *env, b *flagjob.Builder, job *sheaf.Job, use func(*plan.Planner) error) error {
 	local, err := plansLocally(ctx, e.ui, e.conn)
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (e *env) withPlanner(ctx context.Context, b *flagjob.Builder, job *sheaf.Jo
 			return use(p)
 		})
 	}
-	e.applyNamespace(b, job)
+	applyNamespace(e, b, job)
 	if p.Client, err = e.conn.HomeClient(ctx, job); err != nil {
 		return err
 	}

@@ -18,12 +18,12 @@ import (
 // flatHelp describes -flat.
 const flatHelp = "write no folder per partition: their numbers go into the files' names, and partitions.jsonl lists them"
 
-func (e *env) jobResults() *cobra.Command {
+func jobResults(e *env) *cobra.Command {
 	var dir, partitions, provenance string
 	var maxParts int
 	var failed bool
 	var opts download.Options
-	c := e.runCommand("results JOB", "Download the result of a run",
+	c := runIDCommand(e, "results JOB", "Download the result of a run",
 		"Downloads the result of a run to a folder: outputs, stdout and stderr of all partitions, and a manifest.\n"+
 			"It verifies the files' digests, and resumes earlier downloads, even in the middle of a file. Without -o, it lists "+
 			"the files.\n"+

@@ -12,8 +12,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) jobRun() *cobra.Command {
-	r := e.newSubmitter()
+func jobRun(e *env) *cobra.Command {
+	r := newSubmitter(e)
 	var only []string
 	c := newCommand("run FILE | run [-image IMG|-wasm FILE] [flags] -- CMD...", "Run a job",
 		"Submits a jobspec (- reads stdin), shows the run's progress, and exits with its outcome. Ctrl-C detaches: the run continues.\n"+
@@ -45,11 +45,11 @@ func (e *env) jobRun() *cobra.Command {
 				return err
 			}
 			b.WarnFlags(c, job)
-			e.warnNamespaceFlag(c, job)
+			warnNamespaceFlag(e, c, job)
 			r.WarnJobFlags(c, job)
 			b.WarnJob(job)
 			if !r.Local {
-				e.applyNamespace(b, job)
+				applyNamespace(e, b, job)
 				if job.Namespace != sheaf.DefaultNamespace { // further requests have to find the run
 					e.conn.Flags.Namespace = job.Namespace
 				}
@@ -95,6 +95,6 @@ func (e *env) jobRun() *cobra.Command {
 	return c
 }
 
-func (e *env) newSubmitter() *submit.Submitter {
-	return &submit.Submitter{UI: e.ui, Conn: e.conn, Builder: e.newBuilder(), Start: e.withAgent}
+func newSubmitter(e *env) *submit.Submitter {
+	return &submit.Submitter{UI: e.ui, Conn: e.conn, Builder: newBuilder(e), Start: e.withAgent}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) jobStatus() *cobra.Command {
+func jobStatus(e *env) *cobra.Command {
 	var watch, brief bool
-	c := e.runCommand("status [JOB]", "Show a run's progress",
+	c := runIDCommand(e, "status [JOB]", "Show a run's progress",
 		"Shows a run's progress. JOB is an ID, a unique prefix of one, a job's name (its latest run), . for the newest "+
 			"`agent run` of this directory, or last (default): the run that you submitted last.",
 		func(ctx context.Context, client *api.Client, run string) error {
@@ -54,7 +54,9 @@ func (e *env) jobStatus() *cobra.Command {
 			ignored.Brief.Warn(e.ui, c)
 		}
 	}
-	return e.withLocalRuns(c, func(ctx context.Context, r *localrun.Record) error { return e.printLocalStatus(ctx, r, watch, brief) })
+	return withLocalRuns(e, c, func(ctx context.Context, r *localrun.Record) error {
+		return printLocalStatus(ctx, e.ui, r, watch, brief)
+	})
 }
 
 // nodeLabeler returns a function that names a node. A token need not be allowed to read nodes, so after an error it shows only IDs.
@@ -80,9 +82,9 @@ func briefStatus(s sheaf.RunStatus) string {
 	return "failed"
 }
 
-func (e *env) jobWait() *cobra.Command {
-	r := e.newSubmitter()
-	c := e.runCommand("wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.",
+func jobWait(e *env) *cobra.Command {
+	r := newSubmitter(e)
+	c := runIDCommand(e, "wait JOB", "Wait until a run ends", "Waits until a run ends, and exits with its outcome.",
 		func(ctx context.Context, client *api.Client, run string) error {
 			ctx, cancel := r.WithTimeout(ctx)
 			defer cancel()
@@ -96,10 +98,10 @@ func (e *env) jobWait() *cobra.Command {
 			return r.Finish(ctx, client, s)
 		})
 	c.Flags().DurationVar(&r.Timeout, "timeout", 0, "stop waiting after this time")
-	return e.withLocalRuns(c, func(ctx context.Context, record *localrun.Record) error {
+	return withLocalRuns(e, c, func(ctx context.Context, record *localrun.Record) error {
 		ctx, cancel := r.WithTimeout(ctx)
 		defer cancel()
-		err := e.printLocalStatus(ctx, record, true, false)
+		err := printLocalStatus(ctx, e.ui, record, true, false)
 		if submit.TimedOut(ctx) {
 			return exit.Errorf(exit.TimedOut, "%s has not ended within %s", record.ID, r.Timeout)
 		}
@@ -115,8 +117,8 @@ func silenceInterrupt(ctx context.Context, err error) error {
 	return err
 }
 
-func (e *env) jobInspect() *cobra.Command {
-	return e.runCommand("inspect JOB", "Show a run and its job as JSON", "Prints a run and its complete job as JSON.",
+func jobInspect(e *env) *cobra.Command {
+	return runIDCommand(e, "inspect JOB", "Show a run and its job as JSON", "Prints a run and its complete job as JSON.",
 		func(ctx context.Context, client *api.Client, id string) error {
 			run, _, err := client.Run(ctx, id, api.Read{})
 			if err != nil {
@@ -130,8 +132,8 @@ func (e *env) jobInspect() *cobra.Command {
 		})
 }
 
-func (e *env) jobExplain() *cobra.Command {
-	return e.partitionCommand("explain JOB[/PARTITION]", "Explain the state of a run or partition",
+func jobExplain(e *env) *cobra.Command {
+	return partitionCommand(e, "explain JOB[/PARTITION]", "Explain the state of a run or partition",
 		"Explains why a run waits, and why a partition ran on its node, ran again, or has not run.",
 		func(ctx context.Context, client *api.Client, run string, index int) error {
 			explanation, err := client.Explain(ctx, run, index)

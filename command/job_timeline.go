@@ -17,8 +17,8 @@ import (
 // timelineWidth is the width of a lane in characters.
 const timelineWidth = 60
 
-func (e *env) jobTimeline() *cobra.Command {
-	return e.runCommand("timeline JOB", "Show when partitions ran on each node",
+func jobTimeline(e *env) *cobra.Command {
+	return runIDCommand(e, "timeline JOB", "Show when partitions ran on each node",
 		"Draws a line for each node: the taller a bar, the more partitions ran there at that time. It includes\n"+
 			"running partitions and the latest attempt of each ended one.",
 		func(ctx context.Context, client *api.Client, run string) error {

@@ -24,15 +24,16 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) newBuilder() *flagjob.Builder {
-	return &flagjob.Builder{UI: e.ui, Drivers: e.driverSchemas}
+func newBuilder(e *env) *flagjob.Builder {
+	drivers := func(ctx context.Context) map[string]sheaf.ConfigSchema { return driverSchemas(ctx, e.conn) }
+	return &flagjob.Builder{UI: e.ui, Drivers: drivers}
 }
 
 // driverSchemas returns the drivers that jobs may name: the built-in ones and, if a cluster responds in time, the plugins on its
 // nodes.
-func (e *env) driverSchemas(ctx context.Context) map[string]sheaf.ConfigSchema {
+func driverSchemas(ctx context.Context, conn *connection.Settings) map[string]sheaf.ConfigSchema {
 	schemas := schema.BuiltIn()
-	client, err := e.conn.Client()
+	client, err := conn.Client()
 	if err != nil {
 		return schemas
 	}
@@ -56,7 +57,7 @@ func (e *env) driverSchemas(ctx context.Context) map[string]sheaf.ConfigSchema {
 const driverListTimeout = 10 * time.Second
 
 // applyNamespace moves a job from the default namespace to the selected one, as the API does.
-func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
+func applyNamespace(e *env, b *flagjob.Builder, job *sheaf.Job) {
 	e.namespaceUsed = true
 	ns := e.conn.Config().Namespace
 	isSelected := ns != "" && ns != connection.All
@@ -70,15 +71,15 @@ func (e *env) applyNamespace(b *flagjob.Builder, job *sheaf.Job) {
 }
 
 // warnNamespaceFlag warns if the jobspec overrides -namespace.
-func (e *env) warnNamespaceFlag(c *cobra.Command, job *sheaf.Job) {
+func warnNamespaceFlag(e *env, c *cobra.Command, job *sheaf.Job) {
 	ns := e.conn.Flags.Namespace
 	if ns != "" && job.Namespace != sheaf.DefaultNamespace && job.Namespace != ns {
 		ignored.OwnNamespace.With(job.Namespace).Warn(e.ui, c)
 	}
 }
 
-func (e *env) jobValidate() *cobra.Command {
-	b := e.newBuilder()
+func jobValidate(e *env) *cobra.Command {
+	b := newBuilder(e)
 	c := newCommand("validate FILE", "Check a jobspec offline",
 		"Checks a jobspec; - reads stdin. It needs no agent, but asks one about drivers that are not built in.",
 		func(c *cobra.Command, args []string) error {
@@ -104,7 +105,7 @@ func (e *env) jobValidate() *cobra.Command {
 	return c
 }
 
-func (e *env) format() *cobra.Command {
+func formatJobspecs(ui *output.UI) *cobra.Command {
 	var check bool
 	c := newCommand("fmt FILE...", "Format jobspecs",
 		"Formats jobspecs in place and prints the names of changed files; - formats stdin to stdout.",
@@ -114,7 +115,7 @@ func (e *env) format() *cobra.Command {
 			}
 			changed := 0
 			for _, path := range args {
-				src, err := flagjob.ReadSource(path, e.ui.Stdin)
+				src, err := flagjob.ReadSource(path, ui.Stdin)
 				if err != nil {
 					return err
 				}
@@ -123,7 +124,7 @@ func (e *env) format() *cobra.Command {
 					return flagjob.FormatDiagnostics(err)
 				}
 				if path == "-" && !check {
-					if _, err := e.ui.Stdout.Write(formatted); err != nil {
+					if _, err := ui.Stdout.Write(formatted); err != nil {
 						return err
 					}
 					continue
@@ -132,7 +133,7 @@ func (e *env) format() *cobra.Command {
 					continue
 				}
 				changed++
-				e.ui.Println(path)
+				ui.Println(path)
 				if check {
 					continue
 				}
@@ -150,7 +151,7 @@ func (e *env) format() *cobra.Command {
 	return c
 }
 
-func (e *env) jobInit() *cobra.Command {
+func jobInit(ui *output.UI) *cobra.Command {
 	var template string
 	c := newCommand("init [FILE]", "Write an example jobspec",
 		"Writes a commented example of a jobspec to FILE (default: job.hcl), which must not exist; - is stdout.",
@@ -164,14 +165,14 @@ func (e *env) jobInit() *cobra.Command {
 				return err
 			}
 			if path == "-" {
-				_, err := e.ui.Stdout.Write(example)
+				_, err := ui.Stdout.Write(example)
 				return err
 			}
 			if err := userfile.Create(path, example, 0o644, "name another file"); err != nil {
 				return err
 			}
-			e.ui.Println(path)
-			e.ui.Hintf("see what it would run: agent job plan %s", output.ShellQuote(path))
+			ui.Println(path)
+			ui.Hintf("see what it would run: agent job plan %s", output.ShellQuote(path))
 			return nil
 		})
 	c.Flags().StringVar(&template, "template", "glob", "the `KIND` of example: "+strings.Join(jobspec.TemplateNames(), ", "))
@@ -184,13 +185,13 @@ type conversion struct {
 	Notes []bacalhau.Note `json:"notes"`
 }
 
-func (e *env) jobConvert() *cobra.Command {
+func jobConvert(ui *output.UI) *cobra.Command {
 	return newCommand("convert FILE", "Convert a Bacalhau job file",
 		"Converts a Bacalhau job file, YAML or JSON, to HCL on stdout; - reads stdin. Comments at the top list settings that have "+
 			"no equivalent.\n\n"+
 			"  agent job convert job.yaml > job.hcl",
 		func(c *cobra.Command, args []string) error {
-			src, err := flagjob.ReadSource(args[0], e.ui.Stdin)
+			src, err := flagjob.ReadSource(args[0], ui.Stdin)
 			if err != nil {
 				return err
 			}
@@ -198,21 +199,21 @@ func (e *env) jobConvert() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", src.Name, err)
 			}
-			if ok, err := e.ui.Encode(conversion{job, append([]bacalhau.Note{}, notes...)}, job.Name); ok {
+			if ok, err := ui.Encode(conversion{job, append([]bacalhau.Note{}, notes...)}, job.Name); ok {
 				return err
 			}
 			for _, note := range notes {
-				e.ui.Printf("# %s\n", note)
+				ui.Printf("# %s\n", note)
 			}
 			if len(notes) > 0 {
-				e.ui.Println()
+				ui.Println()
 			}
 			spec := jobspec.Write(job)
-			if _, err := e.ui.Stdout.Write(spec); err != nil {
+			if _, err := ui.Stdout.Write(spec); err != nil {
 				return err
 			}
 			if len(notes) > 0 {
-				e.ui.Hintf("read the notes at the top: they list settings that work differently here, or not at all")
+				ui.Hintf("read the notes at the top: they list settings that work differently here, or not at all")
 			}
 			_, _, err = jobspec.Parse(c.Context(), jobspec.Source{Name: "job.hcl", Data: spec}, jobspec.Options{Drivers: schema.BuiltIn()})
 			diagnostics, ok := errors.AsType[jobspec.Diagnostics](err)
@@ -220,7 +221,7 @@ func (e *env) jobConvert() *cobra.Command {
 				return err
 			}
 			for _, d := range diagnostics {
-				e.ui.Hintf("before it can run: %v", d.Problem)
+				ui.Hintf("before it can run: %v", d.Problem)
 			}
 			return nil
 		})

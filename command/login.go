@@ -23,9 +23,9 @@ const (
 	slowDownStep = 5 * time.Second
 )
 
-func (e *env) login() *cobra.Command {
+func login(e *env) *cobra.Command {
 	var provider, jwtFile string
-	c := e.apiCommand("login", "Sign in with OpenID Connect",
+	c := apiCommand(e, "login", "Sign in with OpenID Connect",
 		"Prints an address and a code. Once you have confirmed the code there, in a browser on any machine, it saves a token that "+
 			"expires, and later commands use it. A program signs in with -jwt instead.\n\n"+
 			"With -q, -json or -t it prints the token, and saves nothing:\n\n"+
@@ -36,7 +36,7 @@ func (e *env) login() *cobra.Command {
 					return err
 				}
 			}
-			token, err := e.signIn(ctx, client, provider, jwtFile)
+			token, err := signIn(ctx, e.ui, client, provider, jwtFile)
 			if err != nil {
 				return silenceInterrupt(ctx, err)
 			}
@@ -58,11 +58,11 @@ func (e *env) login() *cobra.Command {
 	return c
 }
 
-func (e *env) signIn(ctx context.Context, client *api.Client, provider, jwtFile string) (*api.NewToken, error) {
+func signIn(ctx context.Context, ui *output.UI, client *api.Client, provider, jwtFile string) (*api.NewToken, error) {
 	if jwtFile == "" {
-		return e.awaitApproval(ctx, client, provider)
+		return awaitApproval(ctx, ui, client, provider)
 	}
-	jwt, err := readText(jwtFile, e.ui.Stdin, maxJWTFile)
+	jwt, err := readText(jwtFile, ui.Stdin, maxJWTFile)
 	if err != nil {
 		return nil, err
 	}
@@ -75,12 +75,12 @@ func (e *env) signIn(ctx context.Context, client *api.Client, provider, jwtFile 
 }
 
 // awaitApproval shows a device code, and polls until the user has approved it.
-func (e *env) awaitApproval(ctx context.Context, client *api.Client, provider string) (*api.NewToken, error) {
+func awaitApproval(ctx context.Context, ui *output.UI, client *api.Client, provider string) (*api.NewToken, error) {
 	code, err := client.StartLogin(ctx, provider)
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(e.ui.Stderr, "open %s\nand confirm the code %s\n", output.Escape(code.URL), output.Escape(code.UserCode))
+	fmt.Fprintf(ui.Stderr, "open %s\nand confirm the code %s\n", output.Escape(code.URL), output.Escape(code.UserCode))
 	interval := time.Duration(code.Interval)
 	expiry := time.Now().Add(time.Duration(code.ExpiresIn))
 	warned := false
@@ -92,7 +92,7 @@ func (e *env) awaitApproval(ctx context.Context, client *api.Client, provider st
 		switch {
 		case sheaf.ClassOf(err) == sheaf.Unavailable: // the code outlasts an election
 			if !warned {
-				e.ui.Warnf("%v; trying again", err)
+				ui.Warnf("%v; trying again", err)
 			}
 			warned = true
 		case err != nil || reply.Token != nil:

@@ -16,10 +16,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) monitor() *cobra.Command {
+func showMonitor(e *env) *cobra.Command {
 	var opts api.MonitorOptions
 	var node string
-	c := e.apiCommand("monitor", "Follow an agent's log",
+	c := apiCommand(e, "monitor", "Follow an agent's log",
 		"Follows the log of the connected agent, or of another one, until interrupted.\n"+
 			"The level is independent of the agent's own: -level debug also shows records that the agent does not write to its log.",
 		func(ctx context.Context, client *api.Client, _ string) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) namespaceList() *cobra.Command {
+func namespaceList(e *env) *cobra.Command {
 	return list[sheaf.Namespace]{
 		fetch:  (*api.Client).Namespaces,
 		header: []string{"NAME", "DESCRIPTION"},
@@ -25,9 +25,9 @@ func (e *env) namespaceList() *cobra.Command {
 	}.command(e, "list", "List namespaces", "Lists the namespaces that your token can see.")
 }
 
-func (e *env) namespaceApply() *cobra.Command {
+func namespaceApply(e *env) *cobra.Command {
 	var req api.NamespaceRequest
-	c := e.apiCommand("apply NAME", "Create or change a namespace", "Creates a namespace, or changes its description.",
+	c := apiCommand(e, "apply NAME", "Create or change a namespace", "Creates a namespace, or changes its description.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			return client.PutNamespace(ctx, name, req)
 		})
@@ -35,8 +35,8 @@ func (e *env) namespaceApply() *cobra.Command {
 	return c
 }
 
-func (e *env) namespaceDelete() *cobra.Command {
-	return e.apiCommand("delete NAME", "Delete a namespace",
+func namespaceDelete(e *env) *cobra.Command {
+	return apiCommand(e, "delete NAME", "Delete a namespace",
 		"Deletes a namespace with its standing jobs, secrets, join tokens and finished runs. "+
 			"It fails if the namespace has unfinished runs.",
 		func(ctx context.Context, client *api.Client, name string) error {

@@ -15,7 +15,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) nodeList() *cobra.Command {
+func nodeList(e *env) *cobra.Command {
 	return list[sheaf.Node]{
 		fetch:  (*api.Client).Nodes,
 		header: []string{"ID", "NAME", "STATUS", "CPU", "MEMORY", "DRIVERS"},
@@ -45,8 +45,8 @@ func healthyDrivers(n sheaf.Node) string {
 	return strings.Join(names, ", ")
 }
 
-func (e *env) nodeStatus() *cobra.Command {
-	return e.apiCommand("status NODE", "Show a node",
+func nodeStatus(e *env) *cobra.Command {
+	return apiCommand(e, "status NODE", "Show a node",
 		"Shows a client. NODE is an ID, a unique prefix of one, or a name.",
 		func(ctx context.Context, client *api.Client, node string) error {
 			n, _, err := client.Node(ctx, node, api.Read{})

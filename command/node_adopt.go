@@ -1,8 +1,12 @@
 package command
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-func (e *env) nodeAdopt() *cobra.Command {
+	"github.com/sheaf-run/agent/command/term/output"
+)
+
+func nodeAdopt(ui *output.UI) *cobra.Command {
 	var dir string
 	c := newCommand("adopt", "Replace a lost node with a copy of its data directory",
 		"Lets an agent with a copied data directory, from a clone or a backup, replace the original node. Without this, the servers "+
@@ -19,11 +23,11 @@ func (e *env) nodeAdopt() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if ok, err := e.ui.Encode(map[string]string{"node": string(id)}, string(id)); ok {
+			if ok, err := ui.Encode(map[string]string{"node": string(id)}, string(id)); ok {
 				return err
 			}
-			e.ui.Println("adopted as node", id)
-			e.ui.Hintf("make sure that the other agent never starts again, then start this one")
+			ui.Println("adopted as node", id)
+			ui.Hintf("make sure that the other agent never starts again, then start this one")
 			return nil
 		})
 	c.Flags().StringVar(&dir, "data-dir", "", "the agent's data `DIR`, as in its configuration")

@@ -16,7 +16,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) nodeDrain() *cobra.Command {
+func nodeDrain(e *env) *cobra.Command {
 	var req api.DrainRequest
 	var deadline time.Duration
 	var noWait bool
@@ -104,9 +104,9 @@ func describeDrain(p sheaf.DrainProgress) string {
 	return s
 }
 
-func (e *env) nodeEligibility() *cobra.Command {
+func nodeEligibility(e *env) *cobra.Command {
 	var enable, disable bool
-	c := e.apiCommand("eligibility NODE", "Set whether a node gets new work",
+	c := apiCommand(e, "eligibility NODE", "Set whether a node gets new work",
 		"Sets whether a node gets new work. Its current work continues.",
 		func(ctx context.Context, client *api.Client, node string) error {
 			if enable == disable {

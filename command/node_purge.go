@@ -22,9 +22,9 @@ type nodePurger struct {
 	yes    bool
 }
 
-func (e *env) nodePurge() *cobra.Command {
+func nodePurge(e *env) *cobra.Command {
 	p := &nodePurger{ui: e.ui}
-	c := e.apiCommand("purge NODE", "Remove a node that is down",
+	c := apiCommand(e, "purge NODE", "Remove a node that is down",
 		"Removes a node that is down from the cluster. If it holds the only copies of outputs, this needs -force, and the "+
 			"outputs are lost.",
 		func(ctx context.Context, client *api.Client, node string) error {

@@ -25,8 +25,8 @@ func printAutopilot(ui *output.UI, conf api.AutopilotConfig) error {
 	}, fmt.Sprint(conf.ModifyIndex))
 }
 
-func (e *env) autopilotGet() *cobra.Command {
-	return e.apiCommand("get-config", "Show autopilot's settings",
+func autopilotGet(e *env) *cobra.Command {
+	return apiCommand(e, "get-config", "Show autopilot's settings",
 		"Prints the settings that control when servers become voters and when they are removed.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			conf, err := client.AutopilotConfig(ctx)
@@ -37,7 +37,7 @@ func (e *env) autopilotGet() *cobra.Command {
 		})
 }
 
-func (e *env) autopilotSet() *cobra.Command {
+func autopilotSet(e *env) *cobra.Command {
 	var flags sheaf.Autopilot
 
 	c := newCommand("set-config", "Change autopilot's settings",
@@ -87,8 +87,8 @@ func (e *env) autopilotSet() *cobra.Command {
 	return c
 }
 
-func (e *env) autopilotState() *cobra.Command {
-	return e.apiCommand("state", "Show whether the servers are healthy",
+func autopilotState(e *env) *cobra.Command {
+	return apiCommand(e, "state", "Show whether the servers are healthy",
 		"Prints each server's health as the leader sees it, and how many servers can fail without losing the quorum.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			s, err := client.AutopilotState(ctx)

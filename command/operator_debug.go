@@ -15,10 +15,10 @@ import (
 // maxDebugDuration limits how long a bundle is collected; it is also the longest CPU profile.
 const maxDebugDuration = time.Minute
 
-func (e *env) operatorDebug() *cobra.Command {
+func operatorDebug(e *env) *cobra.Command {
 	var file string
 	var duration time.Duration
-	c := e.apiCommand("debug", "Collect diagnostics in a file",
+	c := apiCommand(e, "debug", "Collect diagnostics in a file",
 		"Writes a bundle with diagnostics of the connected agent: its configuration, members, servers, raft, metrics, health, its log\n"+
 			"during the collection, and profiles of heap, goroutines and CPU.\n"+
 			"The bundle contains no secrets, tokens or outputs, but names of jobs and nodes. errors.txt lists missing parts.",

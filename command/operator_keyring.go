@@ -12,23 +12,23 @@ import (
 )
 
 // operatorKeyring groups the steps of a key rotation: install a new key everywhere, use it, and remove the old one.
-func (e *env) operatorKeyring() *cobra.Command {
+func operatorKeyring(e *env) *cobra.Command {
 	return newGroup("keyring", "Manage the gossip encryption keys",
-		e.keyringList(),
-		e.keyringChange(api.KeyInstall, "KEY", "Install a key on all agents",
+		keyringList(e),
+		keyringChange(e, api.KeyInstall, "KEY", "Install a key on all agents",
 			"Installs a key on all agents, as the first step of a rotation: they can decrypt with it, but keep encrypting with the "+
 				"current key.\n"+
 				"`agent gossip keygen` creates keys."),
-		e.keyringChange(api.KeyUse, "KEY|ID", "Switch all agents to an installed key",
+		keyringChange(e, api.KeyUse, "KEY|ID", "Switch all agents to an installed key",
 			"Makes all agents encrypt with a key that is installed on all of them. Afterwards, add the key to their configurations, "+
 				"so that new agents can join."),
-		e.keyringChange(api.KeyRemove, "KEY|ID", "Remove a key from all agents",
+		keyringChange(e, api.KeyRemove, "KEY|ID", "Remove a key from all agents",
 			"Removes a key that no agent encrypts with any more. Agents that missed the rotation can then no longer join."),
 	)
 }
 
-func (e *env) keyringList() *cobra.Command {
-	return e.apiCommand("list", "List the keys that the agents have",
+func keyringList(e *env) *cobra.Command {
+	return apiCommand(e, "list", "List the keys that the agents have",
 		"Lists the IDs of the gossip encryption keys, how many agents have each, and how many encrypt with it.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			report, err := client.Keyring(ctx)
@@ -39,8 +39,8 @@ func (e *env) keyringList() *cobra.Command {
 		})
 }
 
-func (e *env) keyringChange(operation, placeholder, short, long string) *cobra.Command {
-	return e.apiCommand(operation+" "+placeholder, short, long,
+func keyringChange(e *env, operation, placeholder, short, long string) *cobra.Command {
+	return apiCommand(e, operation+" "+placeholder, short, long,
 		func(ctx context.Context, client *api.Client, key string) error {
 			report, err := client.ChangeKeyring(ctx, api.KeyringChange{Operation: operation, Key: key})
 			if err != nil {

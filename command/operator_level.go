@@ -10,8 +10,8 @@ import (
 	"github.com/sheaf-run/agent/api"
 )
 
-func (e *env) operatorLevel() *cobra.Command {
-	return e.apiCommand("level", "Show the level of the log's format, and the servers that hold it back",
+func operatorLevel(e *env) *cobra.Command {
+	return apiCommand(e, "level", "Show the level of the log's format, and the servers that hold it back",
 		"Prints the level of the log's format. New features need a higher level, which the leader sets as soon as all servers "+
 			"support it.\n"+
 			"Until then every server can be rolled back to its earlier version; afterwards earlier versions reject its data directory.",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sheaf-run/agent/api"
 	"github.com/sheaf-run/agent/command/term/exit"
+	"github.com/sheaf-run/agent/command/term/output"
 	"github.com/sheaf-run/agent/internal/hostpath"
 )
 
@@ -28,7 +29,7 @@ func serverRow(s api.Server) []string {
 	return []string{s.ID, s.Name, s.Address, state, fmt.Sprint(s.Voter), fmt.Sprint(s.Alive), healthy, lastContact, index}
 }
 
-func (e *env) raftListPeers() *cobra.Command {
+func raftListPeers(e *env) *cobra.Command {
 	return list[api.Server]{
 		fetch: func(client *api.Client, ctx context.Context, _ api.Read) ([]api.Server, api.Meta, error) {
 			peers, err := client.RaftPeers(ctx, false)
@@ -43,9 +44,9 @@ func (e *env) raftListPeers() *cobra.Command {
 			"responds from its own state, even without a leader. With ACLs, it must have had a leader since it started.")
 }
 
-func (e *env) raftRemovePeer() *cobra.Command {
+func raftRemovePeer(e *env) *cobra.Command {
 	var force bool
-	c := e.apiCommand("remove-peer ID", "Remove a lost server from the cluster",
+	c := apiCommand(e, "remove-peer ID", "Remove a lost server from the cluster",
 		"Removes a server that is permanently gone. To remove a running one, use `agent server leave`.",
 		func(ctx context.Context, client *api.Client, id string) error {
 			return client.RemovePeer(ctx, api.RemovePeer{ID: id, Force: force})
@@ -54,9 +55,9 @@ func (e *env) raftRemovePeer() *cobra.Command {
 	return c
 }
 
-func (e *env) raftTransfer() *cobra.Command {
+func raftTransfer(e *env) *cobra.Command {
 	var id string
-	c := e.apiCommand("transfer-leadership", "Transfer leadership to another server",
+	c := apiCommand(e, "transfer-leadership", "Transfer leadership to another server",
 		"Transfers leadership to the given voter, or to the one with the most complete log. Work continues, and clients find the "+
 			"new leader automatically.",
 		func(ctx context.Context, client *api.Client, _ string) error {
@@ -66,7 +67,7 @@ func (e *env) raftTransfer() *cobra.Command {
 	return c
 }
 
-func (e *env) raftReset() *cobra.Command {
+func raftReset(ui *output.UI) *cobra.Command {
 	var dir string
 	var force bool
 	c := newCommand("reset", "Reset a server with a corrupt store",
@@ -81,11 +82,11 @@ func (e *env) raftReset() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if ok, err := e.ui.Encode(map[string]string{"moved": newPath}, newPath); ok {
+			if ok, err := ui.Encode(map[string]string{"moved": newPath}, newPath); ok {
 				return err
 			}
-			e.ui.Println("moved to", newPath)
-			e.ui.Hintf("start the server now; delete the moved directory once `agent operator raft list-peers` shows the server as a voter")
+			ui.Println("moved to", newPath)
+			ui.Hintf("start the server now; delete the moved directory once `agent operator raft list-peers` shows the server as a voter")
 			return nil
 		})
 	c.Flags().StringVar(&dir, "data-dir", "", "the agent's data `DIR`, as in its configuration")
@@ -93,7 +94,7 @@ func (e *env) raftReset() *cobra.Command {
 	return c
 }
 
-func (e *env) raftRecover() *cobra.Command {
+func raftRecover(ui *output.UI) *cobra.Command {
 	var dir string
 	var peers []string
 	c := newCommand("recover", "Recover a cluster from the remaining servers",
@@ -122,7 +123,7 @@ func (e *env) raftRecover() *cobra.Command {
 			if len(addresses) == 0 {
 				return exit.Usagef("list every remaining server: -peer ID=HOST:PORT")
 			}
-			log, err := newLogger(e.ui.Stderr, "warn")
+			log, err := newLogger(ui.Stderr, "warn")
 			if err != nil {
 				return err
 			}
@@ -130,11 +131,11 @@ func (e *env) raftRecover() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if ok, err := e.ui.Encode(map[string]uint64{"index": index}, fmt.Sprint(index)); ok {
+			if ok, err := ui.Encode(map[string]uint64{"index": index}, fmt.Sprint(index)); ok {
 				return err
 			}
-			e.ui.Println("recovered at index", index)
-			e.ui.Hintf("run the same command on the other servers in the list, then start all of them")
+			ui.Println("recovered at index", index)
+			ui.Hintf("run the same command on the other servers in the list, then start all of them")
 			return nil
 		})
 	c.Flags().StringVar(&dir, "data-dir", "", "the agent's data `DIR`, as in its configuration")

@@ -14,8 +14,8 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
-func (e *env) snapshotSave() *cobra.Command {
-	return e.apiCommand("save FILE", "Save a snapshot of the state to a file",
+func snapshotSave(e *env) *cobra.Command {
+	return apiCommand(e, "save FILE", "Save a snapshot of the state to a file",
 		"Saves the servers' replicated state: jobs, runs, nodes, secrets (sealed), tokens, settings. It does not include outputs, "+
 			"which are on the clients.\n"+
 			"FILE appears only after its digest has been verified.",
@@ -46,7 +46,7 @@ func (e *env) snapshotSave() *cobra.Command {
 // isSnapshot reports whether a file begins like a snapshot.
 func isSnapshot(head []byte) bool { return bytes.HasPrefix(head, []byte("sheaf-raft-snapshot ")) }
 
-func (e *env) snapshotInspect() *cobra.Command {
+func snapshotInspect(ui *output.UI) *cobra.Command {
 	return newCommand("inspect FILE", "Show the contents of a snapshot",
 		"Verifies a snapshot file and prints a summary of its contents. This needs no agent.",
 		func(_ *cobra.Command, args []string) error {
@@ -54,7 +54,7 @@ func (e *env) snapshotInspect() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printSnapshot(e.ui, info)
+			return printSnapshot(ui, info)
 		})
 }
 
@@ -71,9 +71,9 @@ func printSnapshot(ui *output.UI, s api.SnapshotInfo) error {
 	return ui.Table(rows)
 }
 
-func (e *env) snapshotRestore() *cobra.Command {
+func snapshotRestore(e *env) *cobra.Command {
 	var force bool
-	c := e.apiCommand("restore FILE", "Restore the state from a snapshot",
+	c := apiCommand(e, "restore FILE", "Restore the state from a snapshot",
 		"Replaces the state of all servers with a snapshot. Clients stop the tasks of runs that are not in it, and keep those runs' "+
 			"results for a week.\n"+
 			"The file is verified first: a corrupt one changes nothing. The leader saves the old state to server/replaced in its "+

@@ -20,10 +20,10 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) partitionList() *cobra.Command {
+func partitionList(e *env) *cobra.Command {
 	var page pageFlags
 	var order, state string
-	c := e.runCommand("list JOB", "List a run's partitions", "Lists a run's partitions.",
+	c := runIDCommand(e, "list JOB", "List a run's partitions", "Lists a run's partitions.",
 		func(ctx context.Context, client *api.Client, run string) error {
 			compare, ok := partitionOrders[order]
 			if !ok {
@@ -123,8 +123,8 @@ func formatExitCode(code *int) string {
 	return strconv.Itoa(*code)
 }
 
-func (e *env) partitionStatus() *cobra.Command {
-	c := e.partitionCommand("status JOB/PARTITION", "Show a partition", "Shows a partition and, if any failed, its attempts.",
+func partitionStatus(e *env) *cobra.Command {
+	c := partitionCommand(e, "status JOB/PARTITION", "Show a partition", "Shows a partition and, if any failed, its attempts.",
 		func(ctx context.Context, client *api.Client, run string, index int) error {
 			p, _, err := client.Partition(ctx, run, index, api.Read{})
 			if err != nil {

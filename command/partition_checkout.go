@@ -16,7 +16,7 @@ import (
 
 func partitionCheckout(e *env) *cobra.Command {
 	var dir string
-	c := e.partitionCommand("checkout JOB/PARTITION DIR", "Copy a partition to a directory, to debug it",
+	c := partitionCommand(e, "checkout JOB/PARTITION DIR", "Copy a partition to a directory, to debug it",
 		"Writes a partition's inputs, the job's files and a script, run.sh, with the partition's command and variables to a new or empty "+
 			"directory. Secrets are left out.",
 		func(ctx context.Context, client *api.Client, run string, index int) error {

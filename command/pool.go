@@ -29,7 +29,7 @@ func poolCommands(e *env) *cobra.Command {
 
 func poolToken(e *env) *cobra.Command {
 	var req api.JoinTokenRequest
-	c := e.apiCommand("token POOL", "Create a join token",
+	c := apiCommand(e, "token POOL", "Create a join token",
 		"Prints a token with which any number of machines join a pool. It cannot be shown again.\n\n"+
 			"  (umask 077; agent pool token spot -namespace team,ci -ttl 8h > token)\n\n"+
 			"Its clients run the jobs of the namespaces in -namespace, a list with commas. Whoever has the token can read the secrets "+
@@ -76,7 +76,7 @@ func poolTokens(e *env) *cobra.Command {
 }
 
 func poolRevoke(e *env) *cobra.Command {
-	return e.apiCommand("revoke ID", "Revoke a join token",
+	return apiCommand(e, "revoke ID", "Revoke a join token",
 		"Deletes a join token. Its clients are disconnected and exit, and their work continues on other nodes.",
 		func(ctx context.Context, client *api.Client, id string) error {
 			if token, err := tunnel.ParseToken(id); err == nil { // keep the secret out of URLs and the audit log

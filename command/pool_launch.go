@@ -29,7 +29,7 @@ const launchTokenTTL = 48 * time.Hour
 
 func poolApply(e *env) *cobra.Command {
 	var ifMissing bool
-	c := e.apiCommand("apply FILE", "Create or change a pool",
+	c := apiCommand(e, "apply FILE", "Create or change a pool",
 		"Stores the pools of a file, or of stdin for -. The leader then computes how many nodes each should have. "+
 			"Applying a pool again resumes its paused launcher.\n\n"+
 			"  pool \"spot\" {\n    max = 20\n    node {\n      cores  = 8\n      memory = \"32GiB\"\n    }\n"+
@@ -90,7 +90,7 @@ func poolList(e *env) *cobra.Command {
 }
 
 func poolStatus(e *env) *cobra.Command {
-	return e.apiCommand("status POOL", "Show the demand of a pool",
+	return apiCommand(e, "status POOL", "Show the demand of a pool",
 		"Shows how many nodes a pool should have, what its launcher is doing, and why waiting runs do not count for it.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			p, err := client.Pool(ctx, name)
@@ -119,7 +119,7 @@ func poolStatus(e *env) *cobra.Command {
 }
 
 func poolDelete(e *env) *cobra.Command {
-	return e.apiCommand("delete POOL", "Delete a pool",
+	return apiCommand(e, "delete POOL", "Delete a pool",
 		"Deletes a pool. Its launcher cancels the queued launches and exits. Its nodes stay until they are idle, and its join tokens "+
 			"until they expire.",
 		func(ctx context.Context, client *api.Client, name string) error { return client.DeletePool(ctx, name) })
@@ -128,7 +128,7 @@ func poolDelete(e *env) *cobra.Command {
 func poolRun(e *env) *cobra.Command {
 	var tokenFile string
 	var servers, binaries []string
-	c := e.apiCommand("run POOL", "Start the nodes that a pool needs",
+	c := apiCommand(e, "run POOL", "Start the nodes that a pool needs",
 		"Runs the launcher of a stored pool with your own credentials, until it is interrupted. It starts nodes while work waits, "+
 			"and cancels queued launches that are no longer needed. Nodes leave by themselves when they are idle. "+
 			"Stopping it cancels nothing, and the next one finds the launches again; only pods and nodes over SSH leave with it.",
@@ -136,7 +136,7 @@ func poolRun(e *env) *cobra.Command {
 			if tokenFile != "" && len(servers) > 0 {
 				return exit.Usagef("-server has no effect with -token-file: the token has the addresses")
 			}
-			token, err := tokenFromFile(e, client, tokenFile)
+			token, err := tokenFromFile(e.ui, client, tokenFile)
 			if err != nil {
 				return err
 			}
@@ -201,7 +201,7 @@ func supplyPods(ctx context.Context, ui *output.UI, s *kube.Supplier) error {
 }
 
 // tokenFromFile returns a function that reads a join token from a file, which may be replaced meanwhile. Without a file it returns nil.
-func tokenFromFile(e *env, client *api.Client, file string) (func(context.Context) (string, error), error) {
+func tokenFromFile(ui *output.UI, client *api.Client, file string) (func(context.Context) (string, error), error) {
 	if file == "" {
 		return nil, nil
 	}
@@ -209,7 +209,7 @@ func tokenFromFile(e *env, client *api.Client, file string) (func(context.Contex
 		return nil, exit.Usagef("-token-file: a launcher reads the token for each launch\nsave it in a file")
 	}
 	return func(ctx context.Context) (string, error) {
-		content, err := userfile.Read(file, e.ui.Stdin, tunnel.MaxToken)
+		content, err := userfile.Read(file, ui.Stdin, tunnel.MaxToken)
 		if err != nil {
 			return "", exit.Usagef("-token-file: %v", redactToken(err, file))
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestRenameProgram(t *testing.T) {
-	root := newEnv("test", new(output.UI)).root()
+	root := rootCommand(newEnv("test", new(output.UI)))
 	for message, want := range map[string]string{
 		"see `agent -help`, or: agent job list\n  agent [command]": "see `sheaf -help`, or: sheaf job list\n  sheaf [command]",
 		"to continue: agent run -resume -- agent run x":            "to continue: sheaf run -resume -- agent run x",

@@ -22,7 +22,7 @@ func quotaCommands(e *env) *cobra.Command {
 
 func quotaApply(e *env) *cobra.Command {
 	var limit, guarantee []string
-	c := e.apiCommand("apply NAMESPACE", "Set the quota of a namespace",
+	c := apiCommand(e, "apply NAMESPACE", "Set the quota of a namespace",
 		"Replaces the whole quota of a namespace in one region, and prints it. Running work continues above a new limit.\n\n"+
 			"  agent quota apply ml -limit cores=64,memory=256GiB,nvidia.com/gpu=8,stored=2TiB -guarantee cores=16,nvidia.com/gpu=2",
 		func(ctx context.Context, client *api.Client, namespace string) (err error) {
@@ -167,7 +167,7 @@ func quotaList(e *env) *cobra.Command {
 }
 
 func quotaStatus(e *env) *cobra.Command {
-	return e.apiCommand("status [NAMESPACE]", "Show the use and the quota of a namespace",
+	return apiCommand(e, "status [NAMESPACE]", "Show the use and the quota of a namespace",
 		"Shows the use, guarantee and limit of each resource, by default for the selected namespace. It warns about guarantees that "+
 			"the nodes cannot satisfy.",
 		func(ctx context.Context, client *api.Client, namespace string) error {
@@ -180,7 +180,7 @@ func quotaStatus(e *env) *cobra.Command {
 }
 
 func quotaDelete(e *env) *cobra.Command {
-	return e.apiCommand("delete NAMESPACE", "Remove the quota of a namespace",
+	return apiCommand(e, "delete NAMESPACE", "Remove the quota of a namespace",
 		"Removes the limits and guarantees of a namespace in one region.",
 		func(ctx context.Context, client *api.Client, namespace string) error {
 			return client.DeleteQuota(ctx, namespace)

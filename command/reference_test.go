@@ -26,7 +26,7 @@ func TestReferencePage(t *testing.T) {
 	var page strings.Builder
 	page.WriteString("# Commands and flags\n\nThis page is generated from the help texts. `agent help COMMAND` adds a description and " +
 		"examples, and\n[Command line](commands.md) has the exit codes and variables. These flags apply to all commands:\n")
-	root := newEnv("", &output.UI{}).root()
+	root := rootCommand(newEnv("", &output.UI{}))
 	writeFlags(&page, root.PersistentFlags())
 	writeCommands(&page, root)
 	if *updateReference {

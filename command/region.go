@@ -15,8 +15,8 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) regionList() *cobra.Command {
-	return e.apiCommand("list", "List the regions of the federation",
+func regionList(e *env) *cobra.Command {
+	return apiCommand(e, "list", "List the regions of the federation",
 		"Lists the regions, their servers, and whether requests get through to them from the responding region.\n"+
 			"To see the regions from another one, add -region.",
 		func(ctx context.Context, client *api.Client, _ string) error {

@@ -11,8 +11,8 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
-func (e *env) regionAccept() *cobra.Command {
-	return e.apiCommand("accept REGION", "Accept work again from a region that was restored",
+func regionAccept(e *env) *cobra.Command {
+	return apiCommand(e, "accept REGION", "Accept work again from a region that was restored",
 		"After a region was restored from a snapshot, or rebuilt as another cluster, it may have forgotten runs whose outputs are "+
 			"stored here.\n"+
 			"This region rejects work from REGION until you run this command. It then deletes its stored outputs of runs that "+
@@ -26,9 +26,9 @@ func (e *env) regionAccept() *cobra.Command {
 		})
 }
 
-func (e *env) regionRemove() *cobra.Command {
+func regionRemove(e *env) *cobra.Command {
 	var yes, force bool
-	c := e.apiCommand("remove REGION", "Remove a region that is permanently gone",
+	c := apiCommand(e, "remove REGION", "Remove a region that is permanently gone",
 		"Releases all claims of a region that cannot be reached, and makes the servers of this region forget it. Another cluster "+
 			"may then use its name.\n"+
 			"Other regions keep their claims: remove it in each of them, with -region.",

@@ -31,14 +31,14 @@ A command of one argument runs in bash. Values are always data, never code.
 
 With a jobspec instead of a command, it runs the jobs of that file, and of those only what changed. -o then writes DIR/JOB/OUTPUT/.`
 
-func (e *env) run() *cobra.Command {
-	env := target.Env{UI: e.ui, Builder: e.newBuilder(), WithAgent: e.withAgent, Conn: e.conn}
+func agentRun(e *env) *cobra.Command {
+	env := target.Env{UI: e.ui, Builder: newBuilder(e), WithAgent: e.withAgent, Conn: e.conn}
 	env.Linger = func(ctx context.Context) func() {
 		e.hostsAgent.Store(true)
 		context.AfterFunc(ctx, func() { signal.Reset(os.Interrupt) }) // a second Ctrl-C ends long downloads
 		return localagent.TerminateOnHangup()
 	}
-	env.Submit = e.newSubmitter().Send
+	env.Submit = newSubmitter(e).Send
 	c := newCommand("run [ITEM...] [flags] -- CMD... | run FILE", "Run a command on many files", runHelp, nil)
 	c.Args = nil
 	c.Annotations = map[string]string{takesPaths: "true"}

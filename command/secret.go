@@ -18,7 +18,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) secretPut() *cobra.Command {
+func secretPut(e *env) *cobra.Command {
 	var file string
 	var jobs []string
 	var grant, trim bool
@@ -96,7 +96,7 @@ func describeJobPatterns(patterns []string) string {
 	return strings.Join(patterns, ", ")
 }
 
-func (e *env) secretList() *cobra.Command {
+func secretList(e *env) *cobra.Command {
 	return list[sheaf.SecretStub]{
 		fetch: func(client *api.Client, ctx context.Context, r api.Read) ([]sheaf.SecretStub, api.Meta, error) {
 			return client.Secrets(ctx, "", r)
@@ -112,15 +112,15 @@ func (e *env) secretList() *cobra.Command {
 		"Lists the secrets of a namespace, or with -namespace '*', of all namespaces that the token can read.")
 }
 
-func (e *env) secretDelete() *cobra.Command {
-	return e.apiCommand("delete NAME", "Delete a secret",
+func secretDelete(e *env) *cobra.Command {
+	return apiCommand(e, "delete NAME", "Delete a secret",
 		"Deletes a secret. Runs that already have it on a node keep it there; on other nodes, they fail.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			return client.DeleteSecret(ctx, "", name)
 		})
 }
 
-func (e *env) secretKeygen() *cobra.Command {
+func secretKeygen(ui *output.UI) *cobra.Command {
 	return newCommand("keygen", "Create an encryption key for secrets",
 		"Prints a new key, one line for the file set as server { secrets_key_file = \"…\" }. All servers of a region need the same "+
 			"file, with mode 0600.\n\n"+
@@ -129,13 +129,13 @@ func (e *env) secretKeygen() *cobra.Command {
 			"server, run `agent secret reseal`, and remove the old one. "+
 			"Servers read the file for each use, so no restart is needed. Old snapshots need the old key.",
 		func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintln(e.ui.Stdout, seal.NewKey())
+			_, err := fmt.Fprintln(ui.Stdout, seal.NewKey())
 			return err
 		})
 }
 
-func (e *env) secretReseal() *cobra.Command {
-	return e.apiCommand("reseal", "Re-encrypt all secrets with the newest key",
+func secretReseal(e *env) *cobra.Command {
+	return apiCommand(e, "reseal", "Re-encrypt all secrets with the newest key",
 		"Makes the leader re-encrypt all secrets that are not sealed with the first key in its file.",
 		func(ctx context.Context, client *api.Client, _ string) error {
 			reply, err := client.ResealSecrets(ctx)

@@ -11,7 +11,7 @@ import (
 	"github.com/sheaf-run/agent/api"
 )
 
-func (e *env) serverMembers() *cobra.Command {
+func serverMembers(e *env) *cobra.Command {
 	return list[api.Member]{
 		fetch: func(client *api.Client, ctx context.Context, _ api.Read) ([]api.Member, api.Meta, error) {
 			members, err := client.Members(ctx)
@@ -41,7 +41,7 @@ func markLeader(ctx context.Context, client *api.Client, members []api.Member) {
 	}
 }
 
-func (e *env) serverLeave() *cobra.Command {
+func serverLeave(e *env) *cobra.Command {
 	return newCommand("leave", "Remove the agent from the cluster and stop it",
 		"Removes the connected agent from the cluster and stops it. A server first transfers its leadership and leaves the raft "+
 			"configuration.\n"+

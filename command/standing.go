@@ -15,9 +15,9 @@ import (
 )
 
 // standingCommand returns a command that reads or changes a standing job, and prints it.
-func (e *env) standingCommand(use, short, long string,
+func standingCommand(e *env, use, short, long string,
 	call func(ctx context.Context, client *api.Client, name string) (sheaf.Standing, error)) *cobra.Command {
-	return e.apiCommand(use, short, long, func(ctx context.Context, client *api.Client, name string) error {
+	return apiCommand(e, use, short, long, func(ctx context.Context, client *api.Client, name string) error {
 		job, err := call(ctx, client, name)
 		if err != nil {
 			return err
@@ -26,9 +26,9 @@ func (e *env) standingCommand(use, short, long string,
 	})
 }
 
-func (e *env) standingStatus() *cobra.Command {
+func standingStatus(e *env) *cobra.Command {
 	var all bool
-	c := e.standingCommand("status NAME", "Show a standing job's next start, latest run and skipped starts",
+	c := standingCommand(e, "status NAME", "Show a standing job's next start, latest run and skipped starts",
 		"Shows a standing job, with its slices that are not done.",
 		func(ctx context.Context, client *api.Client, name string) (sheaf.Standing, error) {
 			if all {
@@ -40,23 +40,23 @@ func (e *env) standingStatus() *cobra.Command {
 	return c
 }
 
-func (e *env) standingPause() *cobra.Command {
-	return e.standingCommand("pause NAME", "Pause the schedule of a standing job",
+func standingPause(e *env) *cobra.Command {
+	return standingCommand(e, "pause NAME", "Pause the schedule of a standing job",
 		"Starts no runs until the job is resumed. Active runs continue, and starts that are due meanwhile are skipped.",
 		func(ctx context.Context, client *api.Client, name string) (sheaf.Standing, error) {
 			return client.PauseStanding(ctx, "", name, true)
 		})
 }
 
-func (e *env) standingResume() *cobra.Command {
-	return e.standingCommand("resume NAME", "Resume the schedule of a standing job", "Continues the schedule with the next start.",
+func standingResume(e *env) *cobra.Command {
+	return standingCommand(e, "resume NAME", "Resume the schedule of a standing job", "Continues the schedule with the next start.",
 		func(ctx context.Context, client *api.Client, name string) (sheaf.Standing, error) {
 			return client.PauseStanding(ctx, "", name, false)
 		})
 }
 
-func (e *env) standingDelete() *cobra.Command {
-	return e.apiCommand("delete NAME", "Delete a standing job", "Deletes a standing job. Its runs stay, and active ones continue.",
+func standingDelete(e *env) *cobra.Command {
+	return apiCommand(e, "delete NAME", "Delete a standing job", "Deletes a standing job. Its runs stay, and active ones continue.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			job, _ := client.Standing(ctx, "", name) // the deletion reports errors
 			if err := client.DeleteStanding(ctx, "", name); err != nil {
@@ -70,9 +70,9 @@ func (e *env) standingDelete() *cobra.Command {
 		})
 }
 
-func (e *env) standingStart() *cobra.Command {
-	r := e.newSubmitter()
-	c := e.apiCommand("start NAME", "Start a run of a standing job",
+func standingStart(e *env) *cobra.Command {
+	r := newSubmitter(e)
+	c := apiCommand(e, "start NAME", "Start a run of a standing job",
 		"Starts a run now, independently of the schedule and even if it is paused, and shows its progress.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			if r.Dir != "" && !r.Detach {
@@ -92,7 +92,7 @@ func (e *env) standingStart() *cobra.Command {
 	return c
 }
 
-func (e *env) standingList() *cobra.Command {
+func standingList(e *env) *cobra.Command {
 	return list[sheaf.Standing]{
 		fetch: func(client *api.Client, ctx context.Context, r api.Read) ([]sheaf.Standing, api.Meta, error) {
 			return client.AllStanding(ctx, "", r)

@@ -19,7 +19,7 @@ func standingBackfill(e *env) *cobra.Command {
 	var b backfill.Backfill
 	var params flagjob.Params
 	var each, from, to string
-	c := e.apiCommand("backfill NAME", "Run the missing days of a standing pipeline",
+	c := apiCommand(e, "backfill NAME", "Run the missing days of a standing pipeline",
 		"Starts the topmost step of each slice that is missing, has failed, or is needed and gone, and waits for the jobs below. "+
 			"Without values, it takes every slice that has failed or is blocked. "+
 			"It exits with 3 if some are left, and can be repeated.\n\n"+
@@ -73,7 +73,7 @@ func eachDay(parameter, from, to string, fixed sheaf.Params) (list []sheaf.Param
 
 func standingSkip(e *env) *cobra.Command {
 	var params flagjob.Params
-	c := e.apiCommand("skip NAME", "Give up a day of a standing job",
+	c := apiCommand(e, "skip NAME", "Give up a day of a standing job",
 		"Gives up the slice with the values of -param, also in the jobs that wait for it. A start or new data bring it back.",
 		func(ctx context.Context, client *api.Client, name string) error {
 			values, err := params.Values()

@@ -28,7 +28,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) dev() *cobra.Command {
+func agentDev(e *env) *cobra.Command {
 	var dataDir, level, profile string
 	var clients int
 	var acls, open bool
@@ -63,7 +63,7 @@ func (e *env) dev() *cobra.Command {
 				opts.ServerDir = dir
 			}
 			return withCPUProfile(c.Context(), profile, func(ctx context.Context) error {
-				return e.runAgent(ctx, conf, opts)
+				return runAgent(ctx, e, conf, opts)
 			})
 		})
 	c.Flags().StringVar(&dataDir, "data-dir", "", "keep the state in this `DIR` across restarts; default: a temporary one")
@@ -82,7 +82,7 @@ func bindPortFlags(c *cobra.Command, p *agent.Ports) {
 	c.Flags().IntVar(&p.Gossip, "gossip-port", agent.DefaultGossipPort, "port of gossip; 0 picks a free one")
 }
 
-func (e *env) start() *cobra.Command {
+func agentStart(e *env) *cobra.Command {
 	var files []string
 	var profile string
 	var roles roleFlags
@@ -93,7 +93,7 @@ func (e *env) start() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return withCPUProfile(c.Context(), profile, func(ctx context.Context) error { return e.startAgent(ctx, conf) })
+			return withCPUProfile(c.Context(), profile, func(ctx context.Context) error { return startConfigured(ctx, e, conf) })
 		})
 	c.Flags().StringArrayVar(&files, "config", nil, "configuration `FILE`, or a folder with *.hcl files; may be repeated")
 	roles.bind(c)
@@ -101,7 +101,7 @@ func (e *env) start() *cobra.Command {
 	return c
 }
 
-func (e *env) startAgent(ctx context.Context, conf agent.Config) error {
+func startConfigured(ctx context.Context, e *env, conf agent.Config) error {
 	if conf.Server != nil && conf.Server.Enabled || conf.Cluster != nil && conf.Cluster.Role == string(sheaf.MemberServer) {
 		paceCollector(serverGCPercent, false)
 	} else {
@@ -109,7 +109,7 @@ func (e *env) startAgent(ctx context.Context, conf agent.Config) error {
 	}
 	for {
 		agentCtx, cancel := context.WithCancel(ctx)
-		err := e.runAgent(agentCtx, conf, agent.Options{})
+		err := runAgent(agentCtx, e, conf, agent.Options{})
 		cancel()
 		if !errors.Is(err, agent.ErrMoved) {
 			return err
@@ -149,7 +149,7 @@ func (f *roleFlags) load(files []string) (agent.Config, error) {
 	return conf, err
 }
 
-func (e *env) configCheck() *cobra.Command {
+func configCheck(ui *output.UI) *cobra.Command {
 	var roles roleFlags
 	c := newCommand("check PATH...", "Check the configuration of an agent",
 		"Reads files and folders as `agent start -config` does, with the keys that they name, and reports what that would reject.\n"+
@@ -160,10 +160,10 @@ func (e *env) configCheck() *cobra.Command {
 			if err == nil {
 				var warnings []string
 				warnings, err = agent.Check(conf)
-				e.ui.Warn(warnings...)
+				ui.Warn(warnings...)
 			}
 			if err == nil && slices.ContainsFunc(args, isServiceConfig) {
-				err = e.checkAsServiceUser(c.Context(), conf.DataDir)
+				err = checkAsServiceUser(c.Context(), ui, conf.DataDir)
 			}
 			if err != nil && exit.Code(err) != exit.Usage {
 				return exit.Usagef("%v", err)
@@ -180,8 +180,8 @@ func isServiceConfig(path string) bool {
 }
 
 // checkAsServiceUser repeats this command as the user of the service, who may read less than root.
-func (e *env) checkAsServiceUser(ctx context.Context, dataDir string) error {
-	cmd := cluster.AsServiceUser(ctx, dataDir, e.ui.Args...)
+func checkAsServiceUser(ctx context.Context, ui *output.UI, dataDir string) error {
+	cmd := cluster.AsServiceUser(ctx, dataDir, ui.Args...)
 	if cmd == nil {
 		return nil
 	}
@@ -205,7 +205,7 @@ func newLogger(w io.Writer, level string) (*slog.Logger, error) {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: l})), nil
 }
 
-func (e *env) runAgent(ctx context.Context, conf agent.Config, opts agent.Options) error {
+func runAgent(ctx context.Context, e *env, conf agent.Config, opts agent.Options) error {
 	e.hostsAgent.Store(true)
 	log, err := newLogger(e.ui.Stderr, conf.LogLevel)
 	if err != nil {
@@ -230,7 +230,7 @@ func (e *env) runAgent(ctx context.Context, conf agent.Config, opts agent.Option
 				hintDev(e.ui, conf, opts, a)
 			}
 			if conf.Cluster != nil {
-				e.describeMember(ctx, conf)
+				describeMember(ctx, e.ui, conf)
 			}
 		}
 	}()

@@ -10,11 +10,11 @@ import (
 	"github.com/sheaf-run/agent/command/term/output"
 )
 
-func (e *env) stateList() *cobra.Command {
+func stateList(ui *output.UI) *cobra.Command {
 	return newCommand("list", "List the commands whose finished work is remembered",
 		"Lists the state that commands, pipelines and Python keep on this machine, the last used first.",
 		func(*cobra.Command, []string) error {
-			list := e.ui.NewList("ID", "SIZE", "USED", "DIRECTORY", "OUTPUT", "COMMAND")
+			list := ui.NewList("ID", "SIZE", "USED", "DIRECTORY", "OUTPUT", "COMMAND")
 			for _, s := range statedir.List() {
 				err := list.Add(s, s.ID, s.ID, output.Bytes(s.Bytes), s.Used.Format(time.DateOnly), cmp.Or(s.Dir, "-"), cmp.Or(s.Out, "-"),
 					cmp.Or(s.Command, "-"))
@@ -26,14 +26,14 @@ func (e *env) stateList() *cobra.Command {
 		})
 }
 
-func (e *env) stateRemove() *cobra.Command {
+func stateRemove() *cobra.Command {
 	return newCommand("remove ID", "Forget the finished work of a command",
 		"Removes a state of `agent state list`. Files in -o stay, but the next -resume runs all items again, "+
 			"also those that their tasks have already edited.",
 		func(_ *cobra.Command, args []string) error { return statedir.Remove(args[0]) })
 }
 
-func (e *env) stateMove() *cobra.Command {
+func stateMove() *cobra.Command {
 	return newCommand("move OLD", "Take over the finished work of a directory that has moved here",
 		"Gives the state of the directory OLD, and of those below it, to the working directory. State follows most renames by itself. "+
 			"Run this after a move to another disk, on NFS or Windows, or if only 0.5.0 has run there.",

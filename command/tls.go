@@ -26,7 +26,7 @@ const (
 	maxDays    = 100 * 365
 )
 
-func (e *env) tlsInit() *cobra.Command {
+func tlsInit(ui *output.UI) *cobra.Command {
 	var dir string
 	var days int
 	c := newCommand("init", "Create the cluster's certificate authority (CA)",
@@ -42,10 +42,10 @@ func (e *env) tlsInit() *cobra.Command {
 				return err
 			}
 			cert, key := filepath.Join(dir, caCertFile), filepath.Join(dir, caKeyFile)
-			if err := writePair(e.ui, pair, cert, key); err != nil {
+			if err := writePair(ui, pair, cert, key); err != nil {
 				return err
 			}
-			e.ui.Hintf("to create certificates with it: agent tls cert -server -name NAME -ip ADDRESS%s", dirFlag(dir))
+			ui.Hintf("to create certificates with it: agent tls cert -server -name NAME -ip ADDRESS%s", dirFlag(dir))
 			return nil
 		})
 	c.Flags().StringVar(&dir, "dir", ".", "the `DIR` for the files")
@@ -53,7 +53,7 @@ func (e *env) tlsInit() *cobra.Command {
 	return c
 }
 
-func (e *env) tlsCert() *cobra.Command {
+func tlsCert(ui *output.UI) *cobra.Command {
 	var dir, region, name string
 	var dns, ips []string
 	var days int
@@ -100,7 +100,7 @@ func (e *env) tlsCert() *cobra.Command {
 				return err
 			}
 			base := filepath.Join(dir, fmt.Sprintf("%s-%s-%s", region, role, name))
-			return writePair(e.ui, pair, base+".pem", base+"-key.pem")
+			return writePair(ui, pair, base+".pem", base+"-key.pem")
 		})
 	f := c.Flags()
 	f.BoolVar(&server, "server", false, "create a certificate for a server, or for an agent that is both server and client")
@@ -115,7 +115,7 @@ func (e *env) tlsCert() *cobra.Command {
 	return c
 }
 
-func (e *env) tlsShow() *cobra.Command {
+func tlsShow(ui *output.UI) *cobra.Command {
 	return newCommand("show FILE", "Show a certificate",
 		"Prints the subjects and expiry dates of the certificates in a file.",
 		func(_ *cobra.Command, args []string) error {
@@ -151,7 +151,7 @@ func (e *env) tlsShow() *cobra.Command {
 				aliases := strings.Join(slices.Concat(info.DNS, info.IPs), " ")
 				rows = append(rows, []string{info.Subject, role, info.Region, info.Name, info.Until.Format(time.DateOnly), aliases})
 			}
-			return e.ui.ResultTable(infos, rows, names...)
+			return ui.ResultTable(infos, rows, names...)
 		})
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/sheaf-run/agent/command/term/exit"
 )
 
-func (e *env) top() *cobra.Command {
+func showTop(e *env) *cobra.Command {
 	var filter string
-	c := e.apiCommand("top", "Watch runs, failures and nodes",
+	c := apiCommand(e, "top", "Watch runs, failures and nodes",
 		"Shows the runs, running, stuck and failed ones first, with standing jobs and nodes, and keeps them up to date.\n"+
 			"Without a terminal it prints them once.\n\nKeys:\n"+top.KeyHelp,
 		func(ctx context.Context, client *api.Client, _ string) error {

@@ -17,7 +17,7 @@ import (
 	"github.com/sheaf-run/agent/sheaf"
 )
 
-func (e *env) usage() *cobra.Command {
+func showUsage(e *env) *cobra.Command {
 	var q api.UsageQuery
 	var asCSV bool
 	c := newCommand("usage", "Show what runs have used and reserved",
@@ -33,7 +33,7 @@ func (e *env) usage() *cobra.Command {
 			if namespace != "" && namespace != connection.All {
 				e.ui.Hintf("only namespace %q, from -namespace or SHEAF_NAMESPACE; -namespace '*' shows all that you can read", namespace)
 			}
-			l := e.usageList(q, asCSV)
+			l := usageList(e, q, asCSV)
 			if e.conn.Config().Region == connection.All {
 				return l.printAllRegions(c.Context())
 			}
@@ -48,7 +48,7 @@ func (e *env) usage() *cobra.Command {
 }
 
 // usageList returns the list of the sums that a query selects.
-func (e *env) usageList(q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
+func usageList(e *env, q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 	if len(q.By) == 0 {
 		q.By = []string{"namespace"}
 	}
@@ -70,7 +70,7 @@ func (e *env) usageList(q api.UsageQuery, asCSV bool) list[sheaf.UsageSum] {
 		l.header = slices.Concat(q.By, []string{"runs", "attempts", "lost_attempts", "stopped_attempts", "cpu_hours", "core_hours",
 			"gib_hours", "device_hours", "peak_memory_bytes", "stored_bytes"})
 		l.row = func(u sheaf.UsageSum) []string { return append(keys(u), usageNumbers(u.UsageTotals)...) }
-		l.table = e.printCSV
+		l.table = func(rows [][]string) error { return printCSV(e.ui, rows) }
 		return l
 	}
 	for _, key := range q.By {
@@ -101,9 +101,9 @@ func usageNumbers(u sheaf.UsageTotals) (cells []string) {
 }
 
 // printCSV prints a table as CSV that is safe to open in a spreadsheet.
-func (e *env) printCSV(rows [][]string) error {
+func printCSV(ui *output.UI, rows [][]string) error {
 	rows[0][0] = strings.ToLower(rows[0][0]) // REGION
-	w := resulttable.NewWriter(e.ui.Stdout)
+	w := resulttable.NewWriter(ui.Stdout)
 	for _, row := range rows {
 		if err := w.Write(row); err != nil {
 			return err

@@ -30,7 +30,7 @@ type explanation struct {
 	*uptodate.Provenance
 }
 
-func (e *env) why() *cobra.Command {
+func showWhy(ui *output.UI) *cobra.Command {
 	return newCommand("why FILE", "Explain how a file was made",
 		"Prints the command of `agent run`, the item and the time that made a file, what the task read, and which of that has changed. "+
 			"It knows the commands that have run on this machine.",
@@ -49,7 +49,7 @@ func (e *env) why() *cobra.Command {
 			if err := statedir.FollowRenames(file); err != nil {
 				return err
 			}
-			found, err := e.findExplanation(c, origin.Dir, file)
+			found, err := findExplanation(ui, c, origin.Dir, file)
 			if err != nil {
 				return err
 			}
@@ -57,15 +57,15 @@ func (e *env) why() *cobra.Command {
 				return sheaf.NotFound.Errorf("no command is known to have written %q", args[0]).
 					WithHint("it knows the {out} and the traced files of commands that have run on this machine, and no jobspecs")
 			}
-			if ok, err := e.ui.Encode(found); ok {
+			if ok, err := ui.Encode(found); ok {
 				return err
 			}
-			return e.ui.Table(found.rows(origin.Dir))
+			return ui.Table(found.rows(origin.Dir))
 		})
 }
 
 // findExplanation asks the commands of the working directory, and those whose directory or -o has a file. The latest result wins.
-func (e *env) findExplanation(c *cobra.Command, cwd, file string) (found *explanation, err error) {
+func findExplanation(ui *output.UI, c *cobra.Command, cwd, file string) (found *explanation, err error) {
 	defer func() { _ = os.Chdir(cwd) }() // all paths of a journal begin at its directory
 	for path, d := range statedir.Commands() {
 		dir, out := string(d.Dir), d.Out
@@ -77,7 +77,7 @@ func (e *env) findExplanation(c *cobra.Command, cwd, file string) (found *explan
 			continue
 		}
 		p, err := uptodate.Explain(path, uptodate.Options{Context: c.Context(), Command: uptodate.Command{OutDir: out, Ignore: d.Ignore},
-			Warn: e.ui.WarnLines, OnRead: e.ui.Counter("read %s files")}, file)
+			Warn: ui.WarnLines, OnRead: ui.Counter("read %s files")}, file)
 		if err != nil {
 			return nil, err
 		}
