@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -104,146 +105,154 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	if err != nil {
 		return nil, err
 	}
-	stdin, err := devNull()
+	c := &child{pidfd: -1, inPlace: cfg.WorkDir != "", foreground: t.runsInForeground(), tracing: t.tracing}
+	stdin, err := t.chooseStdin(feed)
 	if err != nil {
 		return nil, err
 	}
-	shell, runtime := t.session.driver.shell(), t.session.driver.Runtime
-	inPlace, foreground := cfg.WorkDir != "", shell != nil && shell.Stdin != nil
-	if foreground {
-		stdin = shell.Stdin
-	}
-	if feed != nil {
-		stdin = feed.reader
-	}
-	hasDaemon := t.session.driver.RuntimeHasDaemon
-	foreground = foreground && !hasDaemon
 	logs, err := drivers.OpenWorkerLogs(e.start)
 	if err != nil {
 		return nil, err
 	}
 	defer logs.Close()
 	if logs == nil { // for workers, the client calls it
-		if err := beforeAttempt(shell, e.start.GetEnv()); err != nil {
+		if err := beforeAttempt(t.session.driver.shell(), e.start.GetEnv()); err != nil {
 			return nil, err
 		}
 	}
-	if t.group != nil {
-		if err := t.group.Limit(cgroup.Limits{Memory: e.start.GetMemoryBytes(), Pids: e.start.GetPids(),
-			CPUMHz: e.start.GetCpuMhz()}); err != nil {
-			return nil, err
-		}
-		t.group.Reset()
+	if err := t.limitGroup(e.start); err != nil {
+		return nil, err
 	}
-	in, mounts, err := drivers.CutWorkingDir(e.start.GetMounts())
+	files, err := t.openFilesystem(e.start, cfg.WorkDir)
 	if err != nil {
 		return nil, err
 	}
-	dir := cfg.WorkDir
-	if dir == "." {
-		dir = t.session.callerDir
+	defer files.close()
+	c.dir, c.workDir = files.dir, files.workDir
+	if err := c.openPipes(); err != nil {
+		return nil, err
 	}
-	if inPlace && !filepath.IsAbs(dir) {
-		return nil, fmt.Errorf("work_dir %q is not absolute", cfg.WorkDir)
+	stdout, stderr := logs.Or(c.writers[0], c.writers[1])
+	attr := t.processAttributes(c, stdin.Fd(), uintptr(stdout), uintptr(stderr))
+	t.registerFork(e, c)
+	if err := t.forkChild(e, c, cfg, files, attr); err != nil {
+		unprotect(e)
+		c.abandon()
+		return nil, err
 	}
-	if !inPlace || shell == nil || runtime != nil { // otherwise the task needs no directory of the slot
-		if dir, err = t.prepareDirs(cmp.Or(dir, in.Output, e.start.GetWorkDir())); err != nil {
-			return nil, err
-		}
+	t.registerChild(e, c)
+	return c, nil
+}
+
+// runsInForeground reports whether programs share this process's session, so that they can read its terminal.
+func (t *slot) runsInForeground() bool {
+	shell := t.session.driver.shell()
+	return shell != nil && shell.Stdin != nil && !t.session.driver.RuntimeHasDaemon
+}
+
+func (t *slot) chooseStdin(feed *feeder) (*os.File, error) {
+	switch shell := t.session.driver.shell(); {
+	case feed != nil:
+		return feed.reader, nil
+	case shell != nil && shell.Stdin != nil:
+		return shell.Stdin, nil
 	}
-	hostDir, isolated := dir, t.session.driver.isolation != nil
-	if isolated {
-		if dir, mounts, err = t.isolate(e.start, dir, inPlace, mounts); err != nil {
-			return nil, err
-		}
+	return devNull()
+}
+
+// limitGroup prepares the slot's cgroup, if it has one.
+func (t *slot) limitGroup(start *driverpb.Start) error {
+	if t.group == nil {
+		return nil
 	}
-	t.setPlace(hostDir, inPlace, mounts)
-	defaults := t.defaultEnv
-	if t.hostNS >= 0 {
-		files, err := detachFiles(in.Files)
-		defer closeMounts(files)
-		if err != nil {
-			return nil, err
-		}
-		leave, err := t.enterView(e.start.GetHandle(), mounts, len(files) > 0)
-		defer leave()
-		if err != nil {
-			return nil, err
-		}
-		if len(mounts) > 0 && t.tmp != nil {
-			dir, defaults = t.resolveInView(dir)
-		}
-		if err := t.asUser(func() error { return attachFiles(dir, files) }); err != nil {
-			return nil, err
-		}
-	} else if !t.usesLandlock() {
-		if err := copyFiles(dir, in.Files); err != nil {
-			return nil, err
-		}
+	if err := t.group.Limit(cgroup.Limits{Memory: start.GetMemoryBytes(), Pids: start.GetPids(), CPUMHz: start.GetCpuMhz()}); err != nil {
+		return err
 	}
-	var out, errs [2]int
-	if err := unix.Pipe2(out[:], unix.O_CLOEXEC); err != nil {
-		return nil, fmt.Errorf("create pipe: %w", err)
+	t.group.Reset()
+	return nil
+}
+
+func (c *child) openPipes() error {
+	var stdout, stderr [2]int
+	if err := unix.Pipe2(stdout[:], unix.O_CLOEXEC); err != nil {
+		return fmt.Errorf("create pipe: %w", err)
 	}
-	if err := unix.Pipe2(errs[:], unix.O_CLOEXEC); err != nil {
-		closeFD(out[0])
-		closeFD(out[1])
-		return nil, fmt.Errorf("create pipe: %w", err)
+	if err := unix.Pipe2(stderr[:], unix.O_CLOEXEC); err != nil {
+		closeFD(stdout[0])
+		closeFD(stdout[1])
+		return fmt.Errorf("create pipe: %w", err)
 	}
-	c := &child{pidfd: -1, pipes: [2]int{out[0], errs[0]}, writers: [2]int{out[1], errs[1]}, dir: dir, workDir: in,
-		inPlace: inPlace, foreground: foreground, tracing: t.tracing}
-	sys := &syscall.SysProcAttr{Setsid: !foreground, Pdeathsig: syscall.SIGKILL}
+	c.pipes, c.writers = [2]int{stdout[0], stderr[0]}, [2]int{stdout[1], stderr[1]}
+	return nil
+}
+
+// abandon releases what a child holds whose program has not started.
+func (c *child) abandon() {
+	c.unlinkEnvironments()
+	closeFD(c.pipes[0])
+	closeFD(c.pipes[1])
+	c.closeWriters()
+	c.finish(&driverpb.Exited{NotStarted: true})
+}
+
+func (t *slot) processAttributes(c *child, stdio ...uintptr) *syscall.ProcAttr {
+	attr := &syscall.ProcAttr{Dir: c.dir, Files: stdio, Sys: &syscall.SysProcAttr{Setsid: !c.foreground, Pdeathsig: syscall.SIGKILL}}
 	if hasPidfd() {
-		sys.PidFD = &c.pidfd
+		attr.Sys.PidFD = &c.pidfd
 	}
 	if t.group != nil {
-		t.group.Attach(sys)
+		t.group.Attach(attr.Sys)
 	}
-	if foreground || hasDaemon { // its session is the user's, or must outlive this process
+	if t.session.driver.RuntimeHasDaemon {
+		attr.Dir, attr.Sys.Pdeathsig = "/", 0
+	}
+	return attr
+}
+
+// registerFork lets the guard and the other slots recognize a program before its PID is known.
+func (t *slot) registerFork(e *execution, c *child) {
+	if c.foreground || t.session.driver.RuntimeHasDaemon { // its session is the user's, or must outlive this process
 		t.session.guard.record(t.number, 0, e.start.GetEnv())
 	} else {
-		t.session.guard.record(t.number, 0, e.start.GetEnv(), out[1], errs[1])
+		t.session.guard.record(t.number, 0, e.start.GetEnv(), c.writers[:]...)
 	}
 	if t.group == nil {
 		c.since = protect(e)
 	}
+}
+
+// forkChild starts the program: behind a container runtime, isolated, or as it is.
+func (t *slot) forkChild(e *execution, c *child, cfg *config, files *filesystem, attr *syscall.ProcAttr) (err error) {
 	c.startTime = time.Now()
-	stdout, stderr := logs.Or(out[1], errs[1])
-	attr := &syscall.ProcAttr{Dir: dir, Files: []uintptr{stdin.Fd(), uintptr(stdout), uintptr(stderr)}, Sys: sys}
-	if hasDaemon {
-		attr.Dir, sys.Pdeathsig = "/", 0
+	switch d := t.session.driver; {
+	case d.Runtime != nil:
+		l := Launch{Start: e.start, Dir: c.dir, Tmp: t.tmp.path, Stdio: attr.Files, MemoryLimit: t.sampledLimit(e), Kill: e.killChild}
+		err = c.forkRuntime(d.Runtime, l, attr)
+	case d.isolation != nil:
+		err = t.forkIsolated(e.start, c, attr, cfg, files.defaultEnv)
+		c.dir = files.hostDir
+	default:
+		err = c.fork(e.start, cfg, d.shell(), files.defaultEnv, attr)
 	}
-	if runtime != nil {
-		l := Launch{Start: e.start, Dir: dir, Tmp: t.tmp.path, Stdio: attr.Files, MemoryLimit: t.sampledLimit(e), Kill: e.killChild}
-		err = c.forkRuntime(runtime, l, attr)
-	} else if isolated {
-		err = t.forkIsolated(e.start, c, attr, cfg, defaults)
-		c.dir = hostDir
-	} else {
-		err = c.fork(e.start, cfg, shell, defaults, attr)
+	if err != nil || c.pidfd >= 0 {
+		return err
 	}
-	if err == nil && c.pidfd < 0 {
-		if c.pidfd, err = openExitFD(c.pid); err != nil {
-			proctree.Kill(c.pid)
-			_, _, _ = e.wait(c.pid)
-		}
+	if c.pidfd, err = openExitFD(c.pid); err != nil {
+		proctree.Kill(c.pid)
+		_, _, _ = e.wait(c.pid)
 	}
-	if err != nil {
-		unprotect(e)
-		c.unlinkEnvironments()
-		closeFD(out[0])
-		closeFD(errs[0])
-		c.closeWriters()
-		c.finish(&driverpb.Exited{NotStarted: true})
-		return nil, err
-	}
+	return err
+}
+
+// registerChild makes a started program known to its execution and to the guard, and begins to watch its memory.
+func (t *slot) registerChild(e *execution, c *child) {
 	c.session = c.pid
 	e.tracing = t.tracing
 	e.probe.Store(new(t.newProbe(c)))
-	if hasDaemon {
+	if t.session.driver.RuntimeHasDaemon {
 		c.session = 0 // what is left of it is not killed
 		e.setChild(c)
-		return c, nil
+		return
 	}
 	t.session.guard.record(t.number, c.pid, e.start.GetEnv())
 	e.setChild(c)
@@ -252,7 +261,6 @@ func (t *slot) start(e *execution, feed *feeder) (*child, error) {
 	} else {
 		t.raiseOOMScores(c.pid, e.start.GetOomOffset())
 	}
-	return c, nil
 }
 
 // sampledLimit returns the limit of memory that holds without cgroups, or 0. Other jobs than these have a limit by default, which must not
