@@ -66,6 +66,7 @@ func parseScenarioJob(words []string) chainJob {
 	j := chainJob{follows: settings["follows"], dayFrom: settings["from"], weekdays: settings["weekdays"]}
 	_, j.dated = settings["feed"]
 	j.seconds, _ = strconv.Atoi(settings["seconds"])
+	j.keep, _ = strconv.Atoi(settings["keep"])
 	if _, ok := settings["watches"]; ok {
 		j.bucket = 1
 	}
