@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/sheaf-run/agent/command/state/journal"
@@ -13,6 +14,7 @@ import (
 	"github.com/sheaf-run/agent/internal/deps"
 	"github.com/sheaf-run/agent/internal/envvar"
 	"github.com/sheaf-run/agent/internal/subpath"
+	"github.com/sheaf-run/agent/internal/workdir"
 )
 
 // The bits of the spellings of a directory, and of a home. Those of the directory that begin at the home matter only in inputs.
@@ -105,9 +107,9 @@ func (c *mentionCheck) describe(found deps.Mentions, subject string) string {
 	return ""
 }
 
-// inFile searches a file or a link for some directories.
+// inFile searches a file or a link for some directories. A record of -portable names its directory, but is valid anywhere.
 func (c *mentionCheck) inFile(path string, mayBeLink bool, wanted deps.Mentions) (reason string) {
-	if wanted == 0 {
+	if wanted == 0 || filepath.Base(filepath.Dir(path)) == workdir.StateDir {
 		return ""
 	}
 	found := c.finder.InFile(path)
