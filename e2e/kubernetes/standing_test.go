@@ -33,7 +33,7 @@ func TestInstallation(t *testing.T) {
 func TestRestart(t *testing.T) {
 	install(t, `k get configmap sheaf -o 'jsonpath={.data.pool\.hcl}' | sed s/20/7/ | agent pool apply -
 		kill $!; k delete pod sheaf-0; await 'k wait --for condition=Ready pod/sheaf-0'
-		k port-forward sheaf-0 7610 & await 'agent job results thumbnails -o again'
+		kubectl port-forward sheaf-0 7610 & await 'agent job results thumbnails -o again'
 		agent pool status pods | grep 'max  *7'; agent job run -upload thumbnails.hcl`)
 }
 
