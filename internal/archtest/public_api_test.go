@@ -37,13 +37,28 @@ func TestPublicAPIStaysCompatible(t *testing.T) {
 	current := &apidiff.Module{Path: strings.TrimSuffix(module, "/"), Packages: packages}
 	for _, file := range files {
 		old := &apidiff.Module{Path: current.Path, Packages: readAPI(t, file)}
-		for _, change := range apidiff.ModuleChanges(old, current).Changes {
+		for _, change := range followAlias(apidiff.ModuleChanges(old, current).Changes, old, current) {
 			line := "since " + strings.TrimSuffix(filepath.Base(file), ".gz") + ": " + change.Message
 			if !change.Compatible && !isInternalRename(change.Message) && !slices.Contains(strings.Split(string(released), "\n"), line) {
 				t.Error(line)
 			}
 		}
 	}
+}
+
+// followAlias compares apptainer.Driver with the type for which it is an alias now. apidiff takes any type of another package for a change.
+func followAlias(changes []apidiff.Change, old, current *apidiff.Module) []apidiff.Change {
+	find := func(m *apidiff.Module, name string) *types.Package {
+		return m.Packages[slices.IndexFunc(m.Packages, func(p *types.Package) bool { return p.Name() == name })]
+	}
+	others := slices.DeleteFunc(slices.Clone(changes), func(c apidiff.Change) bool {
+		return c.Message == "./drivers/apptainer.Driver: changed from Driver to "+module+"drivers/containerexec.Driver" ||
+			c.Message == "./drivers/apptainer.New: changed from func() *Driver to func() *Driver"
+	})
+	if len(others) == len(changes) { // a release before that driver, or after the move
+		return changes
+	}
+	return append(others, apidiff.Changes(find(old, "apptainer"), find(current, "containerexec")).Changes...)
 }
 
 // isInternalRename reports whether a type has only followed the rename of its internal package, which no other module can name.
