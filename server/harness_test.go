@@ -152,7 +152,7 @@ type fakeClient struct {
 	lastSession uint64 // session in its data directory, as it reports it; 0 means none, like earlier versions
 	// reportsMissing makes it report every requested output as missing.
 	reportsMissing bool
-	// serviceAddress is the address of its own service; empty if it has none.
+	// serviceAddress is the address of its own service; by default, one that answers only probes.
 	serviceAddress string
 	// manifests are the manifests of its outputs, by partition. Partitions without one report an arbitrary digest.
 	manifests map[uint32][]byte
@@ -205,7 +205,10 @@ func (f *fakeClient) connect(hello *wire.Hello) *fakeClient {
 	ctx, cancel := context.WithCancel(context.Background())
 	f.cancel, f.closed = cancel, make(chan struct{})
 	f.servers = wire.NewServersClient(conn)
-	node := f.describe(f.id, cmp.Or(f.serviceAddress, "127.0.0.1:1"))
+	if f.serviceAddress == "" {
+		f.serviceAddress = serveProbes(f.t)
+	}
+	node := f.describe(f.id, f.serviceAddress)
 	// Until the server notices the end of an earlier stream, it rejects another start of the agent as a copy.
 	var resp *wire.RegisterResponse
 	err = status.Error(codes.AlreadyExists, "no attempt yet")

@@ -37,7 +37,7 @@ func TestPrunerKeepsNewestAndFailedDays(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			all := w.standing(name).Slices.All
 			if len(all) != 401 || all[0].Date != nthDay(3)["day"] || all[1].Date != nthDay(10)["day"] {
-				w.t.Errorf("job %s: got %d slices (%s, %s, …), want the failed and the last 400", name, len(all), all[0].Date, all[1].Date)
+				w.t.Errorf("job %s: got %d slices (%s, %s, …), want the failed and 400 more", name, len(all), all[0].Date, all[1].Date)
 			}
 			if got := len(w.runsOf(name)); got != days {
 				w.t.Errorf("job %s: got %d runs, want %d", name, got, days)
