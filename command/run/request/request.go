@@ -43,8 +43,8 @@ type Traits struct {
 	SharedFS bool
 	// Inherits means that tasks outside containers have all variables of the caller.
 	Inherits bool
-	// NeedsImage means that only containers run there. So -image applies to the plain tasks of a jobspec too.
-	NeedsImage bool
+	// MayHavePods means that its nodes may run only containers. So -image applies to the plain tasks of a jobspec too.
+	MayHavePods bool
 }
 
 // WithTarget returns the request for a target with these traits.

@@ -20,7 +20,7 @@ var (
 	Local   = request.Traits{Name: "local", Local: true, Inherits: true}
 	SSH     = request.Traits{Name: "ssh", Remote: true}
 	Slurm   = request.Traits{Name: "slurm", Remote: true, SharedFS: true, Inherits: true}
-	Cluster = request.Traits{Name: "cluster", Remote: true, Standing: true}
+	Cluster = request.Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true}
 )
 
 // NewUI returns a UI without stdin, and what it writes.

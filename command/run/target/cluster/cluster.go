@@ -19,7 +19,7 @@ import (
 // Kind returns the row of the cluster that the connection flags select.
 func Kind(*pflag.FlagSet) target.Kind {
 	return target.Kind{
-		Traits: request.Traits{Name: "cluster", Remote: true, Standing: true},
+		Traits: request.Traits{Name: "cluster", Remote: true, Standing: true, MayHavePods: true},
 		New: func(env target.Env, req *request.Request, _ string) (target.Target, error) {
 			return &Target{env: env, req: req}, nil
 		},
