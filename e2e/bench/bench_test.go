@@ -122,9 +122,9 @@ func makeTargetParts(t *testing.T, target string) []string {
 // smokeParts returns all parts that the targets run, except those that take long at any scale: the benchmarks of other
 // packages, and the peers.
 func smokeParts(t *testing.T) []string {
+	long := strings.Fields("peers large pipe previous images engines chains days compute width network direct fastlinks")
 	return slices.DeleteFunc(append(makeTargetParts(t, "bench"), makeTargetParts(t, "bench-scale")...), func(name string) bool {
-		return name == "peers" || name == "large" || name == "pipe" || name == "previous" || name == "images" || name == "engines" ||
-			name == "chains" || name == "width" || name == "network" || name == "direct" || name == "fastlinks" ||
+		return slices.Contains(long, name) ||
 			slices.ContainsFunc(packageBenchmarks, func(u packageBenchmark) bool { return u.part == name })
 	})
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// releaseWithoutLineages is the commit of 0.6.0, whose joins read the newest results.
-	releaseWithoutLineages = "c6fc7e4c"
+	// releaseWithQueues is the commit of 0.7.0, whose followers have no slices.
+	releaseWithQueues = "0170c78d"
 	// chainsTarget is the CPU time and memory of idle chains, in times those of that release.
 	chainsTarget = 1.2
 	// chainPoll is how often the first job of a chain polls its directory: the default.
@@ -27,14 +27,14 @@ const (
 // diamond lists the jobs of a chain, with those that each follows.
 var diamond = [][]string{{"fork"}, {"left", "fork"}, {"right", "fork"}, {"join", "left", "right"}}
 
-// chains compares what idle standing jobs cost a server with 0.6.0: jobs with a schedule, and chains that have run once.
+// chains compares what idle standing jobs cost a server with 0.7.0: jobs with a schedule, and chains that have run once.
 func (b *bench) chains(ctx context.Context) error {
 	s, err := b.newShellBench(ctx)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(s.dir)
-	if err := s.buildRelease(ctx, releaseWithoutLineages, "0.6.0"); err != nil {
+	if err := s.buildRelease(ctx, releaseWithQueues, "0.7.0"); err != nil {
 		return err
 	}
 	previous := *b
@@ -92,9 +92,9 @@ func (b *bench) compareIdle(ctx context.Context, previous *bench, kind, dir stri
 		cpu[i], memory[i] = 100*(cpu[i]+cpuTime(server.PID()).Seconds())/period.Seconds(), megabytes(pss)
 	}
 	name := fmt.Sprintf("%d idle standing jobs, %s: ", b.scaled(standingJobs), kind)
-	b.add(Figure{Key: "idle." + kind, Name: name + "CPU, in times that of 0.6.0", Value: cpu[0] / cpu[1], Unit: "x", Target: chainsTarget,
+	b.add(Figure{Key: "idle." + kind, Name: name + "CPU, in times that of 0.7.0", Value: cpu[0] / cpu[1], Unit: "x", Target: chainsTarget,
 		AtMost: true, Detail: fmt.Sprintf("%.2f and %.2f %% of a core", cpu[0], cpu[1])})
-	b.add(Figure{Key: "idle." + kind + ".memory", Name: name + "memory, in times that of 0.6.0", Value: memory[0] / memory[1], Unit: "x",
+	b.add(Figure{Key: "idle." + kind + ".memory", Name: name + "memory, in times that of 0.7.0", Value: memory[0] / memory[1], Unit: "x",
 		Target: chainsTarget, AtMost: true, Detail: fmt.Sprintf("%.0f and %.0f MB", memory[0], memory[1])})
 	return nil
 }

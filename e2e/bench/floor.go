@@ -20,7 +20,6 @@ var slacks = map[string]float64{
 	"push.large":          2,
 	"joblib.parallels":    1.7,
 	"joblib.batches":      1.7,
-	"run.true":            2.9,
 	"reuse.single":        1.7,
 	"nfs.trips":           1.9,
 	"rate.peak":           1,

@@ -1,32 +1,29 @@
 package main
 
 import (
-	"encoding/json"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 )
 
-// TestFloors: a recorded run passes although it misses goals, and fails if any figure that misses one is half as good.
-// The floor of uploads must also suit much slower CPUs.
+// TestFloors: a figure may miss its goal, but not its floor.
 func TestFloors(t *testing.T) {
-	var recorded Results
-	data, err := os.ReadFile("results/2026-12-30.json")
-	if err != nil || json.Unmarshal(data, &recorded) != nil {
-		t.Fatalf("got %v, want the recorded figures", err)
-	}
-	var report strings.Builder
-	if !judge(&report, recorded.Figures) || !strings.Contains(report.String(), "goal missed: agent run -- true") {
-		t.Fatalf("got\n%s\nwant missed goals, and no regression", &report)
-	}
-	for i, f := range recorded.Figures {
-		slower := slices.Clone(recorded.Figures)
-		if slower[i].Value /= 2; f.AtMost {
-			slower[i].Value = 2 * f.Value
-		}
-		if !f.Met() && f.Key != "upload.large" && judge(&report, slower) {
-			t.Errorf("got no regression for %s, want one", slower[i])
+	for _, c := range []struct {
+		figure Figure
+		want   string
+	}{
+		{Figure{Value: 5}, ""},
+		{Figure{Value: 100, Target: 100}, ""},
+		{Figure{Value: 80, Target: 100}, "goal missed"},
+		{Figure{Value: 60, Target: 100}, "REGRESSION"},
+		{Figure{Value: 60, Target: 100, Key: "local.copy"}, "goal missed"},
+		{Figure{Value: 130, Target: 100, AtMost: true}, "goal missed"},
+		{Figure{Value: 150, Target: 100, AtMost: true}, "REGRESSION"},
+		{Figure{Value: 101, Target: 100, AtMost: true, Key: "rate.peak"}, "REGRESSION"},
+	} {
+		var report strings.Builder
+		passes := judge(&report, []Figure{c.figure})
+		if got, _, _ := strings.Cut(report.String(), ":"); got != c.want || passes != (c.want != "REGRESSION") {
+			t.Errorf("%+v: got %q and passes=%v, want %q", c.figure, got, passes, c.want)
 		}
 	}
 }

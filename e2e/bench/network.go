@@ -125,7 +125,7 @@ func (b *bench) addTraffic(c clusterTraffic) {
 		{Key: "network.stdout", Name: "times that the server receives stdout", Value: c.stdout.received[serverHost] / c.stdoutBytes,
 			Unit: "x", Target: 1.2, Detail: formatAmount(c.stdout.seconds, "s")},
 		{Name: "publish 32 MB", Value: c.publish.seconds, Unit: "s", Limit: c.shareSeconds(), LimitName: "an even share"},
-		{Key: "network.publish.share", Name: "even shares that the busiest node publishes", Unit: "x", Target: 1.5,
+		{Key: "network.publish.share", Name: "bytes from the busiest node, divided by the average", Unit: "x", Target: 1.5,
 			Value: slices.Max(c.publish.sent[firstNode:]) * float64(c.nodes) / c.dataBytes},
 		{Key: "network.model", Name: "a model of 8 MB for all tasks", Value: c.model.seconds, Unit: "s", Target: 1.5 * copySeconds,
 			Limit: copySeconds, LimitName: "one copy"},

@@ -29,6 +29,10 @@ type Figure struct {
 	// Series names the plot line that the figure belongs to; Size is its position: the number of partitions.
 	Series string `json:"series,omitempty"`
 	Size   int    `json:"size,omitempty"`
+
+	// Date and CPU say when and where it was measured. A file has the figures of several runs.
+	Date string `json:"date"`
+	CPU  string `json:"cpu"`
 }
 
 // Met reports whether the target is reached. A figure without a target always is.
@@ -127,7 +131,7 @@ func writeTable(w io.Writer, figures []Figure) {
 	fmt.Fprintln(w)
 }
 
-// Results is the content of a results file.
+// Results is the content of a results file. Date and Machine are those of its last run.
 type Results struct {
 	Date    time.Time `json:"date"`
 	Machine Machine   `json:"machine"`
@@ -161,7 +165,7 @@ func promises(figures []Figure) map[string]Promise {
 }
 
 // write writes the figures to a file and keeps the file's figures of other parts, which it also adds to r. So `make
-// bench` and `make bench-scale` of the same day share a file.
+// bench` and `make bench-scale` share a file.
 func (r *Results) write(path string) error {
 	before := Results{}
 	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &before) == nil && before.Scale == r.Scale {

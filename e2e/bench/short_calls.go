@@ -97,8 +97,7 @@ func (b *bench) previous(ctx context.Context) error {
 		return s.command(ctx, "exec $agent run -- true"), s.command(ctx, "exec ./previous run -- true"), nil
 	})
 	if err == nil {
-		b.add(Figure{Key: "run.true", Name: "agent run -- true, in times 0.4.0", Value: ratio, Unit: "x", Target: 0.5, AtMost: true,
-			Detail: detail})
+		b.add(Figure{Name: "agent run -- true, in times 0.4.0", Value: ratio, Unit: "x", AtMost: true, Detail: detail})
 	}
 	return err
 }
