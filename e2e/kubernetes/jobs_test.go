@@ -5,6 +5,7 @@ package kubernetes
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -117,16 +118,17 @@ func TestWorkerWithMounts(t *testing.T) {
 		"1 /in: a /out:\n2 /in: b /out:\n")
 }
 
-func TestShellJob(t *testing.T) {
+// TestQuickstart runs the job of docs/quickstart.md, which names no image, with that page's command.
+func TestQuickstart(t *testing.T) {
 	u := newTeam(t)
-	harness.WriteFile(t, u.dir+"/project/job.hcl", `job "words" {
-		input "texts" { source = "texts" }
-		split { glob = "*" }
-		shell = "wc -w < ${item.path} > counts/${item.name}"
-		output "counts" {}
-	}`)
-	u.run(`mkdir texts; echo one two > texts/a; exits 5 run job.hcl -o result
-		run -image busybox:1.37 job.hcl -o result; grep -x 2 $(find result -name a)`, "add -image IMAGE")
+	push(t, "library/debian:13", busybox(t))
+	_, job, _ := strings.Cut(harness.ReadFile(t, "../../docs/quickstart.md"), "```hcl\n")
+	job, _, _ = strings.Cut(job, "```")
+	harness.WriteFile(t, u.dir+"/project/words.hcl", job)
+	blocks := commands(t, "quickstart.md")
+	block := blocks[slices.IndexFunc(blocks, func(b string) bool { return strings.Contains(b, "-on kubernetes") })]
+	u.run("mkdir texts; echo one two > texts/a.txt; echo one > texts/b.txt; exits 5 run words.hcl\n"+
+		strings.Replace(block, "agent run -on kubernetes", "run", 1), "add -image IMAGE", "a.txt 2\nb.txt 1\n")
 }
 
 // TestOwnImage: a task has the entrypoint and the named user of its image. With a writable root, it has a pod of its own.

@@ -22,11 +22,18 @@ func install(t *testing.T, script string, texts ...string) {
 	blocks := commands(t, "kubernetes.md")
 	u.run(`select_namespace; k create quota team --hard limits.cpu=100,limits.memory=100Gi
 		trap 'kill $(jobs -p) || true; k logs sheaf-0 --all-containers --tail 9; k delete -f sheaf-1-pods.yaml' EXIT
-		`+blocks[0]+"await 'agent node list'\n"+blocks[1]+"identify $(find result -name image1.jpg)\n"+script, append(texts, "100x75")...)
+		`+blocks[0]+blocks[1]+"identify $(find result -name image1.jpg)\n"+script, append(texts, "100x75")...)
 }
 
 func TestInstallation(t *testing.T) {
 	install(t, `[ -z "$(k get jobs -o name)" ]; k logs sheaf-0 --all-containers > log; exits 1 grep -E 'sheaf(_|-(server|client)-)' log`)
+}
+
+// TestShellOnInstallation: no command ran a job with shell there, since -image was rejected beside a jobspec.
+func TestShellOnInstallation(t *testing.T) {
+	install(t, `printf 'job "words" {\ninput "in" { source = "in" }\nshell = "sh count.sh in/a > out/n"\noutput "out" {}\n}\n' > words.hcl
+		mkdir in; echo one two > in/a; echo 'wc -w $1' > count.sh
+		agent run -on cluster -image busybox:1.37 words.hcl -o counted; cat counted/words/out/n`, "2 in/a")
 }
 
 // TestRestart: the server returns with its results and its changed pool.

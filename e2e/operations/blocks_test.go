@@ -89,13 +89,6 @@ func (r *reader) runJob(i int) {
 	}
 	path := name + "." + b.kind
 	r.s.write(r.machine+home+path, b.text)
-	if name == r.rejectedJob {
-		out, err := r.s.output(r.machine, "agent job run "+path)
-		if err == nil || !strings.Contains(out, "is not supported in this version") {
-			r.s.t.Errorf("%s:%d: got %v, want the job rejected\n%s", b.page, b.line, err, out)
-		}
-		return
-	}
 	r.results++
 	result := fmt.Sprintf("results/%d", r.results)
 	out, err := r.s.output(r.machine, fmt.Sprintf("agent job run %s -o %s", path, result))

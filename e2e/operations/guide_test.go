@@ -7,13 +7,11 @@ import (
 	"time"
 )
 
-// guideFile and regionsFile are the pages whose commands belong to several machines. TestGuide and TestRegions test them.
+// These are the pages whose commands belong to several machines.
 const (
 	guideFile   = "../../docs/operations.md"
 	regionsFile = "../../docs/regions.md"
-	// membersFile continues the first section of guideFile. TestMembers tests both.
-	membersFile    = "../../docs/members.md"
-	membersSection = "One command a machine"
+	ownCAFile   = "../../docs/own-ca.md"
 )
 
 // guideBlock is a block of commands in the guide.
@@ -23,10 +21,10 @@ type guideBlock struct {
 	output string // as the page shows it, if it does
 }
 
-// readGuide returns a guide's commands in order, and its headings.
-func readGuide(t testing.TB, file string) (tasks []guideBlock, headings []string) {
+// readGuide returns a guide's commands in order.
+func readGuide(t testing.TB, file string) (tasks []guideBlock) {
 	t.Helper()
-	blocks, headings := readPage(t, file)
+	blocks, _ := readPage(t, file)
 	for i, b := range blocks {
 		if b.kind == "text" && i > 0 && b.follows(blocks[i-1]) {
 			tasks[len(tasks)-1].output = b.text
@@ -42,7 +40,7 @@ func readGuide(t testing.TB, file string) (tasks []guideBlock, headings []string
 	if len(tasks) == 0 {
 		t.Fatalf("%s has no commands", file)
 	}
-	return tasks, headings
+	return tasks
 }
 
 // desk is the reader's own machine.
@@ -76,20 +74,30 @@ func (k guideBlock) machines(s *site) (names []string) {
 // step adds to a section of a guide: the event before it, and the checks after it.
 type step struct{ before, after func(*site) }
 
-// followGuide runs the commands of a guide in order, with the steps of their sections.
-func followGuide(s *site, file string, steps map[string]step) {
+// followGuide runs the commands of a guide in order, with the steps of their sections. It leaves out some sections.
+func followGuide(s *site, file string, steps map[string]step, skipped ...string) {
 	s.t.Helper()
-	tasks, headings := readGuide(s.t, file)
-	for section := range steps {
-		if !slices.Contains(headings, section) {
-			s.t.Fatalf("%s has no section %q, which the test checks", file, section)
-		}
-	}
-	followBlocks(s, slices.DeleteFunc(tasks, func(k guideBlock) bool { return k.section == membersSection }), steps)
+	tasks := readGuide(s.t, file)
+	followBlocks(s, slices.DeleteFunc(tasks, func(k guideBlock) bool { return slices.Contains(skipped, k.section) }), steps)
+}
+
+// followSections is followGuide for only the sections that have steps.
+func followSections(s *site, file string, steps map[string]step) {
+	s.t.Helper()
+	tasks := readGuide(s.t, file)
+	followBlocks(s, slices.DeleteFunc(tasks, func(k guideBlock) bool {
+		_, ok := steps[k.section]
+		return !ok
+	}), steps)
 }
 
 func followBlocks(s *site, tasks []guideBlock, steps map[string]step) {
 	s.t.Helper()
+	for section := range steps {
+		if !slices.ContainsFunc(tasks, func(k guideBlock) bool { return k.section == section }) {
+			s.t.Fatalf("got no commands in the section %q, which the test checks", section)
+		}
+	}
 	for i, k := range tasks {
 		start := time.Now()
 		if i == 0 || tasks[i-1].section != k.section {

@@ -134,7 +134,8 @@ func TestParsePage(t *testing.T) {
 
 // referencePages are for looking things up. All other pages of the manual are guides.
 var referencePages = []string{"agent", "command-reference", "commands", "concepts", "drivers", "from-nomad", "guarantees", "install",
-	"jobspec", "limits", "network", "nfs", "performance", "python-reference", "readme", "recipes", "troubleshooting", "upgrading"}
+	"jobspec", "limits", "network", "nfs", "performance", "python-reference", "readme", "recipes", "troubleshooting", "upgrading",
+	"resume-reference", "run-reference", "security"}
 
 // TestGuidesBeginWithExamples: the first section of a guide that has any blocks has an example with its output.
 func TestGuidesBeginWithExamples(t *testing.T) {

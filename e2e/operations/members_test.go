@@ -2,6 +2,7 @@ package operations
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/sheaf-run/agent/e2e/harness"
 )
+
+// firstSection builds the cluster of guideFile.
+const firstSection = "One command a machine"
 
 var memberToken = regexp.MustCompile(`sheaf-(server|client|region)-[0-9a-f-]{100,}`)
 
@@ -121,14 +125,11 @@ func TestMembers(t *testing.T) {
 		s.run(client, "systemctl start containerd")
 	}
 	var spent string
-	first, _ := readGuide(t, guideFile)
-	rest, _ := readGuide(t, membersFile)
-	first = slices.DeleteFunc(first, func(k guideBlock) bool { return k.section != membersSection })
-	followBlocks(s, append(first, rest...), map[string]step{
-		membersSection:            {after: func(s *site) { spent = s.tokens["SERVER-TOKEN"]; checkMembersWork(s) }},
-		"Members of a cluster":    {after: checkJoinsAreRejected},
+	followGuide(s, guideFile, map[string]step{
+		firstSection:              {after: func(s *site) { spent = s.tokens["SERVER-TOKEN"]; checkMembersWork(s) }},
+		"Members":                 {after: checkJoinsAreRejected},
 		"Give a colleague access": {after: checkColleague},
-		"Add a region":            {after: func(s *site) { s.want(desk, regionsJob, "\nus-1\n") }},
+		"Drain a client":          {after: checkSecondRegion},
 		"Remove a machine":        {before: checkNoTwin, after: checkRemovals},
 		"All servers lost": {before: loseAllMembers, after: func(s *site) {
 			s.want("server-1", "agent job results -o before kept; cat before/stdout", "kept\n")
@@ -139,12 +140,23 @@ func TestMembers(t *testing.T) {
 			s.want("us-1", "systemctl stop sheaf; echo REGION-TOKEN | agent cluster init -region us -federate 10.20.0.11 -client", "")
 			recoverFromTheft(s)
 		}},
-	})
+	}, slices.Collect(maps.Keys(repairSteps))...)
+}
+
+func checkSecondRegion(s *site) {
+	s.noteTokens(s.run("server-1", "agent cluster token region"))
+	s.want("us-1", "echo REGION-TOKEN | agent cluster init -region us -federate 10.20.0.11 -client")
+	s.want(desk, regionsJob, "\nus-1\n")
+}
+
+// runFirstJob connects the reader's machine to the cluster, and runs a job with a secret.
+func runFirstJob(s *site) {
+	s.run(desk, "mkdir -p .config/sheaf; umask 077; ssh server-1 cat .config/sheaf/cluster > .config/sheaf/cluster")
+	s.want(desk, "printf hunter | agent secret put word; "+secretJob, "6\n6\n6\n6\n")
 }
 
 func checkMembersWork(s *site) {
-	s.run(desk, "mkdir -p .config/sheaf; umask 077; ssh server-1 cat .config/sheaf/cluster > .config/sheaf/cluster")
-	s.want(desk, "printf hunter | agent secret put word; "+secretJob, "6\n6\n6\n6\n")
+	runFirstJob(s)
 	s.want(desk, "mkdir project; cd project; echo text > a.txt; agent run -on cluster a.txt -- cat", "text\n")
 	s.want("server-1", "agent cluster init -region eu", s.tokens["CLIENT-TOKEN"])
 	s.want("server-2", "echo SERVER-TOKEN | agent cluster join 10.20.0.11; agent config check /etc/sheaf.d; stat -c %U /var/lib/sheaf/keys",

@@ -14,32 +14,29 @@ import (
 
 // pageSetup is the environment of a page's reader. testdata/pages creates the files and programs that the examples name.
 type pageSetup struct {
-	agent       string                  // the command that runs the agent when the reader starts
-	example     bool                    // the same, with the last configuration of docs/agent.md
-	before      map[string]string       // commands to run before a section, by its heading
-	after       map[string]string       // commands that must succeed after it
-	swap        func(s *site) [2]string // text on the page, and its replacement, for values that change each time
-	varying     []string                // the sections whose output is only an illustration
-	rejectedJob string                  // the job that this version rejects
+	agent   string                  // the command that runs the agent when the reader starts
+	example bool                    // the same, with the last configuration of docs/agent.md
+	before  map[string]string       // commands to run before a section, by its heading
+	after   map[string]string       // commands that must succeed after it
+	swap    func(s *site) [2]string // text on the page, and its replacement, for values that change each time
+	varying []string                // the sections whose output is only an illustration
+	skipped string                  // the section that e2e/kubernetes follows
 }
 
 // pageSetups has the pages that need an environment. All others start on a machine with only the binary.
 var pageSetups = map[string]pageSetup{
-	"quickstart": {
-		after: map[string]string{
-			"Files":            "[ $(wc -l < result/outputs/counts/words.txt) -gt 10 ]",
-			"When things fail": "agent job wait last || [ $? = 3 ]",
-			"Without an agent": "cmp result/outputs/counts/words.txt result2/outputs/counts/words.txt",
-		},
-	},
+	"quickstart": {skipped: "On Kubernetes", after: map[string]string{
+		"On a cluster":     "cmp result/outputs/counts/words.txt from-cluster/outputs/counts/words.txt",
+		"When things fail": "agent job wait last || [ $? = 3 ]",
+	}},
 	"tables": {after: map[string]string{"Pieces of a large file": "zcat big.fastq.gz | cmp - big.fasta && ls clean/*.parquet"}},
 	"long-runs": {swap: func(*site) [2]string { return [2]string{"1..2000", "1..20"} }, varying: []string{"Long runs"},
 		after: map[string]string{
 			"Long runs":      "agent job wait . && grep -x 20,succeeded,0,40 runs/results.csv",
 			"Limit the rate": "grep -x b@example.com enriched/2",
 		}},
-	"jobspec": {example: true, rejectedJob: "later", after: map[string]string{
-		"Jobspec reference": "agent job init && agent job run -o counted job.hcl && grep GPL-3 counted/outputs/counts/*"}},
+	"jobspec": {example: true, after: map[string]string{
+		"Jobs from flags": "agent job init && agent job run -o counted job.hcl && grep GPL-3 counted/outputs/counts/*"}},
 	"standing-pipelines": {agent: "agent dev"},
 	"software":           {agent: "agent dev"},
 	"pools": {swap: func(*site) [2]string { return [2]string{"-idle 5s", "-idle 1s"} },
@@ -81,7 +78,7 @@ var pageSetups = map[string]pageSetup{
 		"Thumbnails": "diff -r result/outputs from-flags/outputs && identify result/outputs/thumbs/image1.jpg | grep 100x75",
 		"From a CID": `diff -r result/outputs from-cid/outputs && grep -F "ipfs://$(agent input pack photos -o again.car)" cid.hcl`,
 	}},
-	"install": {after: map[string]string{"A single machine": "[ $(wc -l < ~/result/outputs/counts/lines) = 25 ]"}},
+	"install": {after: map[string]string{"A single machine": "agent job run -image busybox:1.36 -- true"}},
 }
 
 // builds are the programs that machines get: the Go package to build, by machine and path.
@@ -107,7 +104,7 @@ func TestPages(t *testing.T) {
 	files := slices.DeleteFunc(pages(t), func(f string) bool {
 		// These have no examples, and would share their machines with docs/security.md and README.md.
 		isNamesake := filepath.Base(f) == "SECURITY.md" || strings.HasSuffix(f, "docs/README.md")
-		return isNamesake || f == guideFile || f == regionsFile || f == membersFile || f == recipesFile ||
+		return isNamesake || f == guideFile || f == regionsFile || f == ownCAFile || f == recipesFile ||
 			slices.Contains([]string{"python.md", "pods.md", "kubernetes.md"}, filepath.Base(f)) // see e2e/python, kubernetes and pools
 	})
 	var machines []machine
@@ -181,6 +178,7 @@ func newReader(s *site, file string) *reader {
 	r.pageSetup = pageSetups[r.machine]
 	var headings []string
 	r.blocks, headings = readPage(s.t, file)
+	r.blocks = slices.DeleteFunc(r.blocks, func(b block) bool { return b.section == r.skipped })
 	for _, hooks := range []map[string]string{r.before, r.after} {
 		for section := range hooks {
 			if !slices.Contains(headings, section) {

@@ -4,14 +4,25 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/sheaf-run/agent/e2e/harness"
 )
 
 // regionMachines are the machines of docs/regions.md, by region.
 var regionMachines = map[string]machine{"eu": {"eu-1", "10.20.0.11"}, "us": {"us-1", "10.20.0.21"}}
 
-// TestRegions follows docs/regions.md: two clusters, both called global, become a federation while they work, and lose no
-// run.
+// TestRegions follows docs/regions.md.
 func TestRegions(t *testing.T) {
+	followGuide(newMemberSite(t, regionMachines["eu"], regionMachines["us"]), regionsFile, map[string]step{
+		"One job in several regions": {after: checkRanInBoth},
+		"Inputs that stay in their region": {after: func(s *site) {
+			s.want("eu-1", "cat count/outputs/counts/words", "4 eu-1\n4 us-1\n")
+		}},
+	})
+}
+
+// TestRegionsWithOwnCAs: two clusters, both called global, become a federation while they work, and lose no run.
+func TestRegionsWithOwnCAs(t *testing.T) {
 	s := newSite(t, []machine{{desk, "10.20.0.2"}, regionMachines["eu"], regionMachines["us"]})
 	checkout(s)
 	t.Cleanup(func() {
@@ -19,15 +30,8 @@ func TestRegions(t *testing.T) {
 			t.Log(s.logs())
 		}
 	})
-	followGuide(s, regionsFile, map[string]step{
-		"Connect running clusters":   {before: startRunsInBoth, after: checkRunsSurvived},
-		"One job in several regions": {after: checkRanInBoth},
-		"Inputs that stay in their region": {after: func(s *site) {
-			if got := s.read(desk + "/root/regions/count/outputs/counts/words"); got != "4 eu-1\n4 us-1\n" {
-				s.t.Errorf("got counts %q, want 4 in each region", got)
-			}
-		}},
-	})
+	s.run(desk, harness.ReadFile(t, "testdata/two-clusters.sh"))
+	followSections(s, ownCAFile, map[string]step{"Regions": {before: startRunsInBoth, after: checkRunsSurvived}})
 	for _, m := range regionMachines {
 		s.run(m.name, "systemctl stop sheaf")
 	}
@@ -117,7 +121,7 @@ func checkRanInBoth(s *site) {
 	for i := range 20 {
 		want += fmt.Sprintf("partition %d on %s\n", i, map[bool]string{true: "eu-1", false: "us-1"}[i < 12])
 	}
-	if got := s.read(desk + "/root/regions/both/outputs/greetings/line"); got != want {
+	if got := s.read("eu-1/root/both/outputs/greetings/line"); got != want {
 		s.t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

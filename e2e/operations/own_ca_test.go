@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,24 +12,12 @@ import (
 	"github.com/sheaf-run/agent/e2e/harness"
 )
 
-// TestGuide follows the whole guide, starting with empty machines.
-func TestGuide(t *testing.T) {
+// TestOwnCA follows its page from empty machines, and then each row of the page's table.
+func TestOwnCA(t *testing.T) {
 	steps := map[string]step{
-		"Servers":                  {after: checkBootstrapped},
-		"Clients":                  {after: checkCertificateRequired},
-		"A team and its first job": {after: checkRanOnBothClients},
-		"Snapshots":                {after: func(s *site) { s.run(desk, "agent namespace apply mistake") }},
-		"Restore":                  {after: checkRestored},
-		"Add a machine":            {after: func(s *site) { waitServers(s, "server-1", "server-2", "server-3", "server-4") }},
-		"Remove a server":          {after: checkServerLeft},
-		"Upgrade":                  {before: savePIDs, after: checkRestarted},
-		"New certificates":         {before: saveCertificates, after: checkCertificatesReloaded},
-		"A new gossip key":         {after: checkOneGossipKey},
-		"A new key for secrets":    {after: checkSecretsKeyRotated},
-		"A new token":              {after: checkTokenReplaced},
-		"A corrupt store":          {before: corruptLog, after: func(s *site) { waitServers(s, "server-2", "server-3", "server-4") }},
-		"Lost quorum":              {before: destroyTwoServers, after: checkNothingLost},
-		"All servers lost":         {before: destroyAllServers, after: checkRunsRestored},
+		"Servers":          {after: checkBootstrapped},
+		"Clients":          {after: checkCertificateRequired},
+		"New certificates": {before: saveCertificates, after: checkCertificatesReloaded},
 	}
 	s := newSite(t, []machine{
 		{desk, "10.20.0.2"}, {"server-1", "10.20.0.11"}, {"server-2", "10.20.0.12"}, {"server-3", "10.20.0.13"}, {"server-4", "10.20.0.14"},
@@ -42,7 +29,10 @@ func TestGuide(t *testing.T) {
 			t.Log(s.logs())
 		}
 	})
-	followGuide(s, guideFile, steps)
+	followGuide(s, ownCAFile, steps, "Regions")
+	s.want(desk, "printf hunter | agent secret put word; "+secretJob, "6\n6\n6\n6\n")
+	replaceServer(s)
+	rebuildServers(s)
 	stopAll(s)
 }
 
@@ -129,29 +119,15 @@ func checkCertificateRequired(s *site) {
 	}
 }
 
-func checkRanOnBothClients(s *site) {
-	lines := strings.Split(strings.TrimSpace(s.read(desk+"/root/cluster/hello/outputs/greetings/line")), "\n")
-	if len(lines) != 8 || lines[0] != "partition 0" || lines[7] != "partition 7" {
-		s.t.Errorf("got %q, want partitions 0 to 7", lines)
-	}
-	nodes := strings.Fields(s.run(desk, "agent -namespace photos partition list hello -t '{{range .}}{{.node}} {{end}}'"))
-	slices.Sort(nodes)
-	if nodes = slices.Compact(nodes); len(nodes) != 2 {
-		s.t.Errorf("got nodes %v, want both clients", nodes)
-	}
-	if out, err := s.output(desk, "SHEAF_TOKEN=$(cat ann.token) agent namespace apply theirs"); err == nil {
-		s.t.Errorf("a team member created a namespace: %s", out)
-	}
-}
-
-func checkRestored(s *site) {
-	list := s.run(desk, "agent namespace list -q")
-	if strings.Contains(list, "mistake") || !strings.Contains(list, "photos") {
-		s.t.Errorf("got namespaces %s, want those of the snapshot", list)
-	}
-}
-
-func checkServerLeft(s *site) {
+func replaceServer(s *site) {
+	s.run(desk, `sed -i 's/server-1 10.20.0.11/server-4 10.20.0.14/' machines
+		./provision server server-4 10.20.0.14
+		scp -q /usr/local/bin/agent root@server-4:/usr/local/bin/agent
+		scp -q sheaf.service root@server-4:/etc/systemd/system/
+		export SHEAF_ADDR=https://10.20.0.12:7610`)
+	s.run("server-4", "systemctl daemon-reload; systemctl enable --now sheaf")
+	s.await(desk, listVoters, "++++")
+	s.run(desk, "agent server leave -address https://10.20.0.11:7610")
 	waitServers(s, "server-2", "server-3", "server-4")
 	harness.WaitFor(s.t, "the agent of server-1 has ended", func() bool {
 		_, err := s.output("server-1", "systemctl is-active sheaf")
@@ -176,14 +152,6 @@ func (s *site) saveNote(name, content string) { s.write("noted/"+name, content) 
 func savePIDs(s *site) {
 	for name, pid := range agentPIDs(s) {
 		s.saveNote(name, pid)
-	}
-}
-
-func checkRestarted(s *site) {
-	for name, pid := range agentPIDs(s) {
-		if previous := s.read("noted/" + name); previous == pid {
-			s.t.Errorf("the agent of %s is still process %s", name, previous)
-		}
 	}
 }
 
@@ -221,89 +189,29 @@ func checkCertificatesReloaded(s *site) {
 	}
 }
 
-func checkOneGossipKey(s *site) {
-	waitOutput(s, "agent operator keyring list -t '{{len .keys}} {{(index .keys 0).primary}}'", func(out string) bool {
-		return out == "1 5"
-	})
-}
-
-func checkSecretsKeyRotated(s *site) {
-	if strings.Count(s.read("server-3/etc/sheaf.d/secrets.key"), "\n") != 1 {
-		s.t.Error("the servers still have the old key")
-	}
-	s.run(desk, "agent job run hello.hcl -o again")
-}
-
-func checkTokenReplaced(s *site) {
-	s.run(desk, "SHEAF_TOKEN=$(cat ann.token) agent -namespace photos job list")
-	if list := s.run(desk, "agent acl token list -t '{{range .}}{{.name}} {{end}}'"); strings.Count(list, "ann") != 1 {
-		s.t.Errorf("got tokens %s, want one for ann", list)
-	}
-}
-
 // crash kills a machine's agent with SIGKILL.
 func crash(s *site, name string) {
 	s.t.Helper()
 	s.run(name, "kill -KILL $(cat /run/units/sheaf.pid); while systemctl is-active sheaf; do sleep 0.1; done")
 }
 
-// corruptLog corrupts a server's log while the server is down.
-func corruptLog(s *site) {
-	crash(s, "server-4")
-	logs, err := filepath.Glob(s.path("server-4/var/lib/sheaf/server/raft/*.db"))
-	if err != nil || len(logs) != 1 {
-		s.t.Fatalf("got raft logs %v, %v, want one", logs, err)
+// rebuildServers destroys all servers with their data, and restores a snapshot.
+func rebuildServers(s *site) {
+	s.run(desk, "agent operator snapshot save backup.snap")
+	servers, clients := []string{"server-2", "server-3", "server-4"}, []string{"client-1", "client-2"}
+	for _, name := range slices.Concat(clients, servers) {
+		s.run(name, "systemctl stop sheaf; mv /var/lib/sheaf /var/lib/sheaf.lost; sed -i s/0.11:/0.14:/ /etc/sheaf.d/cluster.hcl")
 	}
-	f, err := os.OpenFile(logs[0], os.O_RDWR, 0)
-	if err != nil {
-		s.t.Fatal(err)
+	for _, name := range servers {
+		s.run(name, "systemctl start sheaf")
 	}
-	defer f.Close()
-	for page := range int64(2) { // both meta pages
-		if _, err := f.WriteAt([]byte("damage"), page*4096+40); err != nil {
-			s.t.Fatal(err)
-		}
+	s.run(desk, `until curl -sf --cacert ca.pem $SHEAF_ADDR/readyz; do sleep 1; done
+		SHEAF_TOKEN=$(HOME=/nowhere agent acl bootstrap -q) agent operator snapshot restore -force backup.snap`)
+	for _, name := range clients {
+		s.run(name, "systemctl start sheaf")
 	}
-	s.run("server-4", "systemctl start sheaf")
-	harness.WaitFor(s.t, "server-4 logs the corruption and its remedy", func() bool {
-		return strings.Contains(s.read("server-4/run/units/sheaf.log"), "agent operator raft reset -data-dir /var/lib/sheaf")
-	})
-}
-
-// destroyTwoServers destroys two of three servers with their data.
-func destroyTwoServers(s *site) {
-	for _, name := range []string{"server-2", "server-4"} {
-		crash(s, name)
-		s.run(name, "rm -rf /var/lib/sheaf")
-	}
-	if out, err := s.output(desk, "agent namespace apply impossible -address https://10.20.0.13:7610"); err == nil {
-		s.t.Fatalf("a write succeeded without a quorum: %s", out)
-	}
-}
-
-func checkNothingLost(s *site) {
-	waitServers(s, "server-2", "server-3", "server-4")
-	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
-		" succeeded") != 2 {
-		s.t.Errorf("got runs %s, want both succeeded", list)
-	}
-	s.run(desk, "agent job run hello.hcl -o once-more")
-}
-
-// destroyAllServers destroys all servers with their data.
-func destroyAllServers(s *site) {
-	for _, name := range []string{"server-2", "server-3", "server-4"} {
-		crash(s, name)
-		s.run(name, "rm -rf /var/lib/sheaf")
-	}
-}
-
-func checkRunsRestored(s *site) {
-	waitServers(s, "server-2", "server-3", "server-4")
-	if list := s.run(desk, "agent -namespace photos job list -t '{{range .}}{{.id}} {{.status}} {{end}}'"); strings.Count(list,
-		"hello-") == 0 {
-		s.t.Errorf("got runs %q, want those of the snapshot", list)
-	}
+	waitServers(s, servers...)
+	s.want(desk, "agent job list", "secret-")
 }
 
 // stopAll stops every agent, and checks that none leaves a process behind.
