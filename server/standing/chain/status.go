@@ -47,7 +47,7 @@ func (g *graph) describe(r *row) sheaf.Slice {
 	p := &planner{graph: g, job: n}
 	var step *Step
 	var wait Wait
-	if n.spec().Trigger != nil && (len(n.leads) > 0 || r.hasRun() || r.Key == "") {
+	if n.spec().Trigger != nil && (len(n.leads) > 0 && n.has(r.Key) || r.hasRun() || r.Key == "") {
 		step, wait = p.examine(r)
 	}
 	switch {
@@ -99,5 +99,10 @@ func (n *node) unfinishedAbove() (list []*state.Slice) {
 
 // isOutdated reports whether the slice's last run had older code or lookups.
 func (r *row) isOutdated() bool {
-	return r.Last.Version != r.node.standing.Version || r.missing == nil && !r.isCurrent()
+	hasLaterResult := func(up *node) bool { // also if another job above has forgotten the slice
+		want, read := r.want[up.name], r.Last.Origin[up.name]
+		return want.Run != read.Run && want.Created > cmp.Or(read.Created, r.Last.Created)
+	}
+	return r.Last.Version != r.node.standing.Version || r.missing == nil && !r.isCurrent() ||
+		slices.ContainsFunc(r.node.edges, hasLaterResult)
 }
