@@ -203,7 +203,7 @@ func summarizePool(s sheaf.PoolStatus) string {
 		return "no work needs its nodes"
 	case len(s.Nodes) >= s.Desired && s.Needed > s.Max:
 		return fmt.Sprintf("it has reached its max of %d nodes; the work could use %d", s.Max, s.Needed)
-	case len(s.Nodes) >= s.Desired:
+	case len(s.Nodes) >= s.Desired && (r == nil || !s.HasPods() || r.Queued == 0): // pods of another shape may wait
 		return has
 	case r == nil && s.Launcher == nil:
 		return has + "; it has no launcher: start nodes with `agent pool join`"

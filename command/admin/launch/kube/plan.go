@@ -44,9 +44,11 @@ func plan(pool sheaf.PoolStatus, pods []podStatus, draining map[string]bool, isR
 	if shortfall > 0 {
 		pods = slices.SortedStableFunc(slices.Values(pods), idleFirst)
 	}
+	isClusterFull := slices.ContainsFunc(pods, func(p podStatus) bool { return p.isUnschedulable() && surplus[p.shape()] <= 0 })
 	for _, p := range pods {
+		isInTheWay := isClusterFull && busyNode(pool, p.name()) == ""
 		isStuck := p.isPending() && now.Sub(p.Metadata.CreationTimestamp) > maxSurplus
-		mustLeave := len(remove) < shortfall || isStuck || sheaf.HasOtherRevision(p.name(), pool.Revision)
+		mustLeave := len(remove) < shortfall || isInTheWay || isStuck || sheaf.HasOtherRevision(p.name(), pool.Revision)
 		if mustLeave && surplus[p.shape()] > 0 && !draining[p.name()] && !p.isLeaving() {
 			surplus[p.shape()]--
 			remove = append(remove, p.name())

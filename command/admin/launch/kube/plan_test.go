@@ -14,7 +14,7 @@ import (
 func TestPlan(t *testing.T) {
 	a, b := sheaf.PodShape{Image: "a"}, sheaf.PodShape{Image: "b"}
 	for _, tt := range []struct {
-		name, pods     string // all of shape a
+		name, pods     string // of shape a, except an unschedulable one
 		wantA, wantB   int
 		create, remove string
 	}{
@@ -26,6 +26,8 @@ func TestPlan(t *testing.T) {
 		{"a pending one that is needed stays", "pending", 1, 0, "[]", "[]"},
 		{"without one, a busy pod drains", "busy busy busy", 2, 1, "[]", "[busy]"},
 		{"and no second one meanwhile", "busy busy draining", 2, 1, "[]", "[draining]"},
+		{"in a full cluster, idle pods of another shape leave", "busy idle1 unschedulable", 0, 1, "[]", "[idle1]"},
+		{"but not for a pod that no work needs", "idle1 unschedulable", 0, 0, "[]", "[]"},
 		{"one that leaves already makes the room", "leaving idle1 idle2", 0, 1, "[]", "[]"},
 	} {
 		pool := sheaf.PoolStatus{Pool: sheaf.Pool{Max: 3}, Revision: "new",
@@ -40,6 +42,9 @@ func TestPlan(t *testing.T) {
 			}
 			if name == "pending" {
 				p.Status.Phase = "Pending"
+			}
+			if name == "unschedulable" {
+				p.Metadata.Labels[shapeLabel], p.Status.Conditions = shapeID(pool, pool.Shapes[1]), []condition{{Reason: "Unschedulable"}}
 			}
 			pods = append(pods, p)
 		}

@@ -24,6 +24,8 @@ type containerStatus struct {
 	State   struct{ Waiting, Terminated reason }
 }
 
+type condition struct{ Type, Status, Reason, Message string }
+
 type metadata struct {
 	Name, UID         string
 	CreationTimestamp time.Time
@@ -37,7 +39,7 @@ type podStatus struct {
 	Status   struct {
 		reason
 		Phase, PodIP                             string
-		Conditions                               []struct{ Type, Status, Reason, Message string }
+		Conditions                               []condition
 		InitContainerStatuses, ContainerStatuses []containerStatus
 	}
 }
@@ -62,6 +64,10 @@ func (p podStatus) isUnready() bool {
 		}
 	}
 	return false
+}
+
+func (p podStatus) isUnschedulable() bool {
+	return slices.ContainsFunc(p.Status.Conditions, func(c condition) bool { return c.Reason == "Unschedulable" })
 }
 
 func (p podStatus) containers() []containerStatus {
