@@ -1,7 +1,6 @@
 package jobspec
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,8 +9,6 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
-
-	"github.com/sheaf-run/agent/sheaf"
 )
 
 // fence is a fenced block of a document.
@@ -56,10 +53,9 @@ func fences(t *testing.T) []fence {
 	return found
 }
 
-// TestDocs parses every HCL block in the documents, so that the examples stay valid. Jobspecs may use features of
-// later versions, but must not have other errors.
+// TestDocs parses every HCL block in the documents, so that the examples stay valid.
 func TestDocs(t *testing.T) {
-	jobs, unsupported := 0, 0
+	jobs := 0
 	for _, f := range fences(t) {
 		if !strings.HasPrefix(f.kind, "hcl") && f.kind != "json" {
 			continue
@@ -81,23 +77,21 @@ func TestDocs(t *testing.T) {
 			known = nil // only a plugin can check its own config
 		}
 		_, _, err := evalJobs(source(text), Options{Drivers: known}, maxJobs)
-		var ds Diagnostics
-		if errors.As(err, &ds) && strings.Contains(text, `job "later"`) {
-			unsupported++
-			for _, r := range unsupportedFeatures {
-				if !slices.ContainsFunc(ds, func(d Diagnostic) bool { return strings.HasPrefix(d.Problem.Msg, r.syntax) }) {
-					t.Errorf("%s:%d: got no error for %s, want the example to use every unsupported feature", f.file, f.line, r.syntax)
-				}
-			}
-			ds = slices.DeleteFunc(ds, func(d Diagnostic) bool { return d.Problem.Class == sheaf.Unsupported })
-			err = ds.orNil()
-		}
 		if err != nil {
 			t.Errorf("%s:%d: %v", f.file, f.line, err)
 		}
 	}
-	if jobs < 5 || unsupported != 1 {
-		t.Errorf("got %d jobspecs in the documents, %d of them unsupported, want at least 5 and exactly 1", jobs, unsupported)
+	if jobs < 5 {
+		t.Errorf("got %d jobspecs in the documents, want at least 5", jobs)
+	}
+}
+
+func TestReferenceNamesUnsupportedFeatures(t *testing.T) {
+	page, err := os.ReadFile("../docs/jobspec.md")
+	for _, feature := range unsupportedFeatures {
+		if want := "`" + feature.syntax + "` is not supported"; !strings.Contains(string(page), want) {
+			t.Errorf("got %v, want %q in the reference", err, want)
+		}
 	}
 }
 
