@@ -3,8 +3,6 @@ package bucket
 import (
 	"context"
 	"net/http"
-	"net/http/httptrace"
-	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 
@@ -62,8 +60,7 @@ func (b *Prefix) Begin(ctx context.Context, o Object, run sheaf.RunID, execution
 	}
 	pending, opts := &sheaf.FileObject{}, b.client.PutOptions(o.contentType())
 	opts.UserMetadata = map[string]string{executionKey: string(execution)}
-	var requests atomic.Int32
-	counted := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { requests.Add(1) }})
+	counted, requests := countRequests(ctx)
 	err = b.retry(ctx, "write "+o.Name, permWrite, func() (err error) {
 		pending.Upload, err = b.core().NewMultipartUpload(counted, b.bucket, b.prefix+o.Name, opts)
 		return err

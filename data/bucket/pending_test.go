@@ -18,12 +18,16 @@ import (
 
 func openService(t *testing.T) (*s3test.Service, *Prefix) {
 	service := s3test.Start(t, "lake")
-	b, err := Open([]s3.Bucket{{Pattern: "*", Endpoint: service.URL.String(), Region: "us-east-1", PathStyle: true, Writable: true,
+	return service, openEndpoint(t, service.URL.String())
+}
+
+func openEndpoint(t *testing.T, endpoint string) *Prefix {
+	b, err := Open([]s3.Bucket{{Pattern: "*", Endpoint: endpoint, Region: "us-east-1", PathStyle: true, Writable: true,
 		Credentials: credentials.NewStaticV4(s3test.Key, s3test.Secret, "")}}, "s3://lake/out")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return service, b
+	return b
 }
 
 func textObject(name, content string) Object {

@@ -46,7 +46,7 @@ func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort fun
 		}
 	}
 	all = slices.DeleteFunc(all, func(u upload) bool {
-		if u.name == probeName { // a test of the permission, whose reply was lost. Nobody completes one
+		if u.name == probeName { // CheckWritable was interrupted. Nobody completes one
 			return false
 		}
 		own, others := lastMark(ownMarks[u.name], u), lastMark(othersMarks[u.name], u)
@@ -60,6 +60,15 @@ func (b *Prefix) SweepUploads(ctx context.Context, run sheaf.RunID, mayAbort fun
 		return name != probeName && !mayAbort(name)
 	})
 	return len(done) < len(own), b.abortAll(ctx, done)
+}
+
+// sweepProbes aborts the uploads of CheckWritable, if it can: they are empty, and the user may lack the permission to list them.
+func (b *Prefix) sweepProbes(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, abortTimeout)
+	defer cancel()
+	if list, err := b.listUploads(ctx, probeName); err == nil {
+		_ = b.abortAll(ctx, slices.DeleteFunc(list, func(u upload) bool { return u.name != probeName }))
+	}
 }
 
 // lastMark returns the last of some times that does not follow the beginning of an upload, or the zero time.

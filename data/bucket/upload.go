@@ -9,8 +9,10 @@ import (
 	"errors"
 	"io"
 	"mime"
+	"net/http/httptrace"
 	"path"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -70,8 +72,9 @@ func (b *Prefix) checkName(name string) error {
 func (b *Prefix) CheckWritable(ctx context.Context) error {
 	core, key := b.core(), b.prefix+probeName
 	var unanswered error // the library has repeated that request, and the user waits
+	counted, requests := countRequests(ctx)
 	err := b.retry(ctx, "write objects", permWrite, func() error {
-		upload, err := core.NewMultipartUpload(ctx, b.bucket, key, b.client.PutOptions(BinaryType))
+		upload, err := core.NewMultipartUpload(counted, b.bucket, key, b.client.PutOptions(BinaryType))
 		if err == nil {
 			b.abort(ctx, key, upload)
 		} else if minio.ToErrorResponse(err).StatusCode == 0 {
@@ -79,7 +82,17 @@ func (b *Prefix) CheckWritable(ctx context.Context) error {
 		}
 		return err
 	})
-	return cmp.Or(err, b.classify("write objects", permWrite, unanswered))
+	err = cmp.Or(err, b.classify("write objects", permWrite, unanswered))
+	if err == nil && requests.Load() > 1 { // a lost reply may have had the ID of another upload
+		b.sweepProbes(ctx)
+	}
+	return err
+}
+
+// countRequests returns a context that counts its requests, including those that the library repeats.
+func countRequests(ctx context.Context) (context.Context, *atomic.Int32) {
+	requests := new(atomic.Int32)
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { requests.Add(1) }}), requests
 }
 
 // Put uploads an object, a large one in parts, and returns its ETag. It appears whole, and replaces one of the same name.
