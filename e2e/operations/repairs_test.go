@@ -13,8 +13,8 @@ const listVoters = "agent operator raft list-peers -t '{{range .}}{{if .voter}}+
 
 // repairSteps has the sections of guideFile that TestMembers leaves to TestRepairs.
 var repairSteps = map[string]step{
-	"Snapshots": {after: func(s *site) { s.run(desk, "agent namespace apply mistake") }},
-	"Restore":   {after: func(s *site) { s.wantFailure(desk, "agent namespace list -q | grep mistake") }},
+	"Snapshots": {after: func(s *site) { s.run(desk, "agent namespace apply unwanted") }},
+	"Restore":   {after: func(s *site) { s.wantFailure(desk, "agent namespace list -q | grep unwanted") }},
 	"A new gossip key": {before: func(s *site) { s.run("client-2", "systemctl stop sheaf") }, after: func(s *site) {
 		s.run("client-2", "systemctl start sheaf")
 		s.await(desk, "agent operator keyring list -t '{{len .keys}} key on {{(index .keys 0).primary}}'", "1 key on 5")

@@ -59,8 +59,8 @@ func (q *poll) noteFailedStep(step *chain.Step, reason string, isBlocked bool) {
 	problem.origin, problem.retry = step.Origin, time.Now().Add(delay)
 }
 
-// keepProblems carries the problems of the steps over that would read the same results as before.
-func (q *poll) keepProblems() {
+// carryProblems retains the problems of the steps that would read the same results as before.
+func (q *poll) carryProblems() {
 	for _, step := range q.plan.Steps {
 		if old := q.oldProblems[step.Slice.Key]; old != nil && !old.retry.IsZero() && maps.Equal(old.origin, step.Origin) {
 			problem := q.noteProblem(old.Wait)
