@@ -70,12 +70,8 @@ func (d discovery) NodeAddress(id sheaf.NodeID) (string, bool) {
 			return d.advertised(d.extraClients[i-1].listener), true
 		}
 	}
-	for _, m := range d.gossip.Members() {
-		if m.Node == id {
-			return m.Address, true
-		}
-	}
-	return "", false
+	m, ok := d.gossip.Node(id)
+	return m.Address, ok
 }
 
 // buildClients creates the agent's client and, in dev mode, the additional ones.

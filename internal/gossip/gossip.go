@@ -81,6 +81,9 @@ type Pool struct {
 	joining   bool   // an attempt to join is in progress
 	responder string // the member that responded it
 
+	needsRefresh bool      // a node was not found since the last refresh
+	refreshed    time.Time // when the members were last requested for that reason
+
 	changed chan struct{} // closed and replaced when members change
 	dirty   chan struct{} // of size 1: self has changed
 }

@@ -71,6 +71,11 @@ func (p *Pool) joinLoop(ctx context.Context, list *memberlist.Memberlist) error 
 			return ctx.Err()
 		case <-tick.C:
 		}
+		if address := p.refreshAddress(p.Address(), time.Now()); address != "" {
+			if _, err := p.joinOne(list, address); err != nil {
+				p.log.Debug("fetch the members of the gossip pool", "address", address, "error", err)
+			}
+		}
 		for _, address := range p.rejoinAddresses(ctx, p.Address()) {
 			n, err := p.joinOne(list, address)
 			if n > 0 {
