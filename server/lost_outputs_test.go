@@ -3,6 +3,7 @@ package server_test
 import (
 	"crypto/sha256"
 	"testing"
+	"time"
 
 	"github.com/sheaf-run/agent/internal/wire"
 	"github.com/sheaf-run/agent/server"
@@ -68,4 +69,24 @@ func TestLostMergedManifest(t *testing.T) {
 	eligible(true)
 	retry("elsewhere")
 	a.phases.Wait()
+}
+
+// TestRetryLostDuringMerge: a merge stops waiting for a node that is down, in its own region or in another.
+func TestRetryLostDuringMerge(t *testing.T) {
+	t.Parallel()
+	for name, remote := range map[string]bool{"local": false, "remote": true} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, remote, shortLeases, func(c *server.Config) { c.Heartbeat.Outputs = time.Hour })
+			s.client.runPhase = nil
+			s.run(sheaf.RunMerging, withOutputs)
+			if _, err := s.home.Retry(t.Context(), "r", server.RetryLost, nil, 0); sheaf.ClassOf(err) != sheaf.Conflict {
+				t.Errorf("while nothing is lost: got %v, want Conflict", err)
+			}
+			s.loseClient()
+			s.awaitLost(4, "")
+			s.connect(s.worker, "second")
+			s.connect(s.home, "merger")
+			s.retry(server.RetryLost, nil)
+		})
+	}
 }

@@ -67,10 +67,10 @@ func (c *Controller) invalidateUnavailable(ctx context.Context) (next time.Durat
 		return left > 0
 	}
 	for r := range snap.LiveRuns() {
-		if r.Status != sheaf.RunMerging && r.Status != sheaf.RunReducing || r.Merge.Done || r.Result.Publishing || r.Partitions == nil {
+		if !needsOutputs(r) {
 			continue
 		}
-		if err := c.invalidateReused(ctx, snap, r, inGrace); err != nil {
+		if err := c.invalidateDown(ctx, snap, r, inGrace); err != nil {
 			return 0, err
 		}
 		left, err := c.invalidateRemote(ctx, snap, r, c.grace)
@@ -78,25 +78,38 @@ func (c *Controller) invalidateUnavailable(ctx context.Context) (next time.Durat
 			return 0, err
 		}
 		next = scheduler.Sooner(next, left)
-		counts := r.NodeCounts()
-		if r.Reduce.Done { // no partition's count includes it
-			counts = append(slices.Clone(counts), table.NodeCount{Node: r.Reduce.Node, Committed: 1})
-		}
-		for _, count := range counts {
-			n := snap.NodeByNumber(count.Node)
-			if count.Committed == 0 || n != nil && (n.Status != sheaf.NodeDown || inGrace(n)) {
-				continue
-			}
-			reason := "its node was forgotten"
-			if n != nil {
-				reason = "node " + string(n.ID) + " is gone"
-			}
-			if err := c.invalidateOn(ctx, r, count.Node, reason); err != nil {
-				return 0, err
-			}
-		}
 	}
 	return next, nil
+}
+
+// needsOutputs reports whether the merge or reduce of a run has yet to read its outputs.
+func needsOutputs(r *state.Run) bool {
+	return (r.Status == sheaf.RunMerging || r.Status == sheaf.RunReducing) && !r.Merge.Done && !r.Result.Publishing && r.Partitions != nil
+}
+
+// invalidateDown invalidates the outputs of a run whose nodes are forgotten, or down and not in their grace period.
+func (c *Controller) invalidateDown(ctx context.Context, snap *state.Snapshot, r *state.Run, inGrace func(*state.Node) bool) error {
+	if err := c.invalidateReused(ctx, snap, r, inGrace); err != nil {
+		return err
+	}
+	counts := r.NodeCounts()
+	if r.Reduce.Done { // no partition's count includes it
+		counts = append(slices.Clone(counts), table.NodeCount{Node: r.Reduce.Node, Committed: 1})
+	}
+	for _, count := range counts {
+		n := snap.NodeByNumber(count.Node)
+		if count.Committed == 0 || n != nil && (n.Status != sheaf.NodeDown || inGrace(n)) {
+			continue
+		}
+		reason := "its node was forgotten"
+		if n != nil {
+			reason = "node " + string(n.ID) + " is gone"
+		}
+		if err := c.invalidateOn(ctx, r, count.Node, reason); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func newExecutions(r *state.Run) *wire.Executions {
@@ -185,6 +198,9 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 		}
 		r = snap.Run(id)
 	}
+	if r != nil && lost && retry.Memory == 0 && needsOutputs(r) && snap.CountUnreachable(r) > 0 {
+		return c.endGrace(ctx, snap, r)
+	}
 	reply, err := c.Propose(ctx, retry)
 	if err == nil && r != nil && dispatch.NeedsResync(r, lost) {
 		for _, n := range snap.Regions() {
@@ -194,6 +210,14 @@ func (c *Controller) Retry(ctx context.Context, retry *fsm.RetryRun) (fsm.Reply,
 		}
 	}
 	return reply, err
+}
+
+// endGrace retries the lost outputs for which a merge or reduce waits. The log takes no RetryRun in those states.
+func (c *Controller) endGrace(ctx context.Context, snap *state.Snapshot, r *state.Run) (fsm.Reply, error) {
+	if err := c.invalidateDown(ctx, snap, r, func(*state.Node) bool { return false }); err != nil {
+		return fsm.Reply{}, err
+	}
+	return fsm.Reply{Index: c.Snapshot().Index()}, nil
 }
 
 // recordLostManifest prepares a retry of lost outputs for a run whose merged manifest is on a node that is gone. Below [level.Recovery]
