@@ -1,9 +1,16 @@
 package remote
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/sheaf-run/agent/e2e/harness"
@@ -60,6 +67,39 @@ func TestLostLogs(t *testing.T) {
 	harness.WriteFile(t, filepath.Join(dir, "killed"), "")
 	if got, want := <-done, "0\n2\n"; got != want || killed != 1 {
 		t.Errorf("got %q after the loss of %d nodes, want %q after that of one", got, killed, want)
+	}
+}
+
+// TestLostFiles kills a node when the command has the stdout of its task, and asks for the files. Files, stdout and trace must all be
+// those of the next attempt.
+func TestLostFiles(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, nobody)
+	server, err := url.Parse(s.Servers[0].Address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	nodeFile, forward := filepath.Join(s.newDir(t, s.Shared), "node"), httputil.NewSingleHostReverseProxy(server)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(harness.ReadFile(t, s.Servers[0].CACert)))
+	forward.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}
+	var kill sync.Once
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if node, err := os.ReadFile(nodeFile); err == nil && strings.HasSuffix(r.URL.Path, "/records") {
+			for _, a := range s.Clients {
+				if a.Name+"\n" == string(node) {
+					kill.Do(a.Kill)
+				}
+			}
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	got, stderr := s.shell(t, s.newDir(t, s.home), `export SHEAF_CACERT= SHEAF_ADDR=`+proxy.URL+` NODE=`+nodeFile+`
+		run() { remote -resume -sweep i=1 -env NODE -- 'printenv SHEAF_NODE_NAME > $NODE; printenv SHEAF_ATTEMPT | tee {i}'; }
+		run; cat 1; run`)
+	if want := "2\n2\n2\n"; got != want || strings.Contains(stderr, "without a trace") {
+		t.Errorf("got the attempts %q in stdout, file and saved stdout, want %q and a trace:\n%s", got, want, stderr)
 	}
 }
 

@@ -39,12 +39,8 @@ func (r *relay) follow(ctx context.Context, s target.Submission) error {
 	f := s.NewFollower()
 	f.Unordered = true
 	f.Ended = func(e api.Ended) error {
-		hasFiles := e.State != sheaf.PartitionFailed
-		if hasFiles && s.BeforeReceive != nil {
-			s.BeforeReceive(followCtx, e.Partition)
-		}
 		r.ended(s, e)
-		if hasFiles && s.Handled != nil {
+		if e.State != sheaf.PartitionFailed && s.Handled != nil {
 			s.Handled(e.Partition, r.receiveErrors[e.Partition] == nil)
 		}
 		return nil

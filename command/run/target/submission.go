@@ -30,8 +30,8 @@ type Submission struct {
 
 	// Prefetch gets partitions that have ended, before Files gets each of them.
 	Prefetch func(ctx context.Context, batch []api.Ended)
-	// BeforeReceive is called before Files gets a partition that has succeeded, once the uploads have space for it.
-	BeforeReceive func(ctx context.Context, partition int)
+	// FetchFiles is called before Files gets a partition that has succeeded, once the uploads have space for it. See [progress.Follower].
+	FetchFiles func(ctx context.Context, e api.Ended) (attempt uint32)
 	// Handled gets each partition that has succeeded, when its files are in place and recorded, or will not be.
 	Handled func(partition int, isPlaced bool)
 	// Written is set if tasks work in place. It returns the directory of a success's {out}, if that can be committed from there, or "".
@@ -80,7 +80,8 @@ func (s Submission) StopWhenDone(ctx context.Context) (followCtx context.Context
 
 // NewFollower returns a follower of the run. The caller adds the handlers of its partitions.
 func (s Submission) NewFollower() *progress.Follower {
-	return &progress.Follower{Client: s.Client, Run: s.ID, Prefetch: s.Prefetch, BeforeLongLog: s.BeforeLongLog, Spool: s.Spool}
+	return &progress.Follower{Client: s.Client, Run: s.ID, Prefetch: s.Prefetch, FetchFiles: s.FetchFiles, BeforeLongLog: s.BeforeLongLog,
+		Spool: s.Spool}
 }
 
 // Stop stops a run, unless it has ended or does not exist.

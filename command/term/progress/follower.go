@@ -35,6 +35,9 @@ type Follower struct {
 
 	// Prefetch, if set, receives several ended partitions before Ended receives each of them. It may be called during Output.
 	Prefetch func(context.Context, []api.Ended)
+	// FetchFiles, if set, receives a partition that has not failed, just before Ended. It returns the attempt whose files it has got,
+	// which is another one if the partition has run again. Then it is called again with that, so that files and logs belong together.
+	FetchFiles func(context.Context, api.Ended) (attempt uint32)
 	// Ended, if set, receives each partition as soon as it has ended.
 	Ended func(api.Ended) error
 	// Output receives all output, partition by partition. It must not keep data.
@@ -189,6 +192,9 @@ func (f *Follower) stream(ctx context.Context, add func(api.Ended) error) error 
 func (f *Follower) add(ctx context.Context, e api.Ended) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if err := f.fetchFiles(ctx, &e); err != nil {
+		return err
+	}
 	if f.Ended != nil {
 		if err := f.Ended(e); err != nil {
 			return err

@@ -1,29 +1,19 @@
 package progress
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"os"
 	"slices"
 	"strconv"
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sheaf-run/agent/api"
-	"github.com/sheaf-run/agent/internal/wait"
-	"github.com/sheaf-run/agent/sheaf"
 )
-
-// stallDelay is how long the stream of partitions is silent before the follower checks whether it waits for a lost node.
-const stallDelay = 3 * time.Second
 
 // maxSpools is how many long logs are fetched concurrently, to hide the round trips to a distant cluster.
 const maxSpools = 16
@@ -107,100 +97,6 @@ func (f *Follower) unspool(partition int) {
 	if f.spoolPrefix != "" {
 		_ = os.Remove(f.spoolName(partition, false)) // otherwise it goes with its directory
 		_ = os.Remove(f.spoolName(partition, true))
-	}
-}
-
-// spoolOrRepeat spools the long logs of a partition. If their node is lost before that, the partition runs again, and e is replaced by
-// the new attempt. Other errors are ignored, because the logs can still be read from the node when they are printed.
-func (f *Follower) spoolOrRepeat(ctx context.Context, e *api.Ended) error {
-	var retrier Retrier
-	for e.More {
-		err := f.spool(ctx, *e)
-		_, isLocal := errors.AsType[*fs.PathError](err)
-		isLost := sheaf.ClassOf(err) == sheaf.Unavailable || sheaf.ClassOf(err) == sheaf.NotFound
-		if isLocal || !isLost {
-			return nil
-		}
-		if e.State == sheaf.PartitionFailed { // it does not run again
-			e.More = false
-			e.Stderr = fmt.Appendf(e.Stderr, "\n[the rest of the logs of this failed task is missing: %v]\n", err)
-			return nil
-		}
-		s, running := RepeatLost(ctx, f.Client, f.Run)
-		if running {
-			retrier.Reset()
-		}
-		if s.Status == sheaf.RunCancelled || !retrier.Again(ctx) {
-			return cmp.Or(ctx.Err(), err)
-		}
-		f.updateAttempt(ctx, e, s.Partitions.Total)
-	}
-	return nil
-}
-
-// updateAttempt replaces e if a later attempt of its partition has ended. After an error e stays, and reading its logs fails again.
-func (f *Follower) updateAttempt(ctx context.Context, e *api.Ended, partitions int) {
-	others := sheaf.Ranges{{First: 0, Last: e.Partition - 1}, {First: e.Partition + 1, Last: partitions - 1}} // either may be empty
-	_ = f.Client.Ended(ctx, f.Run, api.EndedOptions{Skip: others}, func(latest api.Ended) error {
-		if latest.Partition == e.Partition && latest.Attempt != e.Attempt {
-			*e = latest
-			e.More = true
-		}
-		return nil
-	})
-}
-
-// RepeatLost retries the partitions whose outputs are lost, and reports whether the run continues. Without it, a run would wait minutes
-// for their node, and one that has ended would not repeat them. A run that was stopped, or is being stopped, is left alone.
-func RepeatLost(ctx context.Context, client *api.Client, run string) (s sheaf.RunSummary, running bool) {
-	s, _, err := client.Summary(ctx, run, api.Read{})
-	if err != nil {
-		return s, false
-	}
-	running = !s.Status.Terminal()
-	endedEarly := !running && countEnded(s) < s.Partitions.Total
-	if s.Held || s.Status == sheaf.RunCancelled || endedEarly {
-		return s, running
-	}
-	_, err = client.Retry(ctx, run, api.RetryRequest{Lost: true}) // it fails until the node counts as down
-	return s, running || err == nil
-}
-
-func countEnded(s sheaf.RunSummary) int {
-	return s.Partitions.Succeeded + s.Partitions.Failed + s.Partitions.Reused
-}
-
-// ended streams the partitions with their logs. The stream stalls at a partition whose node is lost. With Spool, a watchdog retries it.
-func (f *Follower) ended(ctx context.Context, each func(api.Ended) error) error {
-	var steps atomic.Int64 // incremented before and after each partition, so it is odd while one is handled
-	var watchdog sync.WaitGroup
-	defer watchdog.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	if f.Spool != nil {
-		watchdog.Go(func() { f.watchStalls(ctx, &steps) })
-	}
-	return f.Client.Ended(ctx, f.Run, api.EndedOptions{Logs: true, AwaitAgent: awaitCluster}, func(e api.Ended) error {
-		steps.Add(1)
-		defer steps.Add(1)
-		return each(e)
-	})
-}
-
-// watchStalls retries lost partitions if the stream is idle although more partitions have ended than it has delivered.
-func (f *Follower) watchStalls(ctx context.Context, steps *atomic.Int64) {
-	for {
-		before := steps.Load()
-		if wait.Sleep(ctx, stallDelay) != nil {
-			return
-		}
-		if before%2 == 1 || steps.Load() != before {
-			continue
-		}
-		s, _, err := f.Client.Summary(ctx, f.Run, api.Read{})
-		if err == nil && int64(countEnded(s)) > steps.Load()/2 {
-			RepeatLost(ctx, f.Client, f.Run)
-		}
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"path/filepath"
@@ -213,10 +214,14 @@ func (t *Transport) Attach(s *target.Submission) {
 			}
 		}
 	}
-	s.BeforeReceive = func(ctx context.Context, partition int) {
-		if t.receiver.downloads[partition] == nil {
-			t.receiver.downloads = d.fetchBatch(ctx, succeeded[slices.Index(succeeded, partition):])
+	s.FetchFiles = func(ctx context.Context, e api.Ended) uint32 {
+		if fetched := t.receiver.downloads[e.Partition]; fetched == nil {
+			t.receiver.downloads = d.fetchBatch(ctx, succeeded[slices.Index(succeeded, e.Partition):])
+		} else if fetched.attempt(e) != e.Attempt { // either may be outdated
+			fetched.discard()
+			maps.Copy(t.receiver.downloads, d.fetchBatch(ctx, []int{e.Partition}))
 		}
+		return t.receiver.downloads[e.Partition].attempt(e)
 	}
 	s.Files, s.Handled = t.receiver, t.reporter.add
 }

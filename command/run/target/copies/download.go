@@ -52,6 +52,9 @@ func (d *download) isUnavailable() bool {
 	})
 }
 
+// attempt returns the attempt that has written the files. A download without a record has failed, and counts as that of e.
+func (d *download) attempt(e api.Ended) uint32 { return cmp.Or(d.record.Attempt, e.Attempt) }
+
 // discard removes the files that were not moved into place.
 func (d *download) discard() {
 	for _, f := range d.files {
