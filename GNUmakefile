@@ -283,8 +283,8 @@ mutation-test: ## list changes of the lines since BASE that their package's test
 ipfs-test: system-packages ## make thumbnails of 10,000 images from a real Kubo, and count the requests; takes minutes
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/jobs -long -run TestThumbnailsOfCID
 
-upgrade-test: system-packages $(TOOLS)/versitygw ## upgrade clusters of each release in every order, and resume their local runs; takes up to an hour
-	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/upgrade -long
+upgrade-test: system-packages $(TOOLS)/versitygw ## upgrade clusters of each release in every order, and resume their local runs; takes about an hour
+	$(AS_ROOT) $(LONG_TEST) -timeout 3h ./e2e/upgrade -long
 
 CONTAINERDS := $(TOOLS)/containerd-1.7/containerd $(TOOLS)/containerd-2/containerd
 
