@@ -72,7 +72,7 @@ func (b *Prefix) Begin(ctx context.Context, o Object, run sheaf.RunID, execution
 		pending.Marker = marker
 	}
 	if pending.ETags, err = b.fillPending(ctx, o, pending.Upload); err != nil {
-		b.Discard(ctx, run, o.Name, pending)
+		b.Abort(ctx, o.Name, pending.Upload) // a part that is under way may outlast this, so the marker stays for the sweep
 		return nil, err
 	}
 	return pending, nil

@@ -1,9 +1,11 @@
 package bucket
 
 import (
+	"context"
 	"errors"
 	"io"
 	"maps"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -99,6 +101,33 @@ func TestCopyInPieces(t *testing.T) {
 	}
 	if err := b.Copy(t.Context(), "other", Original{b, "missing", etag, size}); sheaf.ClassOf(err) != sheaf.NotFound {
 		t.Errorf("a missing object: got %v, want NotFound", err)
+	}
+	if got := service.IncompleteUploads(t, "lake"); len(got) > 0 {
+		t.Errorf("got the uploads %q, want none", got)
+	}
+}
+
+// TestSweepAfterCancelledUpload: a part that is under way may outlast the abort of its upload.
+func TestSweepAfterCancelledUpload(t *testing.T) {
+	service, direct := openService(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	b := openEndpoint(t, service.Proxy(t, func(w http.ResponseWriter, r *http.Request) bool {
+		switch {
+		case r.Method == http.MethodPut:
+			cancel()
+			panic(http.ErrAbortHandler)
+		case r.Method == http.MethodDelete && r.URL.Path == "/lake/out/a":
+			w.WriteHeader(http.StatusNoContent)
+			return true
+		}
+		return false
+	}))
+	if _, err := b.Begin(ctx, textObject("a", "text"), "run", sheaf.NewExecutionID("run", 0, 1)); err == nil {
+		t.Fatal("got an upload, want it cancelled")
+	}
+	if _, err := direct.SweepUploads(t.Context(), "run", func(string) bool { return true }); err != nil {
+		t.Fatal(err)
 	}
 	if got := service.IncompleteUploads(t, "lake"); len(got) > 0 {
 		t.Errorf("got the uploads %q, want none", got)
