@@ -70,10 +70,9 @@ func TestLostLogs(t *testing.T) {
 	}
 }
 
-// TestLostFiles kills a node when the command has the stdout of its task, and asks for the files. Files, stdout and trace must all be
-// those of the next attempt.
-func TestLostFiles(t *testing.T) {
-	t.Parallel()
+// loseFiles runs a script in which the node of the first task is killed when the command has its stdout, and asks for its files. That
+// task writes its node's name to $NODE, and $NODE.killed appears afterwards.
+func loseFiles(t *testing.T, script string) (stdout, stderr string) {
 	s := newSite(t, nobody)
 	server, err := url.Parse(s.Servers[0].Address)
 	if err != nil {
@@ -88,18 +87,49 @@ func TestLostFiles(t *testing.T) {
 		if node, err := os.ReadFile(nodeFile); err == nil && strings.HasSuffix(r.URL.Path, "/records") {
 			for _, a := range s.Clients {
 				if a.Name+"\n" == string(node) {
-					kill.Do(a.Kill)
+					kill.Do(func() {
+						a.Kill()
+						harness.WriteFile(t, nodeFile+".killed", "")
+					})
 				}
 			}
 		}
 		forward.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
-	got, stderr := s.shell(t, s.newDir(t, s.home), `export SHEAF_CACERT= SHEAF_ADDR=`+proxy.URL+` NODE=`+nodeFile+`
+	return s.shell(t, s.newDir(t, s.home), "export SHEAF_CACERT= SHEAF_ADDR="+proxy.URL+" NODE="+nodeFile+"\n"+script)
+}
+
+// TestLostFiles: files, stdout and trace are all those of the next attempt.
+func TestLostFiles(t *testing.T) {
+	t.Parallel()
+	got, stderr := loseFiles(t, `
 		run() { remote -resume -sweep i=1 -env NODE -- 'printenv SHEAF_NODE_NAME > $NODE; printenv SHEAF_ATTEMPT | tee {i}'; }
 		run; cat 1; run`)
 	if want := "2\n2\n2\n"; got != want || strings.Contains(stderr, "without a trace") {
 		t.Errorf("got the attempts %q in stdout, file and saved stdout, want %q and a trace:\n%s", got, want, stderr)
+	}
+}
+
+func TestLostFilesAndFailedRepeat(t *testing.T) {
+	t.Parallel()
+	got, stderr := loseFiles(t, `remote -sweep i=1 -env NODE -- 'printenv SHEAF_NODE_NAME > $NODE; printenv SHEAF_ATTEMPT | tee {i}
+			grep -q 1 {i} || exit 7'
+		echo $?; ls`)
+	if want := "2\n3\n"; got != want || !strings.Contains(stderr, "code 7") {
+		t.Errorf("got %q, want %q and the exit code of the second attempt:\n%s", got, want, stderr)
+	}
+}
+
+// TestLostFilesAfterInterrupt: with -done, Ctrl-C starts no further task, so the command must not wait for a repeat.
+func TestLostFilesAfterInterrupt(t *testing.T) {
+	t.Parallel()
+	got, stderr := loseFiles(t, `
+		env --default-signal=INT agent run -on cluster -done list -sweep i=1..9 -j1 -env NODE -env SIGNALS -- 'touch {i}
+			if [ {i} = 1 ]; then printenv SHEAF_NODE_NAME > $NODE; else `+gate+`; fi' 2> ../err &
+		await '[ -e $NODE.killed ]'; kill -INT $!; await 'grep -q letting ../err'; touch $SIGNALS/go; wait $!; echo $?; cat ../err >&2`)
+	if want := "130\n"; got != want {
+		t.Errorf("got %q, want %q:\n%s", got, want, stderr)
 	}
 }
 

@@ -33,7 +33,8 @@ func (c *Collector) drain(ctx context.Context, s target.Submission) {
 		case !now.Held && !now.Status.Terminal():
 			_, _ = s.Client.Change(ctx, s.ID, api.ChangeRequest{Held: new(true)}) // the next round repeats it
 			c.noteHeld()
-		case now.Partitions.Assigned+now.Partitions.Running == 0 && !c.isBehind(now.Partitions):
+		case now.Partitions.Assigned+now.Partitions.Running > 0:
+		case !c.isBehind(now.Partitions), now.Unreached > 0: // the follower would wait for a lost output, which a held run does not repeat
 			c.wasDrained.Store(true)
 			return
 		}

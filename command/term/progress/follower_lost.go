@@ -41,7 +41,9 @@ func (f *Follower) spoolOrRepeat(ctx context.Context, e *api.Ended) error {
 		if s.Status == sheaf.RunCancelled || !retrier.Again(ctx) {
 			return cmp.Or(ctx.Err(), err)
 		}
-		f.updateAttempt(ctx, e, s.Partitions.Total)
+		if s.Partitions.Total > 0 { // otherwise the summary was unavailable
+			f.updateAttempt(ctx, e, s.Partitions.Total)
+		}
 	}
 	return nil
 }

@@ -130,6 +130,8 @@ func (l downloader) fetch(ctx context.Context, partitions []int) map[int]*downlo
 		case complete[partition] && d.record.ExitCode == 0:
 			size += sheaf.StoredBytes(d.record.Files)
 			l.start(ctx, &group, d)
+		case complete[partition]:
+			d.errs = []error{errors.New("the output was lost with its node, and the next attempt failed")}
 		default:
 			downloads[partition] = &download{errs: []error{cmp.Or[error](err, sheaf.Unavailable.New("the output was lost with its node"))}}
 		}
