@@ -126,7 +126,7 @@ func testOneLiners(t *testing.T, on target) {
 			find logs -name 'new*' -delete
 			example 4; find logs -name '*.log' -exec sha256sum {} + | printed
 			example 5; for C in 0.1 10; do for seed in 1 2 3; do grep -x "$C $seed" runs/C=$C,seed=$seed/model; done; done`,
-		strings.Split(strings.TrimSpace(blockWith(t, blocks, "like xargs")), "\n")...)
+		strings.Split("agent run 'logs/**/*.log' -- wc -l {}\n"+strings.TrimSpace(blockWith(t, blocks, "like xargs")), "\n")...)
 	for _, c := range []struct{ name, command, script string }{
 		{"beside the input", `agent run 'pdfs/**/*.pdf' -- pdftotext {}`, `each pdf pdfs/2019/ .pdf; example 1; extracted`},
 		{"resume", `agent run 'data/*.csv' -resume -- python main.py {}`,
