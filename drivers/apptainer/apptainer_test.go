@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,13 @@ const (
 	// programVariable is the path of the suite's program if it is already built.
 	programVariable = "SHEAF_TEST_PROGRAM"
 )
+
+func TestMain(m *testing.M) {
+	if slices.Equal(os.Args[1:], []string{"plugin", apptainer.InitName}) {
+		os.Exit(apptainer.InitMain())
+	}
+	drivertest.Main(m, apptainer.Name, func() drivers.Driver { return apptainer.New() })
+}
 
 // unprivileged reports whether the test runs without root. Otherwise it runs the test again as another user.
 func unprivileged(t *testing.T) bool {
