@@ -1,7 +1,7 @@
 version: "2"
 run:
   timeout: 20m
-  build-tags: [hashicorpmetrics] # as in GNUmakefile
+  build-tags: [hashicorpmetrics, apptainer, kubernetes, seaweedfs, vm] # that of GNUmakefile, and those of the long targets
 formatters:
   enable: [gofmt, goimports]
   settings:
@@ -95,9 +95,9 @@ linters:
             - {pkg: github.com/sheaf-run/agent/agent, desc: "the API's client knows HTTP alone"}
         containerd:
           files: ["**/*.go", "!**/drivers/containerd/*.go", "!**/drivers/containerd/**/*.go", "!**/drivers/containerexec/cache.go",
-                  "!**/drivers/containerexec/unpack*.go"]
+                  "!**/drivers/containerexec/unpack*.go", "!**/e2e/pools/kubelet_test.go"]
           deny:
-            - {pkg: github.com/containerd/containerd, desc: "containerd stays inside its driver; that of Apptainer uses it to unpack images"}
+            - {pkg: github.com/containerd/containerd, desc: "containerd stays inside its driver; containerexec uses it to unpack images"}
   exclusions:
     generated: lax
     rules:
