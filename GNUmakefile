@@ -233,7 +233,7 @@ region-test: system-packages $(TOOLS)/versitygw ## test three regions 80 ms apar
 network-test: system-packages $(TOOLS)/versitygw ## share and publish files in 30 random histories of faults; takes about half an hour
 	$(AS_ROOT) $(LONG_TEST) -timeout 2h ./e2e/network -long -logs $(CURDIR)/bin/logs
 
-remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes minutes
+remote-test: system-packages ## compare 1,000 random commands on this machine and with -on cluster; takes about half an hour
 	$(AS_ROOT) $(LONG_TEST) -timeout 1h ./e2e/remote -long
 
 safety-test: system-packages ## check in 2,200 random histories that agent run destroys no only copy; takes 20 minutes
