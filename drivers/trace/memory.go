@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -11,6 +12,9 @@ const (
 	// maxPatterns bounds the patterns that a worker's memory tells apart, and for how many calls one may go unused. The files of others
 	// become common. Most of those have an item's value in their names only by chance.
 	maxPatterns = 64
+	// maxListedNames bounds the patterns of listed files that keep their names too. Many such names are unique, so they have a bound of
+	// their own.
+	maxListedNames = 64
 	// maxPatternFiles and maxPatternListings bound what is kept of a pattern. A call that would inherit more has a gap.
 	maxPatternFiles, maxPatternListings = 20_000, 256
 	// maxFilesOfValue bounds the files that are kept of one value, so that a value of all items does not make calls quadratic.
@@ -51,8 +55,10 @@ func (l *layers) flush() []*set {
 // memory has what a worker has read so far, and may have kept. A call inherits all of that, except for the files with a pattern that it
 // uses itself, and that are named after other items.
 type memory struct {
-	common   layers
-	patterns map[string]*patternFiles
+	common      layers
+	patterns    map[pattern]*patternFiles
+	listedNames int             // how many of those have both fields
+	used        map[string]bool // the fields of the present call's patterns
 	// byValue and older have the files that are named after items, by their last value. A value that recurs stays.
 	byValue, older map[string][]namedFile
 	count          int    // of the calls so far
@@ -75,27 +81,39 @@ type namedFile struct {
 }
 
 func newMemory() *memory {
-	return &memory{patterns: map[string]*patternFiles{}, byValue: map[string][]namedFile{}}
+	return &memory{patterns: map[pattern]*patternFiles{}, used: map[string]bool{}, byValue: map[string][]namedFile{}}
 }
 
-// use notes that the present call uses a pattern with its own item.
-func (m *memory) use(pattern string) *patternFiles {
-	f := m.patterns[pattern]
-	if f == nil {
-		f = &patternFiles{}
-		m.patterns[pattern] = f
+func (m *memory) beginCall() {
+	m.count++
+	m.used = map[string]bool{}
+}
+
+// use notes that the present call uses a pattern with its own item. It returns the pattern under which its files are kept.
+func (m *memory) use(p pattern) pattern {
+	m.used[p.name] = true
+	if p.listed != "" {
+		m.used[p.listed] = true
 	}
-	f.lastCall = m.count
-	return f
+	switch {
+	case m.patterns[p] != nil || !p.hasBoth():
+	case m.listedNames < maxListedNames:
+		m.listedNames++
+	default:
+		p.name = ""
+	}
+	if m.patterns[p] == nil {
+		m.patterns[p] = &patternFiles{}
+	}
+	return p
 }
 
-func (m *memory) isUsed(pattern string) bool {
-	return m.patterns[pattern] != nil && m.patterns[pattern].lastCall == m.count
-}
+func (m *memory) isUsed(p pattern) bool { return m.used[p.name] || m.used[p.listed] }
 
 // addNamed notes a file of the present call, and remembers it if it is an input.
 func (m *memory) addNamed(file namedFile) {
-	switch f := m.use(file.pattern); {
+	file.pattern = m.use(file.pattern)
+	switch f := m.patterns[file.pattern]; {
 	case file.IsWritten():
 		return
 	case len(f.kept) < maxPatternFiles:
@@ -118,8 +136,8 @@ func (m *memory) index(file namedFile) {
 }
 
 // addListing remembers a listing of the present call.
-func (m *memory) addListing(pattern, dir string, l *listing) {
-	switch f := m.use(pattern); {
+func (m *memory) addListing(p pattern, dir string, l *listing) {
+	switch f := m.patterns[m.use(p)]; {
 	case f.listings == nil:
 		f.listings = map[string]*listing{dir: l}
 	case len(f.listings) < maxPatternListings:
@@ -147,8 +165,11 @@ func (m *memory) recall(values itemValues) (files []namedFile) {
 
 // evict makes the files of rare patterns common. It adds their listings to those that all calls inherit.
 func (m *memory) evict(listings map[string]*listing) {
-	isFull := len(m.patterns) > maxPatterns
-	for pattern, f := range m.patterns {
+	isFull := len(m.patterns)-m.listedNames > maxPatterns
+	for p, f := range m.patterns {
+		if m.isUsed(p) {
+			f.lastCall = m.count
+		}
 		if idle := m.count - f.lastCall; f.overflow || idle == 0 || idle < maxPatterns && !isFull {
 			continue
 		}
@@ -158,15 +179,19 @@ func (m *memory) evict(listings map[string]*listing) {
 			}
 		}
 		maps.Copy(listings, f.listings)
-		delete(m.patterns, pattern)
+		delete(m.patterns, p)
+		if p.hasBoth() {
+			m.listedNames--
+		}
 	}
 }
 
 // unused returns the files of the patterns that the present call does not use, in a fixed order.
 func (m *memory) unused() (list []*patternFiles) {
-	for _, pattern := range slices.Sorted(maps.Keys(m.patterns)) {
-		if !m.isUsed(pattern) {
-			list = append(list, m.patterns[pattern])
+	order := func(a, b pattern) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.listed, b.listed)) }
+	for _, p := range slices.SortedFunc(maps.Keys(m.patterns), order) {
+		if !m.isUsed(p) {
+			list = append(list, m.patterns[p])
 		}
 	}
 	return list

@@ -33,10 +33,19 @@ func newItemValues(items []string) itemValues {
 	return v
 }
 
+// pattern says which files of other items a file stands in for: those that agree in either field.
+type pattern struct {
+	// name is the path from the last element that has a value, with a NUL in the place of each. It is "" if there is none.
+	name string
+	// listed has a star for each element that the call has found by listing an item's directory. It is "" if there is none.
+	listed string
+}
+
+func (p pattern) hasBoth() bool { return p.name != "" && p.listed != "" }
+
 // match says how a path is named after the items of a call.
 type match struct {
-	// pattern is the path from the last element that has a value, with a NUL in the place of each. It is "" if there is none.
-	pattern string
+	pattern pattern
 	values  []string // all in the path
 }
 
@@ -58,7 +67,7 @@ func (v itemValues) find(name string, skip int) (m match) {
 		}
 	}
 	if m.values != nil {
-		m.pattern = string(pattern[start:]) + name[copied:]
+		m.pattern.name = string(pattern[start:]) + name[copied:]
 	}
 	return m
 }

@@ -43,7 +43,7 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string, isCall b
 	}
 	m, values := r.memory, newItemValues(items)
 	if isCall {
-		m.count++
+		m.beginCall()
 	}
 	p, earlier := part{gap: r.gap, minor: r.minorGap}, m.recall(values)
 	watched := map[string]*entry{}
@@ -52,7 +52,7 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string, isCall b
 		if !e.atStart && !e.untouched {
 			found = r.findValues(values, path, listedKind(a))
 		}
-		isNamed := found.pattern != ""
+		isNamed := found.pattern.name != ""
 		// What the worker has made for itself is no output of an item.
 		if a.IsWritten() && a.Use&deps.Appended == 0 && !isNamed && (e.atStart || open[path]) {
 			a.Use |= deps.Resident
@@ -96,7 +96,7 @@ func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
 		if l.isOld {
 			continue
 		}
-		if found := r.findValues(values, dir, "/"); found.pattern != "" {
+		if found := r.findValues(values, dir, "/"); found.pattern.name != "" {
 			listings[dir] = l
 			m.addListing(found.pattern, dir, l)
 		}
@@ -135,20 +135,20 @@ func listedKind(a deps.Access) string {
 	return "/read"
 }
 
-// findValues returns how a path is named after some items. If the call has found it by listing a directory with such a name, only its
-// extension and its [listedKind] tell it from the other files there.
+// findValues returns how a path is named after some items. If the call has found it by listing a directory with such a name, it also
+// stands in for all files with its extension and its [listedKind] in such directories.
 func (r *recorder) findValues(values itemValues, path, kind string) match {
 	found, below := r.findInName(values, path), ""
-	if found.pattern == "" || kind == "" {
+	if found.pattern.name == "" || kind == "" {
 		return found
 	}
 	for dir := filepath.Dir(path); dir != "/" && r.listings[dir] != nil && !r.listings[dir].isOld; dir = filepath.Dir(dir) {
 		inDir := r.findInName(values, dir)
-		if inDir.pattern == "" {
+		if inDir.pattern.name == "" {
 			break
 		}
 		below += "/*"
-		found = match{inDir.pattern + below + wordExtension(path) + kind, inDir.values}
+		found.pattern.listed = inDir.pattern.name + below + wordExtension(path) + kind
 	}
 	return found
 }

@@ -42,13 +42,19 @@ func TestCallsOfRequests(t *testing.T) {
 			[]string{"list:p1 probe:p1 read:p1/17.dcm read:p1/setup.json", "list:p2 probe:p2 read:p1/setup.json read:p2/42.dcm", ""}},
 		"a probe beside a kept file": {[]string{"echo p1/*; cat p1/setup.json; end p1; echo p2/*; test -e p2/more.json; end p2"},
 			[]string{"list:p1 probe:p1 read:p1/setup.json", "list:p2 probe-absent:p2/more.json probe:p2 read:p1/setup.json", ""}},
+		"equal names, of which only the first was listed": {[]string{"cat p1/*.json; end p1; cat p2/setup.json; end p2"},
+			[]string{"list:p1 probe:p1 read:p1/setup.json", "list:p1 probe:p1 read-absent:p2/setup.json", ""}},
+		"equal names, of which only the second was listed": {[]string{"cat p2/setup.json; end p2; cat p1/*.json; end p1"},
+			[]string{"read-absent:p2/setup.json", "list:p1 probe:p1 read:p1/setup.json", ""}},
+		"own files in a listed directory of both": {[]string{"cat p3/a*; end p3/a; cat p3/b*; end p3/b"},
+			[]string{"list:p3 probe:p3 read:p3/a.csv", "list:p3 probe:p3 read:p3/b.csv", ""}},
 		"unique names without a listing": {[]string{"cat p1/17.dcm; end p1; cat p2/42.dcm; end p2"},
 			[]string{"read:p1/17.dcm", "read:p1/17.dcm read:p2/42.dcm", ""}},
 		"listings": {[]string{"echo d/*; end d; echo e/*; end e; end a"},
 			[]string{"list:d probe:d", "list:e probe:e", "list:d list:e probe:d probe:e", ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSlot(t, "mkdir d e p1 p2; touch model a.txt b.txt d/a.meta p1/17.dcm p1/setup.json p2/42.dcm")
+			s := newSlot(t, "mkdir d e p1 p2 p3; touch model a.txt b.txt d/a.meta p1/17.dcm p1/setup.json p2/42.dcm p3/{a,b}.csv")
 			var trace *deps.Trace
 			for _, script := range tc.requests {
 				_, _, trace = s.run("end() { test -e "+deps.CallMark+"${1:+/$1}; }; "+script, Ending{Continues: true})
@@ -110,5 +116,19 @@ func TestCallsAreNotQuadratic(t *testing.T) {
 	if strings.Count(got, ".csv") != 1 || strings.Count(got, ".so") != 300 || len(last.Accesses)+len(last.Shared) > 12 {
 		t.Errorf("got %d accesses and %d sets with %s, want a few with one table and all libraries",
 			len(last.Accesses), len(last.Shared), got)
+	}
+}
+
+// TestManyListedNames: more unique names than are kept apart displace no other pattern, and a call that reads none inherits them all.
+func TestManyListedNames(t *testing.T) {
+	s := newSlot(t, "mkdir a b c; touch a/x{1..100}.dcm b/y{1..100}.dcm c/z{1..100}.dcm a.meta c.meta")
+	const script = "end() { test -e " + deps.CallMark + "/$1; }; cat a.meta a/*; end a; cat b/*; end b; cat c.meta c/*; end c; end d"
+	_, _, trace := s.run(script, Ending{Continues: true})
+	var got [][2]int
+	for _, call := range trace.Calls {
+		got = append(got, [2]int{strings.Count(s.describe(call), ".dcm"), strings.Count(s.describe(call), ".meta")})
+	}
+	if want := [][2]int{{100, 1}, {100, 1}, {100, 1}, {300, 2}}; !slices.Equal(got, want) {
+		t.Errorf("got %v images and other files, want %v", got, want)
 	}
 }
