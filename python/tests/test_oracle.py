@@ -105,10 +105,12 @@ def make_program():
 
 
 def stamp(path):
-    """Returns what a call finds at a path: a link's target with what is there, the names in a directory, the content, or None."""
+    """Returns what a call finds at a path: a link's target with what is there, the entries of a directory, the content, or None."""
     if os.path.islink(path):
         return os.readlink(path), stamp(os.path.realpath(path))
-    return sorted(os.listdir(path)) if os.path.isdir(path) else Path(path).read_text() if os.path.exists(path) else None
+    if os.path.isdir(path):
+        return sorted((entry.name, entry.is_symlink()) for entry in Path(path).iterdir())
+    return Path(path).read_text() if os.path.exists(path) else None
 
 
 class Model:
