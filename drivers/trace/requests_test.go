@@ -132,3 +132,15 @@ func TestManyListedNames(t *testing.T) {
 		t.Errorf("got %v images and other files, want %v", got, want)
 	}
 }
+
+// TestEvictedNamesMakeRoom: once unique names have gone unused for long, a listed file keeps the pattern of its name again.
+func TestEvictedNamesMakeRoom(t *testing.T) {
+	s := newSlot(t, "mkdir a b c; touch a/x{1..100}.dcm {b,c}/setup.json")
+	const script = "end() { test -e " + deps.CallMark + "/$1; }; cat a/*; end a; for i in {1..70}; do end idle; done; " +
+		"cat b/*; end b; cat c/setup.json; end c"
+	_, _, trace := s.run(script, Ending{Continues: true})
+	got := s.describe(trace.Calls[len(trace.Calls)-1])
+	if setups, images := strings.Count(got, ".json"), strings.Count(got, ".dcm"); setups != 1 || images != 100 {
+		t.Errorf("got %d JSON files and %d images, want 1 and 100", setups, images)
+	}
+}
