@@ -49,6 +49,12 @@ type match struct {
 	values  []string // all in the path
 }
 
+// hasValuesBeyond reports whether a path has a value that is no form of those in its directory.
+func (m match) hasValuesBeyond(dir match) bool {
+	inDir := newItemValues(dir.values)
+	return slices.ContainsFunc(m.values, func(value string) bool { return !inDir.all[value] })
+}
+
 // find searches an absolute path for values, which must be whole words or numbers. None ends in the first skip bytes.
 func (v itemValues) find(name string, skip int) (m match) {
 	var pattern []byte

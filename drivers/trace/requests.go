@@ -136,7 +136,8 @@ func listedKind(a deps.Access) string {
 }
 
 // findValues returns how a path is named after some items. If the call has found it by listing a directory with such a name, it also
-// stands in for all files with its extension and its [listedKind] in such directories.
+// stands in for all files with its extension and its [listedKind] in such directories. That does not hold for a file that is named
+// after a further value: other items may share its directory, and use what the worker has kept of it.
 func (r *recorder) findValues(values itemValues, path, kind string) match {
 	found, below := r.findInName(values, path), ""
 	if found.pattern.name == "" || kind == "" {
@@ -144,7 +145,7 @@ func (r *recorder) findValues(values itemValues, path, kind string) match {
 	}
 	for dir := filepath.Dir(path); dir != "/" && r.listings[dir] != nil && !r.listings[dir].isOld; dir = filepath.Dir(dir) {
 		inDir := r.findInName(values, dir)
-		if inDir.pattern.name == "" {
+		if inDir.pattern.name == "" || found.hasValuesBeyond(inDir) {
 			break
 		}
 		below += "/*"

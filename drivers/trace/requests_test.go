@@ -48,13 +48,18 @@ func TestCallsOfRequests(t *testing.T) {
 			[]string{"read-absent:p2/setup.json", "list:p1 probe:p1 read:p1/setup.json", ""}},
 		"own files in a listed directory of both": {[]string{"cat p3/a*; end p3/a; cat p3/b*; end p3/b"},
 			[]string{"list:p3 probe:p3 read:p3/a.csv", "list:p3 probe:p3 read:p3/b.csv", ""}},
+		"a kept file of another item in a listed directory of both": {[]string{"cat p3/a*; end p3/a; cat p3/b*; end p3/c"},
+			[]string{"list:p3 probe:p3 read:p3/a.csv", "list:p3 probe:p3 read:p3/a.csv read:p3/b.csv", ""}},
+		"unique names that repeat their directory's": {[]string{"cat r/x/*; end r$'\x1f'x; cat r/y/*; end r$'\x1f'y"},
+			[]string{"list:r/x probe:r/x read:r/x/x_17.dcm", "list:r/y probe:r/y read:r/y/y_42.dcm", ""}},
 		"unique names without a listing": {[]string{"cat p1/17.dcm; end p1; cat p2/42.dcm; end p2"},
 			[]string{"read:p1/17.dcm", "read:p1/17.dcm read:p2/42.dcm", ""}},
 		"listings": {[]string{"echo d/*; end d; echo e/*; end e; end a"},
 			[]string{"list:d probe:d", "list:e probe:e", "list:d list:e probe:d probe:e", ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSlot(t, "mkdir d e p1 p2 p3; touch model a.txt b.txt d/a.meta p1/17.dcm p1/setup.json p2/42.dcm p3/{a,b}.csv")
+			s := newSlot(t, "mkdir -p d e p1 p2 p3 r/{x,y}; "+
+				"touch model a.txt b.txt d/a.meta p1/17.dcm p1/setup.json p2/42.dcm p3/{a,b}.csv r/x/x_17.dcm r/y/y_42.dcm")
 			var trace *deps.Trace
 			for _, script := range tc.requests {
 				_, _, trace = s.run("end() { test -e "+deps.CallMark+"${1:+/$1}; }; "+script, Ending{Continues: true})
