@@ -17,8 +17,6 @@ const (
 	maxListedNames = 64
 	// maxPatternFiles and maxPatternListings bound what is kept of a pattern. A call that would inherit more has a gap.
 	maxPatternFiles, maxPatternListings = 20_000, 256
-	// maxFilesOfValue bounds the files that are kept of one value, so that a value of all items does not make calls quadratic.
-	maxFilesOfValue = 64
 )
 
 // layers is a growing list of inputs. It is a few sets, each smaller than the one before, so that a call costs only its own paths.
@@ -59,18 +57,22 @@ type memory struct {
 	patterns    map[pattern]*patternFiles
 	listedNames int             // how many of those have both fields
 	used        map[string]bool // the fields of the present call's patterns
-	// byValue and older have the files that are named after items, by their last value. A value that recurs stays.
-	byValue, older map[string][]namedFile
-	count          int    // of the calls so far
-	calls          []part // of the present request
+	byValue     valueIndex
+	count       int    // of the calls so far
+	calls       []part // of the present request
+}
+
+// fileGroup has inputs that a call inherits together.
+type fileGroup struct {
+	layers
+	listings map[string]*listing
+	overflow bool // some are not kept
 }
 
 // patternFiles has what calls have read with one pattern.
 type patternFiles struct {
-	layers
-	listings map[string]*listing
+	fileGroup
 	lastCall int
-	overflow bool // some are not kept
 }
 
 // namedFile is a path that is named after an item.
@@ -81,7 +83,7 @@ type namedFile struct {
 }
 
 func newMemory() *memory {
-	return &memory{patterns: map[pattern]*patternFiles{}, used: map[string]bool{}, byValue: map[string][]namedFile{}}
+	return &memory{patterns: map[pattern]*patternFiles{}, used: map[string]bool{}}
 }
 
 func (m *memory) beginCall() {
@@ -121,23 +123,13 @@ func (m *memory) addNamed(file namedFile) {
 	default:
 		f.overflow = true
 	}
-	m.index(file)
-}
-
-func (m *memory) index(file namedFile) {
-	if len(m.byValue) >= maxCached {
-		m.older, m.byValue = m.byValue, map[string][]namedFile{}
-	}
-	value := file.values[len(file.values)-1]
-	files := slices.DeleteFunc(m.byValue[value], func(f namedFile) bool { return f.Path == file.Path })
-	if len(files) < maxFilesOfValue {
-		m.byValue[value] = append(files, file)
-	}
+	m.byValue.addFile(file)
 }
 
 // addListing remembers a listing of the present call.
-func (m *memory) addListing(p pattern, dir string, l *listing) {
-	switch f := m.patterns[m.use(p)]; {
+func (m *memory) addListing(found match, dir string, l *listing) {
+	m.byValue.addListing(found.values, dir, l)
+	switch f := m.patterns[m.use(found.pattern)]; {
 	case f.listings == nil:
 		f.listings = map[string]*listing{dir: l}
 	case len(f.listings) < maxPatternListings:
@@ -145,22 +137,6 @@ func (m *memory) addListing(p pattern, dir string, l *listing) {
 	default:
 		f.overflow = true
 	}
-}
-
-// recall returns the files that earlier calls have read, and that are named after the values of the present one.
-func (m *memory) recall(values itemValues) (files []namedFile) {
-	for value := range values.all {
-		known := m.byValue[value]
-		if known == nil {
-			known = m.older[value]
-		}
-		for _, f := range known {
-			if !slices.ContainsFunc(f.values, func(v string) bool { return !values.all[v] }) {
-				files = append(files, f)
-			}
-		}
-	}
-	return files
 }
 
 // evict makes the files of rare patterns common. It adds their listings to those that all calls inherit.

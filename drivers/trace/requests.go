@@ -3,7 +3,6 @@ package trace
 import (
 	"maps"
 	"path/filepath"
-	"slices"
 	"strings"
 	"unicode"
 
@@ -45,7 +44,14 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string, isCall b
 	if isCall {
 		m.beginCall()
 	}
-	p, earlier := part{gap: r.gap, minor: r.minorGap}, m.recall(values)
+	p, earlier, listings := part{gap: r.gap, minor: r.minorGap}, []namedFile{}, map[string]*listing{}
+	for _, f := range m.byValue.recall(values) {
+		earlier, p.sets = append(earlier, f.single...), append(p.sets, f.flush()...)
+		maps.Copy(listings, f.listings)
+		if f.overflow {
+			p.noteOverflow()
+		}
+	}
 	watched := map[string]*entry{}
 	for path, a := range accesses {
 		e, found := r.entries[path], match{}
@@ -79,46 +85,54 @@ func (r *recorder) cut(accesses map[string]deps.Access, items []string, isCall b
 		if isUsed && (now.IsWritten() || file.Use&^now.Use == 0 && now.Stamp.Equal(file.Stamp)) {
 			continue
 		}
-		if m.index(file); m.isUsed(file.pattern) { // otherwise the call inherits it with its pattern
+		if m.byValue.addFile(file); m.isUsed(file.pattern) { // otherwise the call inherits it with its pattern
 			p.accesses = append(p.accesses, file.Access)
 		}
 	}
-	r.inherit(&p, values, isCall)
+	r.inherit(&p, listings, values, isCall)
 	r.reset(watched)
 	return p
 }
 
-// inherit adds the listings and the sets to the part of a call.
-func (r *recorder) inherit(p *part, values itemValues, isCall bool) {
-	m, listings := r.memory, map[string]*listing{}
+// inherit adds the listings and the sets to the part of a call. listings has the earlier ones that are named after its values.
+func (r *recorder) inherit(p *part, listings map[string]*listing, values itemValues, isCall bool) {
+	m := r.memory
 	r.noteExtensions()
+	named := map[string]bool{}
 	for dir, l := range r.listings {
 		if l.isOld {
 			continue
 		}
 		if found := r.findValues(values, dir, "/"); found.pattern.name != "" {
-			listings[dir] = l
-			m.addListing(found.pattern, dir, l)
+			listings[dir], named[dir] = l, true
+			m.addListing(found, dir, l)
 		}
 	}
 	maps.DeleteFunc(r.listings, func(dir string, l *listing) bool {
 		l.isOld = true
-		return listings[dir] != nil
+		return named[dir]
 	})
 	m.evict(r.listings)
 	maps.Copy(listings, r.listings)
-	p.sets = slices.Clone(m.common.flush())
+	p.sets = append(p.sets, m.common.flush()...)
 	for _, f := range m.unused() {
 		switch {
 		case !isCall:
 		case !f.overflow:
 			p.sets = append(p.sets, f.flush()...)
 			maps.Copy(listings, f.listings)
-		case p.gap == "":
-			p.gap, p.minor = "its worker may have kept the files of too many other items", true
+		default:
+			p.noteOverflow()
 		}
 	}
 	p.listings = r.describeListings(listings)
+}
+
+// noteOverflow gives a call a gap, because it would inherit files that are not kept.
+func (p *part) noteOverflow() {
+	if p.gap == "" {
+		p.gap, p.minor = "its worker may have kept the files of too many other items", true
+	}
 }
 
 // listedKind returns which entries of listed directories may stand in for an access, or "" if none does. A call that only probes or

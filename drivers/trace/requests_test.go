@@ -54,6 +54,8 @@ func TestCallsOfRequests(t *testing.T) {
 			[]string{"list:r/x probe:r/x read:r/x/x_17.dcm", "list:r/y probe:r/y read:r/y/y_42.dcm", ""}},
 		"unique names without a listing": {[]string{"cat p1/17.dcm; end p1; cat p2/42.dcm; end p2"},
 			[]string{"read:p1/17.dcm", "read:p1/17.dcm read:p2/42.dcm", ""}},
+		"a kept listing of the same value": {[]string{"echo d/* p1/*; end d/p1; echo p2/*; end d/p2"},
+			[]string{"list:d list:p1 probe:d probe:p1", "list:d list:p2 probe:d probe:p2", ""}},
 		"listings": {[]string{"echo d/*; end d; echo e/*; end e; end a"},
 			[]string{"list:d probe:d", "list:e probe:e", "list:d list:e probe:d probe:e", ""}},
 	} {
@@ -117,7 +119,7 @@ func TestCallsAreNotQuadratic(t *testing.T) {
 		"for i in {1..300}; do test -e all/$i.csv; test -e " + deps.CallMark + "/all/$i; done"
 	_, _, trace := s.run(script, Ending{Continues: true})
 	last := trace.Calls[len(trace.Calls)-1]
-	got := s.describe(last)
+	got := strings.Join(slices.Compact(strings.Fields(s.describe(last))), " ") // two sets may have the same file
 	if strings.Count(got, ".csv") != 1 || strings.Count(got, ".so") != 300 || len(last.Accesses)+len(last.Shared) > 12 {
 		t.Errorf("got %d accesses and %d sets with %s, want a few with one table and all libraries",
 			len(last.Accesses), len(last.Shared), got)
@@ -147,5 +149,25 @@ func TestEvictedNamesMakeRoom(t *testing.T) {
 	got := s.describe(trace.Calls[len(trace.Calls)-1])
 	if setups, images := strings.Count(got, ".json"), strings.Count(got, ".dcm"); setups != 1 || images != 100 {
 		t.Errorf("got %d JSON files and %d images, want 1 and 100", setups, images)
+	}
+}
+
+// TestManyFilesOfValue: a call depends on all files that its worker has read under its own values, and on none of other values.
+func TestManyFilesOfValue(t *testing.T) {
+	for name, tc := range map[string]struct {
+		script string
+		want   int // files of the last call
+	}{
+		"a large directory":    {"cat ref/* a/*; end ref/a; cat b/*; end ref/b", 101},
+		"a value of all items": {"for i in {1..100}; do cat $i/all.txt; end $i/all; done 2>&-; cat b/all.txt; end b/100/all", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSlot(t, "mkdir ref a b; touch ref/r{1..100}x.txt a/x.txt b/y.txt")
+			_, _, trace := s.run("end() { test -e "+deps.CallMark+"/$1; }; "+tc.script, Ending{Continues: true})
+			last := trace.Calls[len(trace.Calls)-1]
+			if got := strings.Count(s.describe(last), ".txt"); got != tc.want || last.Gap != "" {
+				t.Errorf("got %d files and the gap %q, want %d and none", got, last.Gap, tc.want)
+			}
+		})
 	}
 }
