@@ -160,7 +160,7 @@ func New(c Config) *Term {
 	t.deadlines = &deadlineTimer{Loop: control.NewLoop(env)}
 	if c.Federation != nil {
 		t.Links = link.New(link.Config{Federation: c.Federation, Log: t, Store: c.Store, Placement: t.Evaluator, Admission: c.Admission,
-			Logger: c.Logger})
+			Planner: plans, Logger: c.Logger})
 		t.components = []component{t.Links, t.lister}
 	}
 	t.Recovery = recovery.New(env, t.Hub, t.Regions, t.Links, c.OutputsGrace)

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -52,6 +53,7 @@ type Planner struct {
 	snapshot func() *state.Snapshot
 	onPlaced func(node sheaf.NodeID, e *wire.Executions)
 	plans    chan *submission
+	applying sync.Mutex // held while a command is on its way to the state machine
 }
 
 // New returns a planner that applies plans to log. Run calls placed for everything that was placed, in the order of the
@@ -96,6 +98,13 @@ func (p *Planner) Submit(ctx context.Context, plan Plan) (Result, error) {
 	}
 }
 
+// BetweenPlans calls do while no plan is applied, so that pending partitions stay pending.
+func (p *Planner) BetweenPlans(do func() error) error {
+	p.applying.Lock()
+	defer p.applying.Unlock()
+	return do()
+}
+
 // Run applies plans until ctx ends.
 func (p *Planner) Run(ctx context.Context) error {
 	var fragments []fragment
@@ -132,7 +141,9 @@ func (p *Planner) commit(ctx context.Context, fragments []fragment) []fragment {
 		command.Placements = append(command.Placements, fragments[n].placement)
 		n++
 	}
+	p.applying.Lock()
 	reply, err := p.log.Apply(ctx, fsm.NewCommand(command))
+	p.applying.Unlock()
 	err = cmp.Or(err, reply.Err)
 	if err == nil && len(reply.Placed) != n {
 		panic(fmt.Sprintf("planner: %d placements were applied, and the reply has %d", n, len(reply.Placed)))

@@ -47,6 +47,7 @@ type Config struct {
 	Log        control.Applier
 	Store      *state.Store
 	Placement  Placement
+	Planner    Planner
 	Admission  Admission
 	Logger     *slog.Logger
 }
@@ -61,6 +62,12 @@ type Placement interface {
 	Blocked(run sheaf.RunID) string
 	// Explain lists the reasons why a run waits, if it does.
 	Explain(snap *state.Snapshot, r *state.Run) (scheduler.Explanation, []string)
+}
+
+// Planner applies the placements of this region.
+type Planner interface {
+	// BetweenPlans calls do while no partition is placed.
+	BetweenPlans(do func() error) error
 }
 
 // Links are the sessions with all home regions.

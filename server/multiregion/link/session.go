@@ -180,14 +180,7 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 	case *wire.FromServer_Answers:
 		return s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.HandleVerdicts(snap, b.Answers) })
 	case *wire.FromServer_TakeBack:
-		var retracted *wire.TakenBack
-		if err := s.applyAll(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
-			retracted, all = s.ledger.Retract(snap, b.TakeBack)
-			return all
-		}); err != nil {
-			return err
-		}
-		return s.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: retracted}})
+		return s.retract(ctx, b.TakeBack)
 	case *wire.FromServer_End:
 		if err := s.applyAll(ctx, func(snap *state.Snapshot) []*fsm.Command { return s.ledger.End(snap, b.End) }); err != nil {
 			return err
@@ -200,6 +193,20 @@ func (s *session) handle(ctx context.Context, home state.Home, m *wire.FromServe
 		}
 	}
 	return nil // leases and requests to copy outputs are for clients
+}
+
+// retract returns pending partitions to the home. None may be placed until they are dropped: it could start, and would run twice.
+func (s *session) retract(ctx context.Context, request *wire.TakeBack) error {
+	var retracted *wire.TakenBack
+	if err := s.Planner.BetweenPlans(func() error {
+		return s.applyAll(ctx, func(snap *state.Snapshot) (all []*fsm.Command) {
+			retracted, all = s.ledger.Retract(snap, request)
+			return all
+		})
+	}); err != nil {
+		return err
+	}
+	return s.send(&wire.FromClient{Body: &wire.FromClient_TakenBack{TakenBack: retracted}})
 }
 
 // open creates the share of a run of the home.

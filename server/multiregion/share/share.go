@@ -227,7 +227,7 @@ func changeCommands(r *state.Run, e *wire.Executions, set func(*fsm.ChangeShare,
 }
 
 // Retract chooses partitions that no node of this region has yet, the last ones first. The reply may be sent once the
-// commands are applied.
+// commands are applied, and no partition may be placed until then.
 func (l *Ledger) Retract(snap *state.Snapshot, t *wire.TakeBack) (*wire.TakenBack, []*fsm.Command) {
 	retracted := &wire.Executions{Run: t.Run, Generation: t.Generation}
 	if r := l.share(snap, sheaf.RunID(t.Run)); r != nil {
