@@ -140,7 +140,7 @@ class Model:
                 tables.update(path for path in result[1] if path.startswith("in/table"))
                 paths = (*result[1], *tables, *by_case.get(item[0], ()))
                 self.stamps[item], self.results[item] = {path: stamp(path) for path in paths}, result
-                by_case[item[0]] = [path for path in result[1] if path.startswith("in/") and not path.endswith(".d")]
+                by_case[item[0]] = [path for path in result[1] if path.startswith("in/")]
         return ran
 
 
