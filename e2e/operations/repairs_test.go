@@ -72,7 +72,8 @@ func destroyTwoServers(s *site) {
 }
 
 func replaceTwoServers(s *site) {
-	waitServers(s, "server-1")
+	// Gossip may still call a lost server alive, which then gets a seat without a vote.
+	s.await(desk, "echo \"[$("+listVoters+")]\"", "[+]")
 	s.noteTokens(s.run(desk, "agent cluster remove server-2; agent cluster remove server-3; agent cluster token server"))
 	s.want("server-2", joinServer)
 	s.want("server-3", joinServer)
