@@ -119,8 +119,11 @@ func TestCallsAreNotQuadratic(t *testing.T) {
 		"for i in {1..300}; do test -e all/$i.csv; test -e " + deps.CallMark + "/all/$i; done"
 	_, _, trace := s.run(script, Ending{Continues: true})
 	last := trace.Calls[len(trace.Calls)-1]
-	got := strings.Join(slices.Compact(strings.Fields(s.describe(last))), " ") // two sets may have the same file
-	if strings.Count(got, ".csv") != 1 || strings.Count(got, ".so") != 300 || len(last.Accesses)+len(last.Shared) > 12 {
+	got := s.describe(last)
+	// A library may come with its pattern and with its value, but no more often.
+	libraries := strings.Count(strings.Join(slices.Compact(strings.Fields(got)), " "), ".so")
+	if strings.Count(got, ".csv") != 1 || libraries != 300 || strings.Count(got, ".so") > 2*300 ||
+		len(last.Accesses)+len(last.Shared) > 12 {
 		t.Errorf("got %d accesses and %d sets with %s, want a few with one table and all libraries",
 			len(last.Accesses), len(last.Shared), got)
 	}

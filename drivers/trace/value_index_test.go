@@ -55,3 +55,15 @@ func TestIndexForgetsOldValues(t *testing.T) {
 		}
 	}
 }
+
+// TestDroppedSetsMakeGap: a call has a gap if files of its own value were dropped. Other calls have none.
+func TestDroppedSetsMakeGap(t *testing.T) {
+	r := newRecorder(context{scope: &deps.Scope{}})
+	r.memory = newMemory()
+	r.memory.byValue.ensure([]string{"dropped"}).overflow = true
+	for item, want := range map[string]bool{"dropped": true, "other": false} {
+		if p := r.cut(nil, []string{item}, true); (p.gap != "") != want || p.minor != want {
+			t.Errorf("%s: got the gap %q, minor %t; want a minor one: %t", item, p.gap, p.minor, want)
+		}
+	}
+}
